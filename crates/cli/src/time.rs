@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use time::{Date, Month, UtcDateTime};
+
 const MILLIS_PER_DAY: i64 = 86_400_000;
 
 /// Reads `500ms`, `90s`, `15m`, `1h30m`, `14d`, `2w`, or ISO 8601 (`PT1H`, `P7DT12H`).
@@ -88,11 +90,11 @@ fn rfc_3339(text: &str) -> Option<i64> {
     };
     let mut parts = date.splitn(3, '-').map(|part| number(part).filter(|_| part.len() >= 2));
     let (year, month, day) = (parts.next()??, parts.next()??, parts.next()??);
-    if !(1970..=9999).contains(&year) || !(1..=12).contains(&month) || day < 1 || day > days_in(year, month) {
-        return None;
-    }
+    let year = i32::try_from(year).ok().filter(|year| *year >= 1970)?;
+    let month = Month::try_from(u8::try_from(month).ok()?).ok()?;
+    let date = Date::from_calendar_date(year, month, u8::try_from(day).ok()?).ok()?;
     let (time, zone_millis) = split_zone(time)?;
-    let midnight = days_from_civil(year, month, day) * MILLIS_PER_DAY;
+    let midnight = date.midnight().as_utc().unix_timestamp() * 1000;
     Some(midnight + time_of_day(time)? - zone_millis)
 }
 
@@ -128,24 +130,6 @@ fn number(text: &str) -> Option<i64> {
     text.parse().ok().filter(|_| is_digits)
 }
 
-fn days_in(year: i64, month: i64) -> i64 {
-    let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    match month {
-        2 if is_leap => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
-}
-
-/// Days since 1970-01-01 of the Gregorian calendar, counted from the first of March of year 0.
-fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let (era, year_of_era) = (year.div_euclid(400), year.rem_euclid(400));
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year - 719_468
-}
-
 /// A duration as people say it: `40 s`, `4 min`, `3 h`, `12 days`.
 pub(crate) fn format_about(seconds: f64) -> String {
     let units = [(1.0, "s"), (60.0, "min"), (3600.0, "h"), (86_400.0, "days")];
@@ -160,17 +144,12 @@ pub fn format_moment(millis: i64) -> String {
     if millis < 0 {
         return "-".to_owned();
     }
-    let (days, rest) = (millis / MILLIS_PER_DAY, millis % MILLIS_PER_DAY);
-    let shifted = days + 719_468;
-    let (era, day_of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = (month_from_march + 2) % 12 + 1;
-    let year = era * 400 + year_of_era + i64::from(month <= 2);
-    let (seconds, millis) = (rest / 1000, rest % 1000);
-    let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+    // `time` ends with the year 9999, but producers do send microseconds by mistake. The calendar repeats every 400 years.
+    const CYCLE_MILLIS: i64 = 146_097 * MILLIS_PER_DAY;
+    let moment = UtcDateTime::UNIX_EPOCH + time::Duration::milliseconds(millis % CYCLE_MILLIS);
+    let year = i64::from(moment.year()) + millis / CYCLE_MILLIS * 400;
+    let (month, day) = (u8::from(moment.month()), moment.day());
+    let (hour, minute, second, millis) = moment.as_hms_milli();
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millis:03}Z")
 }
 
@@ -230,6 +209,7 @@ mod tests {
         check_moment("1772366400000000", None);
         check_moment("1772366400000000000", None);
         assert_eq!(format_moment(1_772_366_400_250), "2026-03-01T12:00:00.250Z");
+        assert_eq!(format_moment(i64::MAX), "292278994-08-17T07:12:55.807Z");
         assert_eq!(format_moment(-1), "-");
         assert_eq!(format_second(1_772_366_400_250), "2026-03-01T12:00:00Z");
         assert_eq!(format_second(-1), "-");

@@ -3,13 +3,17 @@
 use std::fmt;
 use std::str::FromStr;
 
+use base64::Engine;
+use base64::alphabet::URL_SAFE;
+use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
 use serde::{Deserialize, Serialize};
 
 /// A 128-bit id, written as 22 characters of URL-safe base64 (KIP-516).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Uuid(pub [u8; 16]);
 
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+/// Like Kafka, ignores the four unused bits of the last character: hand-written cluster ids often have them set.
+const BASE64: GeneralPurpose = GeneralPurpose::new(&URL_SAFE, NO_PAD.with_decode_allow_trailing_bits(true));
 
 /// A text that is not 22 characters of URL-safe base64.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,17 +52,7 @@ impl Uuid {
 
 impl fmt::Display for Uuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut text = String::with_capacity(22);
-        for chunk in self.0.chunks(3) {
-            let mut group = [0u8; 3];
-            group[..chunk.len()].copy_from_slice(chunk);
-            let bits = u32::from(group[0]) << 16 | u32::from(group[1]) << 8 | u32::from(group[2]);
-            for position in 0..=chunk.len() {
-                let index = bits >> (18 - 6 * position) & 63;
-                text.push(char::from(ALPHABET[index as usize]));
-            }
-        }
-        f.write_str(&text)
+        f.write_str(&BASE64.encode(self.0))
     }
 }
 
@@ -72,25 +66,8 @@ impl FromStr for Uuid {
     type Err = ParseUuidError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let text = text.trim_end_matches('=').as_bytes();
-        if text.len() != 22 {
-            return Err(ParseUuidError);
-        }
-        let mut bytes = [0u8; 16];
-        let mut bits = 0u32;
-        let mut bit_count = 0;
-        let mut written = 0;
-        for character in text {
-            let value = ALPHABET.iter().position(|c| c == character).ok_or(ParseUuidError)?;
-            bits = bits << 6 | value as u32;
-            bit_count += 6;
-            if bit_count >= 8 && written < 16 {
-                bit_count -= 8;
-                bytes[written] = (bits >> bit_count) as u8;
-                written += 1;
-            }
-        }
-        Ok(Uuid(bytes))
+        let bytes = BASE64.decode(text.trim_end_matches('=')).map_err(|_| ParseUuidError)?;
+        bytes.try_into().map(Uuid).map_err(|_| ParseUuidError)
     }
 }
 
@@ -105,6 +82,12 @@ mod tests {
         assert_eq!(text.len(), 22);
         assert_eq!(text.parse(), Ok(id));
         assert_eq!(Uuid::METADATA_TOPIC.to_string(), "AAAAAAAAAAAAAAAAAAAAAQ");
+    }
+
+    #[test]
+    fn padding_and_unused_bits_are_ignored() {
+        assert_eq!("AAAAAAAAAAAAAAAAAAAAAQ==".parse(), Ok(Uuid::METADATA_TOPIC));
+        assert_eq!("AAAAAAAAAAAAAAAAAAAAAf".parse(), Ok(Uuid::METADATA_TOPIC));
     }
 
     #[test]

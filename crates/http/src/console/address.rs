@@ -1,6 +1,8 @@
 //! Addresses of pages: what they are about is in the path, how it is shown behind the question mark. Everything that a page shows is in its
 //! address, to be kept or sent to somebody.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
 use crate::registry::query::decode;
 
 /// The address that was asked for.
@@ -82,15 +84,8 @@ pub(crate) fn path(parts: &[&str]) -> String {
 
 /// Spells everything but letters, digits and `-._~`.
 fn encode(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
+    const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, ENCODED).to_string()
 }
 
 #[cfg(test)]

@@ -24,24 +24,6 @@ pub fn nearest_name<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Opt
         return None;
     }
     let limit = (name.len() / 3).max(2);
-    let near = known.map(|key| (edits(name.as_bytes(), key.as_bytes()), key)).min()?;
+    let near = known.map(|key| (strsim::levenshtein(name, key), key)).min()?;
     (near.0 <= limit).then_some(near.1)
-}
-
-/// The Levenshtein distance.
-fn edits(left: &[u8], right: &[u8]) -> usize {
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (i, a) in left.iter().enumerate() {
-        let mut diagonal = i;
-        let mut before = i + 1;
-        for (j, b) in right.iter().enumerate() {
-            let above = row[j + 1];
-            let cost = if a == b { diagonal } else { 1 + diagonal.min(above).min(before) };
-            row[j] = before;
-            diagonal = above;
-            before = cost;
-        }
-        row[right.len()] = before;
-    }
-    row[right.len()]
 }

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 
 use jsonschema::Draft;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::{Map, Value};
 use stream_types::limits::SCHEMA_NODES_MAX;
 
@@ -242,37 +243,11 @@ fn joined(base: &str, address: &str) -> String {
 
 /// One step of a way, as it is written in an address.
 fn escaped(name: &str) -> String {
-    let mut out = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        match byte {
-            b'~' => out.push_str("~0"),
-            b'/' => out.push_str("~1"),
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'$' => out.push(char::from(byte)),
-            other => out.push_str(&format!("%{other:02X}")),
-        }
-    }
-    out
+    const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'$').remove(b'~');
+    utf8_percent_encode(&name.replace('~', "~0").replace('/', "~1"), ENCODED).to_string()
 }
 
 /// `%20` and its like as the characters that they are.
 fn unescaped(way: &str) -> String {
-    let mut out = Vec::with_capacity(way.len());
-    let mut rest = way.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        let code = after
-            .get(..2)
-            .and_then(|hex| std::str::from_utf8(hex).ok())
-            .and_then(|hex| u8::from_str_radix(hex, 16).ok());
-        match code.filter(|_| *first == b'%') {
-            Some(byte) => {
-                out.push(byte);
-                rest = after.get(2..).unwrap_or_default();
-            }
-            None => {
-                out.push(*first);
-                rest = after;
-            }
-        }
-    }
-    String::from_utf8_lossy(&out).into_owned()
+    percent_decode_str(way).decode_utf8_lossy().into_owned()
 }

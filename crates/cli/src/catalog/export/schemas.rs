@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value, json};
 use stream_client::{Registry, RegistryError, SchemaReference, SchemaType, SchemaVersion};
 use tokio::task::JoinSet;
@@ -139,13 +140,8 @@ fn declaration(
 
 /// The subject with the ending of its language. What could lead out of the folder is written as in addresses.
 fn file_name(schema: &SchemaVersion) -> String {
-    let mut name = String::new();
-    for byte in schema.subject.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'_' | b'-' => name.push(char::from(byte)),
-            _ => name.push_str(&format!("%{byte:02X}")),
-        }
-    }
+    const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+    let name = utf8_percent_encode(&schema.subject, ENCODED);
     let ending = match SchemaType::ALL.into_iter().find(|known| known.name() == schema.schema_type) {
         Some(SchemaType::Avro) => "avsc",
         Some(SchemaType::Protobuf) => "proto",

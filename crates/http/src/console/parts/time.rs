@@ -1,6 +1,7 @@
 //! Times in UTC, as the command line writes them.
 
 use maud::{Markup, html};
+use time::UtcDateTime;
 
 /// Milliseconds since 1970; the script shows them in the zone of whoever looks.
 pub(crate) fn time(millis: i64) -> Markup {
@@ -16,22 +17,9 @@ pub(crate) fn minute(millis: i64) -> String {
 
 /// None before 1970 and after 9999.
 pub(crate) fn iso(millis: i64) -> Option<String> {
-    let (seconds, part) = (millis.div_euclid(1000), millis.rem_euclid(1000));
-    if !(0..=253_402_300_799).contains(&seconds) {
-        return None;
-    }
-    let (days, second) = (seconds / 86_400, seconds % 86_400);
-    // Days are counted from the first of March of the year 0, so that a leap day is the last of its year.
-    let days = days + 719_468;
-    let era = days / 146_097;
-    let day_of_era = days % 146_097;
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * from_march + 2) / 5 + 1;
-    let month = if from_march < 10 { from_march + 3 } else { from_march - 9 };
-    let year = year_of_era + era * 400 + i64::from(month <= 2);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
+    let moment = UtcDateTime::from_unix_timestamp(millis / 1000).ok().filter(|_| millis >= 0)?;
+    let (year, month, day) = (moment.year(), u8::from(moment.month()), moment.day());
+    let ((hour, minute, second), part) = (moment.as_hms(), millis % 1000);
     Some(format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{part:03}Z"))
 }
 
