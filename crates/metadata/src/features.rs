@@ -4,17 +4,29 @@ use std::collections::BTreeMap;
 
 use stream_codec::stored::metadata::FeatureLevelRecord;
 
-use crate::image::SupportedVersions;
+use crate::image::{MetadataImage, SupportedVersions};
 use crate::record::MetadataRecord;
 
 /// Kafka's name of the version of the metadata records.
 pub const METADATA_VERSION: &str = "metadata.version";
 
+/// The version of everything that nodes of this broker exchange and store beyond Kafka's formats.
+pub const HANZO_VERSION: &str = "hanzo.version";
+
+/// The level of [`HANZO_VERSION`] that enables the records and commands of safe recovery.
+const RECOVERY_LEVEL: i16 = 1;
+
 /// Lowest and highest level of each feature, and the level of a new cluster.
 const FEATURES: &[(&str, i16, i16, i16)] = &[
     // 4.0-IV3 to 4.3-IV0.
     (METADATA_VERSION, 25, 30, 30),
+    (HANZO_VERSION, 0, RECOVERY_LEVEL, RECOVERY_LEVEL),
 ];
+
+/// Whether every node supports safe recovery. Until then nothing may be written or sent that release 2ddb31d cannot read.
+pub fn is_recovery_enabled(image: &MetadataImage) -> bool {
+    image.features().get(HANZO_VERSION).is_some_and(|level| *level >= RECOVERY_LEVEL)
+}
 
 /// The levels that this broker can work with, by name.
 pub fn supported() -> BTreeMap<String, SupportedVersions> {
