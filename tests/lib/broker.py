@@ -57,6 +57,11 @@ class Broker:
     def bootstrap(self) -> str:
         return f"{self.host}:{self.port}"
 
+    @property
+    def log_dirs(self) -> list[Path]:
+        """`data` is one path, or several joined by commas as in `log.dirs`."""
+        return [Path(directory) for directory in str(self.data).split(",")]
+
     def address(self, listener: str) -> str:
         """Where the listener of that name is."""
         return f"{self.host}:{self.ports[listener]}"
@@ -159,6 +164,9 @@ def _environment() -> dict[str, str]:
 
 
 class HanzoStream(Broker):
+    # Another binary than the one under test, such as that of a release.
+    binary: Path | None = None
+
     @property
     def registry(self) -> str:
         """The address of its schema registry."""
@@ -170,7 +178,7 @@ class HanzoStream(Broker):
         return super().start()
 
     def command(self) -> list[str]:
-        binary = release_binary()
+        binary = self.binary or release_binary()
         if not binary.exists():
             raise FileNotFoundError(f"{binary} is missing: run `cargo build --release` first")
         settings = {

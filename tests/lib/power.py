@@ -59,7 +59,9 @@ class PowerCutDisk:
 
     def remove(self) -> None:
         if self._mounted:
-            self._unmount()
+            # Lazily: after a failed test the brokers still run, and the loop device is released when they end.
+            _run("umount", "--lazy", self.mountpoint)
+            self._mounted = False
         self._image.unlink(missing_ok=True)
 
     def _mount(self) -> None:

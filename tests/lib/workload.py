@@ -63,6 +63,8 @@ class Workload:
         self.events: list[Event] = []
         self.acknowledged = 0
         self.lives = 0
+        # The replication factor that its topics are expected to have.
+        self.replicas = min(3, len(cluster.brokers))
         self._cluster = cluster
         self._chance = random.Random(seed)
         self._kept, self._recreated = topic_name("kept"), topic_name("recreated")
@@ -83,6 +85,11 @@ class Workload:
         self._writers_stop.set()
         self._others_stop.set()
         self._threads.shutdown(wait=False, cancel_futures=True)
+
+    @property
+    def topic(self) -> str:
+        """The topic that stays."""
+        return self._kept
 
     def start(self) -> None:
         logs = self._create(self._kept, 1)
@@ -112,7 +119,7 @@ class Workload:
         return time.monotonic() - begun
 
     def wait_until_in_sync(self) -> None:
-        self._cluster.wait_until_in_sync(self._kept)
+        self._cluster.wait_until_in_sync(self._kept, self.replicas)
 
     def segments(self, broker: Broker) -> list[Path]:
         """The files that this broker writes the records of the topic that stays to."""
@@ -150,13 +157,18 @@ class Workload:
         # Who was committing when the last broker went waits for the answer of the next one.
         self._wait_for_the_end(self._others)
         logs = [log for logs in self._logs.values() for log in logs]
+        assigned = {}
         for topic in {log.topic for log in logs}:
-            self._cluster.wait_until_in_sync(topic)
+            self._cluster.wait_until_in_sync(topic, self.replicas)
+            assigned[topic] = self._cluster.partitions(topic)
         final = Final(self._read_all(logs))
         self._cluster.stop()
         for log in logs:
-            directories = {number: broker.data / f"{log.topic}-{log.partition}" for number, broker in self._cluster.brokers.items()}
-            final.replicas[log] = {number: list(batches(directory)) for number, directory in directories.items()}
+            brokers = {number: self._cluster.brokers[number] for number in assigned[log.topic][log.partition].replicas}
+            final.replicas[log] = {
+                number: [batch for directory in broker.log_dirs for batch in batches(directory / f"{log.topic}-{log.partition}")]
+                for number, broker in brokers.items()
+            }
         print(Counter(type(event).__name__ for event in self.events), f"{self.lives} lives")
         faults = check(self.events, final, rules)
         assert not faults, "\n".join(faults)
