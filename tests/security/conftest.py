@@ -11,7 +11,6 @@ from lib.certificates import Certificates
 from lib.scram import Scram
 from lib.vitals import Bystander, Vitals
 from lib.wire import Connection
-from security.starting import start
 
 ALICE, ROOT = "alice", "root"
 PASSWORD = "alice-secret-7f3a"
@@ -53,7 +52,7 @@ def guarded(request, tmp_path_factory, certificates):
     if request.config.getoption("--bootstrap"):
         pytest.skip("needs a broker of its own")
     broker = broker_class(request.config)(tmp_path_factory.mktemp("guarded"), settings(certificates), listeners=LISTENERS)
-    start(broker)
+    broker.start()
     with Connection(broker.bootstrap, timeout=30) as connection:
         add_scram_user(connection, ALICE, PASSWORD)
     yield broker

@@ -19,7 +19,6 @@ from security import matrix
 from security.cases import all_cases, users
 from security.matrix import LISTENER, Matrix
 from security.rows import ROWS, Row
-from security.starting import start
 
 DECISIONS = Path(__file__).parent / "decisions.txt"
 HEAD = "# What {oracle} answered to the cases of cases.py, written by test_authorization.py: row | what was asked for | rights | answer | changes\n"
@@ -76,7 +75,7 @@ def asked(request, tmp_path_factory):
     names = list(users(all_cases()).values())
     kind = broker_class(request.config)
     broker = kind(tmp_path_factory.mktemp("authorization"), matrix.settings(names) | matrix.TOKENS, listeners={LISTENER: "SASL_PLAINTEXT"})
-    start(broker)
+    broker.start()
     asked = Matrix(broker, kind is ApacheKafka)
     yield asked
     asked.close()

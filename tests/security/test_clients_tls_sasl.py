@@ -15,7 +15,6 @@ from lib.admin import create_topic
 from lib.certificates import Certificates
 from lib.drivers import CLIENTS, Client, Member, Security
 from lib.events import Generator
-from security.starting import start
 
 LISTENER = "CLIENTS"
 USER, PASSWORD = "billing-aggregator", "scram-secret-of-billing"
@@ -46,7 +45,7 @@ def shared_broker(request, tmp_path_factory, certificates):
     if request.config.getoption("--bootstrap"):
         pytest.skip("needs a broker of its own")
     broker = broker_class(request.config)(tmp_path_factory.mktemp("secure"), settings(certificates), listeners={LISTENER: "SASL_SSL"})
-    start(broker)
+    broker.start()
     admin = AdminClient({"bootstrap.servers": broker.bootstrap})
     users = [
         UserScramCredentialUpsertion(USER, ScramCredentialInfo(mechanism, 4096), PASSWORD.encode()) for mechanism in MECHANISMS.values()

@@ -18,7 +18,6 @@ from cryptography.hazmat.primitives.asymmetric import ed25519
 from conftest import broker_class
 from lib.broker import release_binary, wait_for
 from lib.certificates import STORE_PASSWORD, Certificates, Identity
-from security.starting import start
 
 LISTENERS = {
     "TLS": "SSL", "MUTUAL": "SSL", "EXPIRED": "SSL", "ELSEWHERE": "SSL",
@@ -108,7 +107,7 @@ def shared_broker(request, tmp_path_factory, certificates, tokens):
     # Seven listeners open two PKCS12 stores each, which takes a binary without optimisation its time.
     broker.seconds_to_start = max(broker.seconds_to_start, 60)
     broker.expect_complaint("the certificate has expired.*listener=EXPIRED")
-    start(broker)
+    broker.start()
     yield broker
     broker.stop()
 

@@ -18,7 +18,6 @@ from lib.apache_kafka import ApacheKafka, version
 from lib.wire import MESSAGES, Connection
 from security import answers, matrix
 from security.rows import ROWS, Names, Row
-from security.starting import start
 from security.world import World
 
 RECORDED = Path(__file__).parent / "named_twice.txt"
@@ -92,7 +91,7 @@ def world(request, tmp_path_factory):
         pytest.skip("needs a broker of its own")
     settings = matrix.settings([]) | matrix.TOKENS
     broker = broker_class(request.config)(tmp_path_factory.mktemp("twice"), settings, listeners={matrix.LISTENER: "SASL_PLAINTEXT"})
-    start(broker)
+    broker.start()
     with Connection(broker.bootstrap, timeout=30) as connection:
         world = World(connection, [])
         world.broker = broker
