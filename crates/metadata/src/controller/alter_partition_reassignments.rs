@@ -1,13 +1,14 @@
 //! AlterPartitionReassignments (KIP-455): a partition gets other replicas.
 //!
 //! - Those that it has and those that it is to have hold it together until the new ones are in sync; then the old ones go.
-//! - Whoever is in sync already needs no wait, so that fewer replicas are a change of one record.
+//! - A reassignment that lowers the replication factor also waits until every remaining replica is in the ISR. Otherwise it would trade
+//!   in-sync replicas for ones that are down. If they are all in sync already, it completes in one record.
 
 use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 use stream_codec::stored::metadata::PartitionChangeRecord;
-use stream_types::{ErrorCode, NodeId, TopicPartition, Uuid};
+use stream_types::{ErrorCode, NodeId, TopicPartition, Uuid, planted};
 
 use super::leadership::{NO_LEADER, change_of};
 use super::{ApiError, Controller, Decision};
@@ -102,7 +103,7 @@ impl Controller {
         if adding.is_empty() && removing.is_empty() && target == partition.replicas && !partition.is_reassigning() {
             return Ok(None);
         }
-        if let Some(settled) = self.settled(&target, &partition.isr, &adding) {
+        if let Some(settled) = self.settled(&target, &partition.isr, &adding, &removing) {
             self.settle(partition, &settled, &mut record);
             self.note_eligible(topic, partition, &mut record, None);
             return Ok(Some(record.into()));
@@ -126,16 +127,21 @@ impl Controller {
             return false;
         }
         let target = without(&partition.replicas, &partition.removing_replicas);
-        let Some(settled) = self.settled(&target, isr, &partition.adding_replicas) else { return false };
+        let Some(settled) = self.settled(&target, isr, &partition.adding_replicas, &partition.removing_replicas) else {
+            return false;
+        };
         self.settle(partition, &settled, record);
         true
     }
 
-    /// The partition with the replicas of `target` alone, if that is safe: every new one is in sync, and one of them can lead.
-    fn settled(&self, target: &[NodeId], isr: &[NodeId], adding: &[NodeId]) -> Option<Settled> {
+    /// The partition with the replicas of `target` alone, if that is safe: every new one is in sync (all of them, if the replication
+    /// factor goes down), and one of them can lead.
+    fn settled(&self, target: &[NodeId], isr: &[NodeId], adding: &[NodeId], removing: &[NodeId]) -> Option<Settled> {
         let isr: Vec<NodeId> = isr.iter().copied().filter(|member| target.contains(member)).collect();
+        let lowers_factor = removing.len() > adding.len() && !planted::is("reassignment-drops-in-sync-replicas");
+        let required = if lowers_factor { target } else { adding };
         let is_safe =
-            adding.iter().all(|added| isr.contains(added)) && isr.iter().any(|member| self.is_active(*member));
+            required.iter().all(|replica| isr.contains(replica)) && isr.iter().any(|member| self.is_active(*member));
         is_safe.then(|| Settled { replicas: target.to_vec(), isr })
     }
 

@@ -61,6 +61,7 @@ fn in_sync_replicas() {
 #[test]
 fn reassignments() {
     check("reassignments.txt");
+    check("reassignments_to_fewer_replicas.txt");
 }
 
 #[test]
