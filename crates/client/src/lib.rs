@@ -39,6 +39,7 @@ pub use admin::describe_log_dirs::{LogDir, LogDirReplica};
 pub use admin::describe_quorum::{Quorum, QuorumReplica};
 pub use admin::describe_topic_partitions::{DescribedTopic, EligibleReplicas};
 pub use admin::elect_leaders::{Election, ElectionResult};
+pub use admin::health::Finding;
 pub use admin::list_groups::ListedGroup;
 pub use admin::list_offsets::{FoundOffset, FoundOffsets, OffsetSpec};
 pub use admin::list_partition_reassignments::Reassignment;

@@ -33,6 +33,7 @@ mod data_dir;
 mod delegation_tokens;
 mod fetch_sessions;
 mod handlers;
+mod health;
 mod history;
 mod http_access;
 mod maintenance;

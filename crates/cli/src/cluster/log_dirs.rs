@@ -5,11 +5,9 @@ use serde_json::{Value, json};
 use stream_client::{Client, ClientError, ConfigChange, ConfigOperation, ConfigResource, LogDir, LogDirReplica, Topic};
 use stream_types::ErrorCode;
 
-use super::problems::{OFFLINE_PARTITION, of_partitions};
 use crate::confirm::{can_ask, confirm};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
-use crate::moving::Moving;
 use crate::output::{Rows, bytes, print, print_json};
 
 /// How many partitions the question before `--forget` names.
@@ -104,9 +102,13 @@ async fn forget(client: &Client, brokers: &[i32], dir: String, yes: bool, is_jso
 
 /// The partitions that nobody can read now, the first of them by name.
 fn offline(topics: &[Topic]) -> String {
-    let problems =
-        of_partitions(topics, &Moving::new()).into_iter().filter(|problem| problem.kind == OFFLINE_PARTITION);
-    let names: Vec<String> = problems.map(|problem| problem.name).collect();
+    let mut topics: Vec<&Topic> = topics.iter().collect();
+    topics.sort_by_key(|topic| topic.is_internal);
+    let mut names = Vec::new();
+    for topic in topics {
+        let offline = topic.partitions.iter().filter(|partition| partition.leader < 0);
+        names.extend(offline.map(|partition| format!("{}-{}", topic.name, partition.index)));
+    }
     let shown = names.iter().take(SHOWN_MAX).cloned().collect::<Vec<_>>().join(", ");
     match names.len() {
         0 => "no partition".to_owned(),

@@ -1,6 +1,7 @@
 //! `cluster`: one file a command.
 
 mod brokers;
+mod causes;
 mod elect_leaders;
 mod log_dirs;
 mod problems;

@@ -1,31 +1,62 @@
 //! What is wrong with a cluster, each thing by its name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use stream_client::{Client, ClientError, ConfigResource, DescribedCluster, LogDir, Quorum, QuorumReplica, Topic};
+use stream_client::{
+    Client, ClientError, ConfigResource, DescribedCluster, LogDir, Partition, Quorum, QuorumReplica, Topic,
+};
 use stream_types::ErrorCode;
 
 use super::partitions;
 use super::quorum::why_leaderless;
 use crate::error::short_reason;
-use crate::moving::{Moving, is_under_replicated};
-use crate::output::{bytes, list};
+use crate::output::bytes;
 
-/// Something that somebody has to look after.
+/// One cause that an operator has to look after.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Problem {
     /// For scripts: what kind of thing it is.
-    pub(super) kind: &'static str,
-    /// The partition, directory or group.
+    pub(super) kind: String,
+    /// The broker, partition, directory or group.
     pub(super) name: String,
     /// For people, in one line.
     pub(super) message: String,
+    pub(super) explains: Explains,
+    /// The partitions that it affects.
+    pub(super) partitions: BTreeSet<String>,
+    /// A line for each unhealthy state that these are in.
+    pub(super) effects: Vec<String>,
+}
+
+/// Which missing replicas a problem accounts for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Explains {
+    Nothing,
+    /// All of this broker.
+    Broker(i32),
+    /// Those of this broker that the metadata lists as offline.
+    OfflineReplicas(i32),
+}
+
+impl Explains {
+    pub(super) fn replica_of(self, partition: &Partition) -> Option<i32> {
+        match self {
+            Explains::Nothing => None,
+            Explains::Broker(id) => Some(id),
+            Explains::OfflineReplicas(id) => partition.offline.contains(&id).then_some(id),
+        }
+    }
 }
 
 impl Problem {
+    pub(super) fn new(kind: &str, name: String, message: String) -> Problem {
+        let (partitions, effects) = (BTreeSet::new(), Vec::new());
+        Problem { kind: kind.to_owned(), name, message, explains: Explains::Nothing, partitions, effects }
+    }
+
     pub(super) fn as_json(&self) -> Value {
-        json!({"kind": self.kind, "name": self.name, "message": self.message})
+        json!({"kind": self.kind, "name": self.name, "message": self.message, "partitions": self.partitions})
     }
 }
 
@@ -42,10 +73,9 @@ pub(super) fn of_nodes(
     unreached: &BTreeMap<i32, String>,
     quorum: &Result<Quorum, ClientError>,
 ) -> Vec<Problem> {
-    let down = |id: &i32| Problem {
-        kind: "broker-down",
-        name: id.to_string(),
-        message: format!("broker {id} is down, or cannot be reached by the others"),
+    let down = |id: &i32| {
+        let message = format!("broker {id} is down, or cannot be reached by the others: the controller has fenced it");
+        Problem { explains: Explains::Broker(*id), ..Problem::new("broker-down", id.to_string(), message) }
     };
     // First, because nobody else repairs anything then.
     let mut problems: Vec<Problem> = leaderless(quorum).into_iter().collect();
@@ -54,20 +84,30 @@ pub(super) fn of_nodes(
         let led = topics.iter().flat_map(|topic| &topic.partitions).filter(|partition| partition.leader == *id).count();
         let leads = if led == 0 { String::new() } else { format!(", which leads {},", partitions(led)) };
         let message = format!("broker {id}{leads} is not reached: {reason}");
-        Problem { kind: "broker-not-reached", name: id.to_string(), message }
+        Problem { explains: Explains::Broker(*id), ..Problem::new("broker-not-reached", id.to_string(), message) }
     }));
     if cluster.brokers.is_empty() {
         let message = "no broker serves".to_owned();
-        problems.push(Problem { kind: "no-broker", name: String::new(), message });
+        problems.push(Problem::new("no-broker", String::new(), message));
     }
     let Ok(quorum) = quorum else { return problems };
     let newest = quorum.voters.iter().map(|voter| voter.last_fetch_timestamp).max().unwrap_or(-1);
-    let is_silent = |voter: &&QuorumReplica| newest - voter.last_fetch_timestamp > SILENCE_MAX_MS;
     let is_told = |voter: &QuorumReplica| cluster.fenced.contains(&voter.id) || unreached.contains_key(&voter.id);
-    for voter in quorum.voters.iter().filter(is_silent).filter(|voter| !is_told(voter)) {
-        let message = format!("node {} of the metadata quorum does not answer", voter.id);
-        problems.push(Problem { kind: "silent-voter", name: voter.id.to_string(), message });
+    for voter in quorum.voters.iter().filter(|voter| !is_told(voter)) {
+        let id = voter.id;
+        let mut members = quorum.voters.iter().chain(&quorum.observers);
+        if members.any(|other| other.id == id && other.directory_id != voter.directory_id) {
+            let message = format!(
+                "node {id} has a new or restored disk and no vote in the metadata quorum yet: stop no other voter"
+            );
+            problems.push(Problem::new("voter-without-vote", id.to_string(), message));
+        } else if newest - voter.last_fetch_timestamp > SILENCE_MAX_MS {
+            let message = format!("node {id} of the metadata quorum does not answer");
+            problems.push(Problem::new("silent-voter", id.to_string(), message));
+        }
     }
+    // Both disks of a node are voters while one replaces the other.
+    problems.dedup();
     problems
 }
 
@@ -78,31 +118,7 @@ fn leaderless(quorum: &Result<Quorum, ClientError>) -> Option<Problem> {
         _ => return None,
     };
     let message = format!("topics, users and configurations cannot be changed, because {reason}");
-    Some(Problem { kind: "no-quorum-leader", name: String::new(), message })
-}
-
-/// Partitions that have no leader, or too few replicas in sync.
-pub(super) fn of_partitions(topics: &[Topic], moving: &Moving) -> Vec<Problem> {
-    let mut problems = Vec::new();
-    // What people stored comes first.
-    let mut topics: Vec<&Topic> = topics.iter().collect();
-    topics.sort_by_key(|topic| topic.is_internal);
-    for (topic, partition) in topics.into_iter().flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one)))
-    {
-        let name = format!("{}-{}", topic.name, partition.index);
-        let replicas = list(&partition.replicas);
-        if partition.leader < 0 {
-            let message =
-                format!("partition {name} is offline: none of its replicas (on brokers {replicas}) can lead it");
-            problems.push(Problem { kind: OFFLINE_PARTITION, name, message });
-        } else if is_under_replicated(topic, partition, moving) {
-            let in_sync = list(&partition.isr);
-            let message =
-                format!("partition {name} is under-replicated: of brokers {replicas} only {in_sync} are in sync");
-            problems.push(Problem { kind: "under-replicated-partition", name, message });
-        }
-    }
-    problems
+    Some(Problem::new("no-quorum-leader", String::new(), message))
 }
 
 /// The size of each partition's log (bytes).
@@ -124,17 +140,27 @@ fn add_sizes(dirs: &[LogDir], sizes: &mut Sizes) {
     }
 }
 
-/// Log directories of a broker that failed or are full, and the sizes of what is in the others.
-pub(super) async fn of_log_dirs(client: &Client, broker: i32) -> Result<(Vec<Problem>, Sizes), ClientError> {
+/// What a broker says of its log directories.
+#[derive(Debug)]
+pub(super) struct LogDirs {
+    /// Those that failed or are full.
+    pub(super) problems: Vec<Problem>,
+    pub(super) sizes: Sizes,
+    /// Whether it is Hanzo Stream, if its configuration may be read.
+    pub(super) is_hanzo: Option<bool>,
+}
+
+pub(super) async fn of_log_dirs(client: &Client, broker: i32) -> Result<LogDirs, ClientError> {
     let dirs = client.describe_log_dirs(broker).await?;
     let resource = ConfigResource::broker(broker);
     // Other brokers keep no reserve, and not everybody may ask for it.
     let configs = client.describe_configs(&resource, false).await.unwrap_or_default();
+    let is_hanzo = (!configs.is_empty()).then(|| configs.iter().any(|config| config.name.starts_with("hanzo.")));
     let reserve = configs.into_iter().find(|config| config.name == "hanzo.disk.reserve.bytes");
     let reserve = reserve.and_then(|config| config.value?.parse().ok()).unwrap_or(0);
     let mut sizes = Sizes::new();
     add_sizes(&dirs, &mut sizes);
-    Ok((dirs.iter().filter_map(|dir| of_log_dir(broker, dir, reserve)).collect(), sizes))
+    Ok(LogDirs { problems: dirs.iter().filter_map(|dir| of_log_dir(broker, dir, reserve)).collect(), sizes, is_hanzo })
 }
 
 fn of_log_dir(broker: i32, dir: &LogDir, reserve: i64) -> Option<Problem> {
@@ -144,7 +170,10 @@ fn of_log_dir(broker: i32, dir: &LogDir, reserve: i64) -> Option<Problem> {
         let message = format!(
             "log directory {name} of broker {broker} failed or is missing: {reason}; the broker's log says more"
         );
-        return Some(Problem { kind: "failed-log-directory", name, message });
+        return Some(Problem {
+            explains: Explains::OfflineReplicas(broker),
+            ..Problem::new("failed-log-directory", name, message)
+        });
     }
     // -1: the broker does not tell.
     if dir.usable_bytes < 0 || dir.usable_bytes > reserve {
@@ -154,18 +183,19 @@ fn of_log_dir(broker: i32, dir: &LogDir, reserve: i64) -> Option<Problem> {
     let message = format!(
         "log directory {name} of broker {broker} is full, and records are refused: {free} are free, {reserve} are kept in reserve"
     );
-    Some(Problem { kind: "full-log-directory", name, message })
+    let partitions = dir.replicas.iter().map(|replica| format!("{}-{}", replica.topic, replica.partition)).collect();
+    Some(Problem { partitions, ..Problem::new("full-log-directory", name, message) })
 }
 
 #[cfg(test)]
 mod tests {
-    use stream_client::{Broker, Partition, Reassignment};
+    use stream_client::Broker;
     use stream_types::Uuid;
 
     use super::*;
 
     fn names(problems: &[Problem]) -> Vec<(&str, &str)> {
-        problems.iter().map(|problem| (problem.kind, problem.name.as_str())).collect()
+        problems.iter().map(|problem| (problem.kind.as_str(), problem.name.as_str())).collect()
     }
 
     #[test]
@@ -199,27 +229,6 @@ mod tests {
             [("no-quorum-leader", ""), ("broker-down", "3"), ("broker-not-reached", "2"), ("silent-voter", "4")]
         );
         assert!(problems[0].message.ends_with("only node 1 answers, and 3 of 4 voters are needed; start nodes 2,3,4"));
-    }
-
-    #[test]
-    fn partitions_are_named() {
-        let partition = |index, leader, isr: &[i32]| Partition {
-            index,
-            leader,
-            leader_epoch: 0,
-            replicas: vec![1, 2],
-            isr: isr.to_vec(),
-            offline: Vec::new(),
-        };
-        let partitions =
-            vec![partition(0, 1, &[1, 2]), partition(1, 1, &[1]), partition(2, -1, &[2]), partition(3, 1, &[1])];
-        // The last one gets its second replica just now.
-        let (topic, replicas) = ("t".to_owned(), vec![1, 2]);
-        let added = Reassignment { topic, partition: 3, replicas, adding: vec![2], removing: vec![] };
-        let moving = Moving::from([(("t".to_owned(), 3), added)]);
-        let topic = Topic { name: "t".into(), id: Uuid::ZERO, is_internal: false, error_code: 0, partitions };
-        let problems = of_partitions(&[topic], &moving);
-        assert_eq!(names(&problems), [("under-replicated-partition", "t-1"), ("offline-partition", "t-2")]);
     }
 
     #[test]

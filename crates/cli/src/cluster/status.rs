@@ -5,16 +5,18 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value, json};
-use stream_client::{Client, ClientError, DescribedCluster, Topic, wall_millis};
+use stream_client::{Client, ClientError, DescribedCluster, Finding, Topic, wall_millis};
+use stream_types::ErrorCode;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::problems::{Problem, Sizes, of_log_dirs, of_nodes, of_partitions};
+use super::causes::{Reported, add_findings, add_partitions};
+use super::problems::{Problem, Sizes, of_log_dirs, of_nodes};
 use super::unread::about_to_be_deleted;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried, short_reason};
 use crate::moving::{Moving, is_under_replicated, moving};
-use crate::output::{cell, print};
+use crate::output::{cell, list, print};
 use crate::time::parse_duration;
 use crate::watch::{WatchArguments, watch};
 
@@ -59,6 +61,7 @@ struct Status {
     topics: Vec<Topic>,
     moving: Moving,
     problems: Vec<Problem>,
+    reported: Reported,
     /// What could not be looked at, and why.
     unseen: Vec<String>,
 }
@@ -111,27 +114,29 @@ async fn look(client: &Client) -> Result<Status, CliError> {
         topics,
         moving: Moving::new(),
         problems: Vec::new(),
+        reported: Reported::default(),
         unseen: Vec::new(),
     };
-    let (quorum, disks) = tokio::join!(
+    let (quorum, brokers) = tokio::join!(
         timeout_at(deadline, super::quorum::look(client, patience)),
-        look_at_disks(client, &status.cluster, patience),
+        look_at_brokers(client, &status.cluster, patience),
     );
     // Not every broker tells of its quorum; the rest is worth showing.
     let quorum = quorum.unwrap_or_else(|_| Err(silent()));
     status.quorum_leader = quorum.as_ref().ok().map(|quorum| quorum.leader_id).filter(|leader| *leader >= 0);
-    status.problems = of_nodes(&status.cluster, &status.topics, &disks.unreached, &quorum);
-    status.problems.extend(disks.problems);
-    status.unseen = disks.unseen;
+    status.problems = of_nodes(&status.cluster, &status.topics, &brokers.unreached, &quorum);
+    status.problems.extend(brokers.problems);
+    status.reported = add_findings(&mut status.problems, brokers.findings);
+    status.unseen = brokers.unseen;
     if let Err(error) = quorum
         && error.is_unreachable()
     {
         status.unseen.push(unseen("the metadata quorum", &error));
     }
-    if !disks.unreached.is_empty() {
+    if !brokers.unreached.is_empty() {
         status.unseen.push(format!("{UNREAD}: not every broker is reached"));
     } else {
-        let about_to_be_deleted = about_to_be_deleted(client, &status.topics, &disks.sizes, wall_millis());
+        let about_to_be_deleted = about_to_be_deleted(client, &status.topics, &brokers.sizes, wall_millis());
         match timeout_at(deadline, about_to_be_deleted).await {
             Ok(Ok(problems)) => status.problems.extend(problems),
             Ok(Err(error)) => status.unseen.push(unseen(UNREAD, &error)),
@@ -139,16 +144,17 @@ async fn look(client: &Client) -> Result<Status, CliError> {
         }
     }
     status.moving = timeout_at(deadline, moving(client, &status.topics)).await.unwrap_or_default();
-    // Last, because a directory that failed explains many of them.
-    status.problems.extend(of_partitions(&status.topics, &status.moving));
+    add_partitions(&mut status.problems, &status.topics, &status.moving, &status.reported.under_min_isr);
     Ok(status)
 }
 
-/// What brokers tell of their disks.
+/// What brokers report of their disks and their health.
 #[derive(Debug, Default)]
-struct Disks {
+struct Brokers {
     problems: Vec<Problem>,
     sizes: Sizes,
+    /// With the broker that reports each.
+    findings: Vec<(i32, Finding)>,
     /// Brokers that are not reached, and why.
     unreached: BTreeMap<i32, String>,
     /// What could not be looked at, and why.
@@ -156,32 +162,52 @@ struct Disks {
 }
 
 /// Asks all brokers at the same time.
-async fn look_at_disks(client: &Client, cluster: &DescribedCluster, patience: Duration) -> Disks {
+async fn look_at_brokers(client: &Client, cluster: &DescribedCluster, patience: Duration) -> Brokers {
     let mut questions = JoinSet::new();
     for id in cluster.brokers.iter().map(|broker| broker.id) {
         // One client dials one address after the other.
         let client = client.within(patience);
-        // Each of its two questions may take so long.
-        questions.spawn(async move { (id, timeout(patience.mul_f32(1.5), of_log_dirs(&client, id)).await) });
+        questions.spawn(async move {
+            // Each of its two requests may take so long.
+            let dirs = timeout(patience.mul_f32(1.5), of_log_dirs(&client, id)).await;
+            let findings = match &dirs {
+                Ok(Ok(dirs)) if dirs.is_hanzo != Some(false) => findings(&client, id, patience).await,
+                _ => Ok(Vec::new()),
+            };
+            (id, dirs, findings)
+        });
     }
     let mut answers = questions.join_all().await;
-    answers.sort_by_key(|(id, _)| *id);
-    let mut disks = Disks::default();
-    for (id, answer) in answers {
+    answers.sort_by_key(|(id, ..)| *id);
+    let mut brokers = Brokers::default();
+    for (id, answer, findings) in answers {
+        match findings {
+            Ok(findings) => brokers.findings.extend(findings.into_iter().map(|finding| (id, finding))),
+            Err(error) => brokers.unseen.push(unseen(&format!("the health of broker {id}"), &error)),
+        }
         match answer {
-            Ok(Ok((problems, sizes))) => {
-                disks.problems.extend(problems);
-                for (partition, size) in sizes {
-                    let largest = disks.sizes.entry(partition).or_default();
+            Ok(Ok(dirs)) => {
+                brokers.problems.extend(dirs.problems);
+                for (partition, size) in dirs.sizes {
+                    let largest = brokers.sizes.entry(partition).or_default();
                     *largest = size.max(*largest);
                 }
             }
-            Ok(Err(error)) if error.is_unreachable() => drop(disks.unreached.insert(id, short_reason(&error))),
-            Ok(Err(error)) => disks.unseen.push(unseen(&format!("log directories of broker {id}"), &error)),
-            Err(_) => drop(disks.unreached.insert(id, "it does not answer".to_owned())),
+            Ok(Err(error)) if error.is_unreachable() => drop(brokers.unreached.insert(id, short_reason(&error))),
+            Ok(Err(error)) => brokers.unseen.push(unseen(&format!("log directories of broker {id}"), &error)),
+            Err(_) => drop(brokers.unreached.insert(id, "it does not answer".to_owned())),
         }
     }
-    disks
+    brokers
+}
+
+/// The findings of a broker that has just described its log directories, which needs the same permission. An older release has none.
+async fn findings(client: &Client, broker: i32, patience: Duration) -> Result<Vec<Finding>, ClientError> {
+    client.findings(broker, patience * 2 / 3).await.or_else(|error| {
+        let is_unsupported = matches!(error, ClientError::Disconnected { .. })
+            || matches!(error.code(), Some(ErrorCode::InvalidRequest | ErrorCode::ClusterAuthorizationFailed));
+        if is_unsupported { Ok(Vec::new()) } else { Err(error) }
+    })
 }
 
 impl Status {
@@ -216,10 +242,17 @@ impl Status {
             format!("topics      {}", self.topics.len()),
             format!("partitions  {}", self.partition_count()),
         ];
-        lines.extend(self.problems.iter().take(SHOWN_MAX).map(|problem| format!("problem     {}", problem.message)));
+        if !self.cluster.fenced.is_empty() {
+            lines.push(format!("fenced      {}", list(&self.cluster.fenced)));
+        }
+        for problem in self.problems.iter().take(SHOWN_MAX) {
+            lines.push(format!("problem     {}", problem.message));
+            lines.extend(problem.effects.iter().map(|effect| format!("            {effect}")));
+        }
         if self.problems.len() > SHOWN_MAX {
             lines.push(format!("            and {} more; --output json has all", self.problems.len() - SHOWN_MAX));
         }
+        lines.extend(self.reported.notes.iter().map(|note| format!("note        {}", note.message)));
         lines.extend(self.unseen.iter().map(|unseen| format!("not seen    {unseen}")));
         lines.join("\n") + "\n"
     }
@@ -234,8 +267,11 @@ impl Status {
             "partitions": self.partition_count(),
             "under_replicated_partitions": partitions().filter(|(topic, one)| is_under_replicated(topic, one, &self.moving)).count(),
             "offline_partitions": partitions().filter(|(_, one)| one.leader < 0).count(),
+            "under_min_isr_partitions": self.reported.under_min_isr.len(),
+            "fenced_brokers": self.cluster.fenced,
             "healthy": self.problems.is_empty(),
             "problems": self.problems.iter().map(Problem::as_json).collect::<Vec<_>>(),
+            "notes": self.reported.notes.iter().map(Problem::as_json).collect::<Vec<_>>(),
             "not_seen": self.unseen,
         })
     }

@@ -89,7 +89,7 @@ fn problem(group: &str, topic: &str, count: i64) -> Problem {
         "group {group} is about to lose records of topic {topic}: it has not read {count}, and retention will soon delete the oldest; \
          raise retention.ms or retention.bytes of the topic, then let the group catch up"
     );
-    Problem { kind: "group-about-to-lose-records", name: group.to_owned(), message }
+    Problem::new("group-about-to-lose-records", group.to_owned(), message)
 }
 
 impl Log {

@@ -2,7 +2,7 @@
 //!
 //! - What the nodes of a cluster say to each other: messages of the metadata quorum, changes for the active controller, also of who
 //!   decides, and what that knows of the quorum. Not advertised.
-//! - Needs ClusterAction on the cluster.
+//! - Needs ClusterAction on the cluster; the health report for `cluster status` needs Describe.
 //! - Listeners for clients take requests to the schema registry only: a broker that is no controller may lead its topic.
 //! - A change is answered with the entry of the metadata log that holds it: whoever asked waits until it has that entry too.
 
@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use stream_client::Finding;
 use stream_metadata::Command;
 use stream_security::acl::Operation;
 use stream_types::{ErrorCode, NodeId};
@@ -21,6 +22,7 @@ use tokio::time::{sleep, timeout};
 
 use super::request::Request;
 use crate::broker::Broker;
+use crate::health;
 use crate::net::Pending;
 use crate::peers::MessageKind;
 use crate::registry;
@@ -36,6 +38,13 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         Ok(body) => body,
         Err(pending) => return pending,
     };
+    if body.kind == Finding::MESSAGE_KIND {
+        return report_health(broker, request, &body);
+    }
+    from_node(broker, request, body)
+}
+
+fn from_node(broker: &Arc<Broker>, request: &Request, body: NodeMessageRequest) -> Pending {
     if !broker.may_on_cluster(&request.session, Operation::ClusterAction) {
         return request.ready(&refused(ErrorCode::ClusterAuthorizationFailed));
     }
@@ -135,6 +144,27 @@ async fn look_for(broker: Arc<Broker>, node: NodeId) {
         // Its last sockets may be closing.
         sleep(PAUSE).await;
     }
+}
+
+/// Responds to `cluster status` with this broker's findings.
+fn report_health(broker: &Arc<Broker>, request: &Request, body: &NodeMessageRequest) -> Pending {
+    if !broker.may_on_cluster(&request.session, Operation::Describe) {
+        return request.ready(&refused(ErrorCode::ClusterAuthorizationFailed));
+    }
+    let wait_ms = std::str::from_utf8(&body.content).ok().and_then(|text| text.parse::<u64>().ok());
+    let Some(wait_ms) = wait_ms.filter(|_| !request.session.listener.is_controller) else {
+        return request.ready(&refused(ErrorCode::InvalidRequest));
+    };
+    let (broker, responder) = (Arc::clone(broker), request.responder);
+    // The connection begins no other request meanwhile, and every partition is visited off the threads that poll sockets.
+    Pending::beginning(async move {
+        let mut findings = health::inter_broker::findings(&broker, Duration::from_millis(wait_ms)).await;
+        let response = tokio::task::spawn_blocking(move || {
+            findings.extend(health::findings(&broker));
+            NodeMessageResponse { content: Finding::encode_all(&findings), ..NodeMessageResponse::default() }
+        });
+        Pending::Ready(responder.respond(&response.await.unwrap_or_else(|_| refused(ErrorCode::UnknownServerError))))
+    })
 }
 
 /// A broker passes on what its schema registry was asked, and has decided who may.

@@ -1,0 +1,147 @@
+//! What a broker reports about its own health and the cluster's. Not an API of Apache Kafka.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+use stream_types::ErrorCode;
+use stream_wire::api_versions::ApiVersionsRequest;
+use stream_wire::node_message::NodeMessageRequest;
+
+use crate::client::{Client, Target};
+use crate::connection::Connection;
+use crate::error::ClientError;
+
+/// The first ApiVersions in which a client names the node that it means (KIP-1242).
+const IDENTITY_VERSION: i16 = 5;
+
+/// One cause of trouble, or a note for the operator.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Finding {
+    /// For scripts, such as `stuck-coordinator`.
+    pub kind: String,
+    /// The broker, directory or partition. Findings with the same kind and name are one finding.
+    pub name: String,
+    /// One line: what is wrong, and what to do.
+    pub message: String,
+    /// Whether it makes the cluster unhealthy.
+    pub is_problem: bool,
+    /// The partitions that it affects, as `topic-0`.
+    pub partitions: Vec<String>,
+}
+
+impl Finding {
+    /// The kind of NodeMessage that requests findings. Its content is how long the broker may wait for others, in decimal milliseconds.
+    pub const MESSAGE_KIND: i8 = 64;
+    /// Partitions that refuse acks=all. This is an effect: `cluster status` looks for its cause.
+    pub const UNDER_MIN_ISR: &str = "under-min-isr";
+    /// The reporting broker cannot use the inter-broker listener of the broker in `name`.
+    pub const INTER_BROKER_CONNECTION: &str = "inter-broker-connection";
+
+    /// A finding that fails `cluster status --check`.
+    pub fn problem(kind: &str, name: impl Into<String>, message: impl Into<String>) -> Finding {
+        let (kind, name, message) = (kind.to_owned(), name.into(), message.into());
+        Finding { kind, name, message, is_problem: true, partitions: Vec::new() }
+    }
+
+    /// A finding that is only shown.
+    pub fn note(kind: &str, name: impl Into<String>, message: impl Into<String>) -> Finding {
+        Finding { is_problem: false, ..Finding::problem(kind, name, message) }
+    }
+
+    /// Names the partitions that it affects: they are not reported as problems of their own.
+    #[must_use]
+    pub fn with_partitions(mut self, partitions: impl IntoIterator<Item = String>) -> Finding {
+        self.partitions.extend(partitions);
+        self
+    }
+
+    /// The content of a broker's response.
+    pub fn encode_all(findings: &[Finding]) -> Bytes {
+        let encode = |Finding { kind, name, message, is_problem, partitions }: &Finding| json!({"kind": kind, "name": name, "message": message, "is_problem": is_problem, "partitions": partitions});
+        let findings: Vec<Value> = findings.iter().map(encode).collect();
+        Bytes::from(json!({"findings": findings}).to_string())
+    }
+
+    fn decode_all(content: &[u8]) -> Option<Vec<Finding>> {
+        let text = |value: &Value| value.as_str().map(str::to_owned);
+        let decode = |value: &Value| {
+            Some(Finding {
+                kind: text(&value["kind"])?,
+                name: text(&value["name"])?,
+                message: text(&value["message"])?,
+                is_problem: value["is_problem"].as_bool()?,
+                partitions: value["partitions"].as_array()?.iter().map(text).collect::<Option<_>>()?,
+            })
+        };
+        let report: Value = serde_json::from_slice(content).ok()?;
+        report["findings"].as_array()?.iter().map(decode).collect()
+    }
+}
+
+impl Client {
+    /// The findings of one broker, which tries for `probe_wait` to connect to the others.
+    ///
+    /// # Errors
+    /// When it cannot be reached or refuses. Older releases refuse with INVALID_REQUEST or CLUSTER_AUTHORIZATION_FAILED, and Apache Kafka
+    /// closes the connection.
+    pub async fn findings(&self, broker: i32, probe_wait: Duration) -> Result<Vec<Finding>, ClientError> {
+        let connection = self.connection(Target::Node(broker), self.config().timeout).await?;
+        let content = Bytes::from(probe_wait.as_millis().to_string());
+        let content =
+            connection.node_message(-1, Finding::MESSAGE_KIND, content, self.config().request_timeout).await?;
+        Finding::decode_all(&content).ok_or_else(|| ClientError::Refused {
+            what: format!("broker {broker}"),
+            code: ErrorCode::CorruptMessage.code(),
+            message: Some("its health report is malformed".to_owned()),
+        })
+    }
+}
+
+impl Connection {
+    /// Sends a NodeMessage, and returns the content of the response.
+    ///
+    /// # Errors
+    /// As [`Connection::call`], and the error code of the response.
+    pub async fn node_message(
+        &self,
+        sender_id: i32,
+        kind: i8,
+        content: Bytes,
+        wait: Duration,
+    ) -> Result<Bytes, ClientError> {
+        let request = NodeMessageRequest { sender_id, kind, content, ..NodeMessageRequest::default() };
+        let response = self.call(&request, 0, wait).await?;
+        ClientError::check(self.address().to_owned(), response.error_code, None)?;
+        Ok(response.content)
+    }
+
+    /// Whether the other end is this node of this cluster.
+    ///
+    /// # Errors
+    /// As [`Connection::call`].
+    pub async fn is_node(&self, cluster_id: &str, node_id: i32, wait: Duration) -> Result<bool, ClientError> {
+        let request = ApiVersionsRequest {
+            client_software_name: "hanzo-stream".into(),
+            client_software_version: env!("CARGO_PKG_VERSION").into(),
+            cluster_id: Some(cluster_id.into()),
+            node_id,
+        };
+        Ok(self.call(&request, IDENTITY_VERSION, wait).await?.error_code == 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn findings_are_decoded_as_they_were_encoded() {
+        let findings =
+            vec![Finding::problem("a", "1", "bad").with_partitions(["t-0".to_owned()]), Finding::note("b", "", "fine")];
+        assert_eq!(Finding::decode_all(&Finding::encode_all(&findings)), Some(findings));
+        for malformed in ["", "[]", "{}", r#"{"findings": [1]}"#] {
+            assert_eq!(Finding::decode_all(malformed.as_bytes()), None);
+        }
+    }
+}

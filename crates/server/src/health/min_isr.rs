@@ -1,0 +1,33 @@
+//! Partitions that refuse acks=all because their ISR is smaller than `min.insync.replicas`.
+
+use stream_client::Finding;
+use stream_metadata::MetadataImage;
+use stream_metadata::config_def::min_insync_replicas;
+
+use crate::broker::Broker;
+
+/// Those that this broker leads: its own configuration decides what it accepts.
+pub(crate) fn partitions(broker: &Broker, image: &MetadataImage) -> Vec<String> {
+    let mut names = Vec::new();
+    for topic in image.topics().iter() {
+        for (index, partition) in &topic.partitions {
+            // A leader never requires more replicas than the partition has.
+            if partition.leader == Some(broker.node_id())
+                && partition.isr.len() < partition.replicas.len()
+                && partition.isr.len() < min_insync_replicas(image, &broker.static_config, &topic.name)
+            {
+                names.push(format!("{}-{index}", topic.name));
+            }
+        }
+    }
+    names
+}
+
+pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
+    let partitions = partitions(broker, image);
+    if partitions.is_empty() {
+        return Vec::new();
+    }
+    let message = "fewer replicas are in sync than min.insync.replicas requires";
+    vec![Finding::problem(Finding::UNDER_MIN_ISR, "", message).with_partitions(partitions)]
+}

@@ -1,0 +1,23 @@
+//! What this broker reports to `cluster status`: one finding for each cause, one file for each source.
+
+pub(crate) mod inter_broker;
+pub(crate) mod min_isr;
+
+use stream_client::Finding;
+use stream_metadata::MetadataImage;
+
+use crate::broker::Broker;
+
+/// A source reads memory only: a hung disk must not delay the report.
+type Source = fn(&Broker, &MetadataImage) -> Vec<Finding>;
+
+const SOURCES: &[Source] = &[
+    // In the order in which they are shown.
+    min_isr::findings,
+];
+
+/// The findings that need no request to another node.
+pub(crate) fn findings(broker: &Broker) -> Vec<Finding> {
+    let image = broker.image();
+    SOURCES.iter().flat_map(|source| source(broker, &image)).collect()
+}
