@@ -1,20 +1,41 @@
 //! Connections from this broker to the listener that brokers have for each other.
+//!
+//! A broker responds in request order, so each kind of traffic has its own connection. Dialling one delays no other.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use stream_client::{Connection, Security};
 use stream_metadata::MetadataImage;
 use stream_types::NodeId;
-use tokio::sync::Mutex;
+use tokio::sync::OnceCell;
 
 const DIAL_MAX: Duration = Duration::from_secs(2);
 
-/// One connection to each broker that was asked something.
+/// Requests that share a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Traffic {
+    /// The broker's own records, such as dead letters, which wait for their commit.
+    Produce,
+    /// Long polls of `_schemas`.
+    SchemaFetch,
+    /// Registry requests for the leader of `_schemas`.
+    SchemaChange,
+}
+
+/// Connections to other brokers, opened on demand.
 #[derive(Debug, Default)]
 pub(crate) struct BrokerLinks {
-    open: Mutex<BTreeMap<NodeId, (String, Arc<Connection>)>>,
+    links: Mutex<BTreeMap<(NodeId, Traffic), Arc<Link>>>,
+}
+
+/// One attempt to connect. All callers that arrive during the attempt share its result, also a failure.
+#[derive(Debug)]
+struct Link {
+    address: String,
+    dialled: OnceCell<Result<Arc<Connection>, String>>,
 }
 
 impl BrokerLinks {
@@ -26,6 +47,7 @@ impl BrokerLinks {
         &self,
         image: &MetadataImage,
         node: NodeId,
+        traffic: Traffic,
         listener: &str,
         security: &Security,
     ) -> Result<Arc<Connection>, String> {
@@ -35,16 +57,24 @@ impl BrokerLinks {
             true => format!("[{}]:{}", endpoint.host, endpoint.port),
             false => format!("{}:{}", endpoint.host, endpoint.port),
         };
-        let mut open = self.open.lock().await;
-        if let Some((known, connection)) = open.get(&node)
-            && *known == address
-            && connection.is_usable()
+        let link = self.link(node, traffic, address);
+        let dial = || async {
+            let connected = Connection::open(&link.address, "hanzo-stream-broker", security, DIAL_MAX).await;
+            connected.map(Arc::new).map_err(|error| error.to_string())
+        };
+        link.dialled.get_or_init(dial).await.clone()
+    }
+
+    fn link(&self, node: NodeId, traffic: Traffic, address: String) -> Arc<Link> {
+        let mut links = self.links.lock();
+        if let Some(link) = links.get(&(node, traffic))
+            && link.address == address
+            && link.dialled.get().is_none_or(|dialled| dialled.as_ref().is_ok_and(|connection| connection.is_usable()))
         {
-            return Ok(Arc::clone(connection));
+            return Arc::clone(link);
         }
-        let connected = Connection::open(&address, "hanzo-stream-broker", security, DIAL_MAX).await;
-        let connection = Arc::new(connected.map_err(|error| error.to_string())?);
-        open.insert(node, (address, Arc::clone(&connection)));
-        Ok(connection)
+        let link = Arc::new(Link { address, dialled: OnceCell::new() });
+        links.insert((node, traffic), Arc::clone(&link));
+        link
     }
 }

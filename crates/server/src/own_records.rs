@@ -16,6 +16,7 @@ use stream_wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceDat
 use tokio::sync::oneshot;
 
 use crate::broker::Broker;
+use crate::broker_links::Traffic;
 use crate::partitions::{Acks, AppendListener, AppendOutcome, AppendReply, AppendRequest, Partition, WorkerEvent};
 
 /// The newest version that names topics.
@@ -86,7 +87,11 @@ pub(crate) async fn deliver(
         tracing::warn!("broker {leader}, which leads {topic}-{index}, cannot be reached: {problem}");
         ErrorCode::LeaderNotAvailable
     };
-    let connection = broker.links.to(&image, leader, listener, &cluster.broker_security).await.map_err(unreachable)?;
+    let connection = broker
+        .links
+        .to(&image, leader, Traffic::Produce, listener, &cluster.broker_security)
+        .await
+        .map_err(unreachable)?;
     let answered = connection.call(&request, PRODUCE_VERSION, ANSWER_MAX).await;
     let response = answered.map_err(|error| unreachable(error.to_string()))?;
     let outcome = response.responses.first().and_then(|topic| topic.partition_responses.first());

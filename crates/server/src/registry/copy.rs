@@ -10,6 +10,7 @@ use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
 use super::follow::replay_batch;
 use crate::broker::Broker;
+use crate::broker_links::Traffic;
 use crate::schemas::Replayed;
 
 const FETCH_VERSION: i16 = 17;
@@ -64,7 +65,7 @@ async fn fetch(broker: &Broker, topic: Uuid, from: Offset) -> Result<Option<(byt
         ..FetchRequest::default()
     };
     let (listener, security) = (&broker.config.inter_broker_listener_name, &broker.config.cluster.broker_security);
-    let connection = broker.links.to(&image, leader, listener, security).await?;
+    let connection = broker.links.to(&image, leader, Traffic::SchemaFetch, listener, security).await?;
     let response = connection.call(&request, FETCH_VERSION, ANSWER_MAX).await.map_err(|error| error.to_string())?;
     let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
     let data = data.ok_or_else(|| format!("broker {leader} answers error {}", response.error_code))?;

@@ -10,6 +10,7 @@ use stream_wire::node_message::NodeMessageRequest;
 
 use super::{Answered, Reply, change};
 use crate::broker::Broker;
+use crate::broker_links::Traffic;
 use crate::peers::MessageKind;
 
 /// How often a leader is looked for, and the pause in between: an election takes a moment.
@@ -49,7 +50,7 @@ async fn ask(broker: &Broker, leader: NodeId, request: &Request) -> Result<Reply
         ..NodeMessageRequest::default()
     };
     let (listener, security) = (&broker.config.inter_broker_listener_name, &broker.config.cluster.broker_security);
-    let connection = broker.links.to(&image, leader, listener, security).await?;
+    let connection = broker.links.to(&image, leader, Traffic::SchemaChange, listener, security).await?;
     let response = connection.call(&message, 0, ANSWER_MAX).await.map_err(|error| error.to_string())?;
     match ErrorCode::from_code(response.error_code) {
         Some(ErrorCode::None) => serde_json::from_slice(&response.content).map_err(|error| error.to_string()),
