@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use stream_types::{Monotonic, NodeId, Offset, PartitionEpoch, planted};
+use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch, planted};
 
 use crate::leader::{FlushPolicy, Leader};
 use crate::progress::Progress;
@@ -18,6 +18,8 @@ pub struct IsrProposal {
     pub isr: Vec<NodeId>,
     /// Those of them that join, each with the registration in which it has caught up (KIP-903).
     pub joining: Vec<(NodeId, i64)>,
+    /// The epoch of the leader that proposes.
+    pub leader_epoch: LeaderEpoch,
     /// The partition epoch that the proposal rests on.
     pub partition_epoch: PartitionEpoch,
 }
@@ -132,7 +134,12 @@ impl<Token> Leader<Token> {
             return IsrDecision::SyncFirst(self.log_end);
         }
         self.proposed = Some(isr.clone());
-        IsrDecision::Propose(IsrProposal { isr, joining, partition_epoch: self.partition_epoch })
+        IsrDecision::Propose(IsrProposal {
+            isr,
+            joining,
+            leader_epoch: self.epoch,
+            partition_epoch: self.partition_epoch,
+        })
     }
 
     /// Whether enough replicas are in sync to commit anything (`min.insync.replicas`, as far as there are so many replicas): if not,
@@ -226,7 +233,6 @@ impl<Token> Leader<Token> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use stream_types::LeaderEpoch;
 
     const ME: NodeId = NodeId(1);
     const LAG: Duration = Duration::from_secs(10);

@@ -8,11 +8,15 @@
 mod epoch;
 mod follower;
 mod isr;
+mod isr_proposer;
 mod leader;
 mod progress;
 mod purgatory;
+mod repair;
 
 pub use epoch::{EpochEnd, EpochMismatch, check_epoch, diverging, truncation_offset};
 pub use follower::{FetchAnswer, FetchPosition, Follower, FollowerAction};
 pub use isr::{FollowerStatus, IsrDecision, IsrProposal, NotAReplica};
+pub use isr_proposer::{IsrEffects, IsrProposer, PartitionKey};
 pub use leader::{FlushPolicy, Leader, SyncNeed};
+pub use repair::{RepairStep, repair_step};

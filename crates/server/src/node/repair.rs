@@ -1,9 +1,9 @@
-//! Damaged logs are copied anew from another replica: first this broker leaves the in-sync replicas and the leadership, then it gives up what
-//! it has and follows. Where no other replica is in sync, the log stays as it is.
+//! Replicates damaged logs again, in the steps that [`repair_step`] decides.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use stream_replica::{RepairStep, repair_step};
 use tokio::sync::oneshot;
 
 use super::membership::step_aside;
@@ -33,16 +33,15 @@ async fn repair(broker: &Arc<Broker>, partition: &Arc<Partition>) {
     let (image, me) = (broker.image(), broker.node_id());
     let topic = image.topics().by_id(partition.topic_id);
     let Some(assigned) = topic.and_then(|topic| topic.partition(partition.id.partition)) else { return };
-    if assigned.has_all(me) || assigned.leader == Some(me) {
-        if assigned.isr.iter().any(|replica| *replica != me) {
-            step_aside(broker, false, vec![(partition.topic_id, partition.id.partition)]).await;
+    match repair_step(me, assigned.leader, &assigned.isr, &assigned.eligible_leader_replicas) {
+        RepairStep::Wait => {}
+        RepairStep::StepAside => step_aside(broker, false, vec![(partition.topic_id, partition.id.partition)]).await,
+        RepairStep::Discard { leader } => {
+            if begin_anew(broker, partition).await {
+                tracing::info!(partition = %partition.id, "the damaged log is given up, and broker {leader} is copied");
+                broker.replication.begin_anew();
+            }
         }
-        return;
-    }
-    let Some(leader) = assigned.leader else { return };
-    if begin_anew(broker, partition).await {
-        tracing::info!(partition = %partition.id, "the damaged log is given up, and broker {leader} is copied");
-        broker.replication.begin_anew();
     }
 }
 
