@@ -30,9 +30,9 @@ pub use group::reply::{
     FetchedTopic, GroupReply, JoinMember, JoinReply, LeaveReply, LeftMember, ListedGroup, PartitionResult, SyncReply,
     TopicResults,
 };
-pub use load::{Load, LoadError};
+pub use load::{Load, LoadError, LoadId};
 pub use machine::Machine;
 pub use partition::partition_for_group;
 pub use shard::Append;
-pub use shards::{Effects, Replies, ShardLife, Shards};
+pub use shards::{Effects, Leadership, LogState, Notice, OpenLog, Replies, Shards};
 pub use step::{CoordinatorRecord, Step};

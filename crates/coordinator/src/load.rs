@@ -1,6 +1,7 @@
 //! Reading a coordinator's partition into its machine.
 
 use std::collections::HashMap;
+use std::fmt::Display;
 
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchError};
@@ -9,9 +10,20 @@ use thiserror::Error;
 
 use crate::{CoordinatorError, Machine};
 
-/// Why a batch cannot be replayed.
+/// Identifies one load of a shard, and the state that results from it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct LoadId {
+    /// The partition's number.
+    pub shard: i32,
+    pub(crate) number: u64,
+}
+
+/// Why a log cannot be loaded.
 #[derive(Debug, Error)]
 pub enum LoadError {
+    /// The log cannot be read.
+    #[error("{0}")]
+    Read(String),
     /// The batch cannot be read.
     #[error("the batch at offset {offset} cannot be read: {source}")]
     Batch {
@@ -25,29 +37,59 @@ pub enum LoadError {
     Record(#[from] CoordinatorError),
 }
 
-/// A machine that takes in its log.
+/// A machine that is replaying its log.
 #[derive(Debug)]
 pub struct Load<M> {
+    id: LoadId,
     machine: M,
+    next_offset: Offset,
+    end: Offset,
+    error: Option<LoadError>,
     /// Offsets that transactions commit, which Apache Kafka has left here: they count from the end of a transaction on.
     pending: HashMap<ProducerId, Vec<(Offset, Bytes, Option<Bytes>)>>,
     /// Records that it has taken in.
-    pub records: u64,
+    pub(crate) records: u64,
     /// Bytes of their batches.
-    pub bytes: u64,
+    pub(crate) bytes: u64,
 }
 
 impl<M: Machine> Load<M> {
-    /// Begins with a machine that knows nothing.
-    pub fn new(machine: M) -> Load<M> {
-        Load { machine, pending: HashMap::new(), records: 0, bytes: 0 }
+    pub(crate) fn new(id: LoadId, machine: M) -> Load<M> {
+        let (next_offset, end) = (Offset::ZERO, Offset::ZERO);
+        Load { id, machine, next_offset, end, error: None, pending: HashMap::new(), records: 0, bytes: 0 }
     }
 
-    /// Takes in the next batch of the log.
-    ///
-    /// # Errors
-    /// When it cannot be read; the machine is of no use then.
-    pub fn replay(&mut self, batch: &Batch) -> Result<(), LoadError> {
+    /// Which load this is.
+    pub fn id(&self) -> LoadId {
+        self.id
+    }
+
+    /// Replays one chunk of the log. `read_from` returns batches from an offset on, and none only at the log's end.
+    pub fn read<E: Display>(&mut self, read_from: impl FnOnce(Offset) -> Result<Vec<Batch>, E>) {
+        match read_from(self.next_offset) {
+            Ok(batches) => {
+                // Compaction may have removed the last records.
+                self.next_offset = batches.last().map_or(self.end, |last| last.header().next_offset());
+                self.error = batches.iter().try_for_each(|batch| self.replay(batch)).err();
+            }
+            Err(error) => self.error = Some(LoadError::Read(error.to_string())),
+        }
+    }
+
+    pub(crate) fn set_range(&mut self, log_start: Offset, log_end: Offset) {
+        self.next_offset = self.next_offset.max(log_start);
+        self.end = log_end;
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        self.next_offset >= self.end
+    }
+
+    pub(crate) fn take_error(&mut self) -> Option<LoadError> {
+        self.error.take()
+    }
+
+    fn replay(&mut self, batch: &Batch) -> Result<(), LoadError> {
         let header = batch.header();
         let (attributes, producer, base) = (header.attributes, header.producer_id, header.base_offset);
         self.bytes += batch.bytes().len() as u64;
@@ -72,7 +114,7 @@ impl<M: Machine> Load<M> {
     }
 
     /// The machine, once the whole log is replayed.
-    pub fn finish(self) -> M {
+    pub(crate) fn finish(self) -> M {
         self.machine
     }
 }

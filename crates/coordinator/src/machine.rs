@@ -34,9 +34,9 @@ pub trait Machine {
     /// When there is something to do next.
     fn next_deadline(&self) -> Option<Monotonic>;
 
-    /// From now on no record is proposed whose key and value take more than `bytes`.
+    /// From now on the machine rejects a command if one record, or all records of an atomic step, would take more than `bytes`.
     fn limit_records(&mut self, bytes: usize);
 
     /// Whether the reply tells only of what no record holds, so that it may leave before anything is committed.
-    fn is_free(reply: &Self::Reply) -> bool;
+    fn can_reply_before_commit(reply: &Self::Reply) -> bool;
 }

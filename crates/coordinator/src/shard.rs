@@ -13,14 +13,16 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use stream_codec::batch::BatchBuilder;
-use stream_types::{Monotonic, Now, Offset, planted};
+use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, Offset, planted};
 
-use crate::{CoordinatorRecord, Machine, Step};
+use crate::{CoordinatorRecord, Machine, Replies, Step};
 
 /// Records of one append, about (bytes); what is above goes with the next one.
 const APPEND_BYTES_MAX: usize = 512 * 1024;
 /// What a batch and a record in it take beside keys and values, at most.
 const BATCH_OVERHEAD_BYTES: usize = 128;
+/// What each further record takes beside its key and value, at most.
+const RECORD_OVERHEAD_BYTES: usize = 24;
 
 /// Records for the log, as one batch: a crash leaves all of them or none.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,6 +31,8 @@ pub struct Append {
     pub batch: Bytes,
     /// Where the log ends after it, if nobody else has written to the partition.
     pub end: Offset,
+    /// The partition must reject the batch unless it leads in this epoch.
+    pub leader_epoch: LeaderEpoch,
 }
 
 #[derive(Debug)]
@@ -45,14 +49,18 @@ pub(crate) struct Shard<M: Machine> {
     machine: M,
     committed: Offset,
     next_offset: Offset,
-    /// Proposed and replayed, not yet handed to the log.
-    queue: VecDeque<CoordinatorRecord>,
+    /// Proposed and replayed, not yet handed to the log. The records of one element go into one batch.
+    queue: VecDeque<Vec<CoordinatorRecord>>,
+    /// The offset of the first record in the queue.
+    queue_start: Offset,
     /// Base offset of the append that the log has not placed yet.
     in_flight: Option<Offset>,
     parked: VecDeque<Parked<M::Token, M::Reply>>,
     /// May leave now.
-    free: Vec<(M::Token, M::Reply)>,
+    ready: Replies<M>,
     batch_bytes_max: usize,
+    /// A step was rejected after the machine had changed its soft state for it: the shard must be loaded again.
+    is_poisoned: bool,
 }
 
 impl<M: Machine> Shard<M> {
@@ -64,9 +72,11 @@ impl<M: Machine> Shard<M> {
             committed: end,
             next_offset: end,
             queue: VecDeque::new(),
+            queue_start: end,
             in_flight: None,
             parked: VecDeque::new(),
-            free: Vec::new(),
+            ready: Vec::new(),
+            is_poisoned: false,
             batch_bytes_max: usize::MAX,
         };
         shard.limit_batches(batch_bytes_max);
@@ -81,8 +91,8 @@ impl<M: Machine> Shard<M> {
 
     /// The largest batch that the log takes now (bytes).
     pub(crate) fn limit_batches(&mut self, bytes: usize) {
-        self.batch_bytes_max = bytes.saturating_sub(BATCH_OVERHEAD_BYTES);
         if !planted::is("groups-write-what-does-not-fit") {
+            self.batch_bytes_max = bytes.saturating_sub(BATCH_OVERHEAD_BYTES);
             self.machine.limit_records(self.batch_bytes_max);
         }
     }
@@ -92,17 +102,26 @@ impl<M: Machine> Shard<M> {
     }
 
     pub(crate) fn handle(&mut self, now: Now, command: M::Command, token: M::Token) {
+        if self.is_poisoned {
+            return self.ready.push((token, Err(ErrorCode::NotCoordinator)));
+        }
         let step = self.machine.handle(now, command, token);
         self.take(step);
     }
 
     pub(crate) fn tick(&mut self, now: Now) {
-        let step = self.machine.tick(now);
-        self.take(step);
+        if !self.is_poisoned {
+            let step = self.machine.tick(now);
+            self.take(step);
+        }
     }
 
-    /// Goes on with an empty machine: whoever waits for others is forgotten, and what is on its way to the log is still answered.
-    pub(crate) fn send_away(&mut self, empty: M) {
+    pub(crate) fn is_poisoned(&self) -> bool {
+        self.is_poisoned
+    }
+
+    /// Drops the machine and the tokens that it holds. Replies that wait for a commit are kept.
+    pub(crate) fn replace_machine(&mut self, empty: M) {
         self.machine = empty;
     }
 
@@ -114,17 +133,27 @@ impl<M: Machine> Shard<M> {
     /// Makes a step's records part of the state, and parks its replies until all that was proposed before them is committed,
     /// reads included.
     fn take(&mut self, step: Step<M::Token, M::Reply>) {
-        for record in step.records {
+        if step.is_atomic && encoded_size(&step.records).saturating_sub(RECORD_OVERHEAD_BYTES) > self.batch_bytes_max {
+            self.is_poisoned = true;
+            // Kafka's coordinators return the same code for a batch that is too large.
+            self.ready.extend(step.replies.into_iter().map(|(token, _)| (token, Err(ErrorCode::UnknownServerError))));
+            return;
+        }
+        for record in &step.records {
             self.machine
                 .replay(self.next_offset, &record.key, record.value.as_ref())
                 .expect("a machine can read the record it has just made");
             self.next_offset = self.next_offset.plus(1);
-            self.queue.push_back(record);
+        }
+        if !step.is_atomic {
+            self.queue.extend(step.records.into_iter().map(|record| vec![record]));
+        } else if !step.records.is_empty() {
+            self.queue.push_back(step.records);
         }
         for (token, reply) in step.replies {
             let is_early = planted::is("groups-are-answered-before-the-commit");
-            if self.next_offset <= self.committed || M::is_free(&reply) || is_early {
-                self.free.push((token, reply));
+            if self.next_offset <= self.committed || M::can_reply_before_commit(&reply) || is_early {
+                self.ready.push((token, Ok(reply)));
             } else {
                 self.parked.push_back(Parked { after: self.next_offset, token, reply });
             }
@@ -132,30 +161,34 @@ impl<M: Machine> Shard<M> {
     }
 
     /// Replies that may leave now.
-    pub(crate) fn take_free(&mut self) -> Vec<(M::Token, M::Reply)> {
-        std::mem::take(&mut self.free)
+    pub(crate) fn take_replies(&mut self) -> Replies<M> {
+        std::mem::take(&mut self.ready)
     }
 
     /// The next piece of the queue, unless an append is under way.
-    pub(crate) fn next_append(&mut self, now: Now) -> Option<Append> {
+    pub(crate) fn next_append(&mut self, now: Now, leader_epoch: LeaderEpoch) -> Option<Append> {
         if self.in_flight.is_some() || self.queue.is_empty() {
             return None;
         }
-        let base_offset = self.next_offset.plus(-(self.queue.len() as i64));
+        let base_offset = self.queue_start;
         let mut builder = BatchBuilder::new();
-        while let Some(record) = self.queue.front() {
-            // Records that fit may not fit together.
-            let is_full = builder.size() >= APPEND_BYTES_MAX || builder.size() + record.size() > self.batch_bytes_max;
+        while let Some(records) = self.queue.front() {
+            // Steps that fit may not fit together.
+            let is_full =
+                builder.size() >= APPEND_BYTES_MAX || builder.size() + encoded_size(records) > self.batch_bytes_max;
             if is_full && builder.record_count() > 0 {
                 break;
             }
-            builder.push(now.wall.0, Some(&record.key), record.value.as_deref(), &[]);
+            for record in records {
+                builder.push(now.wall.0, Some(&record.key), record.value.as_deref(), &[]);
+            }
             self.queue.pop_front();
         }
         let end = base_offset.plus(i64::from(builder.record_count()));
         let batch = builder.build().expect("so few bytes make a batch");
         self.in_flight = Some(base_offset);
-        Some(Append { batch, end })
+        self.queue_start = end;
+        Some(Append { batch, end, leader_epoch })
     }
 
     /// The log placed the append that was under way; whether where it has to be.
@@ -168,7 +201,12 @@ impl<M: Machine> Shard<M> {
         assert!(end <= self.next_offset, "only what this shard proposed can be committed");
         self.committed = self.committed.max(end);
         while let Some(parked) = self.parked.pop_front_if(|parked| parked.after <= self.committed) {
-            self.free.push((parked.token, parked.reply));
+            self.ready.push((parked.token, Ok(parked.reply)));
         }
     }
+}
+
+/// What records take in a batch, at most (bytes).
+fn encoded_size(records: &[CoordinatorRecord]) -> usize {
+    records.iter().map(|record| record.size() + RECORD_OVERHEAD_BYTES).sum()
 }

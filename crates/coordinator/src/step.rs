@@ -32,12 +32,14 @@ pub struct Step<Token, Reply = GroupReply> {
     pub records: Vec<CoordinatorRecord>,
     /// To answer once the records are committed.
     pub replies: Vec<(Token, Reply)>,
+    /// Whether the records go into one batch, so that a crash keeps all or none. Bulk deletions opt out.
+    pub is_atomic: bool,
 }
 
 impl<Token, Reply> Step<Token, Reply> {
     /// Nothing to do.
     pub fn new() -> Self {
-        Step { records: Vec::new(), replies: Vec::new() }
+        Step { records: Vec::new(), replies: Vec::new(), is_atomic: true }
     }
 
     /// Whether there is nothing to do.

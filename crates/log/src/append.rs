@@ -66,6 +66,7 @@ impl Log {
     ) -> Vec<Result<Appended, AppendError>> {
         let mut answers = Vec::with_capacity(batches.len());
         let mut group = Group::new(self.log_end(), self.reader.log_start());
+        let mut failure = None;
         for batch in batches {
             let size = batch.size() as u64;
             if size > self.config.segment_bytes_max {
@@ -75,7 +76,12 @@ impl Log {
             }
             let last_offset = group.next_offset.plus(i64::from(batch.header.last_offset_delta));
             if !group.has_room(size, last_offset, self.config.segment_bytes_max) {
-                self.append_group(&mut group, now.wall, &mut answers);
+                failure = self.append_group(&mut group, now.wall, &mut answers).or(failure);
+            }
+            if let Some(error) = failure.as_ref().filter(|_| batch.header.has_producer_id()) {
+                // It must not overtake a batch of its producer that could not be written.
+                answers.push(Err(error.clone()));
+                continue;
             }
             let index = answers.len();
             let producer_id = batch.header.producer_id;
@@ -201,10 +207,15 @@ impl Log {
     }
 
     /// Writes a group and empties it; if that fails, the error is the answer to all of its batches, and to those that were judged by them.
-    fn append_group(&mut self, group: &mut Group, now: WallMillis, answers: &mut [Result<Appended, AppendError>]) {
+    fn append_group(
+        &mut self,
+        group: &mut Group,
+        now: WallMillis,
+        answers: &mut [Result<Appended, AppendError>],
+    ) -> Option<AppendError> {
         let written = self.write_group(group, now);
         let done = std::mem::replace(group, Group::new(self.log_end(), group.log_start));
-        if let Err(error) = written {
+        if let Err(error) = &written {
             let placed = done.batches.iter().map(|placed| placed.index);
             for index in placed.chain(done.judged) {
                 if let Some(answer) = answers.get_mut(index) {
@@ -212,6 +223,7 @@ impl Log {
                 }
             }
         }
+        written.err()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use stream_codec::batch::BatchHeader;
 use stream_log::{AppendError, AppendOrigin, Appended, CheckedBatch};
-use stream_types::{Now, planted};
+use stream_types::{ErrorCode, LeaderEpoch, Now, planted};
 
 use crate::replica::{Effects, Writer};
 use crate::role::answers;
@@ -15,6 +15,8 @@ pub struct Append<Token> {
     pub batch: CheckedBatch,
     /// When it is answered.
     pub acks: Acks,
+    /// A coordinator's epoch: the batch is rejected unless the replica leads in it.
+    pub leader_epoch: Option<LeaderEpoch>,
     /// Whom to answer.
     pub token: Token,
 }
@@ -44,6 +46,8 @@ pub type Outcome = Result<Appended, Refusal>;
 pub enum Refusal {
     /// The log does not take it.
     Log(AppendError),
+    /// An earlier batch of the producer got a retriable error and is still missing. This batch gets the given retriable error.
+    EarlierBatchRejected(ErrorCode),
     /// The log is not open.
     NotOpen,
     /// Another broker leads the partition, since before the batch was committed.
@@ -73,11 +77,7 @@ impl<Token: Appender> Writer<'_, Token> {
         let leading =
             self.replica.standing.lock().leader().map(|leader| (leader.epoch(), leader.has_enough_replicas()));
         let (Some(log), Some((epoch, has_enough_replicas))) = (self.log.as_mut(), leading) else {
-            let refusal = match self.log.is_some() {
-                true if self.replica.is_offline() => Refusal::Offline,
-                true => Refusal::NotLeader,
-                false => Refusal::NotOpen,
-            };
+            let refusal = if self.log.is_some() { self.replica.not_leading() } else { Refusal::NotOpen };
             let mut gaps = self.replica.gaps.lock();
             appends.iter().for_each(|append| gaps.note(now.monotonic, append.batch.header(), &refusal));
             effects.replies = appends.into_iter().map(|append| (append.token, Err(refusal.clone()))).collect();
@@ -85,14 +85,20 @@ impl<Token: Appender> Writer<'_, Token> {
         };
         let mut gaps = self.replica.gaps.lock();
         let (mut batches, mut waiting) = (Vec::with_capacity(appends.len()), Vec::with_capacity(appends.len()));
-        for Append { batch, acks, token } in appends {
-            if let Some(refusal) = gaps.refusal(now.monotonic, batch.header(), log) {
+        let reader = log.reader();
+        for Append { batch, acks, leader_epoch, token } in appends {
+            let header = batch.header();
+            let next_sequence = || reader.next_sequence(header.producer_id, header.producer_epoch);
+            let refusal = if leader_epoch.is_some_and(|expected| expected != epoch) {
+                Some(Refusal::NotLeader)
+            } else if acks == Acks::All && !has_enough_replicas {
+                gaps.note(now.monotonic, header, &Refusal::TooFewReplicas);
+                Some(Refusal::TooFewReplicas)
+            } else {
+                gaps.check(now.monotonic, header, next_sequence).err().map(Refusal::EarlierBatchRejected)
+            };
+            if let Some(refusal) = refusal {
                 effects.replies.push((token, Err(refusal)));
-                continue;
-            }
-            if acks == Acks::All && !has_enough_replicas {
-                gaps.note(now.monotonic, batch.header(), &Refusal::TooFewReplicas);
-                effects.replies.push((token, Err(Refusal::TooFewReplicas)));
                 continue;
             }
             waiting.push((acks, token, *batch.header()));
@@ -100,7 +106,7 @@ impl<Token: Appender> Writer<'_, Token> {
         }
         drop(gaps);
         let results = log.append_as_leader(now, epoch, batches, origin);
-        let log_end = log.reader().log_end();
+        let log_end = reader.log_end();
         assert!(results.len() == waiting.len(), "every batch has its own result");
         let mut standing = self.replica.standing.lock();
         let leader = standing.leader().expect("roles change while nobody writes");
@@ -109,10 +115,11 @@ impl<Token: Appender> Writer<'_, Token> {
             committed.extend(leader.synced(log_end));
         }
         for (result, (acks, token, header)) in results.into_iter().zip(waiting) {
-            let appended = match result {
+            let appended = match result.map_err(Refusal::Log) {
                 Ok(appended) => appended,
-                Err(error) => {
-                    effects.replies.push((token, Err(Refusal::Log(error))));
+                Err(refusal) => {
+                    self.replica.gaps.lock().note(now.monotonic, &header, &refusal);
+                    effects.replies.push((token, Err(refusal)));
                     continue;
                 }
             };

@@ -1,103 +1,153 @@
-//! Batches that were refused only for now, and what their producers had sent behind them.
+//! Batches that got a retriable error, and the batches that their producers had already sent behind them.
 //!
-//! An idempotent producer has several requests on their way. When the first is refused because too few replicas are in sync, there may be
-//! enough by the time the second comes. Apache Kafka answers OUT_OF_ORDER_SEQUENCE_NUMBER then, and clients begin a new epoch: whatever
-//! they do not know to be stored, in other partitions too, they send again under new numbers, and it may be there twice. Here the second
-//! is refused like the first, and both come again in their order.
+//! An idempotent producer has several batches in flight, and the cause of an error can pass between two of them. If the log does not
+//! know the producer, it would accept the second batch, and the first would be lost. If it does, it would return
+//! OUT_OF_ORDER_SEQUENCE_NUMBER; clients then bump their epoch and resend what may already be stored. So the second batch gets a
+//! retriable error too, and the producer retries both in order.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stream_codec::batch::BatchHeader;
-use stream_log::Log;
-use stream_types::{Monotonic, ProducerEpoch, ProducerId, Sequence, planted};
+use stream_log::AppendError;
+use stream_types::{ErrorCode, Monotonic, ProducerEpoch, ProducerId, Sequence, planted};
 
 use crate::append::Refusal;
 
-/// How long a refused batch is expected: what was sent behind it has come by then.
-const EXPECTED_FOR: Duration = Duration::from_secs(5);
-/// Producers whose refused batches are remembered; of others clients are told what Kafka tells them.
-const GAPS_MAX: usize = 100;
+/// How long a retry is awaited: longer than the next batch can wait for its dead letters, shorter than clients' delivery timeouts.
+const RETRY_WAIT: Duration = Duration::from_secs(60);
+/// How often expired gaps are removed.
+pub(crate) const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// Producers whose rejected batches one table remembers.
+pub(crate) const GAPS_MAX: usize = 10_000;
 
-#[derive(Debug)]
-struct Gap {
-    producer_id: ProducerId,
-    epoch: ProducerEpoch,
-    /// What the first refused batch begins with.
+/// The sequence numbers `first..end` of one producer, which it has to send again.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Gap {
     first: Sequence,
-    /// What comes after the last.
     end: Sequence,
-    refusal: Refusal,
-    until: Monotonic,
+    /// The error for later batches.
+    error: ErrorCode,
+    pub(crate) until: Monotonic,
 }
 
 impl Gap {
-    fn is_of(&self, header: &BatchHeader) -> bool {
-        (self.producer_id, self.epoch) == (header.producer_id, header.producer_epoch)
+    pub(crate) fn new(now: Monotonic, header: &BatchHeader, error: ErrorCode) -> Gap {
+        Gap { first: header.base_sequence, end: header.last_sequence().plus(1), error, until: now.plus(RETRY_WAIT) }
     }
 
-    fn extend_to(&mut self, header: &BatchHeader) {
-        let end = header.last_sequence().plus(1);
-        if is_after(end, self.end) {
-            self.end = end;
+    pub(crate) fn merge(&mut self, other: Gap) {
+        if !is_after(other.first, self.first) {
+            (self.first, self.error) = (other.first, other.error);
+        }
+        if is_after(other.end, self.end) {
+            self.end = other.end;
+        }
+        self.until = self.until.max(other.until);
+    }
+}
+
+/// The gaps of one partition.
+#[derive(Debug, Default)]
+pub(crate) struct Gaps {
+    gaps: BTreeMap<(ProducerId, ProducerEpoch), Gap>,
+    next_sweep: Monotonic,
+    /// The table was full. Until this time every producer that the log does not know must begin at sequence 0.
+    overflow_until: Monotonic,
+}
+
+impl Gaps {
+    /// Records that the replica has rejected a batch.
+    pub(crate) fn note(&mut self, now: Monotonic, header: &BatchHeader, refusal: &Refusal) {
+        let error = match refusal {
+            Refusal::EarlierBatchRejected(error) => *error,
+            Refusal::TooFewReplicas | Refusal::TooFewReplicasLeft => ErrorCode::NotEnoughReplicas,
+            Refusal::Offline
+            | Refusal::Log(AppendError::NoSpace(_) | AppendError::Offline { .. } | AppendError::Damaged { .. }) => {
+                ErrorCode::KafkaStorageError
+            }
+            Refusal::NotOpen
+            | Refusal::NotLeader
+            | Refusal::Log(AppendError::OffsetGoesBack { .. } | AppendError::EpochGoesBack { .. }) => {
+                ErrorCode::NotLeaderOrFollower
+            }
+            Refusal::Log(_) | Refusal::Deleted => return,
+        };
+        self.insert(now, header, Gap::new(now, header, error));
+    }
+
+    /// Adds a gap of the producer of `header`.
+    pub(crate) fn insert(&mut self, now: Monotonic, header: &BatchHeader, gap: Gap) {
+        if !header.has_producer_id() || planted::is("a-refused-batch-is-not-missed") {
+            return;
+        }
+        self.sweep(now);
+        let has_room = self.gaps.len() < GAPS_MAX;
+        match self.gaps.get_mut(&key(header)) {
+            Some(known) => known.merge(gap),
+            None if has_room => _ = self.gaps.insert(key(header), gap),
+            None => self.overflow_until = gap.until,
         }
     }
+
+    /// The batch was rejected for good, so later batches do not wait for it.
+    pub(crate) fn abandon(&mut self, header: &BatchHeader) {
+        if let Some(gap) = self.gaps.get_mut(&key(header)).filter(|gap| gap.first == header.base_sequence) {
+            gap.first = header.last_sequence().plus(1);
+        }
+    }
+
+    /// Checks a batch that is about to be appended. `next_sequence` is what the log expects, if it knows the producer.
+    ///
+    /// # Errors
+    /// A retriable error if the batch would overtake a rejected one.
+    pub(crate) fn check(
+        &mut self,
+        now: Monotonic,
+        header: &BatchHeader,
+        next_sequence: impl FnOnce() -> Option<Sequence>,
+    ) -> Result<(), ErrorCode> {
+        self.sweep(now);
+        let Some(gap) = self.gaps.get_mut(&key(header)) else {
+            let may_overtake =
+                now < self.overflow_until && header.has_producer_id() && header.base_sequence != Sequence(0);
+            return if may_overtake && next_sequence().is_none() { Err(ErrorCode::KafkaStorageError) } else { Ok(()) };
+        };
+        // A rejected batch may have been a duplicate, or another leader may have stored its retry.
+        if let Some(next) = next_sequence().filter(|next| is_after(*next, gap.first)) {
+            gap.first = next;
+        }
+        if !is_after(gap.end, gap.first) {
+            self.gaps.remove(&key(header));
+        } else if is_after(header.base_sequence, gap.first) {
+            let later = Gap::new(now, header, gap.error);
+            // Retries do not prolong the wait: the producer may have given up on the missing batch.
+            if is_after(later.end, gap.end) {
+                gap.merge(later);
+            }
+            return Err(gap.error);
+        } else if header.base_sequence == gap.first {
+            gap.first = header.last_sequence().plus(1);
+        }
+        Ok(())
+    }
+
+    fn sweep(&mut self, now: Monotonic) {
+        if now >= self.next_sweep {
+            self.gaps.retain(|_, gap| gap.until > now);
+            self.next_sweep = now.plus(SWEEP_INTERVAL);
+        }
+    }
+}
+
+fn key(header: &BatchHeader) -> (ProducerId, ProducerEpoch) {
+    (header.producer_id, header.producer_epoch)
 }
 
 /// Sequences begin again at 0 after the largest.
 fn is_after(one: Sequence, other: Sequence) -> bool {
     let distance = one.0.wrapping_sub(other.0) & i32::MAX;
     distance != 0 && distance < i32::MAX / 2
-}
-
-/// What is missing in one log.
-#[derive(Debug, Default)]
-pub(crate) struct Gaps {
-    gaps: Vec<Gap>,
-}
-
-impl Gaps {
-    /// Notes that a batch was refused, and its producer will send it again.
-    pub(crate) fn note(&mut self, now: Monotonic, header: &BatchHeader, refusal: &Refusal) {
-        if !header.has_producer_id() || planted::is("a-refused-batch-is-not-missed") {
-            return;
-        }
-        self.gaps.retain(|gap| gap.until > now);
-        let BatchHeader { producer_id, producer_epoch: epoch, base_sequence: first, .. } = *header;
-        let until = now.plus(EXPECTED_FOR);
-        if let Some(gap) = self.gaps.iter_mut().find(|gap| gap.is_of(header)) {
-            if is_after(gap.first, first) {
-                gap.first = first;
-            }
-            gap.until = until;
-            gap.extend_to(header);
-        } else if self.gaps.len() < GAPS_MAX {
-            let (end, refusal) = (header.last_sequence().plus(1), refusal.clone());
-            self.gaps.push(Gap { producer_id, epoch, first, end, refusal, until });
-        }
-    }
-
-    /// Why a batch has to come again: one that was sent before it was refused, and is still missing. Other batches will be appended.
-    pub(crate) fn refusal(&mut self, now: Monotonic, header: &BatchHeader, log: &Log) -> Option<Refusal> {
-        let at = self.gaps.iter().position(|gap| gap.is_of(header))?;
-        let gap = &mut self.gaps[at];
-        // Some of what was refused may have been there already.
-        let next = log.reader().next_sequence(gap.producer_id, gap.epoch);
-        if let Some(next) = next.filter(|next| is_after(*next, gap.first)) {
-            gap.first = next;
-        }
-        if gap.until <= now || !is_after(gap.end, gap.first) {
-            self.gaps.swap_remove(at);
-            return None;
-        }
-        if is_after(header.base_sequence, gap.first) {
-            gap.extend_to(header);
-            return Some(gap.refusal.clone());
-        }
-        if header.base_sequence == gap.first {
-            gap.first = header.last_sequence().plus(1);
-        }
-        None
-    }
 }
 
 #[cfg(test)]
@@ -114,18 +164,50 @@ mod tests {
         BatchHeader::parse(&builder.build().expect("a small record makes a batch")).expect("it was just made")
     }
 
+    fn passes(gaps: &mut Gaps, seconds: u64, producer_id: i64, sequence: i32) -> bool {
+        gaps.check(Monotonic::from_millis(seconds * 1000), &header(producer_id, sequence), || None).is_ok()
+    }
+
     #[test]
     fn the_first_that_is_missing_is_remembered_of_each_producer() {
         let mut gaps = Gaps::default();
         let mut noted = |now: u64, producer_id: i64, sequence: i32| {
             gaps.note(Monotonic::from_millis(now), &header(producer_id, sequence), &Refusal::NotOpen);
-            gaps.gaps.iter().map(|gap| (gap.producer_id.0, gap.first.0, gap.end.0)).collect::<Vec<_>>()
+            gaps.gaps.iter().map(|((id, _), gap)| (id.0, gap.first.0, gap.end.0)).collect::<Vec<_>>()
         };
         assert_eq!(noted(0, 7, i32::MAX), [(7, i32::MAX, 0)]);
         assert_eq!(noted(1, 7, 0), [(7, i32::MAX, 1)], "0 comes after the largest");
         assert_eq!(noted(2, 8, 5), [(7, i32::MAX, 1), (8, 5, 6)]);
         assert_eq!(noted(3, 7, i32::MAX - 1), [(7, i32::MAX - 1, 1), (8, 5, 6)]);
-        assert_eq!(noted(5_002, 9, 1), [(7, i32::MAX - 1, 1), (9, 1, 2)], "nobody sends the other again");
-        assert_eq!(noted(5_002, -1, -1).len(), 2, "no idempotent producer");
+        assert_eq!(noted(60_002, 9, 1), [(7, i32::MAX - 1, 1), (9, 1, 2)], "the other was not retried");
+        assert_eq!(noted(60_002, -1, -1).len(), 2, "no idempotent producer");
+    }
+
+    #[test]
+    fn delayed_batches_do_not_overtake_and_a_producer_that_gave_up_continues() {
+        let mut gaps = Gaps::default();
+        gaps.note(Monotonic::default(), &header(7, 0), &Refusal::NotLeader);
+        assert!(!passes(&mut gaps, 50, 7, 1));
+        assert!(!passes(&mut gaps, 100, 7, 2));
+        assert!(!passes(&mut gaps, 150, 7, 1));
+        assert!(passes(&mut gaps, 160, 7, 1));
+    }
+
+    #[test]
+    fn a_batch_that_is_rejected_for_good_is_not_awaited() {
+        let mut gaps = Gaps::default();
+        gaps.note(Monotonic::default(), &header(7, 0), &Refusal::NotLeader);
+        gaps.abandon(&header(7, 0));
+        assert!(passes(&mut gaps, 0, 7, 1));
+    }
+
+    #[test]
+    fn a_full_table_lets_no_new_producer_overtake() {
+        let (mut gaps, last) = (Gaps::default(), GAPS_MAX as i64);
+        (0..=last).for_each(|id| gaps.note(Monotonic::default(), &header(id, 0), &Refusal::NotLeader));
+        assert_eq!(gaps.gaps.len(), GAPS_MAX);
+        assert!(!passes(&mut gaps, 1, last, 1));
+        assert!(passes(&mut gaps, 1, last, 0));
+        assert!(passes(&mut gaps, 1, -1, -1));
     }
 }

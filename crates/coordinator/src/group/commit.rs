@@ -5,6 +5,7 @@
 //! - A generation of a group that is not there is ILLEGAL_GENERATION at every version: Kafka answers
 //!   GROUP_ID_NOT_FOUND from version 9, which ends some clients of classic groups.
 //! - Of several offsets for one partition the last is stored; each is answered.
+//! - The offsets of one request are stored in one batch. If they do not fit, all get INVALID_COMMIT_OFFSET_SIZE.
 //! - Versions: 2 to 4 say how long to keep the offsets, 6 leader epochs (KIP-320), 7 static members, 10 topic ids.
 
 use std::collections::BTreeMap;
@@ -20,6 +21,8 @@ use crate::{CommitOffsets, CommitPartition, CommitTopic, Step};
 
 /// What a committed offset takes beside its texts, at most.
 const OFFSET_BYTES: usize = 96;
+/// The records of one commit (bytes). Followers and the cleaner hold a whole batch in memory.
+const COMMIT_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 impl<Token> Groups<Token> {
     pub(super) fn commit_offsets(&mut self, now: Now, commit: CommitOffsets, token: Token, step: &mut Step<Token>) {
@@ -51,6 +54,16 @@ impl<Token> Groups<Token> {
             }
             topics.push(CommittedTopic { name: topic.name.detached(), topic_id: topic.topic_id, partitions });
         }
+        let bytes: usize =
+            accepted.iter().map(|(topic, partition)| record_bytes(&commit.group_id, topic, partition)).sum();
+        if bytes > self.record_bytes_max.min(COMMIT_BYTES_MAX) {
+            accepted.clear();
+            for result in
+                topics.iter_mut().flat_map(|topic| &mut topic.partitions).filter(|result| result.error.is_none())
+            {
+                result.error = ErrorCode::InvalidCommitOffsetSize;
+            }
+        }
         let expire_timestamp = expire_timestamp(now.wall, commit.retention_time_ms);
         for (topic, partition) in accepted {
             let committed = committed_offset(now.wall, expire_timestamp, topic, partition);
@@ -75,9 +88,7 @@ impl<Token> Groups<Token> {
         if topic.name.len() > TEXT_BYTES_MAX {
             return Err(ErrorCode::InvalidTopicException);
         }
-        let texts =
-            group_id.len() + topic.name.len() + partition.metadata.as_ref().map_or(0, |metadata| metadata.len());
-        if texts + OFFSET_BYTES > self.record_bytes_max {
+        if record_bytes(group_id, topic, partition) > self.record_bytes_max {
             return Err(ErrorCode::UnknownServerError);
         }
         let Some(metadata) = &partition.metadata else { return Ok(()) };
@@ -89,6 +100,11 @@ impl<Token> Groups<Token> {
         }
         Ok(())
     }
+}
+
+/// What the record of one offset takes in a batch, at most.
+fn record_bytes(group_id: &str, topic: &CommitTopic, partition: &CommitPartition) -> usize {
+    group_id.len() + topic.name.len() + partition.metadata.as_ref().map_or(0, |metadata| metadata.len()) + OFFSET_BYTES
 }
 
 /// When the offset may be forgotten, if the client says. -1 stands for no time in the record.

@@ -90,7 +90,15 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
 
     fn handle(&mut self, now: Now, command: GroupCommand, token: Token) -> Step<Token> {
         assert!(self.loaded, "a shard is asked only after its log was replayed");
-        let mut step = Step::new();
+        // These can touch any number of offsets, and every prefix of their records leaves a valid state.
+        let is_bulk = matches!(
+            command,
+            GroupCommand::DeleteOffsets(_)
+                | GroupCommand::Delete(_)
+                | GroupCommand::TopicsDeleted(_)
+                | GroupCommand::PartitionsEmptied(_)
+        );
+        let mut step = Step { is_atomic: !is_bulk, ..Step::new() };
         match command {
             GroupCommand::Join(join) => self.join(now, join, token, &mut step),
             GroupCommand::Sync(sync) => self.sync(now, sync, token, &mut step),
@@ -109,7 +117,8 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
     }
 
     fn tick(&mut self, now: Now) -> Step<Token> {
-        let mut step = Step::new();
+        // A timer writes one record of one group, or deletes expired offsets in bulk.
+        let mut step = Step { is_atomic: false, ..Step::new() };
         while let Some(key) = self.timers.take_due(now.monotonic) {
             match key {
                 TimerKey::Session { group_id, member_id } => {
@@ -134,7 +143,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
     }
 
     /// A heartbeat tells of sessions and rebalances: a slow disk must not let members believe that their coordinator is gone.
-    fn is_free(reply: &GroupReply) -> bool {
+    fn can_reply_before_commit(reply: &GroupReply) -> bool {
         matches!(reply, GroupReply::Heartbeat(_))
     }
 }

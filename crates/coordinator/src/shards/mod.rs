@@ -1,294 +1,199 @@
-//! The shards of one owner: which are loaded, which answer, and which are loaded again after a failure.
+//! The coordinator runtime: election, loading and resignation of the shards that one task owns.
 //!
-//! [`Shards`] runs unchanged in the broker and in the simulator. Its caller tells it what happens, and carries out the
-//! [`Effects`] afterwards: it reads logs, appends batches and sends replies.
+//! [`Shards`] runs unchanged in the broker and in the simulator. The caller reports events, calls [`Shards::poll`] and carries out
+//! the [`Effects`]: it reads logs, appends batches and sends replies.
 //!
-//! - If an append fails, or gets another offset than expected, the shard is dropped and loaded again: nothing is undone in
-//!   place, and nobody was told of it, because replies wait for the commit. The tokens of those who still wait are dropped with it:
-//!   that says NOT_COORDINATOR, which clients answer with a new FindCoordinator.
-//! - While a shard is loaded, commands are told COORDINATOR_LOAD_IN_PROGRESS.
+//! - A shard exists only while this broker leads its partition. A load, and its wait for the high watermark, is part of the
+//!   shard's state and ends with the leadership.
+//! - If an append fails, or gets an unexpected offset, the shard is dropped and loaded again. Nothing is undone in place, and no
+//!   client has seen the change, because replies wait for the commit. Waiting tokens are dropped, which means NOT_COORDINATOR.
+//! - While a shard loads, commands get COORDINATOR_LOAD_IN_PROGRESS.
+
+mod elect;
+mod load;
+mod serve;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::fmt;
 
-use stream_types::{ErrorCode, Monotonic, Now, Offset};
+use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, Offset, Uuid};
 
-use crate::Machine;
 use crate::shard::{Append, Shard};
+use crate::{Load, LoadError, LoadId, Machine};
 
-/// Before a shard whose log failed is loaded again; each time that this fails it is twice as long.
-const RELOAD_PAUSE: Duration = Duration::from_secs(1);
-const RELOAD_PAUSE_MAX: Duration = Duration::from_secs(64);
-
-/// Which shard, and which of its lives.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ShardLife {
-    /// The partition's number.
-    pub shard: i32,
-    /// Counts loads, so that news of an earlier life is known as old.
-    pub life: u64,
+/// This broker's leadership of a shard's partition, according to the metadata image.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Leadership {
+    /// The id of the coordinator's topic.
+    pub topic_id: Uuid,
+    /// The partition's leader epoch, which is also the coordinator epoch.
+    pub epoch: LeaderEpoch,
+    /// Whether the partition has no other replica.
+    pub is_sole_replica: bool,
 }
 
-/// Answers, and whose they are.
+/// The state of the local replica of a shard's partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogState {
+    /// The log is not open yet.
+    Opening,
+    /// The log cannot be opened, or its directory has failed.
+    Offline,
+    /// The log can be read.
+    Open(OpenLog),
+}
+
+/// The role and offsets of an open log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OpenLog {
+    /// The epoch in which the replica leads, or -1. It can lag behind the metadata image.
+    pub leader_epoch: LeaderEpoch,
+    /// The first offset.
+    pub log_start: Offset,
+    /// Everything below is committed.
+    pub high_watermark: Offset,
+    /// The offset of the next record.
+    pub log_end: Offset,
+    /// The largest batch that the log accepts (bytes).
+    pub batch_bytes_max: usize,
+}
+
+/// Replies with their recipients.
 pub type Replies<M> = Vec<(<M as Machine>::Token, Result<<M as Machine>::Reply, ErrorCode>)>;
 
 /// What the caller has to do.
 #[derive(Debug)]
 pub struct Effects<M: Machine> {
-    /// Read these partitions' logs, and tell [`Shards::loaded`] or [`Shards::load_failed`].
-    pub loads: Vec<ShardLife>,
-    /// Append these batches; tell [`Shards::appended`] and [`Shards::committed`], or [`Shards::append_failed`].
-    pub appends: Vec<(ShardLife, Append)>,
-    /// Answer.
+    /// Call [`Load::read`] on a thread that may block, then [`Shards::read_finished`].
+    pub reads: Vec<Load<M>>,
+    /// Append these batches; call [`Shards::appended`] and [`Shards::committed`], or [`Shards::append_failed`].
+    pub appends: Vec<(LoadId, Append)>,
+    /// Send these replies.
     pub replies: Replies<M>,
+    /// Log these events, each of one shard.
+    pub notices: Vec<(i32, Notice)>,
 }
 
+/// An event that an operator should see.
 #[derive(Debug)]
-enum State<M: Machine> {
-    /// It is read, or will be.
-    Loading(Loading<M>),
-    /// It answers.
-    Active { life: u64, shard: Box<Shard<M>> },
-    /// Its directory has failed; a new leader, or this broker's next start, may read it.
-    Failed,
-}
-
-#[derive(Debug)]
-struct Loading<M: Machine> {
-    life: u64,
-    /// When it is to be read, if that has failed.
-    again_at: Option<Monotonic>,
-    /// How often reading it has failed.
-    failures: u32,
-    /// What it is to be told first.
-    told: Vec<(M::Command, M::Token)>,
+pub enum Notice {
+    /// A log that was not empty has been loaded.
+    Loaded {
+        /// The records replayed.
+        records: u64,
+        /// The size of their batches.
+        bytes: u64,
+    },
+    /// A load failed and will be retried. Failed retries are not reported.
+    LoadFailed(LoadError),
+    /// The machine proposed an atomic step that does not fit one batch. The shard is loaded again.
+    StepTooLarge,
 }
 
 /// Some shards of a coordinator.
-#[derive(Debug)]
 pub struct Shards<M: Machine> {
-    states: BTreeMap<i32, State<M>>,
-    lives: u64,
+    led: BTreeMap<i32, LedShard<M>>,
+    new_machine: Box<dyn FnMut() -> M + Send>,
+    load_count: u64,
     is_stopping: bool,
-    loads: Vec<ShardLife>,
     replies: Replies<M>,
+    notices: Vec<(i32, Notice)>,
+    /// Set only by a planted bug: a wait for a high watermark that was not cancelled, and blocks all reads.
+    abandoned_wait: Option<(i32, Offset)>,
 }
 
-impl<M: Machine> Default for Shards<M> {
-    fn default() -> Shards<M> {
-        Shards { states: BTreeMap::new(), lives: 0, is_stopping: false, loads: Vec::new(), replies: Vec::new() }
-    }
+struct LedShard<M: Machine> {
+    id: LoadId,
+    leadership: Leadership,
+    state: State<M>,
+}
+
+enum State<M: Machine> {
+    Loading(Loading<M>),
+    Active(Box<Shard<M>>),
+}
+
+struct Loading<M: Machine> {
+    phase: Phase<M>,
+    /// Since when this broker leads the partition without serving it.
+    since: Monotonic,
+    failures: u32,
+    is_offline: bool,
+    /// The broker's own commands, which run before those of clients.
+    deferred: Vec<(M::Command, M::Token)>,
+}
+
+enum Phase<M> {
+    /// Waits until this time after a failure.
+    Backoff(Monotonic),
+    /// Waits for the log to open and to lead.
+    AwaitingLog,
+    /// Waits for the high watermark to reach this log end offset: no reply may depend on records that can still be truncated.
+    AwaitingCommit(Offset),
+    /// The caller has the [`Load`].
+    Reading,
+    /// Waits for its turn to read the next chunk.
+    AwaitingTurn(Box<Load<M>>),
 }
 
 impl<M: Machine> Shards<M> {
-    /// This broker leads the shard's partition.
-    pub fn lead(&mut self, shard: i32) {
-        if !self.is_stopping {
-            self.load(shard, Vec::new(), 0);
+    /// Starts without shards. `new_machine` makes an empty machine for each load.
+    pub fn new(new_machine: impl FnMut() -> M + Send + 'static) -> Shards<M> {
+        Shards {
+            led: BTreeMap::new(),
+            new_machine: Box::new(new_machine),
+            load_count: 0,
+            is_stopping: false,
+            replies: Vec::new(),
+            notices: Vec::new(),
+            abandoned_wait: None,
         }
     }
 
-    fn load(&mut self, shard: i32, told: Vec<(M::Command, M::Token)>, failures: u32) {
-        self.lives += 1;
-        let life = self.lives;
-        self.states.insert(shard, State::Loading(Loading { life, again_at: None, failures, told }));
-        self.loads.push(ShardLife { shard, life });
-    }
-
-    /// The log is read: `machine` has replayed all of it, up to `end`, and all of that is committed. It takes batches of
-    /// `batch_bytes_max`, until [`Shards::limit_batches`] says otherwise.
-    pub fn loaded(&mut self, now: Now, id: ShardLife, machine: M, end: Offset, batch_bytes_max: usize) {
-        let Some(Loading { life, told, .. }) = self.take_loading(id) else { return };
-        let mut shard = Box::new(Shard::new(now, machine, end, batch_bytes_max));
-        for (command, token) in told {
-            shard.handle(now, command, token);
-        }
-        self.states.insert(id.shard, State::Active { life, shard });
-    }
-
-    /// The log cannot be read, and will be again after a pause; whether this is the first time.
-    pub fn load_failed(&mut self, now: Now, id: ShardLife) -> bool {
-        let Some(Loading { told, failures, .. }) = self.take_loading(id) else { return false };
-        self.load_later(now, id.shard, told, failures + 1);
-        failures == 0
-    }
-
-    /// The log of the load `id` is gone for good.
-    pub fn load_ended(&mut self, id: ShardLife) {
-        if self.take_loading(id).is_some() {
-            self.states.insert(id.shard, State::Failed);
-        }
-    }
-
-    /// Takes what is known of the load `id`, if it was not taken away, or begun again, meanwhile.
-    fn take_loading(&mut self, id: ShardLife) -> Option<Loading<M>> {
-        match self.states.remove(&id.shard)? {
-            State::Loading(loading) if loading.life == id.life => Some(loading),
-            other => {
-                self.states.insert(id.shard, other);
-                None
+    /// Advances loads and returns what is to be done. Call it after events, and when the log of an
+    /// [unavailable](Shards::unavailable) shard changes. `log_state` is called only for such shards.
+    pub fn poll(&mut self, now: Now, mut log_state: impl FnMut(i32) -> LogState) -> Effects<M> {
+        let reads = self.advance_loads(now, &mut log_state);
+        let (mut appends, mut poisoned) = (Vec::new(), Vec::new());
+        for led in self.led.values_mut() {
+            let State::Active(shard) = &mut led.state else { continue };
+            self.replies.extend(shard.take_replies());
+            if shard.is_poisoned() {
+                poisoned.push(led.id);
+            } else {
+                appends.extend(shard.next_append(now, led.leadership.epoch).map(|append| (led.id, append)));
             }
         }
-    }
-
-    /// Loads a shard after a pause. Until then its life is over: nothing that is still under way concerns it.
-    fn load_later(&mut self, now: Now, shard: i32, told: Vec<(M::Command, M::Token)>, failures: u32) {
-        self.lives += 1;
-        let pause = RELOAD_PAUSE.saturating_mul(1 << failures.min(16)).min(RELOAD_PAUSE_MAX);
-        let again_at = Some(now.monotonic.plus(pause));
-        self.states.insert(shard, State::Loading(Loading { life: self.lives, again_at, failures, told }));
-    }
-
-    /// This broker does not lead the shard's partition any more.
-    pub fn leave(&mut self, shard: i32) {
-        self.states.remove(&shard);
-    }
-
-    /// The shard's log is offline until this broker leads it anew.
-    pub fn lost(&mut self, shard: i32) {
-        if let Some(state) = self.states.get_mut(&shard) {
-            *state = State::Failed;
-        }
-    }
-
-    /// The largest batch that the log of this shard takes from now on (bytes).
-    pub fn limit_batches(&mut self, shard: i32, bytes: usize) {
-        if let Some(State::Active { shard, .. }) = self.states.get_mut(&shard) {
-            shard.limit_batches(bytes);
-        }
-    }
-
-    /// Somebody asks.
-    pub fn handle(&mut self, now: Now, shard: i32, command: M::Command, token: M::Token) {
-        let refusal = match self.states.get_mut(&shard) {
-            _ if self.is_stopping => ErrorCode::NotCoordinator,
-            Some(State::Active { shard, .. }) => return shard.handle(now, command, token),
-            Some(State::Loading(loading)) if loading.failures == 0 => ErrorCode::CoordinatorLoadInProgress,
-            // The client looks for its coordinator until there is one.
-            Some(State::Loading(_) | State::Failed) | None => ErrorCode::NotCoordinator,
-        };
-        self.replies.push((token, Err(refusal)));
-    }
-
-    /// Every shard is told something; those that are loaded, when they are.
-    pub fn tell_all(&mut self, now: Now, mut tell: impl FnMut() -> (M::Command, M::Token)) {
-        for state in self.states.values_mut().filter(|_| !self.is_stopping) {
-            let (command, token) = tell();
-            match state {
-                State::Active { shard, .. } => shard.handle(now, command, token),
-                State::Loading(loading) => loading.told.push((command, token)),
-                State::Failed => {}
-            }
-        }
-    }
-
-    /// The append of this shard has its place in the log; whether where it has to be. If not, somebody else wrote to the
-    /// partition, and the shard is loaded again.
-    pub fn appended(&mut self, now: Now, id: ShardLife, base_offset: Offset) -> bool {
-        let Some(shard) = self.alive(id) else { return true };
-        let is_right = shard.appended(base_offset);
-        if !is_right {
+        for id in poisoned {
+            self.notices.push((id.shard, Notice::StepTooLarge));
             self.append_failed(now, id);
         }
-        is_right
+        let (replies, notices) = (std::mem::take(&mut self.replies), std::mem::take(&mut self.notices));
+        Effects { reads, appends, replies, notices }
     }
 
-    /// What this shard has appended is committed up to `end`.
-    pub fn committed(&mut self, id: ShardLife, end: Offset) {
-        if let Some(shard) = self.alive(id) {
-            shard.committed(end);
-        }
-    }
-
-    /// Records of this shard are not stored, or not known to be: it is dropped and loaded again. Whether it was alive.
-    pub fn append_failed(&mut self, now: Now, id: ShardLife) -> bool {
-        if self.alive(id).is_none() {
-            return false;
-        }
-        self.states.remove(&id.shard);
-        if !self.is_stopping {
-            self.load_later(now, id.shard, Vec::new(), 0);
-        }
-        true
-    }
-
-    fn alive(&mut self, id: ShardLife) -> Option<&mut Shard<M>> {
-        match self.states.get_mut(&id.shard) {
-            Some(State::Active { life, shard, .. }) if *life == id.life => Some(shard),
-            _ => None,
-        }
-    }
-
-    /// When [`Shards::tick`] has something to do next.
-    pub fn next_deadline(&self) -> Option<Monotonic> {
-        let deadline = |state: &State<M>| match state {
-            State::Active { shard, .. } => shard.next_deadline(),
-            State::Loading(loading) => loading.again_at,
-            State::Failed => None,
-        };
-        self.states.values().filter(|_| !self.is_stopping).filter_map(deadline).min()
-    }
-
-    /// Does what is due.
-    pub fn tick(&mut self, now: Now) {
-        if self.is_stopping {
-            return;
-        }
-        let mut again = Vec::new();
-        for (number, state) in &mut self.states {
-            match state {
-                State::Active { shard, .. } if shard.next_deadline().is_some_and(|due| due <= now.monotonic) => {
-                    shard.tick(now);
-                }
-                State::Loading(loading) if loading.again_at.is_some_and(|due| due <= now.monotonic) => {
-                    again.push((*number, std::mem::take(&mut loading.told), loading.failures));
-                }
-                _ => {}
-            }
-        }
-        for (shard, told, failures) in again {
-            self.load(shard, told, failures);
-        }
-    }
-
-    /// The broker stops: members that wait for each other are sent away, what is on its way to the disk is still answered, and no
-    /// command is taken any more. `empty` makes machines that know nothing.
-    pub fn stop(&mut self, empty: impl Fn() -> M) {
-        self.is_stopping = true;
-        for state in self.states.values_mut() {
-            if let State::Active { shard, .. } = state {
-                shard.send_away(empty());
-            }
-        }
-    }
-
-    /// Whether the broker stops and nothing waits for the log any more.
-    pub fn has_stopped(&self) -> bool {
-        let is_settled = |state: &State<M>| match state {
-            State::Active { shard, .. } => shard.is_settled(),
-            State::Loading(_) | State::Failed => true,
-        };
-        self.is_stopping && self.states.values().all(is_settled)
-    }
-
-    /// The machines that answer.
+    /// The machines that serve.
     pub fn machines(&self) -> impl Iterator<Item = &M> {
-        self.states.values().filter_map(|state| match state {
-            State::Active { shard, .. } => Some(shard.machine()),
-            State::Loading(_) | State::Failed => None,
+        self.led.values().filter_map(|led| match &led.state {
+            State::Active(shard) => Some(shard.machine()),
+            State::Loading(_) => None,
         })
     }
 
-    /// What is to be done after all that has happened.
-    pub fn take_effects(&mut self, now: Now) -> Effects<M> {
-        let mut appends = Vec::new();
-        for (number, state) in &mut self.states {
-            let State::Active { life, shard, .. } = state else { continue };
-            let id = ShardLife { shard: *number, life: *life };
-            appends.extend(shard.next_append(now).map(|append| (id, append)));
-            self.replies.extend(shard.take_free().into_iter().map(|(token, reply)| (token, Ok(reply))));
-        }
-        let loads = std::mem::take(&mut self.loads);
-        Effects { loads, appends, replies: std::mem::take(&mut self.replies) }
+    /// The shards that this broker leads but does not serve, and since when.
+    pub fn unavailable(&self) -> impl Iterator<Item = (i32, Monotonic)> {
+        self.led.iter().filter_map(|(shard, led)| match &led.state {
+            State::Loading(loading) => Some((*shard, loading.since)),
+            State::Active(_) => None,
+        })
+    }
+}
+
+impl<M: Machine> fmt::Debug for Shards<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let unavailable: Vec<_> = self.unavailable().collect();
+        f.debug_struct("Shards").field("led", &self.led.keys()).field("unavailable", &unavailable).finish()
     }
 }

@@ -1,7 +1,7 @@
 //! What waits for an owner.
 
 use parking_lot::Mutex;
-use stream_types::limits;
+use stream_types::{Monotonic, limits};
 use tokio::sync::Notify;
 
 use super::owner::Event;
@@ -12,6 +12,8 @@ use super::owner::Event;
 pub(super) struct Mailbox {
     state: Mutex<MailboxState>,
     arrived: Notify,
+    /// Published by the owner: the shards that it does not serve yet, and since when.
+    pub(super) unavailable: Mutex<Vec<(i32, Monotonic)>>,
 }
 
 #[derive(Debug, Default)]

@@ -9,7 +9,6 @@
 mod backlog;
 mod begin_anew;
 mod lag;
-mod load;
 mod mailbox;
 mod offsets_topic;
 mod owner;
@@ -23,9 +22,9 @@ use std::sync::atomic::{AtomicI32, Ordering};
 
 use parking_lot::Mutex;
 use stream_codec::Str;
-use stream_coordinator::{GroupCommand, GroupConfig, GroupReply, Heartbeat, partition_for_group};
+use stream_coordinator::{GroupCommand, GroupConfig, GroupReply, Heartbeat, Leadership, partition_for_group};
 use stream_metadata::{MetadataImage, TopicChanges, TopicImage};
-use stream_types::{ErrorCode, LeaderEpoch, NodeId, Uuid};
+use stream_types::{ErrorCode, Monotonic, NodeId, PartitionIndex, Uuid};
 use tokio::sync::oneshot;
 
 use crate::clock::Clock;
@@ -48,7 +47,7 @@ pub(crate) struct GroupCoordinator {
     /// Of `__consumer_offsets`; 0 until it exists.
     partition_count: AtomicI32,
     /// What was given to owners; only the metadata publisher changes it.
-    led: Mutex<BTreeMap<i32, (Uuid, LeaderEpoch)>>,
+    led: Mutex<BTreeMap<i32, Leadership>>,
     /// How old the records are that groups come to next.
     unread: Arc<UnreadTimes>,
 }
@@ -150,29 +149,36 @@ impl GroupCoordinator {
             if image.leader != Some(node_id) {
                 continue;
             }
-            let (shard, epoch) = (index.get(), image.leader_epoch);
-            led.insert(shard, (topic.id, epoch));
-            // Elected again: if there are other replicas, one of them may have led in between.
-            let goes_on = before
-                .get(&shard)
-                .is_some_and(|(id, known)| *id == topic.id && (*known == epoch || image.replicas.len() == 1));
-            if !goes_on && let Some(partition) = partitions.get(topic.id, *index) {
-                self.owner(shard).post(Event::Lead { shard, partition });
+            let shard = index.get();
+            let leadership = Leadership {
+                topic_id: topic.id,
+                epoch: image.leader_epoch,
+                is_sole_replica: image.replicas.len() == 1,
+            };
+            led.insert(shard, leadership);
+            if let Some(partition) = partitions.get(topic.id, *index) {
+                self.owner(shard).post(Event::Elected { shard, leadership, partition });
             }
         }
         for shard in before.into_keys().filter(|shard| !led.contains_key(shard)) {
-            self.owner(shard).post(Event::Leave { shard });
+            self.owner(shard).post(Event::Resigned { shard });
         }
         drop(led);
         let count = topic.map_or(0, |topic| i32::try_from(topic.partition_count()).unwrap_or(i32::MAX));
         self.partition_count.store(count, Ordering::Release);
     }
 
+    /// The partitions of `__consumer_offsets` that this broker leads but does not serve, and since when.
+    pub(crate) fn loading(&self) -> Vec<(PartitionIndex, Monotonic)> {
+        let shards = self.owners.iter().flat_map(|owner| owner.unavailable.lock().clone());
+        shards.map(|(shard, since)| (PartitionIndex(shard), since)).collect()
+    }
+
     /// The directory of these partitions has failed: whoever asks one of their groups is told NOT_COORDINATOR, now and later.
     pub(crate) fn lose(&self, partitions: &[Arc<Partition>]) {
         for partition in partitions.iter().filter(|partition| partition.id.topic == OFFSETS_TOPIC) {
             let shard = partition.id.partition.get();
-            self.owner(shard).post(Event::Lost { shard });
+            self.owner(shard).post(Event::LogFailed { shard });
         }
     }
 

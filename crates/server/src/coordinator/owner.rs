@@ -5,20 +5,22 @@ use std::sync::Arc;
 
 use stream_codec::Str;
 use stream_coordinator::{
-    Append, Effects, GroupCommand, GroupConfig, GroupReply, Groups, ShardLife, Shards, TopicsDeleted,
+    Append, Effects, GroupCommand, GroupConfig, GroupReply, Groups, Leadership, Load, LoadId, LogState, Notice,
+    OpenLog, Shards, TopicsDeleted,
 };
-use stream_log::CheckedBatch;
-use stream_types::{ErrorCode, Now, Offset, Uuid, limits};
-use tokio::sync::{Semaphore, oneshot};
+use stream_log::{CheckedBatch, ReadBound, ReadError};
+use stream_types::{ErrorCode, LeaderEpoch, Now, Offset, Uuid, limits};
+use tokio::sync::oneshot;
 
 use super::lag::Census;
-use super::load::{self, Unloaded};
 use super::mailbox::Mailbox;
 use crate::clock::{self, Clock};
-use crate::partitions::{Acks, AppendListener, AppendOutcome, AppendReply, AppendRequest, Partition, WorkerEvent};
+use crate::partitions::{
+    Acks, AppendListener, AppendOutcome, AppendReply, AppendRequest, FetchWaiter, Partition, WorkerEvent,
+};
 
-/// Shards of one owner that are read from the log at the same time.
-const LOADS_AT_A_TIME: usize = 1;
+/// Read from a log at a time (bytes), as Kafka's `offsets.load.buffer.size`.
+const READ_BYTES: usize = 5 * 1024 * 1024;
 
 /// Where a reply goes. Dropped without one, it says NOT_COORDINATOR.
 pub(super) type ReplyTo = oneshot::Sender<Result<GroupReply, ErrorCode>>;
@@ -27,21 +29,21 @@ pub(super) type ReplyTo = oneshot::Sender<Result<GroupReply, ErrorCode>>;
 #[derive(Debug)]
 pub(super) enum Event {
     /// This broker leads the shard's partition.
-    Lead { shard: i32, partition: Arc<Partition> },
-    /// The log is read.
-    Loaded { id: ShardLife, loaded: Result<(Box<Groups<ReplyTo>>, Offset), Unloaded> },
+    Elected { shard: i32, leadership: Leadership, partition: Arc<Partition> },
+    /// A chunk of a log has been read.
+    ReadFinished(Box<Load<Groups<ReplyTo>>>),
     /// This broker does not lead the shard's partition any more.
-    Leave { shard: i32 },
+    Resigned { shard: i32 },
     /// The shard's log is offline until restart.
-    Lost { shard: i32 },
+    LogFailed { shard: i32 },
     /// A client asks.
     Command { shard: i32, command: Box<GroupCommand>, to: ReplyTo },
     /// Records have their place in the log.
-    Appended { id: ShardLife, base_offset: Offset },
+    Appended { id: LoadId, base_offset: Offset },
     /// Records are committed.
-    Committed { id: ShardLife, end: Offset },
+    Committed { id: LoadId, end: Offset },
     /// Records are not stored, or not known to be.
-    AppendFailed { id: ShardLife, error: ErrorCode },
+    AppendFailed { id: LoadId, error: ErrorCode },
     /// These topics are no more.
     TopicsDeleted { topics: Vec<(Str, Uuid)> },
     /// Somebody wants to know what the groups have committed.
@@ -55,7 +57,7 @@ impl Event {
     fn weight(&self) -> usize {
         match self {
             Event::Command { command, .. } => command.weight(),
-            Event::TopicsDeleted { .. } | Event::Loaded { .. } | Event::Census { .. } => usize::MAX,
+            Event::TopicsDeleted { .. } | Event::ReadFinished(_) | Event::Census { .. } => usize::MAX,
             _ => 1,
         }
     }
@@ -65,12 +67,12 @@ impl Event {
 #[derive(Debug)]
 pub(super) struct Owner {
     clock: Clock,
-    config: Arc<GroupConfig>,
     mailbox: Arc<Mailbox>,
     shards: Shards<Groups<ReplyTo>>,
     /// Those that this broker leads.
     partitions: BTreeMap<i32, Arc<Partition>>,
-    loads: Arc<Semaphore>,
+    /// Woken when the log of a loading shard opens, changes its role or commits records.
+    log_changed: Arc<FetchWaiter>,
 }
 
 /// A panic of an owner leaves its shards in doubt: the process ends before it can promise more.
@@ -87,24 +89,20 @@ impl Drop for AbortOnPanic {
 impl Owner {
     /// An owner without shards.
     pub(super) fn new(clock: Clock, config: Arc<GroupConfig>, mailbox: Arc<Mailbox>) -> Owner {
-        let loads = Arc::new(Semaphore::new(LOADS_AT_A_TIME));
-        Owner { clock, config, mailbox, shards: Shards::default(), partitions: BTreeMap::new(), loads }
+        let shards = Shards::new(move || Groups::new(Arc::clone(&config), clock::random_u64()));
+        Owner { clock, mailbox, shards, partitions: BTreeMap::new(), log_changed: Arc::default() }
     }
 
     /// Lets things happen until the broker stops.
     pub(super) async fn run(mut self) {
-        let mailbox = Arc::clone(&self.mailbox);
+        let (clock, mailbox, log_changed) = (self.clock, Arc::clone(&self.mailbox), Arc::clone(&self.log_changed));
         let mut events = Vec::new();
         loop {
-            match self.shards.next_deadline() {
-                Some(deadline) => {
-                    let wait = deadline.since(self.clock.monotonic());
-                    tokio::select! {
-                        () = mailbox.arrived() => {}
-                        () = tokio::time::sleep_until(self.clock.deadline(wait)) => {}
-                    }
-                }
-                None => mailbox.arrived().await,
+            let wait = self.shards.next_deadline().map(|deadline| deadline.since(clock.monotonic()));
+            tokio::select! {
+                () = mailbox.arrived() => {}
+                () = log_changed.woken() => {}
+                () = tokio::time::sleep_until(clock.deadline(wait.unwrap_or_default())), if wait.is_some() => {}
             }
             mailbox.take(&mut events);
             let _guard = AbortOnPanic;
@@ -131,24 +129,17 @@ impl Owner {
 
     fn handle(&mut self, now: Now, event: Event) {
         match event {
-            Event::Lead { shard, partition } => {
+            Event::Elected { shard, leadership, partition } => {
                 self.partitions.insert(shard, partition);
-                self.shards.lead(shard);
+                self.shards.elected(now, shard, leadership);
             }
-            Event::Loaded { id, loaded } => self.loaded(now, id, loaded),
-            Event::Leave { shard } => {
+            Event::ReadFinished(load) => self.shards.read_finished(now, *load),
+            Event::Resigned { shard } => {
                 self.partitions.remove(&shard);
-                self.shards.leave(shard);
+                self.shards.resigned(shard);
             }
-            Event::Lost { shard } => self.shards.lost(shard),
-            Event::Command { shard, command, to } => {
-                if self.partitions.get(&shard).is_some_and(|partition| partition.unopened().is_some()) {
-                    // Nobody knows when it can be loaded. The client may be gone.
-                    let _ = to.send(Err(ErrorCode::NotCoordinator));
-                } else {
-                    self.shards.handle(now, shard, *command, to);
-                }
-            }
+            Event::LogFailed { shard } => self.shards.log_failed(now, shard),
+            Event::Command { shard, command, to } => self.shards.handle(now, shard, *command, to),
             Event::Appended { id, base_offset } => {
                 if !self.shards.appended(now, id, base_offset) {
                     tracing::error!(
@@ -173,7 +164,7 @@ impl Owner {
             }
             Event::Stop => {
                 self.carry_out(now);
-                self.shards.stop(|| Groups::new(Arc::clone(&self.config), 0));
+                self.shards.stop();
             }
         }
     }
@@ -187,66 +178,56 @@ impl Owner {
 
     /// Does what the shards want done.
     fn carry_out(&mut self, now: Now) {
-        loop {
-            let Effects { loads, appends, replies } = self.shards.take_effects(now);
-            for (to, reply) in replies {
-                // The client may be gone; what is stored stays stored.
-                let _ = to.send(reply);
-            }
-            for (id, append) in appends {
-                self.append(now, id, append);
-            }
-            if loads.is_empty() {
-                return;
-            }
-            loads.into_iter().for_each(|id| self.load(now, id));
+        let Effects { reads, appends, replies, notices } = self.shards.poll(now, |shard| {
+            self.partitions.get(&shard).map_or(LogState::Offline, |partition| watch_log(partition, &self.log_changed))
+        });
+        for (shard, notice) in notices {
+            self.report(shard, &notice);
         }
+        for (to, reply) in replies {
+            // The client may be gone; what is stored stays stored.
+            let _ = to.send(reply);
+        }
+        for (id, append) in appends {
+            self.append(now, id, append);
+        }
+        reads.into_iter().for_each(|load| self.read(load));
+        *self.mailbox.unavailable.lock() = self.shards.unavailable().collect();
     }
 
-    fn load(&mut self, now: Now, id: ShardLife) {
-        let Some(partition) = self.partitions.get(&id.shard).cloned() else { return };
-        if partition.is_offline() {
-            return self.shards.lost(id.shard);
-        }
-        let machine = Groups::new(Arc::clone(&self.config), clock::random_u64());
-        if let Some(reader) = partition.reader()
-            && reader.log_start() == reader.log_end()
-        {
-            // Most shards are empty, and they cost no thread and no read.
-            return self.shards.loaded(now, id, machine, reader.log_end(), partition.segment_bytes_max());
-        }
-        let (loads, mailbox) = (Arc::clone(&self.loads), Arc::clone(&self.mailbox));
-        tokio::spawn(async move {
-            // A log that cannot be opened now holds nobody up.
-            load::wait_until_open(&partition).await;
-            // The semaphore is never closed.
-            let _permit = loads.acquire().await;
-            let loaded = load::load(partition, machine).await.map(|(machine, end)| (Box::new(machine), end));
-            mailbox.post(Event::Loaded { id, loaded });
+    fn read(&self, mut load: Load<Groups<ReplyTo>>) {
+        let reader = self.partitions.get(&load.id().shard).and_then(|partition| partition.reader().cloned());
+        let mailbox = Arc::clone(&self.mailbox);
+        tokio::task::spawn_blocking(move || {
+            let _guard = AbortOnPanic;
+            load.read(|offset| reader.ok_or(ReadError::Deleted)?.read_batches(offset, READ_BYTES, ReadBound::LogEnd));
+            mailbox.post(Event::ReadFinished(Box::new(load)));
         });
     }
 
-    fn loaded(&mut self, now: Now, id: ShardLife, loaded: Result<(Box<Groups<ReplyTo>>, Offset), Unloaded>) {
-        let Some(partition) = self.partitions.get(&id.shard) else { return };
-        match loaded {
-            Ok((machine, end)) => self.shards.loaded(now, id, *machine, end, partition.segment_bytes_max()),
-            // Somebody else has reported that, and there is nothing to wait for.
-            Err(Unloaded::NotOpen) => self.shards.load_ended(id),
-            Err(error) => {
-                if self.shards.load_failed(now, id) {
-                    tracing::error!(
-                        shard = id.shard,
-                        "the groups of this partition of __consumer_offsets cannot be served until it can be read: {error}"
-                    );
-                }
+    fn report(&self, shard: i32, notice: &Notice) {
+        // A failed log directory has been reported already.
+        let Some(partition) = self.partitions.get(&shard).filter(|partition| !partition.is_offline()) else { return };
+        match notice {
+            Notice::Loaded { records, bytes } => {
+                tracing::info!(partition = %partition.id, "loaded the groups of {records} records, {bytes} bytes");
             }
+            Notice::LoadFailed(error) => tracing::error!(
+                shard,
+                "the groups of this partition of __consumer_offsets cannot be served until it can be read: {error}"
+            ),
+            Notice::StepTooLarge => tracing::error!(
+                shard,
+                "the group coordinator rejected a change that exceeds segment.bytes of __consumer_offsets, and is loaded again"
+            ),
         }
     }
 
-    fn append(&mut self, now: Now, id: ShardLife, append: Append) {
+    fn append(&mut self, now: Now, id: LoadId, append: Append) {
         let Some(partition) = self.partitions.get(&id.shard) else { return };
         let batch = CheckedBatch::trusted(append.batch).expect("the coordinator has just built this batch");
-        let listener = ShardAppend { id, end: append.end, mailbox: Arc::clone(&self.mailbox) };
+        let listener =
+            ShardAppend { id, end: append.end, leader_epoch: append.leader_epoch, mailbox: Arc::clone(&self.mailbox) };
         let request = AppendRequest {
             partition: Arc::clone(partition),
             batch,
@@ -258,13 +239,13 @@ impl Owner {
         }
     }
 
-    fn append_failed(&mut self, now: Now, id: ShardLife, error: ErrorCode) {
+    fn append_failed(&mut self, now: Now, id: LoadId, error: ErrorCode) {
         if !self.shards.append_failed(now, id) {
             return;
         }
         if self.partitions.get(&id.shard).is_some_and(|partition| partition.is_offline()) {
-            self.shards.lost(id.shard);
-        } else {
+            self.shards.log_failed(now, id.shard);
+        } else if error != ErrorCode::NotLeaderOrFollower {
             tracing::warn!(
                 shard = id.shard,
                 "the group coordinator could not write to its partition and is loaded again: {error}"
@@ -273,15 +254,38 @@ impl Owner {
     }
 }
 
+/// Returns the state of a partition's log, and has `waiter` woken by its next change.
+fn watch_log(partition: &Partition, waiter: &Arc<FetchWaiter>) -> LogState {
+    partition.fetch_waiters.remove(waiter);
+    partition.fetch_waiters.add(waiter);
+    match partition.online_reader() {
+        // The epoch is read first: the offsets are then those of this leadership.
+        Ok(reader) => LogState::Open(OpenLog {
+            leader_epoch: partition.leader_epoch(),
+            log_start: reader.log_start(),
+            high_watermark: reader.high_watermark(),
+            log_end: reader.log_end(),
+            batch_bytes_max: partition.segment_bytes_max(),
+        }),
+        Err(ErrorCode::KafkaStorageError) => LogState::Offline,
+        Err(_) => LogState::Opening,
+    }
+}
+
 /// Tells the owner how an append of its shard went.
 #[derive(Debug)]
 struct ShardAppend {
-    id: ShardLife,
+    id: LoadId,
     end: Offset,
+    leader_epoch: LeaderEpoch,
     mailbox: Arc<Mailbox>,
 }
 
 impl AppendListener for ShardAppend {
+    fn leader_epoch(&self) -> Option<LeaderEpoch> {
+        Some(self.leader_epoch)
+    }
+
     fn appended(&self, base_offset: Offset) {
         self.mailbox.post(Event::Appended { id: self.id, base_offset });
     }

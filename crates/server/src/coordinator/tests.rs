@@ -7,7 +7,7 @@ use std::time::Duration;
 use stream_codec::batch::TimestampType;
 use stream_coordinator::{
     CommitOffsets, CommitPartition, CommitTopic, FetchOffsets, GroupCommand, GroupConfig, GroupReply, Heartbeat,
-    JoinGroup, JoinProtocol,
+    JoinGroup, JoinProtocol, Leadership,
 };
 use stream_log::disk::Disk;
 use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
@@ -75,11 +75,12 @@ impl Running {
 
         let mailbox = Arc::new(Mailbox::default());
         tokio::spawn(Owner::new(clock, Arc::new(config()), Arc::clone(&mailbox)).run());
-        mailbox.post(Event::Lead { shard: 0, partition: Arc::clone(&partition) });
+        let leadership = Leadership { topic_id: Uuid::ZERO, epoch: LeaderEpoch(0), is_sole_replica: true };
+        mailbox.post(Event::Elected { shard: 0, leadership, partition: Arc::clone(&partition) });
         let groups = GroupCoordinator {
             owners: vec![mailbox],
             partition_count: 1.into(),
-            led: [(0, (Uuid::ZERO, LeaderEpoch(0)))].into_iter().collect::<std::collections::BTreeMap<_, _>>().into(),
+            led: [(0, leadership)].into_iter().collect::<std::collections::BTreeMap<_, _>>().into(),
             unread: Arc::default(),
         };
         Running { groups, workers, partition }

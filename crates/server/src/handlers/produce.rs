@@ -8,6 +8,7 @@
 //! - Needs Write on each topic, and on the transactional id of transactional records.
 //! - Nobody coordinates transactions yet: their batches are refused with the code that ends a producer at once.
 //! - Where the topic asks for it, records have to fit their schema (`validation`).
+//! - Every rejection is reported to the partition, so that no later batch of the producer overtakes one that will be retried.
 //! - acks=0: no answer; an error closes the connection.
 //! - Who is above `producer_byte_rate` is told so, and nothing is read from it for that time (KIP-219).
 //! - v3+: exactly one batch of magic 2 a partition. v7: zstd. v8: record errors (KIP-467).
@@ -18,14 +19,15 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_codec::batch::{Batch, BatchBuilder};
+use stream_codec::batch::{Batch, BatchBuilder, BatchHeader};
 use stream_codec::compression::Compression;
 use stream_codec::{RecordPart, Records};
 use stream_log::CheckedBatch;
 use stream_metadata::image::is_internal_topic;
+use stream_partition::TopicRef;
 use stream_security::acl::{Operation, ResourceType};
 use stream_security::quota::QuotaType;
-use stream_types::{ErrorCode, Uuid, limits};
+use stream_types::{ErrorCode, Monotonic, PartitionIndex, Uuid, limits};
 use stream_wire::api::ApiKey;
 use stream_wire::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, ProduceRequest,
@@ -232,6 +234,14 @@ fn attributes(records: &Records) -> u8 {
     }
 }
 
+/// The header of the first batch, if an idempotent producer sent it.
+fn idempotent_header(records: &Records) -> Option<BatchHeader> {
+    match records.parts.first() {
+        Some(RecordPart::Bytes(bytes)) => BatchHeader::parse(bytes).ok().filter(|header| header.has_producer_id()),
+        _ => None,
+    }
+}
+
 /// A request's batches on their way to the logs.
 struct Submission {
     broker: Arc<Broker>,
@@ -263,8 +273,8 @@ struct Budget {
 
 /// What came of the first look at a batch.
 enum Look {
-    Checked(Arc<Partition>, CheckedBatch),
-    Large(Arc<Partition>, Bytes),
+    Checked(CheckedBatch),
+    Large(Bytes),
 }
 
 impl Submission {
@@ -275,7 +285,7 @@ impl Submission {
     /// Sorts the request's batches; the slots follow its order.
     fn fill(&mut self, request: &Request, body: ProduceRequest) -> Vec<Place> {
         let broker = Arc::clone(&self.broker);
-        let image = broker.image();
+        let (image, now) = (broker.image(), broker.clock.monotonic());
         let mut places = Vec::with_capacity(body.topic_data.len());
         let mut slot = 0;
         let mut budget = Budget { opened: limits::OPENED_AT_ONCE_BYTES_MAX, judged: limits::JUDGED_AT_ONCE_BYTES_MAX };
@@ -293,19 +303,26 @@ impl Submission {
             };
             for data in topic.partition_data {
                 place.partitions.push(data.index);
-                let look = match known {
-                    _ if is_denied => Err(AppendOutcome::refused(ErrorCode::TopicAuthorizationFailed, None)),
-                    None if self.version >= 13 => Err(AppendOutcome::refused(ErrorCode::UnknownTopicId, None)),
-                    None => Err(AppendOutcome::refused(ErrorCode::UnknownTopicOrPartition, None)),
-                    Some(known) => {
-                        let partition = broker.partition(known, data.index);
-                        self.look_at(partition, data.records, &mut budget)
-                    }
+                let partition = match known {
+                    _ if is_denied => Err(ErrorCode::TopicAuthorizationFailed),
+                    None if self.version >= 13 => Err(ErrorCode::UnknownTopicId),
+                    None => Err(ErrorCode::UnknownTopicOrPartition),
+                    Some(known) => broker.partition(known, data.index),
                 };
-                match look {
-                    Ok(Look::Checked(partition, batch)) => self.push(slot, partition, batch),
-                    Ok(Look::Large(partition, records)) => self.large.push(Large { slot, partition, records }),
-                    Err(outcome) => self.refuse(slot, format_args!("{}-{}", place.name, data.index), outcome),
+                match partition {
+                    Ok(partition) => self.add(now, slot, partition, data.records, &mut budget),
+                    Err(error) => {
+                        if let Some(header) = data.records.as_ref().and_then(idempotent_header).filter(|_| !is_denied) {
+                            let topic = if self.version >= 13 {
+                                TopicRef::Id(place.topic_id)
+                            } else {
+                                TopicRef::Name(Box::from(&*place.name))
+                            };
+                            broker.partitions.early_rejections.record(now, topic, PartitionIndex(data.index), &header);
+                        }
+                        let outcome = AppendOutcome::refused(error, None);
+                        self.fail_slot(slot, format_args!("{}-{}", place.name, data.index), outcome);
+                    }
                 }
                 slot += 1;
             }
@@ -314,15 +331,37 @@ impl Submission {
         places
     }
 
+    /// Adds a batch for a partition that this broker holds.
+    fn add(
+        &mut self,
+        now: Monotonic,
+        slot: usize,
+        partition: Arc<Partition>,
+        records: Option<Records>,
+        budget: &mut Budget,
+    ) {
+        let header = records.as_ref().and_then(idempotent_header);
+        if let Some(header) = &header {
+            self.broker.partitions.early_rejections.transfer(now, &partition, header);
+        }
+        if let Err(refusal) = partition.admit(now, header.as_ref()) {
+            return self.fail_slot(slot, format_args!("{}", partition.id), partition.outcome_of(&refusal));
+        }
+        match self.look_at(&partition, records, budget) {
+            Ok(Look::Checked(batch)) => self.push(slot, partition, batch),
+            Ok(Look::Large(records)) => self.large.push(Large { slot, partition, records }),
+            Err(outcome) => self.reject(slot, &partition, header, outcome),
+        }
+    }
+
     /// Whether records may go to a partition, and as much of a check as the `budget` of bytes to open allows.
     fn look_at(
         &self,
-        partition: Result<Arc<Partition>, ErrorCode>,
+        partition: &Partition,
         records: Option<Records>,
         budget: &mut Budget,
     ) -> Result<Look, AppendOutcome> {
-        let partition = partition.map_err(|error| AppendOutcome::refused(error, None))?;
-        may_append(&self.broker, &partition, records.as_ref())?;
+        may_append(&self.broker, partition, records.as_ref())?;
         if self.version < ZSTD_VERSION && records.as_ref().is_some_and(|records| is_zstd(records) && is_intact(records))
         {
             let message = format!("zstd needs Produce version {ZSTD_VERSION} or above");
@@ -332,7 +371,7 @@ impl Submission {
         let (now, opened_before) = (self.broker.clock.wall(), budget.opened);
         let checked = CheckedBatch::check_quickly(&records, &partition.rules(), now, &mut budget.opened);
         let Some(batch) = checked.map_err(|error| error_map::check_error(&error))? else {
-            return Ok(Look::Large(partition, records));
+            return Ok(Look::Large(records));
         };
         let is_fine = partition.validation().is_none_or(|rules| {
             let bytes = batch.size().max(opened_before - budget.opened);
@@ -340,12 +379,13 @@ impl Submission {
             budget.judged = left;
             validation::fits_at_once(&self.broker, &rules, &batch)
         });
-        Ok(if is_fine { Look::Checked(partition, batch) } else { Look::Large(partition, records) })
+        Ok(if is_fine { Look::Checked(batch) } else { Look::Large(records) })
     }
 
     /// Checks what was left over, and whether records fit their schema; takes its time.
     fn check_large(&mut self, sender: &Sender) {
         for Large { slot, partition, records } in std::mem::take(&mut self.large) {
+            let header = BatchHeader::parse(&records).ok();
             let checked = CheckedBatch::check(records, &partition.rules(), self.broker.clock.wall());
             let judged =
                 checked.map_err(|error| error_map::check_error(&error)).map(|batch| match partition.validation() {
@@ -359,9 +399,7 @@ impl Submission {
                     }
                     self.push(slot, partition, batch);
                 }
-                Ok(Verdict::Refuse(outcome)) | Err(outcome) => {
-                    self.refuse(slot, format_args!("{}", partition.id), outcome);
-                }
+                Ok(Verdict::Refuse(outcome)) | Err(outcome) => self.reject(slot, &partition, header, outcome),
             }
         }
         // One partition may be named twice: its batches keep their order.
@@ -374,7 +412,14 @@ impl Submission {
         self.appends.push(AppendRequest { partition, batch, acks: self.acks.clone(), reply });
     }
 
-    fn refuse(&self, slot: usize, partition: std::fmt::Arguments<'_>, outcome: AppendOutcome) {
+    fn reject(&self, slot: usize, partition: &Partition, header: Option<BatchHeader>, outcome: AppendOutcome) {
+        if let Some(header) = header {
+            partition.rejected(self.broker.clock.monotonic(), &header, outcome.error);
+        }
+        self.fail_slot(slot, format_args!("{}", partition.id), outcome);
+    }
+
+    fn fail_slot(&self, slot: usize, partition: std::fmt::Arguments<'_>, outcome: AppendOutcome) {
         if let Acks::None(closer) = &self.acks {
             closer.close(format!("produce with acks=0 to {partition} failed: {}", outcome.error));
         }
@@ -386,8 +431,9 @@ impl Submission {
         for (slot, partition, letters) in std::mem::take(&mut self.letters) {
             let Some(rules) = partition.validation() else { continue };
             if let Err(outcome) = validation::deliver(&self.broker, &partition, &rules, letters).await {
-                self.appends.retain(|append| append.reply.slot() != slot);
-                self.refuse(slot, format_args!("{}", partition.id), outcome);
+                let index = self.appends.iter().position(|append| append.reply.slot() == slot);
+                let header = index.map(|index| *self.appends.remove(index).batch.header());
+                self.reject(slot, &partition, header, outcome);
             }
         }
     }
@@ -402,14 +448,6 @@ impl Submission {
 
 /// Whether clients may write to a partition now, and records like these.
 fn may_append(broker: &Broker, partition: &Partition, records: Option<&Records>) -> Result<(), AppendOutcome> {
-    let Some(reader) = partition.reader() else {
-        return Err(AppendOutcome::refused(partition.not_open(), None));
-    };
-    if !partition.is_leading() {
-        // Where the directory has failed, that is why.
-        let error = partition.online_reader().err().unwrap_or(ErrorCode::NotLeaderOrFollower);
-        return Err(AppendOutcome::refused(error, None));
-    }
     if is_internal_topic(&partition.id.topic) {
         // Its coordinator alone knows what comes next in it.
         let message = format!("Cannot append to internal topic {}", partition.id.topic);
@@ -425,7 +463,8 @@ fn may_append(broker: &Broker, partition: &Partition, records: Option<&Records>)
         return Err(AppendOutcome::refused(ErrorCode::TransactionalIdAuthorizationFailed, message));
     }
     // The reserve is for Kafka's own topics and the metadata log.
-    if !broker.disk_space.admits(&reader.dir(), records.map_or(0, Records::len)) {
+    let bytes = records.map_or(0, Records::len);
+    if partition.reader().is_some_and(|reader| !broker.disk_space.admits(&reader.dir(), bytes)) {
         let message = "the log directory is full; records are taken again when there is room".to_owned();
         return Err(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
     }

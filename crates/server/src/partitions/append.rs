@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stream_log::{AppendError, AppendOrigin, Appended, SyncWork};
 use stream_partition::{Append, Appender, Outcome, Refusal, Writer};
-use stream_types::ErrorCode;
+use stream_types::{ErrorCode, Monotonic};
 
 use super::error_map;
 use super::partition::Partition;
@@ -46,8 +46,9 @@ pub(super) fn append(
     mut writer: Writer<'_, Producing>,
     requests: Vec<AppendRequest>,
 ) -> Option<SyncWork> {
-    // Clients cannot produce to a coordinator's topic, so one partition's batches are all of one kind.
-    let origin = requests.first().map_or(AppendOrigin::Client, |request| request.reply.origin());
+    // A dead letter can share a write with batches of clients, whose sequence numbers must still be checked.
+    let has_client = requests.iter().any(|request| request.reply.origin() == AppendOrigin::Client);
+    let origin = if has_client { AppendOrigin::Client } else { AppendOrigin::Coordinator };
     let appends = requests.into_iter().map(Producing::append).collect();
     let effects = writer.append(context.clock.now(), origin, appends);
     drop(writer);
@@ -81,7 +82,11 @@ impl Producing {
             Acks::All => (stream_partition::Acks::All, None),
         };
         let (records, bytes) = (batch.header().record_count, batch.size());
-        Append { batch, acks, token: Producing { partition, reply, closer, records, bytes } }
+        let leader_epoch = match &reply {
+            AppendReply::Coordinator(listener) => listener.leader_epoch(),
+            AppendReply::Produce { .. } => None,
+        };
+        Append { batch, acks, leader_epoch, token: Producing { partition, reply, closer, records, bytes } }
     }
 
     /// Tells how the append ended.
@@ -95,24 +100,31 @@ impl Producing {
                 log_start_offset: appended.log_start,
                 record_errors: Vec::new(),
             },
-            Err(refusal) => self.refused(&refusal),
+            Err(refusal) => self.partition.outcome_of(&refusal),
         };
         finish(&self.partition, self.closer.as_ref(), &self.reply, outcome);
     }
+}
 
-    fn refused(&self, refusal: &Refusal) -> AppendOutcome {
+impl Partition {
+    /// The response to a batch that the replica has rejected.
+    pub(crate) fn outcome_of(&self, refusal: &Refusal) -> AppendOutcome {
         match refusal {
             Refusal::Log(error) => {
                 if let AppendError::Damaged { reason } = error {
-                    self.partition.found_damaged(reason);
+                    self.found_damaged(reason);
                 }
                 // That the directory is offline was said once.
                 if refusal.is_no_space() {
-                    tracing::error!(partition = %self.partition.id, "cannot write records to this partition's log: {error}");
+                    tracing::error!(partition = %self.id, "cannot write records to this partition's log: {error}");
                 }
                 AppendOutcome::refused(error_map::append_error(error), error.to_string())
             }
-            Refusal::NotOpen => AppendOutcome::refused(self.partition.not_open(), None),
+            Refusal::EarlierBatchRejected(error) => AppendOutcome::refused(
+                *error,
+                "an earlier batch of this producer was rejected and must be retried first".to_owned(),
+            ),
+            Refusal::NotOpen => AppendOutcome::refused(self.not_open(), None),
             Refusal::NotLeader => AppendOutcome::refused(ErrorCode::NotLeaderOrFollower, None),
             Refusal::TooFewReplicas => AppendOutcome::refused(ErrorCode::NotEnoughReplicas, None),
             Refusal::TooFewReplicasLeft => AppendOutcome::refused(ErrorCode::NotEnoughReplicasAfterAppend, None),
@@ -123,7 +135,8 @@ impl Producing {
 }
 
 /// Completes a request that no worker has taken.
-pub(super) fn refuse(request: AppendRequest, outcome: AppendOutcome) {
+pub(super) fn refuse(now: Monotonic, request: AppendRequest, outcome: AppendOutcome) {
+    request.partition.rejected(now, request.batch.header(), outcome.error);
     let closer = match &request.acks {
         Acks::None(closer) => Some(closer),
         Acks::Leader | Acks::All => None,

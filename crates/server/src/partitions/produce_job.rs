@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stream_log::AppendOrigin;
-use stream_types::{ErrorCode, Offset, WallMillis};
+use stream_types::{ErrorCode, LeaderEpoch, Offset, WallMillis};
 use tokio::sync::oneshot;
 
 /// How the append to one partition ended.
@@ -41,6 +41,10 @@ impl AppendOutcome {
 
 /// A coordinator's side of an append: called from the log's threads, so it may not wait for anything.
 pub(crate) trait AppendListener: Send + Sync + fmt::Debug {
+    /// The leader epoch that the batch was made for, if it must not be appended in another.
+    fn leader_epoch(&self) -> Option<LeaderEpoch> {
+        None
+    }
     /// The batch has its place in the log; it is not committed yet.
     fn appended(&self, base_offset: Offset);
     /// The batch is committed, or it never will be for all that this broker can promise.

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use stream_partition::EarlyRejections;
 use stream_types::{PartitionIndex, Uuid};
 
 use super::partition::Partition;
@@ -15,6 +16,8 @@ pub(crate) type TopicPartitions = Arc<[Option<Arc<Partition>>]>;
 #[derive(Debug, Default)]
 pub(crate) struct PartitionTable {
     topics: ArcSwap<HashMap<Uuid, TopicPartitions>>,
+    /// Batches that were rejected because their partition was not here yet.
+    pub(crate) early_rejections: EarlyRejections,
 }
 
 impl PartitionTable {

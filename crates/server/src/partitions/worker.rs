@@ -221,7 +221,11 @@ impl Workers {
             if let Err(WorkerEvent::Append(refused)) = self.handle(worker).send(WorkerEvent::Append(requests)) {
                 for request in refused {
                     let message = "the log's writer is overloaded".to_owned();
-                    refuse(request, AppendOutcome::refused(ErrorCode::RequestTimedOut, message));
+                    refuse(
+                        self.context.clock.monotonic(),
+                        request,
+                        AppendOutcome::refused(ErrorCode::RequestTimedOut, message),
+                    );
                 }
             }
         }

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_coordinator::{Append, Effects, GroupCommand, GroupConfig, Groups, Load, ShardLife, Shards};
+use stream_coordinator::{
+    Append, Effects, GroupCommand, GroupConfig, Groups, Leadership, LoadId, LogState, OpenLog, Shards,
+};
 use stream_log::{AppendOrigin, CheckedBatch, ReadBound};
 use stream_types::{Monotonic, Now, Offset};
 
-use super::partition::{Partition, read_batches};
+use super::partition::Partition;
 use super::{Down, Released};
 
 /// The only shard.
@@ -19,53 +21,57 @@ const SHARD: i32 = 0;
 pub(crate) struct Coordinator {
     shards: Shards<Groups<u64>>,
     /// On their way to the thread that writes.
-    queue: VecDeque<(ShardLife, Append)>,
+    queue: VecDeque<(LoadId, Append)>,
     /// By the number of the append.
-    appending: BTreeMap<u64, (ShardLife, Offset)>,
+    appending: BTreeMap<u64, (LoadId, Offset)>,
     appends: u64,
     released: Vec<Released>,
-    seed: u64,
 }
 
 impl Coordinator {
-    /// Replays what the partition holds, all of which is committed.
-    pub(crate) fn start(partition: &Partition, seed: u64, now: Now) -> Coordinator {
+    /// Elects the coordinator, which loads what the partition holds.
+    pub(crate) fn start(partition: &Partition, mut seed: u64, now: Now) -> Coordinator {
+        let new_machine = move || {
+            // Ids of members are never given twice.
+            seed = seed.rotate_left(1).wrapping_add(1);
+            Groups::new(Arc::new(config()), seed)
+        };
         let mut coordinator = Coordinator {
-            shards: Shards::default(),
+            shards: Shards::new(new_machine),
             queue: VecDeque::new(),
             appending: BTreeMap::new(),
             appends: 0,
             released: Vec::new(),
-            seed,
         };
-        coordinator.shards.lead(SHARD);
+        let (topic_id, epoch) = (partition.replica().topic_id, partition.replica().leader_epoch());
+        coordinator.shards.elected(now, SHARD, Leadership { topic_id, epoch, is_sole_replica: true });
         coordinator.settle(partition, now);
         coordinator
     }
 
     /// Does what the shards want done, but for appending.
     fn settle(&mut self, partition: &Partition, now: Now) {
+        let reader = partition.reader();
+        let log = LogState::Open(OpenLog {
+            leader_epoch: partition.replica().leader_epoch(),
+            log_start: reader.log_start(),
+            high_watermark: reader.high_watermark(),
+            log_end: reader.log_end(),
+            batch_bytes_max: usize::MAX,
+        });
         loop {
-            let Effects { loads, appends, replies } = self.shards.take_effects(now);
+            let Effects { reads, appends, replies, .. } = self.shards.poll(now, |_| log);
             self.queue.extend(appends);
             self.released.extend(replies.into_iter().map(|(token, reply)| match reply {
                 Ok(reply) => Released::Group { token, reply },
                 Err(error) => Released::Refused { token, error },
             }));
-            if loads.is_empty() {
+            if reads.is_empty() {
                 return;
             }
-            for id in loads {
-                let reader = partition.reader();
-                // Ids of members are never given twice.
-                self.seed = self.seed.rotate_left(1) ^ id.life;
-                let mut load = Load::new(Groups::new(Arc::new(config()), self.seed));
-                let take = |batch: &_| load.replay(batch).map_err(|error| error.to_string());
-                match read_batches(&reader, reader.log_start(), ReadBound::LogEnd, take) {
-                    Ok(()) => self.shards.loaded(now, id, load.finish(), reader.log_end(), usize::MAX),
-                    // It is tried again.
-                    Err(_) => drop(self.shards.load_failed(now, id)),
-                }
+            for mut load in reads {
+                load.read(|offset| reader.read_batches(offset, 4096, ReadBound::LogEnd));
+                self.shards.read_finished(now, load);
             }
         }
     }
@@ -100,7 +106,7 @@ impl Coordinator {
             self.appends += 1;
             self.appending.insert(self.appends, (id, append.end));
             let batch = CheckedBatch::trusted(append.batch).expect("it was just built");
-            partition.gather(batch, self.appends);
+            partition.gather(batch, Some(append.leader_epoch), self.appends);
             partition.append(now, AppendOrigin::Coordinator);
         }
         self.hear(partition, now)

@@ -149,7 +149,7 @@ impl Host {
 
     /// A batch for a data partition, on its way to the thread that writes.
     pub(crate) fn produce(&mut self, index: usize, records: Bytes, token: u64) {
-        self.partitions[index].gather(check(records), token);
+        self.partitions[index].gather(check(records), None, token);
     }
 
     /// Writes all batches that have come for a data partition.
@@ -167,6 +167,7 @@ impl Host {
             let result = match outcome {
                 Ok(appended) => Ok(appended.first_offset),
                 Err(stream_partition::Refusal::Log(AppendError::OutOfOrderSequence { .. })) => Err(Refusal::OutOfOrder),
+                Err(stream_partition::Refusal::EarlierBatchRejected(_)) => Err(Refusal::OutOfOrder),
                 Err(stream_partition::Refusal::Deleted) => Err(Refusal::Deleted),
                 Err(refusal) if refusal.is_no_space() => Err(Refusal::NoSpace),
                 Err(refusal) => return Err(Down::new(format!("not to be expected here: {refusal:?}"))),

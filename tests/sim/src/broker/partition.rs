@@ -94,9 +94,9 @@ impl Partition {
     }
 
     /// Leaves a batch with acks=all for the thread that writes.
-    pub(crate) fn gather(&mut self, batch: CheckedBatch, number: u64) {
+    pub(crate) fn gather(&mut self, batch: CheckedBatch, leader_epoch: Option<LeaderEpoch>, number: u64) {
         let token = Token { number, placed: Arc::clone(&self.placed) };
-        self.gathered.push(Append { batch, acks: Acks::All, token });
+        self.gathered.push(Append { batch, acks: Acks::All, leader_epoch, token });
     }
 
     pub(crate) fn has_gathered(&self) -> bool {

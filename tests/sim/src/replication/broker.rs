@@ -250,7 +250,7 @@ impl Process {
         }
         builder.push(1000, None, Some(token.number.to_string().as_bytes()), &[]);
         let batch = check(builder.build().expect("a small record makes a batch"));
-        let append = Append { batch, acks: Acks::All, token };
+        let append = Append { batch, acks: Acks::All, leader_epoch: None, token };
         let effects = self.replica.writer().append(now, AppendOrigin::Client, vec![append]);
         self.carry_out(effects);
     }

@@ -8,7 +8,7 @@ use stream_codec::stored::classic_group::{GroupMetadataKey, GroupMetadataValue, 
 use stream_codec::stored::consumer_group::{ConsumerGroupMetadataKey, ConsumerGroupMetadataValue};
 use stream_codec::stored::offset_commit::{LegacyOffsetCommitKey, LegacyOffsetCommitValue};
 use stream_codec::stored::{encode_key, encode_versioned};
-use stream_types::{ErrorCode, Monotonic, Now, Offset, PartitionIndex};
+use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, Offset, PartitionIndex, Uuid};
 
 use super::super::Groups;
 use super::bench::{Token, config};
@@ -185,19 +185,22 @@ fn a_long_filter_lets_the_same_groups_through() {
 
 #[test]
 fn what_does_not_fit_is_refused_from_the_first_command_on() {
-    let mut shards = Shards::default();
-    shards.lead(0);
-    let id = shards.take_effects(Now::default()).loads[0];
-    shards.loaded(Now::default(), id, shard(), Offset(0), 300);
+    let mut shards = Shards::new(shard);
+    let (epoch, zero) = (LeaderEpoch(0), Offset::ZERO);
+    shards.elected(Now::default(), 0, Leadership { topic_id: Uuid::ZERO, epoch, is_sole_replica: true });
+    let log =
+        OpenLog { leader_epoch: epoch, log_start: zero, high_watermark: zero, log_end: zero, batch_bytes_max: 300 };
+    shards.poll(Now::default(), |_| LogState::Open(log));
     let partitions = vec![CommitPartition::default()];
     for (token, name) in [(1, "t".to_owned()), (2, "t".repeat(200))] {
         let topics = vec![CommitTopic { name: name.into(), partitions: partitions.clone(), ..CommitTopic::default() }];
         let commit = CommitOffsets { group_id: "g".into(), topics, ..CommitOffsets::default() };
         shards.handle(Now::default(), 0, GroupCommand::CommitOffsets(commit), token);
     }
-    assert_eq!(shards.take_effects(Now::default()).appends.len(), 1);
+    let appends = shards.poll(Now::default(), |_| LogState::Open(log)).appends;
+    let [(id, _)] = appends[..] else { panic!("{appends:?}") };
     assert!(shards.appended(Now::default(), id, Offset(0)));
     shards.committed(id, Offset(1));
-    let rest = shards.take_effects(Now::default());
+    let rest = shards.poll(Now::default(), |_| LogState::Open(log));
     assert_eq!((rest.appends.len(), rest.replies.len()), (0, 2), "the second is refused and leaves no record");
 }
