@@ -142,14 +142,19 @@ def test_a_disk_is_full(ground, tmp_path, long_run):
 def ground_without_power(ground, tmp_path):
     """As `ground`, with disks that forget what was not synced."""
     disks: dict[int, PowerCutDisk] = {}
+    clusters: list[Cluster] = []
 
     def make(*numbers: int, **settings: str) -> Ground:
         disks.update({number: PowerCutDisk(tmp_path / f"power-{number}") for number in numbers})
         here = ground({number: disk.mountpoint / "data" for number, disk in disks.items()}, **settings)
         here.disks = disks
+        clusters.append(here.cluster)
         return here
 
     yield make
+    # After a failure the brokers still use the disks.
+    for cluster in clusters:
+        cluster.kill()
     for disk in disks.values():
         disk.remove()
 

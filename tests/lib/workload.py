@@ -8,7 +8,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from pathlib import Path
 from typing import Self
 
@@ -55,6 +55,20 @@ class _Ended(Exception):
     """A client was told to end at once."""
 
 
+def _spawn(client: Callable, *arguments) -> Future:
+    """On a daemon thread: after a failed test a client may wait forever for a broker, and must not keep pytest from exiting."""
+    future = Future()
+
+    def run() -> None:
+        try:
+            future.set_result(client(*arguments))
+        except BaseException as error:
+            future.set_exception(error)
+
+    threading.Thread(target=run, daemon=True).start()
+    return future
+
+
 class Workload:
     """Two idempotent producers and a group of two on a topic that stays; beside them a topic that is deleted and created again all the time,
     with a group that reads every life of it; and somebody who asks who leads and what is committed."""
@@ -73,7 +87,6 @@ class Workload:
         self._committed: dict[Log, int] = {}
         self._failed: list[str] = []
         self._writers_stop, self._others_stop, self._all_end = threading.Event(), threading.Event(), threading.Event()
-        self._threads = ThreadPoolExecutor(8)
         self._writers: list[Future] = []
         self._others: list[Future] = []
 
@@ -84,7 +97,6 @@ class Workload:
         self._all_end.set()
         self._writers_stop.set()
         self._others_stop.set()
-        self._threads.shutdown(wait=False, cancel_futures=True)
 
     @property
     def topic(self) -> str:
@@ -94,10 +106,10 @@ class Workload:
     def start(self) -> None:
         logs = self._create(self._kept, 1)
         seeds = [self._chance.random() for _ in range(2)]
-        self._writers = [self._threads.submit(self._write, f"writer-{number}", logs, random.Random(each)) for number, each in enumerate(seeds)]
-        self._writers.append(self._threads.submit(self._recreate))
-        self._others = [self._threads.submit(self._read, "readers", logs, self._others_stop.is_set) for _ in range(2)]
-        self._others += [self._threads.submit(self._ask_who_leads), self._threads.submit(self._ask_what_is_committed, logs)]
+        self._writers = [_spawn(self._write, f"writer-{number}", logs, random.Random(each)) for number, each in enumerate(seeds)]
+        self._writers.append(_spawn(self._recreate))
+        self._others = [_spawn(self._read, "readers", logs, self._others_stop.is_set) for _ in range(2)]
+        self._others += [_spawn(self._ask_who_leads), _spawn(self._ask_what_is_committed, logs)]
         self.wait_for_progress()
 
     def wait_for_progress(self, seconds: float = _SECONDS) -> float:
@@ -229,6 +241,8 @@ class Workload:
 
     def _producer(self) -> Producer:
         settings = {"acks": "all", "enable.idempotence": True, "linger.ms": 5, "message.timeout.ms": 170_000}
+        # A producer that reconnects just after its topic was deleted would create it again, with a single partition.
+        settings["allow.auto.create.topics"] = False
         return Producer({**_CLIENT, **settings, "bootstrap.servers": self._cluster.bootstrap})
 
     def _send(self, producer: Producer, record: Record) -> None:
