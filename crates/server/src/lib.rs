@@ -45,6 +45,8 @@ mod peers;
 mod problems;
 mod quotas;
 mod registry;
+#[cfg(test)]
+mod released_messages;
 mod replication;
 mod schemas;
 mod stopping;

@@ -13,3 +13,6 @@ mod publisher;
 pub(crate) use ask::LEADERLESS_MAX;
 pub(crate) use driver::{ControllerHandle, ControllerStart, start};
 pub(crate) use publisher::Published;
+
+#[cfg(test)]
+pub(crate) use driver::Decided;
