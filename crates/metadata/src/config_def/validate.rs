@@ -240,6 +240,11 @@ pub(crate) fn check_broker_change(resource_name: &str, name: &str, value: &str) 
             return Err(BrokerRefusal::Config(format!("{name}: {problem}")));
         }
     }
+    if key.name == "hanzo.drained.brokers"
+        && let Some(id) = value.split(',').map(str::trim).find(|id| !id.is_empty() && id.parse::<i32>().is_err())
+    {
+        return Err(BrokerRefusal::Config(format!("{name}: '{id}' is not a broker id")));
+    }
     if LIMITS_OF_CONNECTIONS.contains(&key.name) && whole_number(value) == Some(0) {
         let text = format!("{name}=0 would let nobody in to take it back; give at least 1");
         return Err(BrokerRefusal::Config(text));

@@ -21,6 +21,7 @@ mod declare_acls;
 mod delegation_tokens;
 mod delete_acls;
 mod delete_topics;
+mod drained_brokers;
 mod elect_leaders;
 mod eligible;
 mod grow_internal_topics;

@@ -4,6 +4,7 @@
 //! followers come after their leader, on racks that hold the fewest replicas of the partition. Where the
 //! round begins is random, so that many small topics do not all begin on one broker. Fenced brokers get
 //! replicas only where the others are too few: one that restarts keeps nobody from creating topics.
+//! Drained brokers come last of all.
 
 use std::collections::BTreeMap;
 
@@ -15,15 +16,20 @@ use crate::image::MetadataImage;
 /// The replicas of `partition_count` new partitions, the preferred leader of each first.
 pub(super) fn place(
     image: &MetadataImage,
+    drained: &[NodeId],
     random: &mut dyn RandomSource,
     partition_count: usize,
     replication_factor: usize,
 ) -> Result<Vec<Vec<NodeId>>, ApiError> {
-    let mut racks = racks(image);
+    let others = || image.brokers().filter(|broker| !drained.contains(&broker.id));
+    let suffice = others().count() >= replication_factor && others().any(|broker| broker.is_active());
+    let excluded = if suffice { drained } else { &[] };
+    let mut racks = racks(image, excluded);
     let broker_count: usize = racks.iter().map(Vec::len).sum();
     let mut fenced: Vec<NodeId> = Vec::new();
     if replication_factor > broker_count {
         fenced.extend(image.brokers().filter(|broker| !broker.is_active()).map(|broker| broker.id));
+        fenced.retain(|broker| !excluded.contains(broker));
         let registered = broker_count + fenced.len();
         if broker_count == 0 || replication_factor > registered {
             let known = if registered == 1 { "1 broker is" } else { &format!("{registered} brokers are") };
@@ -92,9 +98,9 @@ impl Walk {
 }
 
 /// Brokers that may take partitions, by rack; those without a rack share one.
-fn racks(image: &MetadataImage) -> Vec<Vec<NodeId>> {
+fn racks(image: &MetadataImage, excluded: &[NodeId]) -> Vec<Vec<NodeId>> {
     let mut racks: BTreeMap<Option<&str>, Vec<NodeId>> = BTreeMap::new();
-    for broker in image.brokers().filter(|broker| broker.is_active()) {
+    for broker in image.brokers().filter(|broker| broker.is_active() && !excluded.contains(&broker.id)) {
         racks.entry(broker.rack.as_deref()).or_default().push(broker.id);
     }
     racks.into_values().collect()

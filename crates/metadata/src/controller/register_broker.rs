@@ -183,6 +183,7 @@ impl Controller {
         let mut records = self.lead_no_more(id, |_| false);
         let gone = UnregisterBrokerRecord { broker_id: id.get(), broker_epoch: before.epoch };
         records.push(gone.into());
+        records.extend(self.undrain(id));
         Decision { records, reply: Ok(before.epoch) }
     }
 

@@ -1,5 +1,6 @@
 //! `cluster reassign`: a plan, a question, then the moves and how far they are.
 
+mod drain;
 mod plan;
 
 use std::collections::BTreeSet;
@@ -8,7 +9,8 @@ use std::time::Duration;
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
-use stream_client::{Client, ClientError, NewReplicas, Reassignment};
+use stream_client::{Client, ClientError, ConfigResource, Election, NewReplicas, Reassignment, Topic};
+use stream_types::ErrorCode;
 use tokio::time::Instant;
 
 use self::plan::{Move, Wanted};
@@ -48,10 +50,10 @@ pub struct ReassignArguments {
     /// Replicas that each partition is to have
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     replication_factor: Option<u16>,
-    /// A broker that is to have no partitions; may be repeated
+    /// Drain this broker: move its replicas to the others and keep new topics off it; may be repeated
     #[arg(long, value_name = "ID")]
     remove_broker: Vec<i32>,
-    /// Until every broker has as many replicas as the others
+    /// Balance replicas and leaders across the brokers
     #[arg(long, conflicts_with_all = ["replication_factor", "remove_broker"])]
     spread: bool,
     /// Only this topic; may be repeated. Without it all, also those of Kafka itself
@@ -78,30 +80,75 @@ pub(crate) async fn run(arguments: ReassignArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
     let moves =
         if arguments.cancel { under_way(&client, &arguments).await? } else { planned(&client, &arguments).await? };
-    let (moves, stuck): (Vec<Move>, Vec<Move>) = moves.into_iter().partition(|one| !one.is_stuck());
+    let (mut moves, stuck): (Vec<Move>, Vec<Move>) = moves.into_iter().partition(|one| !one.is_stuck());
     let stuck = if stuck.is_empty() { Ok(()) } else { Err(CliError::refused(tried(), why_stuck(&stuck))) };
     if !moves.is_empty() || stuck.is_ok() || arguments.connection.is_json() {
         show(&moves, &arguments)?;
     }
-    if moves.is_empty() || arguments.dry_run {
+    warn_of_min_isr(&client, &moves).await;
+    if arguments.dry_run {
         return stuck;
     }
-    if let Err(error) = &stuck {
-        eprintln!("hanzo-stream: warning: {error}");
+    if !moves.is_empty() {
+        if let Err(error) = &stuck {
+            eprintln!("hanzo-stream: warning: {error}");
+        }
+        if !arguments.yes {
+            let verb = if arguments.cancel { "take back the reassignment of" } else { "reassign" };
+            confirm(&format!("{verb} {}", partitions(moves.len())))?;
+        }
     }
-    if !arguments.yes {
-        let verb = if arguments.cancel { "take back the reassignment of" } else { "reassign" };
-        confirm(&format!("{verb} {}", partitions(moves.len())))?;
+    let draining: &[i32] = if arguments.topic.is_empty() { &arguments.remove_broker } else { &[] };
+    drain::update(&client, draining, |broker| moves.iter().any(|one| one.assigns_to(broker))).await;
+    if !draining.is_empty() {
+        // Topics that were created since the plan was made may have replicas on the broker too.
+        add_missing(&mut moves, planned(&client, &arguments).await?.into_iter().filter(|one| !one.is_stuck()));
     }
     begin(&client, &moves).await.tried(tried)?;
-    if arguments.no_wait || arguments.cancel {
+    if moves.is_empty() || arguments.no_wait || arguments.cancel {
         return stuck;
     }
     wait(&client, &moves, &tried).await?;
+    if arguments.spread {
+        // A preferred leader that cannot be elected now is left to the periodic leader rebalance.
+        let moved: Vec<(String, i32)> = moves.iter().map(|one| (one.topic.clone(), one.partition)).collect();
+        client.elect_leaders(Election::Preferred, Some(&moved)).await.tried(tried)?;
+    }
     if !arguments.connection.is_json() {
         print(&format!("{} reassigned\n", partitions(moves.len())))?;
     }
     stuck
+}
+
+/// Adds the moves of partitions that have none yet, and keeps the list sorted.
+fn add_missing(moves: &mut Vec<Move>, more: impl Iterator<Item = Move>) {
+    moves.extend(more);
+    moves.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
+    moves.dedup_by(|one, other| one.topic == other.topic && one.partition == other.partition);
+}
+
+/// `min.insync.replicas` is capped by the number of replicas, so adding replicas can raise it before they are in sync.
+async fn warn_of_min_isr(client: &Client, moves: &[Move]) {
+    for topic in moves.chunk_by(|one, other| one.topic == other.topic) {
+        let Some(growing) = topic.iter().find(|one| one.to.iter().any(|id| !one.from.contains(id))) else { continue };
+        let entries = client.describe_configs(&ConfigResource::topic(&growing.topic), false).await.unwrap_or_default();
+        let value = entries.into_iter().find(|entry| entry.name == "min.insync.replicas").and_then(|entry| entry.value);
+        let (name, replicas) = (&growing.topic, growing.from.len());
+        if let Some(min_isr) = value.and_then(|value| value.parse::<usize>().ok()).filter(|min| *min > replicas) {
+            eprintln!(
+                "hanzo-stream: warning: topic '{name}' has min.insync.replicas={min_isr} and a replication factor of {replicas}: \
+                 acks=all gets NOT_ENOUGH_REPLICAS during the copy. Set it to {replicas} first, and raise it afterwards"
+            );
+        }
+    }
+}
+
+/// All topics as they will be once the reassignments in progress complete, and those reassignments.
+async fn target_state(client: &Client) -> Result<(Vec<Topic>, Vec<Reassignment>), ClientError> {
+    let reassignments = client.reassignments().await?;
+    let mut topics = client.all_topics().await?;
+    plan::assume_completed(&mut topics, &reassignments);
+    Ok((topics, reassignments))
 }
 
 /// Says of partitions that nobody leads why they cannot get other replicas.
@@ -128,9 +175,11 @@ fn why_stuck(stuck: &[Move]) -> String {
 pub(crate) async fn set_replication(client: &Client, topic: &str, factor: usize) -> Result<(), CliError> {
     let tried = || format!("giving topic '{topic}' another number of replicas");
     let brokers = client.describe_cluster().await.tried(tried)?.brokers;
-    let topics = client.all_topics().await.tried(tried)?;
-    let wanted = Wanted { topics: &[topic.to_owned()], factor: Some(factor), removed: &[] };
+    let (topics, _) = target_state(client).await.tried(tried)?;
+    let drained = drain::drained_brokers(client).await;
+    let wanted = Wanted { topics: &[topic.to_owned()], factor: Some(factor), removed: &[], drained: &drained };
     let moves = plan::plan(&topics, &brokers, &wanted).map_err(|reason| CliError::refused(tried(), reason))?;
+    warn_of_min_isr(client, &moves).await;
     begin(client, &moves).await.tried(tried)?;
     wait(client, &moves, &tried).await
 }
@@ -138,7 +187,9 @@ pub(crate) async fn set_replication(client: &Client, topic: &str, factor: usize)
 async fn begin(client: &Client, moves: &[Move]) -> Result<(), ClientError> {
     for moves in moves.chunks(REQUEST_MAX) {
         let wanted: Vec<NewReplicas> = moves.iter().map(Move::request).collect();
-        if let Some(first) = client.reassign(&wanted, true).await?.into_iter().next() {
+        // A topic that was deleted since the plan was made must not stop the others.
+        let mut refused = client.reassign(&wanted, true).await?.into_iter();
+        if let Some(first) = refused.find(|one| one.error_code != ErrorCode::UnknownTopicOrPartition.code()) {
             let what = format!("partition {}-{}", first.topic, first.partition);
             return ClientError::check(what, first.error_code, first.error_message.as_deref());
         }
@@ -155,12 +206,13 @@ async fn planned(client: &Client, arguments: &ReassignArguments) -> Result<Vec<M
     }
     let tried = || "planning a reassignment".to_owned();
     let brokers = client.describe_cluster().await.tried(tried)?.brokers;
-    let topics = client.all_topics().await.tried(tried)?;
+    let (topics, mut moving) = target_state(client).await.tried(tried)?;
     if let Some(missing) = arguments.topic.iter().find(|name| topics.iter().all(|topic| topic.name != **name)) {
         return Err(CliError::usage(format!("there is no topic '{missing}'")));
     }
     let has_replicas = |broker: &i32| {
         topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.replicas.contains(broker))
+            || moving.iter().any(|moving| moving.removing.contains(broker))
     };
     let is_known = |id: &&i32| has_replicas(id) || brokers.iter().any(|broker| broker.id == **id);
     if let Some(unknown) = arguments.remove_broker.iter().find(|id| !is_known(id)) {
@@ -175,8 +227,14 @@ async fn planned(client: &Client, arguments: &ReassignArguments) -> Result<Vec<M
         topics: &arguments.topic,
         factor: arguments.replication_factor.map(usize::from),
         removed: &arguments.remove_broker,
+        drained: &drain::drained_brokers(client).await,
     };
-    plan::plan(&topics, &brokers, &wanted).map_err(CliError::usage)
+    let mut moves = plan::plan(&topics, &brokers, &wanted).map_err(CliError::usage)?;
+    // A broker is not empty before the replicas that are already leaving it are gone.
+    moving.retain(|moving| wanted.topics.is_empty() || wanted.topics.contains(&moving.topic));
+    moving.retain(|moving| moving.removing.iter().any(|broker| wanted.removed.contains(broker)));
+    add_missing(&mut moves, moving.iter().map(Move::continued));
+    Ok(moves)
 }
 
 /// What moves now.

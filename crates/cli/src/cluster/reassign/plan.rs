@@ -12,6 +12,8 @@ pub(super) struct Wanted<'a> {
     pub(super) factor: Option<usize>,
     /// Brokers that are to have none.
     pub(super) removed: &'a [i32],
+    /// Brokers that were drained earlier: they get replicas only where the others are too few.
+    pub(super) drained: &'a [i32],
 }
 
 /// A partition that gets other replicas.
@@ -33,6 +35,17 @@ impl Move {
         Move { topic, partition, from: replicas, to, is_taken_back: true, is_offline: false }
     }
 
+    /// A reassignment in progress, with its target unchanged.
+    pub(super) fn continued(moving: &Reassignment) -> Move {
+        let (topic, from) = (moving.topic.clone(), moving.replicas.clone());
+        Move { topic, partition: moving.partition, from, to: target(moving), is_taken_back: false, is_offline: false }
+    }
+
+    /// Whether the broker gets a replica, or keeps one because the reassignment is cancelled.
+    pub(super) fn assigns_to(&self, broker: i32) -> bool {
+        self.to.contains(&broker) && (self.is_taken_back || !self.from.contains(&broker))
+    }
+
     /// A partition that moves, if nobody leads it.
     pub(super) fn stuck(moving: &Reassignment, topics: &[Topic]) -> Option<Move> {
         let topic = topics.iter().find(|topic| topic.name == moving.topic)?;
@@ -51,6 +64,23 @@ impl Move {
         let replicas = (!self.is_taken_back).then(|| self.to.clone());
         NewReplicas { topic: self.topic.clone(), partition: self.partition, replicas }
     }
+}
+
+/// During a reassignment Metadata lists the old and the new replicas together. A plan starts from the target instead.
+pub(super) fn assume_completed(topics: &mut [Topic], reassignments: &[Reassignment]) {
+    let by_partition: BTreeMap<(&str, i32), &Reassignment> =
+        reassignments.iter().map(|moving| ((moving.topic.as_str(), moving.partition), moving)).collect();
+    for topic in topics {
+        for partition in &mut topic.partitions {
+            if let Some(moving) = by_partition.get(&(topic.name.as_str(), partition.index)) {
+                partition.replicas = target(moving);
+            }
+        }
+    }
+}
+
+fn target(moving: &Reassignment) -> Vec<i32> {
+    moving.replicas.iter().copied().filter(|replica| !moving.removing.contains(replica)).collect()
 }
 
 /// What each broker has when all is done.
@@ -102,7 +132,7 @@ pub(super) fn plan(topics: &[Topic], brokers: &[Broker], wanted: &Wanted<'_>) ->
             let shared = |id: i32| racks.iter().filter(|rack| **rack == rack_of(id)).count();
             let others = free.iter().copied().filter(|id| !to.contains(id));
             let held = |id: i32| loads.get(&id).map_or(0, |load| load.replicas);
-            let Some(next) = others.min_by_key(|id| (shared(*id), held(*id), *id)) else {
+            let Some(next) = others.min_by_key(|id| (wanted.drained.contains(id), shared(*id), held(*id), *id)) else {
                 let (name, serving) = (&topic.name, if free.len() == 1 { "broker serves" } else { "brokers serve" });
                 return Err(format!(
                     "{name} cannot have {factor} replicas: {} {serving} that can have one; --replication-factor says how many are to be",
@@ -126,7 +156,7 @@ pub(super) fn plan(topics: &[Topic], brokers: &[Broker], wanted: &Wanted<'_>) ->
     Ok(moves)
 }
 
-/// Moves replicas from the brokers that have most to those that have fewest, until all have as many. Where it can be chosen, leaders stay.
+/// Moves replicas from the brokers that have most to those that have fewest, until all have as many; then balances the preferred leaders.
 pub(super) fn spread(topics: &[Topic], brokers: &[Broker], only: &[String]) -> Vec<Move> {
     let mut moves: Vec<(Move, i32)> = Vec::new();
     for topic in topics.iter().filter(|topic| only.is_empty() || only.contains(&topic.name)) {
@@ -158,9 +188,29 @@ pub(super) fn spread(topics: &[Topic], brokers: &[Broker], only: &[String]) -> V
         *loads.entry(full).or_default() -= 1;
         *loads.entry(free).or_default() += 1;
     }
-    let mut moves: Vec<Move> = moves.into_iter().map(|(one, _)| one).filter(|one| one.from != one.to).collect();
+    let mut moves: Vec<Move> = moves.into_iter().map(|(one, _)| one).collect();
+    balance_leaders(&mut moves, brokers);
+    moves.retain(|one| one.from != one.to);
     moves.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
     moves
+}
+
+/// Reorders replicas until no preferred leader has two partitions more than one of its followers. No data is copied for it.
+fn balance_leaders(partitions: &mut [Move], brokers: &[Broker]) {
+    let led_by = |id: i32| partitions.iter().filter(|one| one.to.first() == Some(&id)).count();
+    let mut counts: BTreeMap<i32, usize> = brokers.iter().map(|broker| (broker.id, led_by(broker.id))).collect();
+    let mut is_balanced = false;
+    while !is_balanced {
+        is_balanced = true;
+        for Move { to, .. } in &mut *partitions {
+            let Some(most) = to.first().and_then(|leader| counts.get(leader)).copied() else { continue };
+            let replicas = to.iter().enumerate().filter_map(|(at, id)| Some((*counts.get(id)?, at)));
+            let Some((fewest, at)) = replicas.min().filter(|(fewest, _)| fewest + 1 < most) else { continue };
+            counts.extend([(to[0], most - 1), (to[at], fewest + 1)]);
+            to[..=at].rotate_right(1);
+            is_balanced = false;
+        }
+    }
 }
 
 #[cfg(test)]
@@ -200,7 +250,7 @@ mod tests {
     #[test]
     fn after_a_cluster_has_grown_everybody_leads_as_much() {
         let topics = [topic("a", &[&[1], &[1], &[1]]), topic("b", &[&[1], &[1], &[1]])];
-        let wanted = Wanted { topics: &[], factor: Some(3), removed: &[] };
+        let wanted = Wanted { topics: &[], factor: Some(3), removed: &[], drained: &[] };
         let moves = plan(&topics, &brokers(&[None; 3]), &wanted).unwrap();
         for broker in 1..=3 {
             assert_eq!(moves.iter().filter(|one| one.to[0] == broker).count(), 2, "{moves:?}");
@@ -212,9 +262,12 @@ mod tests {
     fn what_is_as_it_is_to_be_does_not_move() {
         let topics = [topic("a", &[&[1, 2], &[2, 3]]), topic("b", &[&[3]])];
         let moved = |wanted: &Wanted<'_>| replicas(&plan(&topics, &brokers(&[None; 3]), wanted).unwrap());
-        assert_eq!(moved(&Wanted { topics: &[], factor: None, removed: &[] }), Vec::<Vec<i32>>::new());
-        assert_eq!(moved(&Wanted { topics: &[], factor: Some(2), removed: &[] }), [vec![3, 1]]);
-        assert_eq!(moved(&Wanted { topics: &["a".to_owned()], factor: Some(1), removed: &[] }), [vec![1], vec![2]]);
+        assert_eq!(moved(&Wanted { topics: &[], factor: None, removed: &[], drained: &[] }), Vec::<Vec<i32>>::new());
+        assert_eq!(moved(&Wanted { topics: &[], factor: Some(2), removed: &[], drained: &[] }), [vec![3, 1]]);
+        assert_eq!(
+            moved(&Wanted { topics: &["a".to_owned()], factor: Some(1), removed: &[], drained: &[] }),
+            [vec![1], vec![2]]
+        );
     }
 
     #[test]
@@ -223,7 +276,8 @@ mod tests {
         topics[0].partitions[0].isr = vec![1, 3];
         let mut serving = brokers(&[None; 3]);
         serving.pop();
-        let moves = plan(&topics, &serving, &Wanted { topics: &[], factor: Some(2), removed: &[] }).unwrap();
+        let moves =
+            plan(&topics, &serving, &Wanted { topics: &[], factor: Some(2), removed: &[], drained: &[] }).unwrap();
         assert_eq!(moves[0].to.iter().max(), Some(&2), "broker 3 does not serve: {moves:?}");
         assert!(moves.iter().all(|one| !one.to.contains(&3)), "{moves:?}");
     }
@@ -232,7 +286,7 @@ mod tests {
     fn a_broker_that_goes_leaves_its_replicas_to_others() {
         let topics = [topic("a", &[&[1, 4], &[2, 3], &[4, 2]])];
         let mut serving = brokers(&[None; 4]);
-        let wanted = Wanted { topics: &[], factor: None, removed: &[4] };
+        let wanted = Wanted { topics: &[], factor: None, removed: &[4], drained: &[] };
         let moves = plan(&topics, &serving, &wanted).unwrap();
         assert_eq!(moves.iter().map(|one| one.partition).collect::<Vec<_>>(), [0, 2]);
         assert!(moves.iter().all(|one| !one.to.contains(&4) && one.to.len() == 2), "{moves:?}");
@@ -254,7 +308,7 @@ mod tests {
         let mut serving = brokers(&[None; 4]);
         serving.pop();
         let stuck = |factor| {
-            let moves = plan(&topics, &serving, &Wanted { topics: &[], factor, removed: &[4] }).unwrap();
+            let moves = plan(&topics, &serving, &Wanted { topics: &[], factor, removed: &[4], drained: &[] }).unwrap();
             moves.iter().filter(|one| one.is_stuck()).map(|one| one.partition).collect::<Vec<_>>()
         };
         assert_eq!(stuck(None), [0, 2]);
@@ -266,7 +320,9 @@ mod tests {
     fn replicas_are_on_different_racks_while_there_are_any() {
         let racks = [Some("a"), Some("a"), Some("b"), Some("b")];
         let topics = [topic("t", &[&[1], &[3], &[2], &[4]])];
-        for one in plan(&topics, &brokers(&racks), &Wanted { topics: &[], factor: Some(2), removed: &[] }).unwrap() {
+        for one in plan(&topics, &brokers(&racks), &Wanted { topics: &[], factor: Some(2), removed: &[], drained: &[] })
+            .unwrap()
+        {
             let on_a = one.to.iter().filter(|id| **id <= 2).count();
             assert_eq!(on_a, 1, "{one:?}");
         }
@@ -277,11 +333,13 @@ mod tests {
         let topics = [topic("a", &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2], &[1, 2, 3]])];
         let moves = spread(&topics, &brokers(&[None; 4]), &[]);
         assert_eq!(moves.len(), 3);
-        assert!(moves.iter().all(|one| one.to.contains(&4) && one.to[0] == one.from[0]), "{moves:?}");
+        assert!(moves.iter().all(|one| one.to.contains(&4)), "{moves:?}");
+        let new_leaders = moves.iter().filter(|one| one.to[0] != one.from[0]).map(|one| (one.from[0], one.to[0]));
+        assert_eq!(new_leaders.collect::<Vec<_>>(), [(1, 4)], "each broker leads one partition");
         assert!(spread(&topics, &brokers(&[None; 3]), &[]).is_empty());
         // Racks stay apart.
         let topics = [topic("b", &[&[1, 2], &[1, 2], &[1, 2], &[1, 2]])];
         let moves = spread(&topics, &brokers(&[Some("a"), Some("b"), Some("a")]), &[]);
-        assert_eq!(replicas(&moves), [[3, 2], [3, 2]]);
+        assert_eq!(replicas(&moves), [[2, 3], [3, 2]]);
     }
 }

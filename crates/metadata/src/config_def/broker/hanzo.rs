@@ -1,6 +1,6 @@
 //! Our own keys; docs/configuration.md tells them at length.
 
-use super::super::key::{ConfigKey, ConfigType, boolean, long, string, unset};
+use super::super::key::{ConfigKey, ConfigType, boolean, list, long, string, unset};
 
 pub(super) static KEYS: &[ConfigKey] = &[
     boolean("hanzo.allow.unsecured", "false")
@@ -37,6 +37,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("How much disk stays free for the metadata log and committed offsets when records fill the rest.")
         .note("With less free space a log directory takes no records until retention or deletion has made room."),
+    list("hanzo.drained.brokers", "")
+        .cluster_wide()
+        .live()
+        .doc("Ids of brokers that get replicas of new partitions only where the other brokers are too few.")
+        .note("`cluster reassign --remove-broker` maintains it for all brokers (docs/operations.md)."),
     string("hanzo.flush.policy", "auto")
         .one_of(&["auto", "always", "never"])
         .high()
