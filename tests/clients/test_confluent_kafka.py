@@ -117,6 +117,7 @@ def test_acknowledgement_modes_keep_the_order(configuration, topic, acks):
     assert [message.value() for message in messages] == [event.value for event in events]
 
 
+@pytest.mark.timing
 def test_latencies_of_single_records(configuration, topic):
     """One acknowledged record after the other: nothing waits for a batch, a tick or a time-out."""
     producer = Producer(configuration | {"linger.ms": 0, "acks": "all"})

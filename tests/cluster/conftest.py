@@ -6,7 +6,7 @@ from lib.cluster import Cluster
 SHARED = {"broker.session.timeout.ms": "60000", "offsets.topic.num.partitions": "6"}
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def three_brokers(request, tmp_path_factory):
     if request.config.getoption("--bootstrap") or request.config.getoption("--kafka"):
         pytest.skip("needs brokers of its own")
@@ -21,7 +21,7 @@ def three_brokers(request, tmp_path_factory):
 
 @pytest.fixture
 def shared_cluster(three_brokers):
-    """The same three brokers for the tests of many files; all of them run when a test begins."""
+    """The same three brokers for the tests of a file; all of them run when a test begins."""
     ended = [number for number, broker in three_brokers.brokers.items() if not broker.is_alive()]
     if ended:
         three_brokers.start(*ended)

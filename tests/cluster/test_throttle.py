@@ -12,6 +12,7 @@ RECORDS, SIZE = 20_000, 1_000
 
 
 @pytest.mark.timeout(180)
+@pytest.mark.timing
 def test_a_move_is_slowed_down(own_cluster, topic_name, tmp_path):
     cluster = own_cluster()
     cluster.start()

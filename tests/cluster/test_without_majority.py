@@ -46,6 +46,7 @@ def test_one_of_three_is_left(own_cluster, topic_name):
 
 
 @pytest.mark.timeout(180)
+@pytest.mark.timing
 def test_the_command_line_says_what_is_wrong(own_cluster, topic_name):
     """Who does not answer, and in time; one of the two hangs, the other one is gone."""
     cluster = own_cluster()

@@ -135,6 +135,7 @@ def test_old_records_that_were_sent_again_are_found(filled):
     assert len(get(filled, "/topics/mixed/messages", since="2h", file="jsonl")[2].splitlines()) == 1000
 
 
+@pytest.mark.timing
 def test_a_search_goes_through_everything_in_pieces(filled):
     """Each piece is short, none looks at a record twice, and other pages do not wait."""
     found, looked, cursor, pieces = [], 0, "", 0

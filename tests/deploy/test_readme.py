@@ -17,8 +17,6 @@ from lib.broker import REPOSITORY, TOOLS, release_binary
 # What is not run, by how it begins, and why. Each has to be in the README.
 LEFT_OUT = {
     "tests/run": "starts tests",
-    "cargo test": "starts tests",
-    ".ci/run": "starts tests",
     "deploy/three-brokers": "the suite cluster starts it",
     "docker ": "needs a container engine",
     "deploy/release aarch64-": "needs a compiler for another processor",

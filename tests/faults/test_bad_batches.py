@@ -252,6 +252,7 @@ OPENED_MIB = 64
 
 
 @pytest.mark.parametrize("name", BOMBS)
+@pytest.mark.timing
 def test_a_bomb_is_looked_into_with_a_limit(request, vitals, bystander, connection, make_topic, name):
     """Accepted or refused when produced; a lookup by time has to open it."""
     codec, make = BOMBS[name]
@@ -277,6 +278,7 @@ def test_a_bomb_is_looked_into_with_a_limit(request, vitals, bystander, connecti
 
 
 @pytest.mark.parametrize("name", ["gzip", "zstd", "lz4", "snappy"])
+@pytest.mark.timing
 def test_a_bomb_for_a_topic_that_recompresses(request, vitals, bystander, connection, make_topic, name):
     """`compression.type` makes the broker open every batch when it is produced."""
     codec, make = BOMBS[name]
@@ -320,16 +322,19 @@ def test_a_bomb_is_compacted_with_a_limit(request, own_broker):
     usual.check_growth(OPENED_MIB)
 
 
+def _valid_bomb() -> bytes:
+    """Seven valid records that decompress to 105 MiB, so the broker accepts them. The last has the timestamp 1,000,006."""
+    records = Batch([b"\0" * (15 * MIB)] * 7).encode()[61:]
+    return encode_with(zstandard.ZstdCompressor(level=3).compress(records), count=7, attributes=ZSTD, timestamp_ms=1_000_000)
+
+
 def test_many_lookups_of_bombs_at_once(broker, vitals, bystander, connection, make_topic):
     """Thirty clients make the broker open the same batch at the same time: memory for a few of them, not for all."""
     usual = bystander.median()
     topic = make_topic(max_message_bytes=str(8 * MIB))
-    answer = produce(connection, topic, encode_with(_zstd_bomb(), count=2, attributes=ZSTD, timestamp_ms=1_000_000))
-    if answer.error_code != 0:
-        pytest.skip("the bomb was refused when it was produced")
-    broker.expect_complaint("corrupt|malformed|decompress|invalid")
+    assert produce(connection, topic, _valid_bomb()).error_code == 0
     vitals.restart()
-    rows = [{"partition_index": 0, "current_leader_epoch": -1, "timestamp": 1_000_001}]
+    rows = [{"partition_index": 0, "current_leader_epoch": -1, "timestamp": 1_000_006}]
     clients = [Connection(broker.bootstrap, timeout=60) for _ in range(30)]
     sent = [
         client.send("ListOffsets", 7, replica_id=-1, isolation_level=0, timeout_ms=30_000, topics=[{"name": topic, "partitions": rows}])
@@ -337,7 +342,8 @@ def test_many_lookups_of_bombs_at_once(broker, vitals, bystander, connection, ma
     ]  # fmt: skip
     during = bystander.median(10)
     for client, correlation_id in zip(clients, sent, strict=True):
-        client.receive("ListOffsets", 7, correlation_id)
+        (found,) = client.receive("ListOffsets", 7, correlation_id).topics[0].partitions
+        assert (found.error_code, found.offset) == (0, 6)
         client.socket.close()
     print(f"peak {vitals.peak_growth() / MIB:.0f} MiB, a round trip {during * 1000:.1f} ms, usually {usual * 1000:.1f} ms")
     vitals.check_growth(LOOKUP_MIB)
@@ -346,11 +352,8 @@ def test_many_lookups_of_bombs_at_once(broker, vitals, bystander, connection, ma
 def test_one_request_cannot_ask_for_the_same_work_a_thousand_times(broker, vitals, bystander, connection, make_topic):
     """ListOffsets by time, of one partition with a batch that is dear to open, named 500 times."""
     topic = make_topic(max_message_bytes=str(8 * MIB))
-    answer = produce(connection, topic, encode_with(_zstd_bomb(), count=2, attributes=ZSTD, timestamp_ms=1_000_000))
-    if answer.error_code != 0:
-        pytest.skip("the bomb was refused when it was produced")
-    broker.expect_complaint("corrupt|malformed|decompress|invalid")
-    rows = [{"partition_index": 0, "current_leader_epoch": -1, "timestamp": 1_000_001 - number % 2} for number in range(500)]
+    assert produce(connection, topic, _valid_bomb()).error_code == 0
+    rows = [{"partition_index": 0, "current_leader_epoch": -1, "timestamp": 1_000_006 - number % 2} for number in range(500)]
     before = cpu_seconds(vitals.pid)
     with Connection(broker.bootstrap, timeout=60) as client:
         client.ask("ListOffsets", 7, replica_id=-1, isolation_level=0, timeout_ms=30_000, topics=[{"name": topic, "partitions": rows}])

@@ -45,6 +45,7 @@ def forget(file: Path) -> None:
         os.close(descriptor)
 
 
+@pytest.mark.timing
 def test_only_who_reads_old_records_waits_for_the_disk(own_broker, topic_name, tmp_path):
     broker = own_broker()
     broker.start()
@@ -98,6 +99,7 @@ def test_only_who_reads_old_records_waits_for_the_disk(own_broker, topic_name, t
         assert len(late) <= 1, f"waited for the disk: {late}"
 
 
+@pytest.mark.timing
 def test_a_scrape_reads_what_is_cold_after_its_answer(own_broker, topic_name, tmp_path):
     """The age of a group's lag is that of a record which nobody has read for long. Some kernels read it in when they are asked."""
     broker = own_broker()

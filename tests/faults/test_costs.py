@@ -173,6 +173,7 @@ class Costs:
         return exchange, longest, (vitals.peak_growth() - len(frame)) / MIB
 
 
+@pytest.mark.timing
 def test_no_request_costs_others_much(costly_broker: HanzoStream, world, long_run):
     with Connection(costly_broker.bootstrap) as connection:
         served = {filled.REQUESTS[row.api_key].__name__.removesuffix("Request"): row.api_key for row in connection.ask("ApiVersions", 0).api_keys}

@@ -57,6 +57,7 @@ def test_a_probe_keeps_its_place(http):
         probe(again, path)
 
 
+@pytest.mark.timing
 def test_probes_wait_for_no_scrape(http):
     def seconds() -> float:
         started = time.perf_counter()

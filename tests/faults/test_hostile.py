@@ -180,6 +180,7 @@ def test_24000_malformed_frames(broker, vitals, connection, seed, long_run):
     vitals.check_growth(2 * SLACK_MIB)
 
 
+@pytest.mark.timing
 def test_a_flood_of_api_versions(broker, vitals, bystander, connection):
     """One connection sends them as fast as it can and never reads: it is held back, nobody else is."""
     usual = bystander.median()
@@ -223,6 +224,7 @@ def crowd(broker):
         connection.close()
 
 
+@pytest.mark.timing
 def test_200_connections_that_announce_100_mib_each(broker, vitals, crowd, bystander):
     """Nineteen bytes sent by each. It is an OutOfMemoryError for Apache Kafka with a heap of 1 GiB."""
     usual = bystander.median()
@@ -232,6 +234,7 @@ def test_200_connections_that_announce_100_mib_each(broker, vitals, crowd, bysta
     vitals.check()
 
 
+@pytest.mark.timing
 def test_1000_half_open_connections(broker, vitals, crowd, bystander):
     usual = bystander.median()
     crowd(1000)
@@ -240,6 +243,7 @@ def test_1000_half_open_connections(broker, vitals, crowd, bystander):
     vitals.check()
 
 
+@pytest.mark.timing
 def test_1000_connections_idle_after_a_request(broker, vitals, crowd, bystander):
     usual = bystander.median()
     for connection in crowd(1000, framed(request_header(API_VERSIONS, 0))):
@@ -248,6 +252,7 @@ def test_1000_connections_idle_after_a_request(broker, vitals, crowd, bystander)
     vitals.check_growth(SLACK_MIB)
 
 
+@pytest.mark.timing
 def test_100_connections_that_send_a_byte_in_100_ms(broker, vitals, crowd, bystander):
     usual = bystander.median()
     slow = crowd(100)
@@ -268,6 +273,7 @@ def test_100_connections_that_send_a_byte_in_100_ms(broker, vitals, crowd, bysta
     vitals.check_growth(SLACK_MIB)
 
 
+@pytest.mark.timing
 def test_large_frames_that_never_end_do_not_keep_out_large_requests(broker, vitals, crowd, bystander):
     """128 clients send 70 KiB of a frame of 100 MiB and stop; an honest producer sends 200 KiB at a time meanwhile."""
     size = 200 * 1024
@@ -278,6 +284,7 @@ def test_large_frames_that_never_end_do_not_keep_out_large_requests(broker, vita
     vitals.check_growth(128 * len(piece) / MIB * 4 + SLACK_MIB)
 
 
+@pytest.mark.timing
 def test_bytes_that_really_came_are_bounded_too(broker, vitals, crowd, bystander):
     """Twelve clients send 99 of the 100 MiB they announced, as far as the broker takes them; small requests do not notice."""
     usual = bystander.median()
@@ -303,6 +310,7 @@ def test_bytes_that_really_came_are_bounded_too(broker, vitals, crowd, bystander
     vitals.check_growth(1200)
 
 
+@pytest.mark.timing
 def test_connections_that_come_and_go(broker, vitals, bystander, long_run):
     usual = bystander.median()
 
@@ -321,6 +329,7 @@ def test_connections_that_come_and_go(broker, vitals, bystander, long_run):
 # --- readers that do not read
 
 
+@pytest.mark.timing
 def test_readers_that_never_read_cost_one_answer_each(broker, vitals, bystander, make_topic, connection):
     """Twenty clients ask for 100 MiB, sixty times over, and never take a byte."""
     topic = make_topic()
@@ -378,6 +387,7 @@ def test_a_reader_that_works_for_a_minute_gets_the_rest(broker, vitals, make_top
 # --- more than was asked for
 
 
+@pytest.mark.timing
 def test_small_elements_by_the_million(broker, vitals, bystander):
     """A Metadata request of 4 MiB that names two million topics: what it costs is bounded by what was sent."""
     usual = bystander.median()
@@ -394,6 +404,7 @@ def test_small_elements_by_the_million(broker, vitals, bystander):
     vitals.check_growth(len(frame) / MIB * 64)
 
 
+@pytest.mark.timing
 def test_requests_of_the_dead_are_not_worked_on(broker, vitals, bystander, make_topic):
     """A thousand clients pipeline long waits and leave at once: nothing of theirs may stay."""
     topic = make_topic()

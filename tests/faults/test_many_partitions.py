@@ -22,6 +22,7 @@ OTHER_FILES = 60
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.timing
 def test_they_cost_little_and_come_back(request, own_broker, topic_name):
     if request.config.getoption("--kafka"):
         pytest.skip("about this repository's binary")

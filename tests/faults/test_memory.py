@@ -42,6 +42,7 @@ def test_many_busy_partitions_cost_no_more_than_the_budget(small_broker, topic_n
         at_rest.check_growth(2 * BUDGET_MIB)
 
 
+@pytest.mark.timing
 def test_requests_larger_than_the_budget_come_one_after_another(small_broker, topic_name):
     """Eight clients send 40 MB each, which is more than there is; everybody is served, and small requests go on."""
     with Connection(small_broker.bootstrap) as connection:

@@ -100,6 +100,7 @@ def seconds_of(question, seconds: float) -> list[float]:
 PRODUCERS = 8
 
 
+@pytest.mark.timing
 def test_nobody_but_the_producer_waits_for_a_slow_disk(broker, topic_name, tmp_path):
     """More producers than the broker has threads, a client that commits and one that creates topics wait; those who ask do not."""
     with Connection(broker.bootstrap, 30) as asking, contextlib.ExitStack() as block:

@@ -7,7 +7,12 @@ import os
 import random
 import socket
 
-FIRST, LAST = (int(bound) for bound in os.environ.get("TEST_PORTS", "20000-29999").split("-"))
+FIRST, LAST = (int(bound) for bound in os.environ.get("TEST_PORTS", "10000-29999").split("-"))
+if _lane := os.environ.get("PYTEST_XDIST_WORKER"):
+    # Each lane has its own range: the port of a stopped broker looks free, but the broker needs it again.
+    _share = (LAST - FIRST + 1) // int(os.environ["PYTEST_XDIST_WORKER_COUNT"])
+    FIRST += int(_lane.removeprefix("gw")) * _share
+    LAST = FIRST + _share - 1
 
 _handed_out: set[int] = set()
 

@@ -47,14 +47,6 @@ def test_the_bug_is_found(binary, long_run, bug):
     assert re.search(bug.says, output), f"{bug.test} fails, but not by {bug.name!r}\n{output}"
 
 
-def test_the_simulation_finds_the_bugs_that_are_for_it(binary):
-    command = "cargo test --release --locked --quiet --package stream-sim --features planted --test found"
-    done = subprocess.run(
-        command.split(), cwd=REPOSITORY, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
-    )  # fmt: skip
-    assert done.returncode == 0, done.stdout
-
-
 def test_without_a_bug_the_same_tests_pass(binary, long_run):
     status, output = run(binary, {bug.test for bug in BUGS if bug.always or long_run})
     assert status == pytest.ExitCode.OK, output

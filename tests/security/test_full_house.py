@@ -59,6 +59,7 @@ def hello(context: ssl.SSLContext) -> bytes:
     return outgoing.read()
 
 
+@pytest.mark.timing
 def test_silent_connections_keep_nobody_from_logging_in(guarded, vitals, connect, crowd):
     def log_in() -> None:
         connect("SASL").log_in(ALICE, PASSWORD).ask("Metadata", 9, topics=[])
@@ -72,6 +73,7 @@ def test_silent_connections_keep_nobody_from_logging_in(guarded, vitals, connect
     vitals.check_growth(SLACK_MIB)
 
 
+@pytest.mark.timing
 def test_handshakes_that_stop_half_way_hold_up_no_other(guarded, vitals, crowd, trusting):
     def shake_hands() -> None:
         with Connection(guarded.address("SECURE"), 30, trusting) as connection:
@@ -86,6 +88,7 @@ def test_handshakes_that_stop_half_way_hold_up_no_other(guarded, vitals, crowd, 
     vitals.check_growth(2 * SLACK_MIB)
 
 
+@pytest.mark.timing
 def test_silent_connections_hold_up_no_health_probe(guarded, vitals, crowd):
     if isinstance(guarded, ApacheKafka):
         pytest.skip("Apache Kafka has no HTTP listener")

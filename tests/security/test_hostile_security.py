@@ -306,6 +306,7 @@ def test_lies_are_not_answered(vitals, connect, begin, name):
     vitals.check_growth(SLACK_MIB)
 
 
+@pytest.mark.timing
 def test_strangers_who_stay(vitals, connect, bystander):
     """A thousand connections that say nothing, or begin and stop."""
     usual = bystander.median()
@@ -317,6 +318,7 @@ def test_strangers_who_stay(vitals, connect, bystander):
     vitals.check_growth(SLACK_MIB)
 
 
+@pytest.mark.timing
 def test_a_byte_in_50_ms(vitals, connect, bystander):
     """A hundred clients that log in a byte at a time."""
     usual = bystander.median()
@@ -336,6 +338,7 @@ def test_a_byte_in_50_ms(vitals, connect, bystander):
     vitals.check_growth(SLACK_MIB)
 
 
+@pytest.mark.timing
 def test_guessing_passwords_costs_the_guesser(vitals, connect, bystander):
     """Two hundred guesses; each waits for its answer, and honest clients do not."""
     usual = bystander.median()

@@ -188,6 +188,7 @@ def test_a_consumer_is_paused_and_gets_everything(bootstrap, topic_name):
     ("api", "version", "fields"),
     [("Metadata", 9, {"topics": None}), ("ApiVersions", 3, {"client_software_name": "test", "client_software_version": "1"})],
 )
+@pytest.mark.timing
 def test_the_answer_comes_before_the_pause(bootstrap, api, version, fields):
     """KIP-219: the answer leaves at once with the time in it; then nothing is read for that time."""
     set_quota(bootstrap, "clients", "wire-test", "request_percentage=0.0001")

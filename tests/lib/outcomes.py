@@ -1,0 +1,79 @@
+"""A pytest plugin that keeps a run from passing by accident.
+
+- A skip, or an expected failure, fails unless it is in `ALLOWED_SKIPS`.
+- Only a test marked `timing` is retried, once, and the failed attempt is printed.
+"""
+
+import re
+
+import pytest
+
+# The test's id and the reason that it gives, as regular expressions.
+ALLOWED_SKIPS = (
+    # The client library lacks the codec.
+    (r"clients/test_clients\.py::", r".* has no (snappy|lz4|zstd)\b.*"),
+    # The same fixture also runs this test with a reserve.
+    (r"faults/test_full_disk\.py::test_groups_go_on_in_the_reserve\[without", "there is no reserve"),
+    # Kafka's decisions are also recorded for the transaction APIs, which docs/protocol.md lists as missing.
+    (r"security/test_(authorization|named_twice)\.py::", r"\w*(Txn|Transactions)\w* is not served"),
+    # UPDATE_DECISIONS rewrites the fixture that this test reads.
+    (r"security/test_authorization\.py::", "they are being recorded"),
+    # It checks a fixture against Apache Kafka, so it needs --kafka.
+    (r"tools/test_keys\.py::", "the record is compared with Apache Kafka only"),
+    # Too slow for every run.
+    (r"(adopt/test_undo|faults/test_hostile|planted/test_planted|tools/test_matrix)\.py::", r".* --long"),
+)
+
+
+def pytest_addoption(parser):
+    parser.addoption("--timing", choices=("only", "exclude"), help="select or leave out the tests that measure time")
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "timing: measures time, so it runs alone and is retried once")
+
+
+def pytest_collection_modifyitems(config, items):
+    timing, others = [], []
+    for item in items:
+        if item.get_closest_marker("flaky"):
+            raise pytest.UsageError(f"{item.nodeid}: a flaky test is a bug report; only tests marked `timing` are retried")
+        if item.parent.get_closest_marker("timing"):
+            raise pytest.UsageError(f"{item.nodeid}: mark single tests with `timing`, not a whole file or class")
+        (timing if item.get_closest_marker("timing") else others).append(item)
+    for item in timing:
+        item.add_marker(pytest.mark.flaky(reruns=1))
+    if choice := config.getoption("--timing"):
+        items[:], deselected = (timing, others) if choice == "only" else (others, timing)
+        config.hook.pytest_deselected(items=deselected)
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item):
+    return _fail_unlisted_skip(item.config, (yield))
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_make_collect_report(collector):
+    return _fail_unlisted_skip(collector.config, (yield))
+
+
+def pytest_terminal_summary(terminalreporter):
+    for report in terminalreporter.stats.get("rerun", []):
+        terminalreporter.write_sep("-", f"RETRIED {report.nodeid}")
+        terminalreporter.write_line("\n".join(report.longreprtext.splitlines()[-12:]))
+
+
+def _fail_unlisted_skip(config, report):
+    # Many tests apply only to a hanzo-stream that they start themselves.
+    if not report.skipped or config.getoption("--kafka", False) or config.getoption("--bootstrap", None):
+        return report
+    if hasattr(report, "wasxfail"):
+        reason = f"expected failure: {report.wasxfail}"
+        del report.wasxfail
+    else:
+        reason = report.longrepr[2].removeprefix("Skipped: ")
+    if not any(re.match(test, report.nodeid) and re.fullmatch(allowed, reason) for test, allowed in ALLOWED_SKIPS):
+        report.outcome = "failed"
+        report.longrepr = f"skipped, but not listed in ALLOWED_SKIPS of tests/lib/outcomes.py: {reason}"
+    return report
