@@ -141,6 +141,12 @@ def test_three_brokers_have_numbers_and_names_of_their_own(three_brokers):
     assert voters == ",".join(f"{node}@insights-kafka-{node}.insights-kafka.hanzo.svc:9094" for node in range(3))
 
 
+def test_min_insync_replicas_is_raised_only_after_growth(three_brokers):
+    key, growing = "KAFKA_CFG_MIN_INSYNC_REPLICAS", render(KUBERNETES / "overlays" / "grow-to-three")
+    assert environment(three_brokers)[key] == "2"
+    assert environment(growing) == {**environment(three_brokers), key: "1"}
+
+
 def test_three_brokers_start_when_somebody_has_said_of_which_cluster(three_brokers, tmp_path):
     variables = {**environment(three_brokers), "KAFKA_CFG_NODE_ID": "0", "KAFKA_CFG_LOG_DIRS": str(tmp_path / "data")}
 

@@ -230,9 +230,11 @@ async fn planned(client: &Client, arguments: &ReassignArguments) -> Result<Vec<M
         drained: &drain::drained_brokers(client).await,
     };
     let mut moves = plan::plan(&topics, &brokers, &wanted).map_err(CliError::usage)?;
-    // A broker is not empty before the replicas that are already leaving it are gone.
+    // What is asked for is not reached before the reassignments that already lead there complete.
     moving.retain(|moving| wanted.topics.is_empty() || wanted.topics.contains(&moving.topic));
-    moving.retain(|moving| moving.removing.iter().any(|broker| wanted.removed.contains(broker)));
+    moving.retain(|moving| {
+        wanted.factor.is_some() || moving.removing.iter().any(|broker| wanted.removed.contains(broker))
+    });
     add_missing(&mut moves, moving.iter().map(Move::continued));
     Ok(moves)
 }
