@@ -25,6 +25,7 @@ pub use group::command::{
     GroupCommand, Heartbeat, JoinGroup, JoinProtocol, LeaveGroup, LeavingMember, ListGroups, PartitionsEmptied,
     SyncAssignment, SyncGroup, TopicPartitions, TopicsDeleted,
 };
+pub use group::logs_truncated::TruncatedLog;
 pub use group::reply::{
     CommitReply, CommittedTopic, DeleteOffsetsReply, DescribeReply, DescribedMember, FetchReply, FetchedPartition,
     FetchedTopic, GroupReply, JoinMember, JoinReply, LeaveReply, LeftMember, ListedGroup, PartitionResult, SyncReply,

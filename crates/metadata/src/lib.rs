@@ -10,6 +10,7 @@ pub mod adoption;
 pub mod config_def;
 pub mod controller;
 pub mod image;
+pub mod recovery;
 
 mod error;
 pub mod features;

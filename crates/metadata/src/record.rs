@@ -12,10 +12,10 @@ use crate::error::MetadataError;
 use stream_codec::stored::metadata::{
     AbortTransactionRecord, AccessControlEntryRecord, BeginTransactionRecord, BrokerRegistrationChangeRecord,
     ClearElrRecord, ClientQuotaRecord, ConfigRecord, DeclaredAclsRecord, DelegationTokenRecord, EndTransactionRecord,
-    FeatureLevelRecord, FenceBrokerRecord, NoOpRecord, PartitionChangeRecord, PartitionRecord, ProducerIdsRecord,
-    RegisterBrokerRecord, RegisterControllerRecord, RemoveAccessControlEntryRecord, RemoveDelegationTokenRecord,
-    RemoveTopicRecord, RemoveUserScramCredentialRecord, TopicRecord, UnfenceBrokerRecord, UnregisterBrokerRecord,
-    UnregisterControllerRecord, UserScramCredentialRecord, ZkMigrationStateRecord,
+    FeatureLevelRecord, FenceBrokerRecord, NoOpRecord, PartitionChangeRecord, PartitionRecord, PartitionRecoveryRecord,
+    ProducerIdsRecord, RegisterBrokerRecord, RegisterControllerRecord, RemoveAccessControlEntryRecord,
+    RemoveDelegationTokenRecord, RemoveTopicRecord, RemoveUserScramCredentialRecord, TopicRecord, UnfenceBrokerRecord,
+    UnregisterBrokerRecord, UnregisterControllerRecord, UserScramCredentialRecord, ZkMigrationStateRecord,
 };
 
 macro_rules! metadata_records {
@@ -101,6 +101,7 @@ metadata_records! {
     28 ClearElr(ClearElrRecord)
     29 UnregisterController(UnregisterControllerRecord)
     10000 DeclaredAcls(DeclaredAclsRecord)
+    10200 PartitionRecovery(PartitionRecoveryRecord)
 }
 
 /// The bytes of one Raft entry: the records of one decision in their order.

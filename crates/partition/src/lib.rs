@@ -21,7 +21,7 @@ mod role;
 mod sync;
 
 pub use append::{Acks, Append, Appender, Outcome, Refusal};
-pub use dirs::{Caretaker, FailedDir, GiveUpError, HeldDir, KnownDir, LogDirs, Place, Relocation};
+pub use dirs::{Caretaker, FailedDir, GiveUpError, HeldDir, KnownDir, LogDirs, Place, Relocation, RunFacts};
 pub use follow::{Answered, FollowError, Pace};
 pub use open::{OpenPlan, Opened, Shared, Unsynced};
 pub use reject::{EarlyRejections, TopicRef};

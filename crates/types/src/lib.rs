@@ -10,6 +10,7 @@ mod uuid;
 
 pub mod limits;
 pub mod planted;
+pub mod recovery;
 
 pub use error_code::ErrorCode;
 pub use id::{

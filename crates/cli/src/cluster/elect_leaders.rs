@@ -15,20 +15,25 @@ Examples:
       every partition whose preferred replica does not lead
   hanzo-stream cluster elect-leaders --topic orders --partition 0
   hanzo-stream cluster elect-leaders --topic orders --partition 0 --unclean
-      any replica that is alive, where none is in sync: records may be lost";
+      the most complete live replica, where none is in sync: records may be lost
+  hanzo-stream cluster elect-leaders --all-topics --unclean
+      the same for every partition without a leader";
 
 /// Arguments of `cluster elect-leaders`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ElectLeadersArguments {
     /// Only this topic
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", group = "scope")]
     topic: Option<String>,
+    /// Every topic; this is the default, except with --unclean
+    #[arg(long, group = "scope", conflicts_with = "partition")]
+    all_topics: bool,
     /// Only this partition of the topic; may be repeated
     #[arg(long, value_name = "N", requires = "topic")]
     partition: Vec<i32>,
     /// Where no replica in sync is left, let one lead that is not
-    #[arg(long, requires = "topic")]
+    #[arg(long, requires = "scope")]
     unclean: bool,
     #[command(flatten)]
     connection: ConnectionArguments,
@@ -71,6 +76,8 @@ pub(crate) async fn run(arguments: ElectLeadersArguments) -> Result<(), CliError
     }
     if arguments.connection.is_json() {
         print_json(&objects.into())?;
+    } else if arguments.unclean {
+        rows.print_or("every partition has a leader")?;
     } else {
         rows.print_or("every partition is led by its preferred replica")?;
     }

@@ -96,7 +96,7 @@ async fn forget(client: &Client, brokers: &[i32], dir: String, yes: bool, is_jso
         return print_json(&json!({"broker": broker, "forgotten": dir}));
     }
     print(&format!(
-        "log directory {dir} of broker {broker} is given up; partitions that were in it begin anew at offset 0 when no other is missing\n"
+        "log directory {dir} of broker {broker} is given up; once no other is missing, its partitions are copied from other replicas, and those without one restart at offset 0\n"
     ))
 }
 

@@ -33,7 +33,8 @@ pub(super) fn record(bytes: Bytes) -> String {
             ClientQuotaRecord ProducerIdsRecord BrokerRegistrationChangeRecord AccessControlEntryRecord
             RemoveAccessControlEntryRecord NoOpRecord ZkMigrationStateRecord RemoveUserScramCredentialRecord
             BeginTransactionRecord EndTransactionRecord AbortTransactionRecord RemoveDelegationTokenRecord
-            RegisterControllerRecord UnregisterControllerRecord ClearElrRecord DeclaredAclsRecord)
+            RegisterControllerRecord UnregisterControllerRecord ClearElrRecord DeclaredAclsRecord
+            PartitionRecoveryRecord)
     });
     read.unwrap_or_else(|error| format!("unreadable: {error}"))
 }

@@ -241,6 +241,26 @@ messages! {
     DeclaredAclsRecord, versions 0..=0, flexible 0 {
         ids: Vec<Uuid>;
     }
+
+    /// Ours: the recovery state of a partition, which replaces the previous one. An offset of -1 means none.
+    PartitionRecoveryRecord, versions 0..=0, flexible 0 {
+        topic_id: Uuid;
+        partition_id: i32;
+        replicas: Vec<RecoveryReplica>;
+        loss_leader_epoch: i32;
+        loss_end_offset: i64;
+        loss_timestamp: i64;
+    }
+    RecoveryReplica {
+        broker_id: i32;
+        disk_state: i8;
+        bound_epoch: i32;
+        bound_offset: i64;
+        has_reported: bool;
+        last_epoch: i32;
+        start_offset: i64;
+        end_offset: i64;
+    }
 }
 
 metadata_records! {
@@ -272,4 +292,5 @@ metadata_records! {
     28 ClearElrRecord;
     29 UnregisterControllerRecord;
     10000 DeclaredAclsRecord;
+    10200 PartitionRecoveryRecord;
 }

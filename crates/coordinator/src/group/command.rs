@@ -31,6 +31,8 @@ pub enum GroupCommand {
     TopicsDeleted(TopicsDeleted),
     /// Partitions have lost all their records: their groups go on at the new beginning.
     PartitionsEmptied(PartitionsEmptied),
+    /// Partitions have lost their latest records: offsets beyond the new log end move back to it.
+    LogsTruncated(Vec<crate::TruncatedLog>),
 }
 
 impl GroupCommand {
@@ -50,6 +52,7 @@ impl GroupCommand {
             GroupCommand::List(_)
             | GroupCommand::Delete(_)
             | GroupCommand::TopicsDeleted(_)
+            | GroupCommand::LogsTruncated(_)
             | GroupCommand::PartitionsEmptied(_) => usize::MAX,
         }
     }

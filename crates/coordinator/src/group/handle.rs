@@ -96,6 +96,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
             GroupCommand::DeleteOffsets(_)
                 | GroupCommand::Delete(_)
                 | GroupCommand::TopicsDeleted(_)
+                | GroupCommand::LogsTruncated(_)
                 | GroupCommand::PartitionsEmptied(_)
         );
         let mut step = Step { is_atomic: !is_bulk, ..Step::new() };
@@ -111,6 +112,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
             GroupCommand::List(list) => self.list_groups(&list, token, &mut step),
             GroupCommand::Delete(delete) => self.delete_group(delete, token, &mut step),
             GroupCommand::TopicsDeleted(deleted) => self.topics_deleted(&deleted, token, &mut step),
+            GroupCommand::LogsTruncated(logs) => self.logs_truncated(now, &logs, token, &mut step),
             GroupCommand::PartitionsEmptied(emptied) => self.partitions_emptied(now, &emptied, token, &mut step),
         }
         step

@@ -14,6 +14,7 @@
 //! - The generation never goes back.
 
 pub mod command;
+pub mod logs_truncated;
 pub mod reply;
 
 mod commit;

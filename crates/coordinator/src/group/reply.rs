@@ -29,7 +29,7 @@ pub enum GroupReply {
     Delete(ErrorCode),
     /// To `TopicsDeleted`.
     TopicsDeleted,
-    /// To `PartitionsEmptied`.
+    /// To `PartitionsEmptied` and `LogsTruncated`.
     PartitionsEmptied,
 }
 

@@ -116,8 +116,11 @@ impl Controller {
         if partition.leader_recovery_state == LeaderRecoveryState::Recovering {
             record.leader_recovery_state = RECOVERED;
         }
+        // A reassignment that completes here must see the new disks of its replicas too.
+        record.directories = self.found_again(partition, isr);
+        let directories = record.directories.as_ref().unwrap_or(&partition.directories).clone();
+        let partition = &PartitionImage { directories, ..PartitionImage::clone(partition) };
         if !self.complete(partition, isr, &mut record) {
-            record.directories = self.found_again(partition, isr);
             record.isr = Some(isr.iter().map(|member| member.get()).collect());
         }
         self.note_eligible(topic, partition, &mut record, None);

@@ -3,19 +3,20 @@
 use std::collections::HashSet;
 
 use serde::{Deserialize, Serialize};
-use stream_types::{ErrorCode, PartitionIndex, TopicPartition};
+use stream_types::{ErrorCode, Now, PartitionIndex, TopicPartition};
 
 use super::leadership::{change_of, lead_unclean};
 use super::{ApiError, Controller, Decision};
 use crate::image::{PartitionImage, TopicImage};
 use crate::record::MetadataRecord;
+use crate::recovery::compare_logs;
 
 /// Which election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ElectionType {
     /// The first replica leads again.
     Preferred,
-    /// Some live replica leads a partition that has no leader, even if that loses records.
+    /// The most complete live replica leads a partition that has no leader, even if that loses records.
     Unclean,
 }
 
@@ -46,7 +47,7 @@ pub struct PartitionElection {
 
 impl Controller {
     /// Elects leaders.
-    pub fn elect_leaders(&self, command: &ElectLeaders) -> Decision<ElectLeadersReply> {
+    pub fn elect_leaders(&self, now: Now, command: &ElectLeaders) -> Decision<ElectLeadersReply> {
         let mut records = Vec::new();
         let mut partitions = Vec::new();
         let all = command.partitions.is_none();
@@ -59,9 +60,9 @@ impl Controller {
             if !answered.insert(partition) {
                 continue;
             }
-            let error = match self.elect(command.election, partition) {
-                Ok(record) => {
-                    records.push(record);
+            let error = match self.elect(now, command.election, partition) {
+                Ok(elected) => {
+                    records.extend(elected);
                     None
                 }
                 Err(error) if all && error.code == ErrorCode::ElectionNotNeeded => continue,
@@ -72,15 +73,23 @@ impl Controller {
         Decision { records, reply: ElectLeadersReply { partitions } }
     }
 
-    fn elect(&self, election: ElectionType, wanted: &TopicPartition) -> Result<MetadataRecord, ApiError> {
+    fn elect(
+        &self,
+        now: Now,
+        election: ElectionType,
+        wanted: &TopicPartition,
+    ) -> Result<Vec<MetadataRecord>, ApiError> {
         let found = self.image.topic(&wanted.topic).and_then(|topic| Some((topic, topic.partition(wanted.partition)?)));
         let Some((topic, partition)) = found else {
             let message = format!("partition {wanted} does not exist");
             return Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, message));
         };
         match election {
-            ElectionType::Preferred => self.elect_preferred(topic, wanted.partition, partition),
-            ElectionType::Unclean => self.elect_unclean(topic, wanted.partition, partition),
+            ElectionType::Preferred => Ok(vec![self.elect_preferred(topic, wanted.partition, partition)?]),
+            ElectionType::Unclean if partition.leader.is_none() && self.compares_logs() => {
+                self.elect_most_complete(now, topic, wanted.partition, partition)
+            }
+            ElectionType::Unclean => Ok(vec![self.elect_unclean(topic, wanted.partition, partition)?]),
         }
     }
 
@@ -104,6 +113,24 @@ impl Controller {
         let mut record = change_of(topic.id, index);
         record.leader = preferred.get();
         Ok(record.into())
+    }
+
+    /// Ends the wait for unavailable replicas.
+    fn elect_most_complete(
+        &self,
+        now: Now,
+        topic: &TopicImage,
+        index: PartitionIndex,
+        partition: &PartitionImage,
+    ) -> Result<Vec<MetadataRecord>, ApiError> {
+        let comparison = compare_logs(&self.image, partition);
+        let unavailable = |message| ApiError::new(ErrorCode::EligibleLeadersNotAvailable, message);
+        if let Some(broker) = comparison.unreported.first() {
+            let message = format!("broker {broker} has not reported its log of {}-{index} yet; retry", topic.name);
+            return Err(unavailable(message));
+        }
+        let records = self.elect_best(now, topic, index, partition, &comparison);
+        records.ok_or_else(|| unavailable(format!("no replica of {}-{index} is available", topic.name)))
     }
 
     fn elect_unclean(

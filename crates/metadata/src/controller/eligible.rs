@@ -2,9 +2,9 @@
 //!
 //! With fewer in-sync replicas than `min.insync.replicas` nothing more is committed. So whoever leaves the set then, or takes it below
 //! that number by leaving, can lead as well as those that stay. Whoever may have lost records, with its power or its disk, is no such
-//! replica, unless nobody else is left.
+//! replica: it moves to the last known ELR, and can only win an election by log comparison.
 
-use stream_types::{NodeId, planted};
+use stream_types::NodeId;
 
 use super::Controller;
 use super::leadership::change_of;
@@ -26,28 +26,52 @@ impl Controller {
             ids.as_ref().map_or_else(|| before.to_vec(), |ids| ids.iter().copied().map(NodeId).collect())
         };
         let isr = after(&record.isr, &partition.isr);
-        let mut eligible = after(&record.replicas, &partition.replicas);
-        let needed = min_insync_replicas(&self.image, &self.config, &topic.name).min(eligible.len());
-        eligible.retain(|replica| {
-            isr.len() < needed && !isr.contains(replica) && partition.has_all(*replica) && Some(*replica) != lost
-        });
+        let replicas = after(&record.replicas, &partition.replicas);
+        let mut eligible = self.eligible_after(topic, partition, &replicas, &isr);
+        let demoted = lost.filter(|lost| eligible.contains(lost) && self.compares_logs());
+        eligible.retain(|replica| Some(*replica) != lost);
         if eligible != partition.eligible_leader_replicas {
             record.eligible_leader_replicas = Some(eligible.iter().map(|replica| replica.get()).collect());
         }
+        let mut last_known = self.outside_stalled_isr(topic, &replicas, &isr);
+        last_known.retain(|replica| partition.last_known_elr.contains(replica) || Some(*replica) == demoted);
+        if last_known != partition.last_known_elr {
+            record.last_known_elr = Some(last_known.iter().map(|replica| replica.get()).collect());
+        }
+    }
+
+    /// The ELR of a partition once it has these replicas and this ISR.
+    pub(super) fn eligible_after(
+        &self,
+        topic: &TopicImage,
+        partition: &PartitionImage,
+        replicas: &[NodeId],
+        isr: &[NodeId],
+    ) -> Vec<NodeId> {
+        let mut eligible = self.outside_stalled_isr(topic, replicas, isr);
+        eligible.retain(|replica| partition.has_all(*replica));
+        eligible
+    }
+
+    /// The replicas outside `isr`, if that is too small to commit records.
+    fn outside_stalled_isr(&self, topic: &TopicImage, replicas: &[NodeId], isr: &[NodeId]) -> Vec<NodeId> {
+        let needed = min_insync_replicas(&self.image, &self.config, &topic.name).min(replicas.len());
+        replicas.iter().copied().filter(|replica| isr.len() < needed && !isr.contains(replica)).collect()
     }
 
     /// Another `min.insync.replicas` is in force for these topics: leaders may commit without those that were eligible.
     pub(super) fn forget_eligible<'a>(&self, topics: impl Iterator<Item = &'a TopicImage>) -> Vec<MetadataRecord> {
         let partitions = topics.flat_map(|topic| topic.partitions.iter().map(move |(index, one)| (topic, *index, one)));
-        let has_some = |one: &PartitionImage| one.leader.is_some() && !one.eligible_leader_replicas.is_empty();
-        let forgotten = partitions.filter(|(_, _, one)| has_some(one)).map(|(topic, index, _)| {
-            PartitionChangeRecord { eligible_leader_replicas: Some(Vec::new()), ..change_of(topic.id, index) }.into()
+        let has_some = |one: &PartitionImage| one.leader.is_some() && one.blocks_commits();
+        let forgotten = partitions.filter(|(_, _, one)| has_some(one)).map(|(topic, index, one)| {
+            let last_known_elr = (!one.last_known_elr.is_empty()).then(Vec::new);
+            PartitionChangeRecord {
+                eligible_leader_replicas: Some(Vec::new()),
+                last_known_elr,
+                ..change_of(topic.id, index)
+            }
+            .into()
         });
         forgotten.collect()
     }
-}
-
-/// Whether a broker that starts has what its logs held when its last process ended.
-pub(super) fn keeps_records(is_whole: bool) -> bool {
-    is_whole || planted::is("a-power-loss-keeps-everything")
 }

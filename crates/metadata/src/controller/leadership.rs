@@ -1,9 +1,10 @@
 //! How partitions answer to brokers that come and go.
 
-use stream_types::{NodeId, PartitionIndex, Uuid};
+use stream_types::{NodeId, PartitionIndex, Uuid, planted};
 
 use super::Controller;
 use crate::config_def::effective_topic_config;
+use crate::features::is_recovery_enabled;
 use crate::image::{LeaderRecoveryState, PartitionImage, TopicImage, holds};
 use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::PartitionChangeRecord;
@@ -28,47 +29,56 @@ impl Controller {
     /// what a crash took is told from what comes now, and every partition that waited for it gets it as leader. A replica among
     /// others whose directory is gone leads nothing: what it held is not there, and the others would cut theirs.
     pub(super) fn lead_again(&self, broker: NodeId, log_dirs: &[Uuid]) -> Vec<MetadataRecord> {
-        let mut records = Vec::new();
-        for (topic, index, partition) in self.partitions() {
-            let led = partition.leader == Some(broker);
-            let waited = partition.leader.is_none() && partition.has_all(broker);
-            let directory = partition.directory_of(broker).unwrap_or(Uuid::ZERO);
-            let is_there = partition.replicas.len() == 1 || holds(log_dirs, directory);
-            // One that lacks records leads only where that is better than nobody.
-            let is_last_hope = partition.leader.is_none()
-                && !waited
-                && partition.replicas.contains(&broker)
-                && self.may_lose_records(topic, partition, broker);
-            let mut record = change_of(topic.id, index);
-            if is_last_hope {
-                lead_unclean(partition, &mut record, broker);
-            } else if (led || waited) && is_there {
-                record.leader = broker.get();
-                if waited && partition.isr != [broker] {
-                    // The others have stopped: they join again when they have caught up.
-                    record.isr = Some(vec![broker.get()]);
-                }
-                self.note_eligible(topic, partition, &mut record, None);
-            } else {
-                continue;
+        let lead = |(topic, index, partition)| self.lead_partition_again(broker, log_dirs, topic, index, partition);
+        self.partitions().filter_map(lead).collect()
+    }
+
+    /// [`Controller::lead_again`] for one partition.
+    pub(super) fn lead_partition_again(
+        &self,
+        broker: NodeId,
+        log_dirs: &[Uuid],
+        topic: &TopicImage,
+        index: PartitionIndex,
+        partition: &PartitionImage,
+    ) -> Option<MetadataRecord> {
+        let led = partition.leader == Some(broker);
+        let waited = partition.leader.is_none() && partition.has_all(broker);
+        let directory = partition.directory_of(broker).unwrap_or(Uuid::ZERO);
+        let is_there = partition.replicas.len() == 1 || holds(log_dirs, directory);
+        // One that lacks records leads only where that is better than nobody.
+        let is_last_hope = partition.leader.is_none()
+            && !waited
+            && partition.replicas.contains(&broker)
+            && self.may_lose_records(topic, partition, broker);
+        let mut record = change_of(topic.id, index);
+        if is_last_hope {
+            lead_unclean(partition, &mut record, broker);
+        } else if (led || waited) && is_there {
+            record.leader = broker.get();
+            if waited && partition.isr != [broker] {
+                // The others have stopped: they join again when they have caught up.
+                record.isr = Some(vec![broker.get()]);
             }
-            records.push(record.into());
+            self.note_eligible(topic, partition, &mut record, None);
+        } else {
+            return None;
         }
-        records
+        Some(record.into())
     }
 
     /// A broker stops leading: it leaves every ISR that has another member, and what it led gets another leader that has every
-    /// committed record, or none. `keeps` says of which partitions it still has what it had.
-    pub(super) fn lead_no_more(&self, broker: NodeId, keeps: impl Fn(&PartitionImage) -> bool) -> Vec<MetadataRecord> {
+    /// committed record, or none. `keeps` says whether it still has its records.
+    pub(super) fn lead_no_more(&self, broker: NodeId, keeps: bool) -> Vec<MetadataRecord> {
         let steps = self.partitions().filter_map(|(topic, index, partition)| {
             let mut record = change_of(topic.id, index);
-            self.step_down(broker, keeps(partition), topic, partition, &mut record).then(|| record.into())
+            self.step_down(broker, keeps, topic, partition, &mut record).then(|| record.into())
         });
         steps.collect()
     }
 
-    /// Takes the broker out of one partition's ISR and leadership; whether that changes anything. The last replica that has everything
-    /// stays, also where it may have lost records: nobody has more.
+    /// Takes the broker out of one partition's ISR and leadership; whether that changes anything. The last ISR member stays if it
+    /// `keeps` its records, or if logs cannot be compared.
     pub(super) fn step_down(
         &self,
         broker: NodeId,
@@ -112,7 +122,9 @@ impl Controller {
                 }
             }
         }
-        if isr.is_empty() && !keeps {
+        if isr.is_empty() && !keeps && self.compares_logs() && partition.replicas.len() > 1 {
+            record.isr = Some(Vec::new());
+        } else if isr.is_empty() && !keeps {
             // Nobody leads, and so these have as much as any in-sync replica.
             isr = rest;
         }
@@ -123,10 +135,16 @@ impl Controller {
         led || record.isr.is_some() || record.eligible_leader_replicas.is_some()
     }
 
+    /// Whether a partition without a complete replica gets its leader by log comparison.
+    pub(super) fn compares_logs(&self) -> bool {
+        is_recovery_enabled(&self.image) && !planted::is("the-last-replica-to-return-leads")
+    }
+
     /// Whether a topic wants a leader at any price (`unclean.leader.election.enable`). `broker` is the one that comes or goes: nothing is
-    /// lost where no other replica exists.
+    /// lost where no other replica exists. Where logs are compared, the reports of the replicas decide instead.
     fn may_lose_records(&self, topic: &TopicImage, partition: &PartitionImage, broker: NodeId) -> bool {
-        partition.replicas.iter().any(|replica| *replica != broker)
+        !self.compares_logs()
+            && partition.replicas.iter().any(|replica| *replica != broker)
             && effective_topic_config(&self.image, &self.config, &topic.name).unclean_leader_election_enable
     }
 

@@ -29,6 +29,8 @@ mod leadership;
 mod offline_log_dirs;
 mod placement;
 mod register_broker;
+mod report_logs;
+mod restarted_replicas;
 mod sent;
 mod step_aside;
 mod topic_name;
@@ -66,6 +68,7 @@ pub use elect_leaders::{ElectLeaders, ElectLeadersReply, ElectionType, Partition
 pub use grow_internal_topics::{GrowInternalTopics, has_lonely_partitions};
 pub use offline_log_dirs::OfflineLogDirs;
 pub use register_broker::{BrokerReply, FenceBroker, RegisterBroker, ShutDownBroker, UnfenceBroker, UnregisterBroker};
+pub use report_logs::{LogReport, ReportLogs};
 pub use step_aside::StepAside;
 pub use topic_name::check_topic_name;
 pub use unregister_controller::UnregisterController;
@@ -119,6 +122,7 @@ pub enum Command {
     ShutDownBroker(ShutDownBroker),
     OfflineLogDirs(OfflineLogDirs),
     StepAside(StepAside),
+    ReportLogs(ReportLogs),
     AlterPartition(AlterPartition),
     AlterPartitionReassignments(AlterPartitionReassignments),
     CreateTopics(CreateTopics),
@@ -153,6 +157,7 @@ pub enum Reply {
     ShutDownBroker(BrokerReply),
     OfflineLogDirs(BrokerReply),
     StepAside(BrokerReply),
+    ReportLogs(BrokerReply),
     AlterPartition(AlterPartitionReply),
     AlterPartitionReassignments(AlterPartitionReassignmentsReply),
     CreateTopics(CreateTopicsReply),
@@ -225,6 +230,7 @@ impl Controller {
             Command::UnfenceBroker(c) => self.unfence_broker(c).map(Reply::UnfenceBroker),
             Command::OfflineLogDirs(c) => self.offline_log_dirs(c).map(Reply::OfflineLogDirs),
             Command::StepAside(c) => self.step_aside(c).map(Reply::StepAside),
+            Command::ReportLogs(c) => self.report_logs(now, c).map(Reply::ReportLogs),
             Command::ShutDownBroker(c) => self.shut_down_broker(c).map(Reply::ShutDownBroker),
             Command::AlterPartition(c) => self.alter_partition(c).map(Reply::AlterPartition),
             Command::AlterPartitionReassignments(c) => {
@@ -241,7 +247,7 @@ impl Controller {
             Command::AlterUserScramCredentials(c) => {
                 self.alter_user_scram_credentials(c).map(Reply::AlterUserScramCredentials)
             }
-            Command::ElectLeaders(c) => self.elect_leaders(c).map(Reply::ElectLeaders),
+            Command::ElectLeaders(c) => self.elect_leaders(now, c).map(Reply::ElectLeaders),
             Command::DeclareAcls(c) => self.declare_acls(random, c).map(Reply::DeclareAcls),
             Command::CreateAcls(c) => self.create_acls(random, c).map(Reply::CreateAcls),
             Command::DeleteAcls(c) => self.delete_acls(c).map(Reply::DeleteAcls),

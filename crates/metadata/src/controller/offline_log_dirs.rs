@@ -22,8 +22,8 @@ pub struct OfflineLogDirs {
 }
 
 impl Controller {
-    /// Takes failed directories off the broker's registration. As with a broker that is gone, the last member of an ISR stays
-    /// in it, without a leader, and leads again when it registers with the directory.
+    /// Takes failed directories off the broker's registration. A partition whose last ISR member was in one has no leader until
+    /// the broker registers with that directory again.
     pub fn offline_log_dirs(&self, command: &OfflineLogDirs) -> Decision<BrokerReply> {
         let before = match self.registration(command.broker_id, command.broker_epoch) {
             Ok(before) => before,

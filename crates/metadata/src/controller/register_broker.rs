@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use stream_types::{ErrorCode, NodeId, Uuid, planted};
+use stream_types::recovery::DiskClaim;
+use stream_types::{ErrorCode, NodeId, Uuid};
 
-use super::eligible::keeps_records;
 use super::{ApiError, Controller, Decision};
-use crate::image::{BrokerRegistration, Endpoint, PartitionImage, SupportedVersions, holds, register_broker};
+use crate::image::{BrokerRegistration, Endpoint, SupportedVersions, register_broker};
 use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::{BrokerRegistrationChangeRecord, UnregisterBrokerRecord};
 
@@ -33,6 +33,9 @@ pub struct RegisterBroker {
     /// Whether its logs are as its last process left them: it stopped in order, or the machine has run since.
     #[serde(default)]
     pub is_whole: bool,
+    /// What it found on its disks. Release 2ddb31d neither sends nor reads this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disks: Option<DiskClaim>,
 }
 
 /// A broker stopped answering, or has to catch up.
@@ -111,16 +114,13 @@ impl Controller {
             return Decision::nothing(Ok(epoch));
         }
         let mut records = vec![MetadataRecord::from(register_broker(&registration))];
-        let was_active = same_start.is_some_and(|before| before.is_active());
-        if registration.fenced && !planted::is("a-new-start-stays-in-sync") {
-            let keeps = |partition: &PartitionImage| {
-                let directory = partition.directory_of(registration.id).unwrap_or(Uuid::ZERO);
-                let has_its_disk = holds(&registration.log_dirs, directory) || planted::is("any-disk-has-the-records");
-                keeps_records(command.is_whole) && has_its_disk
-            };
-            records.extend(self.lead_no_more(registration.id, keeps));
-        } else if !was_active {
-            records.extend(self.lead_again(registration.id, &registration.log_dirs));
+        match same_start {
+            None => records.extend(self.restart_replicas(command)),
+            Some(before) if before.is_active() || registration.fenced => {}
+            Some(_) => {
+                records.extend(self.expire_bounds(registration.id));
+                records.extend(self.lead_again(registration.id, &registration.log_dirs));
+            }
         }
         Decision { records, reply: Ok(epoch) }
     }
@@ -135,7 +135,7 @@ impl Controller {
             return Decision::nothing(Ok(before.epoch));
         }
         let mut records = vec![fencing(before, 1)];
-        records.extend(self.lead_no_more(before.id, |_| true));
+        records.extend(self.lead_no_more(before.id, true));
         Decision { records, reply: Ok(before.epoch) }
     }
 
@@ -149,6 +149,7 @@ impl Controller {
             return Decision::nothing(Ok(before.epoch));
         }
         let mut records = vec![fencing(before, -1)];
+        records.extend(self.expire_bounds(before.id));
         records.extend(self.lead_again(before.id, &before.log_dirs));
         Decision { records, reply: Ok(before.epoch) }
     }
@@ -169,7 +170,7 @@ impl Controller {
             ..BrokerRegistrationChangeRecord::default()
         };
         let mut records = vec![leaving.into()];
-        records.extend(self.lead_no_more(before.id, |_| true));
+        records.extend(self.lead_no_more(before.id, true));
         Decision { records, reply: Ok(before.epoch) }
     }
 
@@ -180,7 +181,7 @@ impl Controller {
             let message = format!("broker {id} is not registered");
             return Decision::nothing(Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, message)));
         };
-        let mut records = self.lead_no_more(id, |_| false);
+        let mut records = self.lead_no_more(id, false);
         let gone = UnregisterBrokerRecord { broker_id: id.get(), broker_epoch: before.epoch };
         records.push(gone.into());
         records.extend(self.undrain(id));

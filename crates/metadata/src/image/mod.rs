@@ -3,13 +3,14 @@
 //! Invariants (checked by [`MetadataImage::check`]):
 //! - `topics.by_id` and `topics.by_name` hold the same topics;
 //! - the leader of a partition, if it has one, is one of its replicas and in its ISR;
-//! - the ISR is not empty and is a subset of the replicas;
+//! - the ISR is a subset of the replicas, and is empty only if the ELR or the last known ELR is not;
 //! - a partition has as many directories as replicas;
 //! - no broker's epoch is above `broker_epoch_highest`.
 
 mod changes;
 mod cluster;
 mod configs;
+mod recovery;
 mod replay;
 mod security;
 mod snapshot;
@@ -24,6 +25,7 @@ pub use changes::TopicChanges;
 pub(crate) use cluster::holds;
 pub use cluster::{BrokerRegistration, ControllerRegistration, Endpoint, SecurityProtocol, SupportedVersions};
 pub use configs::{ConfigResource, ConfigResourceType, ConfigsImage};
+pub use recovery::{DiskState, PartitionRecovery, RecordLoss, ReplicaEvidence};
 pub use security::{QuotaEntity, SecurityImage};
 pub(crate) use snapshot::{partition_record, register_broker};
 pub use topics::{LeaderRecoveryState, PartitionImage, SCHEMAS_TOPIC, TopicImage, TopicsImage, is_internal_topic};

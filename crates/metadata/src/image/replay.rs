@@ -9,7 +9,7 @@ use stream_types::{LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, Uuid, li
 use super::security::{QuotaEntity, quota_entity};
 use super::{
     BrokerRegistration, ConfigResource, ConfigResourceType, ControllerRegistration, Endpoint, LeaderRecoveryState,
-    MetadataImage, PartitionImage, SecurityProtocol, SupportedVersions, TopicImage,
+    MetadataImage, PartitionImage, PartitionRecovery, SecurityProtocol, SupportedVersions, TopicImage,
 };
 use crate::error::MetadataError;
 use crate::record::{MetadataRecord, decode_entry};
@@ -51,6 +51,7 @@ impl MetadataImage {
             MetadataRecord::Topic(record) => self.replay_topic(record)?,
             MetadataRecord::Partition(record) => self.replay_partition(record)?,
             MetadataRecord::PartitionChange(record) => self.replay_partition_change(record)?,
+            MetadataRecord::PartitionRecovery(record) => self.replay_partition_recovery(record)?,
             MetadataRecord::RemoveTopic(record) => self.replay_remove_topic(record)?,
             MetadataRecord::ClearElr(record) => self.replay_clear_elr(&record.topic_name),
             MetadataRecord::Config(record) => self.replay_config(record)?,
@@ -210,6 +211,7 @@ impl MetadataImage {
             directories,
             eligible_leader_replicas: nodes(record.eligible_leader_replicas.as_deref().unwrap_or_default()),
             last_known_elr: nodes(record.last_known_elr.as_deref().unwrap_or_default()),
+            recovery: PartitionRecovery::default(),
         };
         let index = PartitionIndex(record.partition_id);
         if record.partition_id < 0 {
@@ -230,7 +232,8 @@ impl MetadataImage {
         let before = topic
             .partition(index)
             .ok_or_else(|| MetadataError::UnknownPartition { topic: topic.name.to_string(), partition: index })?;
-        let after = merged(before, record)?;
+        let mut after = merged(before, record)?;
+        self.expire_evidence(&mut after);
         assert!(after.partition_epoch > before.partition_epoch, "a change advances the partition epoch");
         Arc::make_mut(&mut self.topics).set_partition(topic_id, index, after);
         Ok(())

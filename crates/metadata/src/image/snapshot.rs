@@ -3,7 +3,7 @@
 use stream_codec::Str;
 use stream_types::NodeId;
 
-use super::{BrokerRegistration, ControllerRegistration, MetadataImage, PartitionImage};
+use super::{BrokerRegistration, ControllerRegistration, MetadataImage, PartitionImage, PartitionRecovery};
 use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::{
     BrokerEndpoint, BrokerFeature, ClientQuotaRecord, ConfigRecord, ControllerEndpoint, ControllerFeature,
@@ -40,6 +40,9 @@ impl MetadataImage {
                 record.topic_id = topic.id;
                 record.partition_id = index.get();
                 records.push(record.into());
+                if partition.recovery != PartitionRecovery::default() {
+                    records.push(partition.recovery.to_record(topic.id, *index).into());
+                }
             }
         }
         self.config_records(&mut records);

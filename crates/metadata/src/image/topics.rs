@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use stream_types::{LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, Uuid};
 
+use super::PartitionRecovery;
+
 /// Whether a partition's leader was elected without loss (KIP-704).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum LeaderRecoveryState {
@@ -57,8 +59,10 @@ pub struct PartitionImage {
     pub directories: Vec<Uuid>,
     /// Eligible leader replicas (KIP-966).
     pub eligible_leader_replicas: Vec<NodeId>,
-    /// The last member of the ISR when nobody was left (KIP-966).
+    /// Replicas that had every committed record until an unclean restart; nothing was committed since (KIP-966).
     pub last_known_elr: Vec<NodeId>,
+    /// What an election by log comparison goes by.
+    pub recovery: PartitionRecovery,
 }
 
 impl PartitionImage {

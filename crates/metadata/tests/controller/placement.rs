@@ -27,6 +27,7 @@ fn placed(seed: u64, racks: &[Option<&str>], partitions: i32, replicas: i16) -> 
             log_dirs: Vec::new(),
             fenced: false,
             is_whole: true,
+            disks: None,
         }));
     }
     let topics = vec![NewTopic::new("placed", partitions, replicas)];

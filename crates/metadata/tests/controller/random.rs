@@ -120,6 +120,7 @@ fn register(random: &mut Seeded, broker_id: NodeId) -> RegisterBroker {
         log_dirs: vec![Uuid([broker_id.get() as u8 + 1; 16])],
         fenced: random.below(4) == 0,
         is_whole: random.below(2) == 0,
+        disks: None,
     }
 }
 

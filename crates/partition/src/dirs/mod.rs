@@ -6,8 +6,10 @@
 
 pub mod known;
 
+mod close;
 mod missing;
 mod notes;
+mod previous_run;
 mod recover;
 mod relocate;
 #[cfg(test)]
@@ -22,16 +24,18 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use stream_log::disk::{Disk, DiskVolume};
 use stream_log::log_dir::{self, Mark};
-use stream_log::{DirHealth, DiskError, Log, LogError, Recovery, SyncWork, read_topic_id};
+use stream_log::{DirHealth, DiskError, LogError, Recovery, SyncWork, read_topic_id};
 use stream_types::{Monotonic, Offset, TopicPartition, Uuid, planted};
 
 use crate::{Replica, Unsynced};
 use missing::MissingDirs;
 use notes::{Noted, Notes, load_notes};
+use previous_run::PreviousRun;
 
 pub use known::KnownDir;
 pub use missing::GiveUpError;
 pub use notes::TOPIC_IDS;
+pub use previous_run::RunFacts;
 pub use recover::recover;
 pub use relocate::Relocation;
 
@@ -77,8 +81,7 @@ struct OneDir {
     held: HeldDir,
     /// Was shut down cleanly before this start.
     clean: bool,
-    /// Something was noted of a log that is not there.
-    lacks_logs: bool,
+    previous: PreviousRun,
     /// Opened at start, so that no write error in between goes unseen.
     volume: Arc<dyn DiskVolume>,
     /// Shared with its logs.
@@ -111,6 +114,8 @@ struct Places {
     left_over: Vec<LeftOver>,
     /// Partitions in each directory.
     counts: Vec<usize>,
+    /// How many logs have moved to another directory.
+    moves: u64,
 }
 
 /// The log directories of this broker.
@@ -161,7 +166,8 @@ impl LogDirs {
             let path = &held.path;
             caretaker.remove(log_dir::deleted(&**disk, path)?);
             let partitions = log_dir::partitions(&**disk, path)?;
-            let (notes, lacks_logs) = load_notes(&**disk, path, &partitions)?;
+            let (notes, removed_logs) = load_notes(&**disk, path, &partitions)?;
+            let previous = PreviousRun::read(&**disk, path, &partitions, removed_logs);
             all_notes.push(notes);
             places.counts.push(partitions.len());
             for (id, _) in partitions {
@@ -177,7 +183,7 @@ impl LogDirs {
             let told = Arc::clone(&caretaker);
             let health = Arc::new(DirHealth::new(move || told.dir_failed()));
             let clean = log_dir::take_clean_shutdown(&**disk, path)?;
-            dirs.push(OneDir { held, clean, lacks_logs, volume, health });
+            dirs.push(OneDir { held, clean, previous, volume, health });
         }
         Ok(LogDirs {
             disk: Arc::clone(disk),
@@ -189,16 +195,6 @@ impl LogDirs {
             notes: Mutex::new(all_notes),
             caretaker,
         })
-    }
-
-    /// Whether each was shut down cleanly before this start, and none is missing.
-    pub fn were_closed_cleanly(&self) -> bool {
-        self.dirs.iter().all(|dir| dir.clean) && self.missing().is_empty()
-    }
-
-    /// Whether each log is there of which something was noted. Somebody may have removed one while the broker did not run.
-    pub fn have_all_logs(&self) -> bool {
-        !self.dirs.iter().any(|dir| dir.lacks_logs)
     }
 
     /// The directories that are offline.
@@ -263,7 +259,11 @@ impl LogDirs {
             places.found.insert(id.clone(), found);
             found
         });
+        drop(places);
         let dir = &self.dirs[found.dir];
+        if known.is_none() {
+            self.remove_old_marker(dir);
+        }
         let noted = |noted| self.notes_at_start[found.dir].get(noted, id, topic_id).unwrap_or(Offset::ZERO);
         Ok(Place {
             dir: self.partition_dir(found.dir, id),
@@ -519,74 +519,4 @@ impl LogDirs {
             }
         })
     }
-
-    /// Closes every log, writes the checkpoints and marks the directories as shut down cleanly. Gives back why some are not, for
-    /// people: the next start checks their logs.
-    ///
-    /// # Errors
-    /// When the disk refuses; the next start then recovers.
-    pub fn close<T>(&self, partitions: &[&Replica<T>], broker_epoch: i64) -> Result<Vec<LogError>, LogError> {
-        let (mut unclean, mut reasons) = (Vec::new(), Vec::new());
-        let mut logs: Vec<Vec<Log>> = self.dirs.iter().map(|_| Vec::new()).collect();
-        for partition in partitions {
-            // From here on it does not move to another directory.
-            let log = partition.take_log();
-            let Some(dir) = self.index_of(&partition.id, partition.topic_id) else { continue };
-            match log {
-                Some(log) => logs[dir].push(log),
-                None => unclean.push(dir),
-            }
-        }
-        for (index, logs) in logs.into_iter().enumerate() {
-            match close_all(&self.dirs[index], logs) {
-                Err(error) if error.is_no_space() || self.dirs[index].health.failure().is_some() => {
-                    reasons.push(error);
-                    unclean.push(index);
-                }
-                result => result?,
-            }
-        }
-        match self.finish(partitions, broker_epoch, &unclean) {
-            Err(error) if error.is_no_space() => reasons.push(error),
-            result => result?,
-        }
-        Ok(reasons)
-    }
-
-    fn finish<T>(&self, partitions: &[&Replica<T>], broker_epoch: i64, unclean: &[usize]) -> Result<(), LogError> {
-        match self.write_checkpoints(partitions.iter().copied()) {
-            // Those that are well have been written.
-            Err(LogError::Offline { .. }) => {}
-            result => result?,
-        }
-        for (index, dir) in self.dirs.iter().enumerate() {
-            // What could not be opened or closed must be examined again, not trusted.
-            if !unclean.contains(&index) && dir.health.failure().is_none() {
-                log_dir::write_clean_shutdown(&*self.disk, &dir.held.path, broker_epoch)?;
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Closes the logs of one directory durably.
-fn close_all(dir: &OneDir, logs: Vec<Log>) -> Result<(), LogError> {
-    if logs.len() < LOGS_WORTH_A_VOLUME_SYNC || !dir.volume.tells_errors() {
-        for log in logs {
-            log.close()?;
-        }
-        return Ok(());
-    }
-    let mut works = Vec::with_capacity(logs.len());
-    let mut ends = Vec::with_capacity(logs.len());
-    for log in logs {
-        let reader = log.reader();
-        let (end, work) = log.close_unsynced()?;
-        ends.push((reader, end));
-        works.extend(work);
-    }
-    let synced = SyncWork::run_together(&works, &*dir.volume);
-    synced.map_err(|source| DiskError { operation: "sync", path: dir.held.path.clone(), source: Arc::new(source) })?;
-    ends.iter().for_each(|(reader, end)| reader.note_synced(*end));
-    Ok(())
 }

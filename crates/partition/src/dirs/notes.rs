@@ -15,7 +15,7 @@ use std::sync::Arc;
 use stream_log::checkpoint::{self, CLEANER, Checkpoint, LOG_START, RECOVERY_POINT, REPLICATION};
 use stream_log::disk::Disk;
 use stream_log::{DiskError, LogError, log_dir, read_topic_id};
-use stream_types::{Offset, TopicPartition, Uuid, planted};
+use stream_types::{Offset, PartitionIndex, TopicPartition, Uuid, planted};
 
 /// Topic, partition and topic id in each line, after the version and the number of lines as in Kafka's files.
 pub const TOPIC_IDS: &str = "hanzo-checkpoint-topic-ids";
@@ -170,24 +170,22 @@ fn write_topic_ids(disk: &dyn Disk, dir: &Path, ids: &BTreeMap<TopicPartition, U
         .map_err(|source| DiskError { operation: "replace", path, source: Arc::new(source) }.into())
 }
 
-/// What is noted of the logs of one directory, and whether one of them is gone. A log that begins in its place is not to be measured by what
+/// What is noted of the logs of one directory, and those of them that are gone. A log that begins in its place is not to be measured by what
 /// was noted of it.
 pub(super) fn load_notes(
     disk: &dyn Disk,
     path: &Path,
     partitions: &[(TopicPartition, PathBuf)],
-) -> Result<(Notes, bool), LogError> {
+) -> Result<(Notes, Vec<(Uuid, PartitionIndex)>), LogError> {
     let mut notes = Notes::load(disk, path)?;
     let there: HashSet<&TopicPartition> = partitions.iter().map(|(id, _)| id).collect();
     let mut left = notes.clone();
-    let mut lacks_logs = false;
-    left.retain(|id| {
-        lacks_logs |= !there.contains(id);
-        there.contains(id) || planted::is("a-checkpointed-high-watermark-is-believed")
-    });
+    let gone = notes.topic_ids.iter().filter(|(id, _)| !there.contains(id));
+    let removed_logs = gone.map(|(id, topic_id)| (*topic_id, id.partition)).collect();
+    left.retain(|id| there.contains(id) || planted::is("a-checkpointed-high-watermark-is-believed"));
     match notes.write(disk, path, left) {
         // They are tidied up when there is room.
         Err(error) if !error.is_no_space() => Err(error),
-        _ => Ok((notes, lacks_logs)),
+        _ => Ok((notes, removed_logs)),
     }
 }

@@ -91,6 +91,7 @@ impl LogDirs {
             places.found.insert(replica.id.clone(), Found { dir: *to, topic_id: Some(replica.topic_id) });
             places.counts[from] -= 1;
             places.counts[*to] += 1;
+            places.moves += 1;
         }
         drop(notes);
         if is_durable {

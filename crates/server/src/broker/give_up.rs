@@ -1,8 +1,9 @@
 //! Giving up a log directory that is missing.
 //!
-//! With the last one its partitions begin anew. Groups would skip the new records below the offsets that they committed for the old
-//! ones, so two things become durable, in this order: groups go back to offset 0, and the directory is forgotten. A crash in between
-//! leaves the directory missing and its partitions offline: whoever gave it up has no answer, and gives it up again.
+//! With the last one, its replicas restart with empty logs. Most of them copy their leader, or enter an election by log comparison,
+//! which records any loss. But a partition that this broker leads alone serves from offset 0 at once, and groups would skip its new
+//! records. So two things become durable, in this order: its committed offsets go back to 0, and the directory is forgotten. A crash
+//! in between leaves the directory missing, and the operator repeats the command.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,8 +26,16 @@ impl Broker {
         }
         if self.log_dirs.missing().len() == 1 {
             let mut partitions = self.partitions.all();
-            partitions.retain(|partition| partition.misses_log_dir());
-            self.groups.begin_anew(&partitions).await.map_err(GiveUpError::Groups)?;
+            let (image, node) = (self.image(), self.node_id());
+            partitions.retain(|partition| {
+                let topic = image.topics().by_id(partition.topic_id);
+                let state = topic.and_then(|topic| topic.partition(partition.id.partition));
+                partition.misses_log_dir()
+                    && state.is_some_and(|state| state.leader == Some(node) && state.isr == [node])
+            });
+            if !partitions.is_empty() {
+                self.groups.begin_anew(&partitions).await.map_err(GiveUpError::Groups)?;
+            }
         }
         let broker = Arc::clone(self);
         let given_up = tokio::task::spawn_blocking(move || broker.log_dirs.give_up(&dir, false)).await;

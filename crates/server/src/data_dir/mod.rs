@@ -10,6 +10,7 @@
 //! - The cluster id is that of the directories; a new cluster takes the one that was given, or a random one.
 
 pub(crate) mod boot_id;
+pub(crate) mod file_id;
 mod meta_properties;
 mod metadata_log;
 mod permissions;

@@ -77,12 +77,12 @@ fn find(broker: &Broker, session: &Session, group_id: Str) -> Coordinator {
     let endpoint = image.topic(OFFSETS_TOPIC).and_then(|topic| {
         let count = i32::try_from(topic.partition_count()).ok().filter(|count| *count > 0)?;
         let index = PartitionIndex(partition_for_group(&group_id, count));
-        // Nobody else has what this broker's failed directory holds, or what it cannot open.
-        let held = broker.partitions.get(topic.id, index);
+        let leader = image.broker(topic.partition(index)?.leader?).filter(|broker| !broker.fenced)?;
+        // The state of the local replica matters only if it is the leader.
+        let held = broker.partitions.get(topic.id, index).filter(|_| leader.id == broker.node_id());
         if held.is_some_and(|partition| partition.is_offline() || partition.unopened().is_some()) {
             return None;
         }
-        let leader = image.broker(topic.partition(index)?.leader?).filter(|broker| !broker.fenced)?;
         let endpoint = leader.endpoint(&session.listener.name)?;
         Some((leader.id, Str::from(endpoint.host.as_str()), i32::from(endpoint.port)))
     });

@@ -13,6 +13,7 @@ mod publish;
 mod register;
 mod relocate;
 mod repair;
+mod report_logs;
 mod start;
 mod stop;
 

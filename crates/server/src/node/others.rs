@@ -83,6 +83,7 @@ pub(super) fn join(
     tokio::spawn(in_sync::keep(Arc::clone(broker), to_review));
     if let Some(registration) = registration {
         tokio::spawn(membership::stay(Arc::clone(broker), registration));
+        tokio::spawn(super::report_logs::run(Arc::clone(broker)));
     }
     tokio::spawn(full_dirs::watch(Arc::clone(broker)));
     tokio::spawn(repair::watch(Arc::clone(broker)));

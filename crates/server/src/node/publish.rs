@@ -164,7 +164,7 @@ impl Publisher {
         let elsewhere = topic.partitions.iter().filter(|(_, image)| !image.replicas.contains(&self.broker.node_id()));
         let held = elsewhere.filter_map(|(index, image)| {
             let partition = self.broker.partitions.get(topic.id, *index)?;
-            partition.assign(self.broker.clock.monotonic(), assignment(image));
+            partition.assign(self.broker.clock.monotonic(), assignment(&self.broker, image));
             Some(partition)
         });
         held.collect()
@@ -202,7 +202,7 @@ impl Publisher {
     fn assign(&self, topic: &TopicImage) {
         for (index, assigned) in &topic.partitions {
             if let Some(partition) = self.broker.partitions.get(topic.id, *index) {
-                let assignment = assignment(assigned);
+                let assignment = assignment(&self.broker, assigned);
                 if !partition.is_assigned(&assignment) {
                     partition.assign(self.broker.clock.monotonic(), assignment);
                 }
@@ -234,8 +234,14 @@ impl Publisher {
             let id = TopicPartition::new(&*topic.name, *index);
             let worker = self.broker.workers.handle(self.next_worker);
             self.next_worker += 1;
-            let partition =
-                Arc::new(Partition::new(id, topic.id, worker, &settings, Arc::clone(&traffic), assignment(assigned)));
+            let partition = Arc::new(Partition::new(
+                id,
+                topic.id,
+                worker,
+                &settings,
+                Arc::clone(&traffic),
+                assignment(&self.broker, assigned),
+            ));
             opening.extend(self.open(image, topic, Arc::clone(&partition), are_many));
             partitions.push(Some(partition));
         }
@@ -296,14 +302,16 @@ impl Publisher {
     }
 }
 
-fn assignment(image: &PartitionImage) -> Assignment {
+fn assignment(broker: &Broker, image: &PartitionImage) -> Assignment {
+    // A single node is elected by its registration, before it knows its epoch.
+    let is_registered = broker.broker_epoch() >= 0 || broker.controller.started_alone();
     Assignment {
-        leader: image.leader,
+        leader: image.leader_for(broker.node_id(), is_registered),
         leader_epoch: image.leader_epoch,
         partition_epoch: image.partition_epoch,
         replicas: image.replicas.clone(),
         isr: image.isr.clone(),
-        has_eligible: !image.eligible_leader_replicas.is_empty(),
+        has_eligible: image.blocks_commits(),
     }
 }
 

@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use stream_metadata::controller::{DeclareAcls, DeclareAclsReply, RegisterBroker};
 use stream_metadata::{Command, Endpoint, Reply, features};
+use stream_partition::RunFacts;
 use stream_types::{ErrorCode, Uuid};
 
 use super::start::{StartError, storage, surroundings};
 use crate::broker::Broker;
 use crate::clock;
-use crate::data_dir::{DataDir, boot_id};
+use crate::config::FlushPolicy;
+use crate::data_dir::{DataDir, boot_id, file_id};
 
 /// How long there may be no controller before somebody wants to know why.
 const SAID_AFTER: Duration = Duration::from_secs(5);
@@ -33,6 +35,11 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
             security_protocol: listener.protocol,
         })
         .collect();
+    let run = RunFacts {
+        syncs_every_write: config.flush_policy == FlushPolicy::Always,
+        file_ids: data_dir.log_dirs.iter().map(|dir| file_id::of(&dir.path)).collect(),
+    };
+    let claim = broker.log_dirs.claim(&run, boot_id::is_known(&data_dir.metadata_dir()));
     let command = RegisterBroker {
         broker_id: config.node_id,
         cluster_id: data_dir.cluster_id.clone(),
@@ -43,8 +50,8 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
         log_dirs: data_dir.directory_ids(),
         // Among others it leads nothing before it serves.
         fenced: !broker.controller.started_alone(),
-        is_whole: broker.log_dirs.have_all_logs()
-            && (broker.log_dirs.were_closed_cleanly() || boot_id::is_known(&data_dir.metadata_dir())),
+        is_whole: claim.is_whole,
+        disks: Some(claim),
     };
     match submit_registration(broker, &command).await {
         Ok(Reply::RegisterBroker(Err(refusal))) => {
@@ -53,12 +60,16 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
         Ok(Reply::RegisterBroker(Ok(epoch))) => {
             broker.current_epoch.store(epoch, Ordering::Relaxed);
             // Not before: what a power loss took is told until the controller has heard it.
+            if command.fenced {
+                let log_dirs = Arc::clone(&broker.log_dirs);
+                tokio::task::spawn_blocking(move || log_dirs.registered(&run, epoch)).await.map_err(storage)?;
+            }
             boot_id::note(&data_dir.metadata_dir());
             broker.replication.set_registered(epoch);
             set_unknown_aside(broker).await?;
             report_missing_dirs(broker);
             // Whatever happens while it runs, its logs are as it left them.
-            Ok(Some(RegisterBroker { is_whole: true, ..command }))
+            Ok(Some(RegisterBroker { is_whole: true, disks: None, ..command }))
         }
         Ok(_) => Err(storage("the controller answered the registration with something else")),
         Err(ErrorCode::ClusterAuthorizationFailed) => Err(surroundings(

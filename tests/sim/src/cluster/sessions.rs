@@ -65,5 +65,6 @@ fn registration() -> Command {
         log_dirs: vec![Uuid([3; 16])],
         fenced: false,
         is_whole: true,
+        disks: None,
     })
 }

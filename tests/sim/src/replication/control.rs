@@ -184,6 +184,7 @@ pub(super) fn registration(node: NodeId, life: u64, directory: Uuid, is_whole: b
         log_dirs: vec![directory],
         fenced: true,
         is_whole,
+        disks: None,
     })
 }
 

@@ -182,6 +182,7 @@ fn register(words: &[&str]) -> RegisterBroker {
         log_dirs: dirs.split(',').map(|dir| Uuid([dir.as_bytes()[0]; 16])).collect(),
         fenced: options.contains_key("fenced"),
         is_whole: !options.contains_key("lost"),
+        disks: None,
     }
 }
 

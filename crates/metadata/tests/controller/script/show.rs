@@ -100,6 +100,7 @@ pub(crate) fn reply(reply: &Reply) -> String {
         | Reply::UnfenceBroker(r)
         | Reply::ShutDownBroker(r)
         | Reply::OfflineLogDirs(r)
+        | Reply::ReportLogs(r)
         | Reply::StepAside(r) => outcome(r.as_ref().map(|epoch| format!("epoch {epoch}"))),
         Reply::UnregisterController(reply) => outcome(reply.as_ref().map(|()| "forgotten".to_owned())),
         Reply::GrowInternalTopics(grown) => format!("= {grown} grown\n"),

@@ -81,6 +81,7 @@ pub fn outcome(reply: &Reply) -> &'static str {
         Reply::AllocateProducerIds(reply) => allocate_producer_ids::outcome(reply),
         Reply::UnregisterBroker(_)
         | Reply::ShutDownBroker(_)
+        | Reply::ReportLogs(_)
         | Reply::OfflineLogDirs(_)
         | Reply::ElectLeaders(_)
         | Reply::AlterUserScramCredentials(_)

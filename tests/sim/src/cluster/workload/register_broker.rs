@@ -47,5 +47,6 @@ fn register(random: &mut Random, image: &MetadataImage) -> RegisterBroker {
         log_dirs: vec![Uuid([broker_id.get() as u8 + 1; 16])],
         fenced: random.chance(150),
         is_whole: random.chance(500),
+        disks: None,
     }
 }

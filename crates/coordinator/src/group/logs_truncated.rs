@@ -1,0 +1,65 @@
+//! Partitions have lost their latest records, and assign those offsets again. A committed offset beyond the new log end would skip the
+//! new records, so it moves back to that end.
+//!
+//! A coordinator may learn of a loss late or repeatedly: offsets that were committed after it stay.
+
+use std::collections::BTreeMap;
+
+use stream_codec::Str;
+use stream_types::{LeaderEpoch, Now, Offset, PartitionIndex, Uuid, WallMillis};
+
+use super::Groups;
+use super::offsets::CommittedOffset;
+use super::reply::GroupReply;
+use crate::Step;
+
+/// A partition whose leader was elected with a shorter log.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TruncatedLog {
+    /// The topic's name.
+    pub topic: Str,
+    /// The topic's id.
+    pub topic_id: Uuid,
+    /// The partition's number.
+    pub partition: PartitionIndex,
+    /// The log end offset at the election.
+    pub end_offset: Offset,
+    /// The epoch that began with the election.
+    pub leader_epoch: LeaderEpoch,
+    /// The time of the election.
+    pub timestamp: WallMillis,
+}
+
+impl TruncatedLog {
+    fn invalidates(&self, committed: &CommittedOffset) -> bool {
+        let is_same_topic = committed.topic_id.is_zero() || committed.topic_id == self.topic_id;
+        let is_older = committed.leader_epoch < self.leader_epoch && committed.commit_timestamp <= self.timestamp;
+        is_same_topic && is_older && committed.offset > self.end_offset
+    }
+}
+
+impl<Token> Groups<Token> {
+    pub(super) fn logs_truncated(&mut self, now: Now, logs: &[TruncatedLog], token: Token, step: &mut Step<Token>) {
+        let logs: BTreeMap<_, _> = logs.iter().map(|log| ((&*log.topic, log.partition), log)).collect();
+        let mut rewound = Vec::new();
+        for group_id in self.offsets.group_ids() {
+            for (topic, partition, committed) in self.offsets.of_group(group_id) {
+                let Some(log) = logs.get(&(&**topic, partition)).filter(|log| log.invalidates(committed)) else {
+                    continue;
+                };
+                let offset = CommittedOffset {
+                    offset: log.end_offset,
+                    leader_epoch: LeaderEpoch::NONE,
+                    metadata: Str::EMPTY,
+                    commit_timestamp: now.wall,
+                    ..committed.clone()
+                };
+                rewound.push((group_id.clone(), topic.clone(), partition, offset));
+            }
+        }
+        for (group_id, topic, partition, offset) in rewound {
+            step.records.push(self.offsets.propose(&group_id, &topic, partition, Some(offset)));
+        }
+        step.replies.push((token, GroupReply::PartitionsEmptied));
+    }
+}

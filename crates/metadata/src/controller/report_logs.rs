@@ -1,0 +1,198 @@
+//! ReportLogs: a broker describes its replicas. One report has one of three effects:
+//!
+//! - It records the replica's log directory, like Kafka's AssignReplicasToDirs (KIP-858).
+//! - From a leader, it bounds what the offline replicas can hold.
+//! - Without a leader, it enters the log comparison, and may complete the election (KIP-966).
+//!
+//! A report for another partition epoch is ignored: the broker repeats it.
+
+use std::collections::HashSet;
+
+use serde::{Deserialize, Serialize};
+use stream_types::recovery::LogPosition;
+use stream_types::{ErrorCode, LeaderEpoch, NodeId, Now, Offset, PartitionEpoch, PartitionIndex, Uuid};
+
+use super::leadership::change_of;
+use super::register_broker::BrokerReply;
+use super::{ApiError, Controller, Decision};
+use crate::config_def::effective_topic_config;
+use crate::features::is_recovery_enabled;
+use crate::image::{
+    BrokerRegistration, DiskState, LeaderRecoveryState, PartitionImage, RecordLoss, TopicImage, partition_record,
+};
+use crate::record::MetadataRecord;
+use crate::recovery::{Comparison, compare_logs};
+
+/// The state of some replicas on one broker.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ReportLogs {
+    /// The broker.
+    pub broker_id: NodeId,
+    /// Its registration.
+    pub broker_epoch: i64,
+    /// Its replicas.
+    pub partitions: Vec<LogReport>,
+}
+
+/// The state of one replica.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct LogReport {
+    /// The topic.
+    pub topic_id: Uuid,
+    /// The partition's number.
+    pub index: PartitionIndex,
+    /// The partition epoch that the broker knew when it looked at the log.
+    pub partition_epoch: PartitionEpoch,
+    /// The log directory; `None` if the log is not readable.
+    pub directory: Option<Uuid>,
+    /// The extent of the log; `None` if it is not readable.
+    pub position: Option<LogPosition>,
+    /// From a leader: replicas that were already offline when it looked at the log.
+    pub offline: Vec<NodeId>,
+}
+
+impl Controller {
+    /// Records what a broker reports, and elects the leaders that this makes possible.
+    pub fn report_logs(&self, now: Now, command: &ReportLogs) -> Decision<BrokerReply> {
+        if !is_recovery_enabled(&self.image) {
+            let refusal = ApiError::new(ErrorCode::UnsupportedVersion, "log reports need hanzo.version 1");
+            return Decision::nothing(Err(refusal));
+        }
+        let broker = match self.registration(command.broker_id, command.broker_epoch) {
+            Ok(broker) => broker,
+            Err(error) => return Decision::nothing(Err(error)),
+        };
+        let mut records = Vec::new();
+        let mut seen = HashSet::new();
+        for report in command.partitions.iter().filter(|report| seen.insert((report.topic_id, report.index))) {
+            let Some(topic) = self.image.topics().by_id(report.topic_id) else { continue };
+            let Some(partition) = topic.partition(report.index) else { continue };
+            let Some(assigned) = partition.directory_of(broker.id) else { continue };
+            if partition.partition_epoch != report.partition_epoch {
+                continue;
+            }
+            match report.directory {
+                Some(directory) if !broker.log_dirs.contains(&directory) => {}
+                Some(directory) if directory != assigned => {
+                    records.extend(self.assign_directory(broker, topic, partition, report, directory));
+                }
+                _ if partition.leader == Some(broker.id) => records.extend(self.bound_offline(partition, report)),
+                _ if partition.leader.is_none() => {
+                    records.extend(self.enter_comparison(now, broker.id, topic, partition, report));
+                }
+                _ => {}
+            }
+        }
+        Decision { records, reply: Ok(broker.epoch) }
+    }
+
+    fn assign_directory(
+        &self,
+        broker: &BrokerRegistration,
+        topic: &TopicImage,
+        partition: &PartitionImage,
+        report: &LogReport,
+        directory: Uuid,
+    ) -> Vec<MetadataRecord> {
+        let mut records = Vec::new();
+        let mut change = change_of(topic.id, report.index);
+        let lost_directory = partition.directory_of(broker.id).is_some_and(|old| !broker.has_online_dir(old));
+        if lost_directory && partition.leader != Some(broker.id) {
+            // The new directory makes the replica electable, but may not hold the log that was in sync.
+            self.step_down(broker.id, false, topic, partition, &mut change);
+            let is_empty = report.position.is_none_or(|position| position.end_offset == Offset::ZERO);
+            let mut recovery = partition.recovery.clone();
+            recovery.update(broker.id, |evidence| {
+                evidence.disk = evidence.disk.min(if is_empty { DiskState::Stale } else { DiskState::Unverified });
+                (evidence.has_reported, evidence.position) = (false, None);
+            });
+            if recovery != partition.recovery {
+                records.push(recovery.to_record(topic.id, report.index).into());
+            }
+        }
+        let assignments = partition.replicas.iter().zip(&partition.directories);
+        change.directories =
+            Some(assignments.map(|(id, old)| if *id == broker.id { directory } else { *old }).collect());
+        records.push(change.into());
+        records
+    }
+
+    fn bound_offline(&self, partition: &PartitionImage, report: &LogReport) -> Option<MetadataRecord> {
+        let mut recovery = partition.recovery.clone();
+        for replica in partition.replicas.iter().copied().filter(|replica| !partition.isr.contains(replica)) {
+            let is_offline =
+                report.offline.contains(&replica) && self.image.offline_replicas(partition).any(|id| id == replica);
+            recovery.update(replica, |evidence| {
+                // The leader has outlived this replica's crash, so the replica no longer shows where the log ended.
+                evidence.disk = evidence.disk.min(DiskState::Unverified);
+                evidence.bound = evidence.bound.or(report.position.filter(|_| is_offline));
+            });
+        }
+        (recovery != partition.recovery).then(|| recovery.to_record(report.topic_id, report.index).into())
+    }
+
+    fn enter_comparison(
+        &self,
+        now: Now,
+        replica: NodeId,
+        topic: &TopicImage,
+        partition: &PartitionImage,
+        report: &LogReport,
+    ) -> Vec<MetadataRecord> {
+        let mut reported = partition.clone();
+        reported
+            .recovery
+            .update(replica, |evidence| (evidence.has_reported, evidence.position) = (true, report.position));
+        let comparison = compare_logs(&self.image, &reported);
+        let accepts_loss =
+            || effective_topic_config(&self.image, &self.config, &topic.name).unclean_leader_election_enable;
+        if comparison.unreported.is_empty()
+            && (comparison.awaited.is_empty() || accepts_loss())
+            && let Some(records) = self.elect_best(now, topic, report.index, &reported, &comparison)
+        {
+            return records;
+        }
+        if reported.recovery == partition.recovery {
+            return Vec::new();
+        }
+        vec![reported.recovery.to_record(topic.id, report.index).into()]
+    }
+
+    /// Makes the most complete log the leader and the only ISR member; `None` if no replica can lead.
+    pub(super) fn elect_best(
+        &self,
+        now: Now,
+        topic: &TopicImage,
+        index: PartitionIndex,
+        partition: &PartitionImage,
+        comparison: &Comparison,
+    ) -> Option<Vec<MetadataRecord>> {
+        let (leader, position) = comparison.best?;
+        // Restored metadata can be older than the logs. Only a whole PartitionRecord can skip leader epochs.
+        let positions = partition.replicas.iter().filter_map(|replica| partition.recovery.of(*replica).position);
+        let last_epoch = positions.map(|position| position.last_epoch).fold(partition.leader_epoch, Ord::max);
+        let mut after = PartitionImage {
+            leader: Some(leader),
+            isr: vec![leader],
+            leader_epoch: LeaderEpoch(last_epoch.get().saturating_add(1)),
+            partition_epoch: PartitionEpoch(partition.partition_epoch.get().checked_add(1)?),
+            eligible_leader_replicas: Vec::new(),
+            last_known_elr: Vec::new(),
+            ..partition.clone()
+        };
+        if comparison.awaited.is_empty() && comparison.has_survivor {
+            after.eligible_leader_replicas = self.eligible_after(topic, partition, &after.replicas, &after.isr);
+        } else {
+            after.leader_recovery_state = LeaderRecoveryState::Recovering;
+            let (leader_epoch, end_offset) = (after.leader_epoch, position.end_offset);
+            after.recovery.loss = Some(RecordLoss { leader_epoch, end_offset, timestamp: now.wall });
+        }
+        for replica in &partition.replicas {
+            after.recovery.update(*replica, |evidence| evidence.disk = DiskState::Unverified);
+        }
+        self.image.expire_evidence(&mut after);
+        let mut record = partition_record(&after);
+        (record.topic_id, record.partition_id) = (topic.id, index.get());
+        Some(vec![record.into(), after.recovery.to_record(topic.id, index).into()])
+    }
+}

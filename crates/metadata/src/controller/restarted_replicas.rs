@@ -1,0 +1,117 @@
+//! What a broker's restart means for its replicas: those whose disk is not provably current leave the ISR and the ELR.
+
+use stream_types::{NodeId, PartitionIndex, Uuid, planted};
+
+use super::leadership::{NO_LEADER, change_of};
+use super::{Controller, RegisterBroker};
+use crate::image::{DiskState, PartitionImage, TopicImage, holds};
+use crate::record::MetadataRecord;
+use crate::recovery::{directory_claim, disk_state};
+
+/// What a registration says about one replica.
+#[derive(Clone, Copy)]
+struct Restarted {
+    disk: DiskState,
+    has_log: bool,
+}
+
+impl Controller {
+    /// The changes to partitions when a new process registers. A single node registers unfenced, and leads at once.
+    pub(super) fn restart_replicas(&self, command: &RegisterBroker) -> Vec<MetadataRecord> {
+        let broker = command.broker_id;
+        let is_fenced = command.fenced && !planted::is("a-new-start-stays-in-sync");
+        let mut records = Vec::new();
+        for (topic, index, partition) in self.partitions().filter(|(_, _, one)| one.replicas.contains(&broker)) {
+            let restarted = self.check_replica(command, topic, index, partition);
+            let is_trusted = self.is_trusted(command, (topic.id, index), partition, restarted);
+            if self.compares_logs() {
+                let mut recovery = partition.recovery.clone();
+                recovery.update(broker, |evidence| {
+                    (evidence.has_reported, evidence.position) = (false, None);
+                    evidence.bound = evidence.bound.filter(|_| is_fenced);
+                    // A later clean restart does not bring back what an earlier one lacked.
+                    let leaves_now = partition.has_all(broker) && !is_trusted;
+                    if leaves_now || !partition.has_all(broker) && restarted.disk < evidence.disk {
+                        evidence.disk = restarted.disk;
+                    }
+                });
+                if recovery != partition.recovery {
+                    records.push(recovery.to_record(topic.id, index).into());
+                }
+            }
+            let mut change = change_of(topic.id, index);
+            if !is_trusted && self.compares_logs() && partition.replicas == [broker] {
+                // There is nothing to compare, but the election records where the log ends now.
+                (change.leader, change.isr) = (NO_LEADER, Some(Vec::new()));
+                change.last_known_elr = Some(vec![broker.get()]);
+                records.push(change.into());
+            } else if !is_fenced && (is_trusted || !self.compares_logs()) {
+                records.extend(self.lead_partition_again(broker, &command.log_dirs, topic, index, partition));
+            } else if self.step_down(broker, is_trusted, topic, partition, &mut change) {
+                records.push(change.into());
+            }
+        }
+        records
+    }
+
+    /// An unfenced broker replicates again, so its logs outgrow their bounds.
+    pub(super) fn expire_bounds(&self, broker: NodeId) -> Vec<MetadataRecord> {
+        let mut records = Vec::new();
+        for (topic, index, partition) in self.partitions() {
+            if partition.leader.is_some() && partition.recovery.of(broker).bound.is_some() {
+                let mut recovery = partition.recovery.clone();
+                recovery.update(broker, |evidence| evidence.bound = None);
+                records.push(recovery.to_record(topic.id, index).into());
+            }
+        }
+        records
+    }
+
+    fn check_replica(
+        &self,
+        command: &RegisterBroker,
+        topic: &TopicImage,
+        index: PartitionIndex,
+        partition: &PartitionImage,
+    ) -> Restarted {
+        let assigned = partition.directory_of(command.broker_id);
+        let has_directory = holds(&command.log_dirs, assigned.unwrap_or(Uuid::ZERO));
+        let Some(claim) = &command.disks else {
+            let disk = if command.is_whole && has_directory { DiskState::Current } else { DiskState::Unverified };
+            return Restarted { disk, has_log: has_directory };
+        };
+        let Some(directory) = directory_claim(claim, &topic.name, index, assigned) else {
+            let disk = if claim.has_missing_directories { DiskState::Unverified } else { DiskState::Stale };
+            return Restarted { disk, has_log: false };
+        };
+        let disk = disk_state(directory, self.image.broker(command.broker_id).map(|previous| &**previous));
+        Restarted { disk: if has_directory { disk } else { disk.min(DiskState::Unverified) }, has_log: has_directory }
+    }
+
+    /// Whether the replica keeps its place in the ISR or the ELR.
+    fn is_trusted(
+        &self,
+        command: &RegisterBroker,
+        id: (Uuid, PartitionIndex),
+        partition: &PartitionImage,
+        Restarted { disk, has_log }: Restarted,
+    ) -> bool {
+        let bug = if has_log { "a-power-loss-keeps-everything" } else { "any-disk-has-the-records" };
+        if planted::is(bug) || planted::is("a-new-start-stays-in-sync") {
+            return true;
+        }
+        let has_own_log = has_log && disk > DiskState::Stale;
+        if !self.compares_logs() {
+            return command.is_whole && has_own_log;
+        }
+        if partition.replicas.len() > 1 {
+            return disk == DiskState::Current;
+        }
+        if command.fenced {
+            return has_own_log;
+        }
+        // A single node also lacks the logs of a topic that it was creating when it crashed.
+        let was_removed = command.disks.as_ref().is_some_and(|claim| claim.removed_logs.contains(&id));
+        has_log || disk > DiskState::Stale || !was_removed
+    }
+}

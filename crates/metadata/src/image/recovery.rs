@@ -1,0 +1,173 @@
+//! What the controller knows about replicas outside the ISR, for an election by log comparison.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stream_codec::stored::metadata::{PartitionRecoveryRecord, RecoveryReplica};
+use stream_types::recovery::LogPosition;
+use stream_types::{LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid, WallMillis};
+
+use super::{MetadataImage, PartitionImage};
+use crate::error::MetadataError;
+
+/// The recovery state of one partition. It is empty while all replicas are in sync and no records were ever lost.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct PartitionRecovery {
+    /// Holds no default values.
+    replicas: BTreeMap<NodeId, ReplicaEvidence>,
+    /// The last election that may have lost committed records.
+    pub loss: Option<RecordLoss>,
+}
+
+/// What is known about the log of one replica.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ReplicaEvidence {
+    /// The state of its disk when a restart removed it from the ISR or the ELR.
+    pub disk: DiskState,
+    /// The leader's log end after this replica went offline: it holds no committed record beyond that.
+    pub bound: Option<LogPosition>,
+    /// Whether it has reported since the partition lost its leader.
+    pub has_reported: bool,
+    /// What it reported; `None` also if it cannot read its log.
+    pub position: Option<LogPosition>,
+}
+
+/// How far the disk of a restarted replica is trusted, least first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub enum DiskState {
+    /// The log is gone, or comes from a backup.
+    Stale = -1,
+    /// The log may lack its latest records.
+    #[default]
+    Unverified = 0,
+    /// The log lost nothing, unless the disk is a snapshot of the running broker.
+    Intact = 1,
+    /// The log is as the broker's previous process closed it.
+    Current = 2,
+}
+
+/// An election of a replica that may lack committed records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RecordLoss {
+    /// The epoch that began with the election.
+    pub leader_epoch: LeaderEpoch,
+    /// The elected log's end offset. Offsets from here on are assigned again.
+    pub end_offset: Offset,
+    /// The time of the election.
+    pub timestamp: WallMillis,
+}
+
+impl PartitionRecovery {
+    /// What is known about this replica.
+    pub fn of(&self, replica: NodeId) -> ReplicaEvidence {
+        self.replicas.get(&replica).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn update(&mut self, replica: NodeId, change: impl FnOnce(&mut ReplicaEvidence)) {
+        let mut evidence = self.of(replica);
+        change(&mut evidence);
+        if evidence == ReplicaEvidence::default() {
+            self.replicas.remove(&replica);
+        } else {
+            self.replicas.insert(replica, evidence);
+        }
+    }
+
+    pub(crate) fn to_record(&self, topic_id: Uuid, index: PartitionIndex) -> PartitionRecoveryRecord {
+        let replicas = self.replicas.iter().map(|(replica, evidence)| RecoveryReplica {
+            broker_id: replica.get(),
+            disk_state: evidence.disk as i8,
+            bound_epoch: evidence.bound.map_or(-1, |bound| bound.last_epoch.get()),
+            bound_offset: evidence.bound.map_or(-1, |bound| bound.end_offset.get()),
+            has_reported: evidence.has_reported,
+            last_epoch: evidence.position.map_or(-1, |position| position.last_epoch.get()),
+            start_offset: evidence.position.map_or(-1, |position| position.start_offset.get()),
+            end_offset: evidence.position.map_or(-1, |position| position.end_offset.get()),
+        });
+        PartitionRecoveryRecord {
+            topic_id,
+            partition_id: index.get(),
+            replicas: replicas.collect(),
+            loss_leader_epoch: self.loss.map_or(-1, |loss| loss.leader_epoch.get()),
+            loss_end_offset: self.loss.map_or(-1, |loss| loss.end_offset.get()),
+            loss_timestamp: self.loss.map_or(-1, |loss| loss.timestamp.0),
+        }
+    }
+
+    fn from_record(record: &PartitionRecoveryRecord) -> Result<PartitionRecovery, MetadataError> {
+        let position = |epoch: i32, start: i64, end: i64| {
+            let (last_epoch, start_offset, end_offset) = (LeaderEpoch(epoch), Offset(start), Offset(end));
+            (end >= 0).then_some(LogPosition { last_epoch, end_offset, start_offset })
+        };
+        let mut recovery = PartitionRecovery::default();
+        for replica in &record.replicas {
+            let disk = match i64::from(replica.disk_state) {
+                -1 => DiskState::Stale,
+                0 => DiskState::Unverified,
+                1 => DiskState::Intact,
+                2 => DiskState::Current,
+                value => {
+                    return Err(MetadataError::BadField { record: "PartitionRecovery", field: "disk_state", value });
+                }
+            };
+            let stored = ReplicaEvidence {
+                disk,
+                bound: position(replica.bound_epoch, 0, replica.bound_offset),
+                has_reported: replica.has_reported,
+                position: position(replica.last_epoch, replica.start_offset, replica.end_offset),
+            };
+            recovery.update(NodeId(replica.broker_id), |evidence| *evidence = stored);
+        }
+        recovery.loss = (record.loss_end_offset >= 0).then_some(RecordLoss {
+            leader_epoch: LeaderEpoch(record.loss_leader_epoch),
+            end_offset: Offset(record.loss_end_offset),
+            timestamp: WallMillis(record.loss_timestamp),
+        });
+        Ok(recovery)
+    }
+}
+
+impl PartitionImage {
+    /// The leader as `broker` has to see it. Until its registration, an image that names it as leader means its previous process, whose
+    /// log it may not have: records written in that epoch would win a log comparison.
+    pub fn leader_for(&self, broker: NodeId, is_registered: bool) -> Option<NodeId> {
+        self.leader.filter(|leader| is_registered || *leader != broker || self.replicas.len() == 1)
+    }
+
+    /// Whether the controller relies on the high watermark standing still, because the ISR is below `min.insync.replicas`.
+    pub fn blocks_commits(&self) -> bool {
+        !self.eligible_leader_replicas.is_empty() || !self.last_known_elr.is_empty()
+    }
+}
+
+impl MetadataImage {
+    pub(super) fn replay_partition_recovery(&mut self, record: &PartitionRecoveryRecord) -> Result<(), MetadataError> {
+        let (topic_id, index) = (record.topic_id, PartitionIndex(record.partition_id));
+        let topic = self.topics.by_id(topic_id).ok_or(MetadataError::UnknownTopicId { topic_id })?;
+        let before = topic
+            .partition(index)
+            .ok_or_else(|| MetadataError::UnknownPartition { topic: topic.name.to_string(), partition: index })?;
+        let after =
+            PartitionImage { recovery: PartitionRecovery::from_record(record)?, ..PartitionImage::clone(before) };
+        Arc::make_mut(&mut self.topics).set_partition(topic_id, index, after);
+        Ok(())
+    }
+
+    /// Drops the evidence that a change of the partition has outdated: under a leader, the logs of online replicas grow.
+    pub(crate) fn expire_evidence(&self, partition: &mut PartitionImage) {
+        for (replica, mut evidence) in std::mem::take(&mut partition.recovery.replicas) {
+            if !partition.replicas.contains(&replica) {
+                continue;
+            }
+            if partition.leader.is_some() {
+                if partition.isr.contains(&replica) {
+                    continue;
+                }
+                let is_offline = self.offline_replicas(partition).any(|offline| offline == replica);
+                let bound = evidence.bound.filter(|_| is_offline);
+                evidence = ReplicaEvidence { disk: evidence.disk, bound, ..ReplicaEvidence::default() };
+            }
+            partition.recovery.update(replica, |kept| *kept = evidence);
+        }
+    }
+}

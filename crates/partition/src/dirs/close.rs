@@ -1,0 +1,80 @@
+//! Clean shutdown of the log directories.
+
+use std::sync::Arc;
+
+use stream_log::{DiskError, Log, LogError, SyncWork, log_dir};
+
+use super::{LOGS_WORTH_A_VOLUME_SYNC, LogDirs, OneDir};
+use crate::Replica;
+
+impl LogDirs {
+    /// Closes every log, writes the checkpoints and marks the directories as shut down cleanly. Gives back why some are not, for
+    /// people: the next start checks their logs.
+    ///
+    /// # Errors
+    /// When the disk refuses; the next start then recovers.
+    pub fn close<T>(&self, partitions: &[&Replica<T>], broker_epoch: i64) -> Result<Vec<LogError>, LogError> {
+        let (mut unclean, mut reasons) = (Vec::new(), Vec::new());
+        let mut logs: Vec<Vec<Log>> = self.dirs.iter().map(|_| Vec::new()).collect();
+        for partition in partitions {
+            // From here on it does not move to another directory.
+            let log = partition.take_log();
+            let Some(dir) = self.index_of(&partition.id, partition.topic_id) else { continue };
+            match log {
+                Some(log) => logs[dir].push(log),
+                None => unclean.push(dir),
+            }
+        }
+        for (index, logs) in logs.into_iter().enumerate() {
+            match close_all(&self.dirs[index], logs) {
+                Err(error) if error.is_no_space() || self.dirs[index].health.failure().is_some() => {
+                    reasons.push(error);
+                    unclean.push(index);
+                }
+                result => result?,
+            }
+        }
+        match self.finish(partitions, broker_epoch, &unclean) {
+            Err(error) if error.is_no_space() => reasons.push(error),
+            result => result?,
+        }
+        Ok(reasons)
+    }
+
+    fn finish<T>(&self, partitions: &[&Replica<T>], broker_epoch: i64, unclean: &[usize]) -> Result<(), LogError> {
+        match self.write_checkpoints(partitions.iter().copied()) {
+            // Those that are well have been written.
+            Err(LogError::Offline { .. }) => {}
+            result => result?,
+        }
+        for (index, dir) in self.dirs.iter().enumerate() {
+            // What could not be opened or closed must be examined again, not trusted.
+            if !unclean.contains(&index) && dir.health.failure().is_none() {
+                log_dir::write_clean_shutdown(&*self.disk, &dir.held.path, broker_epoch)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Closes the logs of one directory durably.
+fn close_all(dir: &OneDir, logs: Vec<Log>) -> Result<(), LogError> {
+    if logs.len() < LOGS_WORTH_A_VOLUME_SYNC || !dir.volume.tells_errors() {
+        for log in logs {
+            log.close()?;
+        }
+        return Ok(());
+    }
+    let mut works = Vec::with_capacity(logs.len());
+    let mut ends = Vec::with_capacity(logs.len());
+    for log in logs {
+        let reader = log.reader();
+        let (end, work) = log.close_unsynced()?;
+        ends.push((reader, end));
+        works.extend(work);
+    }
+    let synced = SyncWork::run_together(&works, &*dir.volume);
+    synced.map_err(|source| DiskError { operation: "sync", path: dir.held.path.clone(), source: Arc::new(source) })?;
+    ends.iter().for_each(|(reader, end)| reader.note_synced(*end));
+    Ok(())
+}

@@ -1,0 +1,153 @@
+//! What the previous broker process left in each log directory, and the claim that the broker makes of it when it registers.
+//!
+//! A clean shutdown leaves Kafka's mark with the broker epoch. For a crash there is the run marker, written after each registration:
+//! one line with a version (0), the broker epoch, whether every write was synced, and the directory's file id.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use stream_log::disk::Disk;
+use stream_log::log_dir::CLEAN_SHUTDOWN;
+use stream_types::recovery::{DirectoryClaim, DiskClaim, LocalLog, LogPosition, Shutdown};
+use stream_types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition, Uuid};
+
+use super::{LogDirs, OneDir};
+use crate::Replica;
+
+const RUN_MARKER: &str = "hanzo-broker-epoch";
+const FILE_BYTES_MAX: usize = 4096;
+
+/// What the next process has to know about this one.
+#[derive(Debug, Clone)]
+pub struct RunFacts {
+    /// Whether the flush policy is `always`.
+    pub syncs_every_write: bool,
+    /// For each log directory, a number that changes when its files are copied. May be empty.
+    pub file_ids: Vec<u64>,
+}
+
+impl RunFacts {
+    fn file_id(&self, index: usize) -> u64 {
+        self.file_ids.get(index).copied().unwrap_or(0)
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+struct RunMarker {
+    broker_epoch: i64,
+    synced_every_write: bool,
+    file_id: u64,
+}
+
+/// One log directory as this process found it.
+#[derive(Debug)]
+pub(super) struct PreviousRun {
+    clean_epoch: Option<i64>,
+    marker: Option<RunMarker>,
+    /// Whether the run marker on the disk is still that of the previous process.
+    has_old_marker: AtomicBool,
+    logs: BTreeMap<String, BTreeSet<PartitionIndex>>,
+    removed_logs: Vec<(Uuid, PartitionIndex)>,
+}
+
+impl PreviousRun {
+    /// Call this before the clean-shutdown mark is removed. An unreadable file proves nothing, like a missing one.
+    pub(super) fn read(
+        disk: &dyn Disk,
+        dir: &Path,
+        partitions: &[(TopicPartition, PathBuf)],
+        removed_logs: Vec<(Uuid, PartitionIndex)>,
+    ) -> PreviousRun {
+        let text = |name: &str| {
+            let bytes = disk.read(&dir.join(name), FILE_BYTES_MAX).ok()?;
+            Some(String::from_utf8_lossy(&bytes).into_owned())
+        };
+        let mut logs: BTreeMap<String, BTreeSet<PartitionIndex>> = BTreeMap::new();
+        for (id, _) in partitions {
+            logs.entry(id.topic.clone()).or_default().insert(id.partition);
+        }
+        let clean_epoch = text(CLEAN_SHUTDOWN).and_then(|text| parse_clean_epoch(&text));
+        let marker = text(RUN_MARKER).and_then(|text| parse_marker(&text));
+        PreviousRun { clean_epoch, marker, has_old_marker: AtomicBool::new(marker.is_some()), logs, removed_logs }
+    }
+}
+
+impl LogDirs {
+    /// What the directories held at startup. `is_same_boot`: the machine has not rebooted since the last registration.
+    pub fn claim(&self, run: &RunFacts, is_same_boot: bool) -> DiskClaim {
+        let directories = self.dirs.iter().enumerate().map(|(index, dir)| {
+            let PreviousRun { clean_epoch, marker, logs, .. } = &dir.previous;
+            let shutdown = match marker {
+                _ if dir.clean && clean_epoch.is_some() => Shutdown::Clean,
+                Some(marker) if is_same_boot || marker.synced_every_write => Shutdown::Lossless,
+                _ => Shutdown::Lossy,
+            };
+            DirectoryClaim {
+                id: dir.held.id,
+                broker_epoch: clean_epoch.or(marker.map(|marker| marker.broker_epoch)),
+                shutdown,
+                is_copy: marker.is_some_and(|marker| marker.file_id != run.file_id(index)),
+                logs: logs.clone(),
+            }
+        });
+        let has_missing_directories = !self.missing().is_empty();
+        let removed_logs: BTreeSet<_> = self.dirs.iter().flat_map(|dir| &dir.previous.removed_logs).copied().collect();
+        let is_clean = self.dirs.iter().all(|dir| dir.clean) && !has_missing_directories;
+        let is_whole = removed_logs.is_empty() && (is_clean || is_same_boot);
+        DiskClaim { directories: directories.collect(), has_missing_directories, removed_logs, is_whole }
+    }
+
+    /// Writes the run markers, once the controller has processed the claim. Without a marker the next process is only trusted less.
+    pub fn registered(&self, run: &RunFacts, broker_epoch: i64) {
+        for (index, dir) in self.dirs.iter().enumerate() {
+            dir.previous.has_old_marker.store(false, Ordering::Release);
+            let text = format!("0 {broker_epoch} {} {}\n", run.syncs_every_write, run.file_id(index));
+            let path = dir.held.path.join(RUN_MARKER);
+            if self.disk.replace(&path, text.as_bytes()).is_err() {
+                // The old marker would make a full disk look like a backup.
+                let _ = self.disk.remove(&path);
+            }
+        }
+    }
+
+    /// A log is about to be created. If the broker crashes before it registers, that empty log must not pass for the previous one.
+    pub(super) fn remove_old_marker(&self, dir: &OneDir) {
+        if dir.previous.has_old_marker.swap(false, Ordering::AcqRel) {
+            // A disk that fails here fails to create the log too.
+            let _ = self.disk.remove(&dir.held.path.join(RUN_MARKER)).and_then(|()| self.disk.sync_dir(&dir.held.path));
+        }
+    }
+
+    /// How many logs have moved to another directory since startup.
+    pub fn moves(&self) -> u64 {
+        self.places.lock().moves
+    }
+
+    /// The state of a replica, for a report to the controller. Does not wait for the disk.
+    pub fn local_log<T>(&self, replica: &Replica<T>) -> LocalLog {
+        // The role is read first: the log of a replica without a role does not change.
+        let (leading_epoch, is_following) = (replica.leader_epoch(), replica.is_following());
+        let position = replica.reader().filter(|_| !replica.is_offline()).map(|reader| {
+            let (start_offset, end_offset) = (reader.log_start(), reader.log_end());
+            let last_epoch = reader.epoch_of(Offset(end_offset.get() - 1)).filter(|_| start_offset < end_offset);
+            LogPosition { last_epoch: last_epoch.unwrap_or(LeaderEpoch::NONE), end_offset, start_offset }
+        });
+        LocalLog { directory: position.and(self.directory_of(replica)), position, leading_epoch, is_following }
+    }
+}
+
+/// The epoch in `{"version":0,"brokerEpoch":7}`; `None` for -1, which a broker writes that never registered.
+fn parse_clean_epoch(text: &str) -> Option<i64> {
+    let (_, rest) = text.split_once("\"brokerEpoch\":")?;
+    rest.split([',', '}']).next()?.trim().parse().ok().filter(|epoch| *epoch >= 0)
+}
+
+fn parse_marker(text: &str) -> Option<RunMarker> {
+    let mut words = text.strip_prefix("0 ")?.split_ascii_whitespace();
+    Some(RunMarker {
+        broker_epoch: words.next()?.parse().ok()?,
+        synced_every_write: words.next()?.parse().ok()?,
+        file_id: words.next()?.parse().ok()?,
+    })
+}

@@ -1,0 +1,83 @@
+//! What a broker tells the controller about its disks and logs, so that the controller can elect a replica that lost nothing.
+//!
+//! Field names are part of the protocol between nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{LeaderEpoch, Offset, PartitionIndex, Uuid};
+
+/// The extent of one replica's log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct LogPosition {
+    /// The leader epoch of the last record; [`LeaderEpoch::NONE`] for a log without records.
+    pub last_epoch: LeaderEpoch,
+    /// The log end offset.
+    pub end_offset: Offset,
+    /// The log start offset.
+    pub start_offset: Offset,
+}
+
+impl LogPosition {
+    /// Whether this log is at least as complete as `other`: last epoch first, then end offset (KIP-966). A log that retention has
+    /// emptied has no epoch, and is compared by its end offset alone.
+    pub fn reaches(self, other: LogPosition) -> bool {
+        if self.last_epoch == LeaderEpoch::NONE || other.last_epoch == LeaderEpoch::NONE {
+            return self.end_offset >= other.end_offset;
+        }
+        (self.last_epoch, self.end_offset) >= (other.last_epoch, other.end_offset)
+    }
+}
+
+/// The state of a replica on its own broker.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LocalLog {
+    /// The id of its log directory; `None` while the log is not readable.
+    pub directory: Option<Uuid>,
+    /// `None` while the log is not readable.
+    pub position: Option<LogPosition>,
+    /// The epoch in which it leads; [`LeaderEpoch::NONE`] if it does not.
+    pub leading_epoch: LeaderEpoch,
+    /// Whether it follows a leader.
+    pub is_following: bool,
+}
+
+/// What a broker found in its log directories at startup. A restored disk makes such claims too, so the controller checks them.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct DiskClaim {
+    /// The log directories that are present.
+    pub directories: Vec<DirectoryClaim>,
+    /// Whether a log directory is missing, which may hold further logs.
+    pub has_missing_directories: bool,
+    /// Topic id and index of logs that a directory's checkpoints list and that are no longer in it.
+    pub removed_logs: BTreeSet<(Uuid, PartitionIndex)>,
+    /// The summary for controllers below `hanzo.version` 1: no log was removed, and no write was lost to a reboot.
+    pub is_whole: bool,
+}
+
+/// What a broker found in one log directory at startup.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DirectoryClaim {
+    /// `directory.id`.
+    pub id: Uuid,
+    /// The epoch of the last broker process that used it, if that is recorded.
+    pub broker_epoch: Option<i64>,
+    /// How that process ended.
+    pub shutdown: Shutdown,
+    /// Whether its files are copies of those that the process wrote.
+    pub is_copy: bool,
+    /// The partitions that have a directory in it, by topic name.
+    pub logs: BTreeMap<String, BTreeSet<PartitionIndex>>,
+}
+
+/// How a broker process ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Shutdown {
+    /// It closed its logs and left the clean-shutdown mark.
+    Clean,
+    /// It crashed and lost no acknowledged write: the machine did not reboot, or the flush policy was `always`.
+    Lossless,
+    /// It crashed, and unsynced writes may be lost.
+    Lossy,
+}
