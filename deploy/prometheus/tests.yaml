@@ -151,6 +151,19 @@ tests:
         eval_time: 16m
         exp_samples:
           - {labels: '{alertname="KafkaDiskAlmostFull"}', value: 1}
+  - name: "KafkaRecordsSetAside: until the files are removed"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_log_set_aside_bytes{job="hanzo-stream",instance="kafka-0:8080",directory="/data"}', values: '0 4096x10 0x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="KafkaRecordsSetAside"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
   - name: "KafkaDiskFull: producers are refused"
     interval: 1m
     input_series:

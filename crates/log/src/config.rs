@@ -27,4 +27,6 @@ pub struct LogConfig {
     pub producer_id_expiration_ms: i64,
     /// Recent batches kept in memory for readers near the end (bytes); 0 keeps none.
     pub tail_cache_bytes_max: usize,
+    /// `hanzo.disk.reserve.bytes`: setting records aside leaves this much free.
+    pub disk_reserve_bytes: u64,
 }

@@ -137,6 +137,11 @@ impl LogCopy {
         self.write(&name::file(end, name::SNAPSHOT), &producers)?;
         self.write(name::EPOCH_CHECKPOINT, epochs.as_bytes())?;
         self.write(name::MOVES, moves.to_string().as_bytes())?;
+        for file in [&*log.reader.tombstone_horizon, &log.compacted_end] {
+            if file.get() > Offset::ZERO {
+                self.write(file.name, file.get().to_string().as_bytes())?;
+            }
+        }
         partition_metadata::write(&*self.disk, &self.dir, log.reader.topic_id)?;
         partition_metadata::open(&*self.disk, &self.dir)?.sync_data().context("sync a file in", &self.dir)?;
         self.disk.sync_dir(&self.dir).context("sync", &self.dir)?;

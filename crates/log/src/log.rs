@@ -20,11 +20,13 @@ use crate::epoch::Epochs;
 use crate::error::{AppendError, Context, DiskError, LogError};
 use crate::memory::MemoryBudget;
 use crate::name;
+use crate::offset_file::OffsetFile;
 use crate::open::Cut;
 use crate::partition_metadata;
 use crate::producer::Producers;
 use crate::reader::{LogReader, Mark, Place, View};
 use crate::segment::{MaxTimestamp, Segment};
+use crate::set_aside::SetAside;
 use crate::sync::Dirty;
 use crate::tail::Tail;
 
@@ -48,6 +50,10 @@ pub struct Log {
     /// What the tail cache's memory is part of.
     pub(crate) memory: Option<Arc<MemoryBudget>>,
     pub(crate) cut: Option<Cut>,
+    /// Not reported yet.
+    pub(crate) set_aside: Vec<SetAside>,
+    /// See `gaps.rs`.
+    pub(crate) compacted_end: OffsetFile,
 }
 
 /// What the writer knows of the segment that it appends to.
@@ -84,7 +90,7 @@ impl Active {
 }
 
 /// What is known of a log's directory before it is opened.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Recovery {
     /// The log directory was shut down cleanly: sizes are trusted and nothing is scanned.
     pub clean: bool,
@@ -92,6 +98,10 @@ pub struct Recovery {
     pub recovery_point: Offset,
     /// From log-start-offset-checkpoint.
     pub log_start: Offset,
+    /// From replication-offset-checkpoint: recovery deletes nothing below.
+    pub high_watermark: Offset,
+    /// From cleaner-offset-checkpoint: gaps below are left by compaction.
+    pub first_dirty: Offset,
 }
 
 pub(crate) struct Parts {
@@ -182,6 +192,7 @@ impl Log {
             opened_at: parts.log_end,
             aborted: parts.aborted,
             view: RwLock::new(view),
+            tombstone_horizon: Arc::new(OffsetFile::new(name::TOMBSTONE_HORIZON)),
             producers: Mutex::new(parts.producers),
             hints: Mutex::new(VecDeque::new()),
         });
@@ -197,6 +208,8 @@ impl Log {
             last_expiry: None,
             memory: None,
             cut: None,
+            set_aside: Vec::new(),
+            compacted_end: OffsetFile::new(name::COMPACTED_END),
         }
     }
 
@@ -208,6 +221,11 @@ impl Log {
     /// What was cut off when the log was opened.
     pub fn cut_off(&self) -> Option<&Cut> {
         self.cut.as_ref()
+    }
+
+    /// What recovery and truncation have set aside since the last call.
+    pub fn take_set_aside(&mut self) -> Vec<SetAside> {
+        std::mem::take(&mut self.set_aside)
     }
 
     /// The settings in force.

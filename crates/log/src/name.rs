@@ -23,6 +23,10 @@ pub(crate) const EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 /// How often the log has moved to another log directory; there once it has.
 pub(crate) const MOVES: &str = "hanzo-moves";
+/// The offset after the last tombstone that compaction has removed.
+pub(crate) const TOMBSTONE_HORIZON: &str = "hanzo-tombstone-horizon";
+/// Gaps between segments up to this offset are left by compaction, though no checkpoint says so.
+pub(crate) const COMPACTED_END: &str = "hanzo-compacted-end";
 
 pub(crate) fn path(dir: &Path, offset: Offset, suffix: &str) -> PathBuf {
     dir.join(file(offset, suffix))

@@ -4,7 +4,8 @@
 //! - Otherwise every segment that reaches to the recovery point or above is walked with its checksums, and its
 //!   indexes are written anew: one that ends there may have been closed, and its indexes not synced. Above the
 //!   recovery point the log ends at the first bad batch, or where a segment does not begin at the end of the one
-//!   before; the rest is cut off, last segment first, so that a crash on the way leaves it to be cut off again.
+//!   before and compaction does not explain it (`gaps.rs`). The rest is truncated, last segment first, so that a crash on the way
+//!   leaves it to be truncated again. It is set aside if it has whole segments or begins below the high watermark.
 //!   Below the recovery point nothing is cut off: what is bad there had been synced, and is reported.
 //! - The state of producers is the newest snapshot's before the walk, and then what is walked over.
 
@@ -20,12 +21,15 @@ use crate::config::LogConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::epoch::Epochs;
 use crate::error::{Context, LogError};
+use crate::gaps;
 use crate::log::{Active, Log, Parts, Recovery};
 use crate::name;
+use crate::offset_file::OffsetFile;
 use crate::partition_metadata;
 use crate::producer::{self, Producers};
 use crate::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
+use crate::set_aside::{SetAside, SetAsideReason, SetAsideWriter};
 use crate::sync::UNSYNCED_FILES_MAX;
 
 /// What a directory holds, by name.
@@ -36,6 +40,8 @@ struct Contents {
     snapshots: Vec<Offset>,
     /// Base offsets of segments that may know of aborted transactions.
     txn_indexes: Vec<Offset>,
+    /// Gaps between segments up to here are left by compaction.
+    compacted_end: Offset,
 }
 
 /// What a recovery has cut off: a batch that is not whole was not reached by any sync, and nothing after it was.
@@ -64,6 +70,9 @@ struct Opening<'a> {
     /// Files to sync, because what was read of them may be in memory only.
     dirty: Vec<Arc<dyn DiskFile>>,
     cut: Option<Cut>,
+    topic_id: Uuid,
+    compacted_end: Offset,
+    set_aside: Option<SetAside>,
 }
 
 impl Log {
@@ -78,7 +87,25 @@ impl Log {
         now: WallMillis,
     ) -> Result<Log, LogError> {
         check_topic_id(&*disk, dir, topic_id)?;
-        let contents = list(&*disk, dir)?;
+        let compacted_end = OffsetFile::new(name::COMPACTED_END);
+        compacted_end.load(&*disk, dir)?;
+        let contents = list(&*disk, dir, recovery, &compacted_end)?;
+        let mut log = Log::open_contents(disk, dir, topic_id, config, recovery, contents, now)?;
+        compacted_end.lower_to(&**log.disk(), log.dir(), log.log_end())?;
+        log.compacted_end = compacted_end;
+        log.reader.tombstone_horizon.load(&**log.disk(), dir)?;
+        Ok(log)
+    }
+
+    fn open_contents(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        topic_id: Uuid,
+        config: LogConfig,
+        recovery: Recovery,
+        contents: Contents,
+        now: WallMillis,
+    ) -> Result<Log, LogError> {
         let empty_at = recovery.log_start.max(Offset::ZERO);
         if contents.segments.is_empty() {
             if recovery.recovery_point > empty_at {
@@ -110,8 +137,11 @@ impl Log {
             producers: Producers::default(),
             dirty: Vec::new(),
             cut: None,
+            topic_id,
+            compacted_end: contents.compacted_end,
+            set_aside: None,
         };
-        let log = opening.finish(topic_id)?;
+        let log = opening.finish()?;
         if log.reader.log_end() < recovery.log_start {
             return log.restart_at(recovery.log_start, now);
         }
@@ -124,12 +154,14 @@ impl Log {
         for path in reader.segment_paths() {
             reader.disk.remove(&path).context("remove", &path)?;
         }
-        Log::create_at(Arc::clone(&reader.disk), &reader.dir(), reader.topic_id, self.config, log_start, now)
+        let log =
+            Log::create_at(Arc::clone(&reader.disk), &reader.dir(), reader.topic_id, self.config, log_start, now)?;
+        Ok(Log { set_aside: self.set_aside, ..log })
     }
 }
 
 impl Opening<'_> {
-    fn finish(mut self, topic_id: Uuid) -> Result<Log, LogError> {
+    fn finish(mut self) -> Result<Log, LogError> {
         let is_clean = self.recovery.clean || planted::is("a-torn-tail-is-believed");
         let clean_end = if is_clean { self.clean_end()? } else { None };
         let (log_end, active) = match clean_end {
@@ -156,13 +188,16 @@ impl Opening<'_> {
         aborted.extend(self.producers.given_up());
         aborted.sort_by_key(|transaction| transaction.last_offset);
         let synced = if active.is_some() { self.recovery.recovery_point } else { log_end };
+        let log_start = self.recovery.log_start.max(first).min(log_end);
+        // The epoch checkpoint may be older than the log start.
+        self.epochs.truncate_start(log_start);
         let mut log = Log::from_parts(
             Parts {
                 disk: Arc::clone(self.disk),
                 dir: Arc::clone(self.dir),
-                topic_id,
+                topic_id: self.topic_id,
                 aborted,
-                log_start: self.recovery.log_start.max(first).min(log_end),
+                log_start,
                 segments: self.segments,
                 log_end,
                 synced,
@@ -173,6 +208,7 @@ impl Opening<'_> {
             self.now,
         );
         log.cut = self.cut;
+        log.set_aside.extend(self.set_aside);
         if let Some(active) = active {
             log.active = active;
             log.is_changed = true;
@@ -237,12 +273,12 @@ impl Opening<'_> {
         let mut active = None;
         let mut index = first;
         while let Some(segment) = self.segments.get(index).cloned() {
-            let has_lost_neighbour = segment.base_offset != next_offset && next_offset >= point;
+            let has_lost_neighbour = segment.base_offset > next_offset.max(self.compacted_end) && next_offset >= point;
             if segment.base_offset < next_offset || (index > first && has_lost_neighbour) {
                 if next_offset < point {
                     return Err(self.corrupt(&segment, 0, next_offset, "segments overlap"));
                 }
-                let bytes = self.remove_segments_from(index)?;
+                let bytes = self.discard(index, next_offset, None)?;
                 self.note_cut(next_offset, bytes, "the next segment begins elsewhere");
                 break;
             }
@@ -258,7 +294,10 @@ impl Opening<'_> {
                 break;
             }
         }
-        self.epochs.truncate_end(next_offset);
+        // When all records are deleted, the last epoch starts at the log's end. Elections still compare it.
+        let oldest = self.segments.first().map_or(Offset::ZERO, |segment| segment.base_offset);
+        let is_all_deleted = next_offset > Offset::ZERO && next_offset == self.recovery.log_start.max(oldest);
+        self.epochs.truncate_end(next_offset.plus(i64::from(is_all_deleted)));
         let active = active.expect("there is at least one segment, and the first is always walked");
         Ok((next_offset, active))
     }
@@ -298,7 +337,7 @@ impl Opening<'_> {
             if next_offset < self.recovery.recovery_point {
                 return Err(self.corrupt(segment, size, next_offset, &reason));
             }
-            let bytes = segment.size() - size + self.remove_segments_from(index + 1)?;
+            let bytes = segment.size() - size + self.discard(index + 1, next_offset, Some((&*file, size)))?;
             file.set_len(size).context("cut", &path)?;
             file.sync_data().context("sync", &path)?;
             self.note_cut(next_offset, bytes, &reason);
@@ -354,17 +393,25 @@ impl Opening<'_> {
         Ok(())
     }
 
-    /// Removes segments from the last down to the one at `index`, and makes that durable. Returns how large they were.
-    fn remove_segments_from(&mut self, index: usize) -> Result<u64, LogError> {
-        if index >= self.segments.len() {
-            return Ok(0);
+    /// Ends the log at `end`: sets the segments from `index` on aside, durably, and returns their size. `tail` is a file and the position
+    /// where the caller truncates it afterwards.
+    fn discard(&mut self, index: usize, end: Offset, tail: Option<(&dyn DiskFile, u64)>) -> Result<u64, LogError> {
+        let (disk, dir) = (&**self.disk, self.dir);
+        let later = self.segments.split_off(index);
+        let bytes = later.iter().map(|segment| segment.size()).sum();
+        let mut writer = SetAsideWriter::new(disk, dir, self.topic_id, SetAsideReason::Recovery, end)?;
+        let is_committed = end.max(self.recovery.log_start) < self.recovery.high_watermark;
+        if let Some((file, position)) = tail.filter(|_| is_committed || bytes > 0) {
+            writer.copy_tail(file, position, self.config.disk_reserve_bytes)?;
         }
-        let mut bytes = 0;
-        for segment in self.segments.drain(index..).rev() {
-            bytes += segment.size();
-            remove_segment(&**self.disk, self.dir, segment.base_offset)?;
+        for segment in later.iter().rev() {
+            writer.move_segment(segment.base_offset)?;
+            remove_segment(disk, dir, segment.base_offset)?;
         }
-        self.disk.sync_dir(self.dir).context("sync", self.dir)?;
+        if !later.is_empty() {
+            disk.sync_dir(dir).context("sync", dir)?;
+        }
+        self.set_aside = writer.finish();
         Ok(bytes)
     }
 
@@ -420,15 +467,16 @@ fn check_topic_id(disk: &dyn Disk, dir: &Path, expected: Uuid) -> Result<(), Log
 }
 
 /// Lists a directory after it has been tidied of what was under way when the broker ended.
-fn list(disk: &dyn Disk, dir: &Path) -> Result<Contents, LogError> {
+fn list(disk: &dyn Disk, dir: &Path, recovery: Recovery, compacted_end: &OffsetFile) -> Result<Contents, LogError> {
     let mut names: Vec<String> = disk.list(dir).context("list", dir)?.into_iter().map(|entry| entry.name).collect();
+    let compacted_end = gaps::compacted_end(disk, dir, &names, recovery, compacted_end)?;
     if compact::finish_swaps(disk, dir, &names)? {
         names = disk.list(dir).context("list", dir)?.into_iter().map(|entry| entry.name).collect();
     }
     if finish_removals(disk, dir, &names)? {
         names = disk.list(dir).context("list", dir)?.into_iter().map(|entry| entry.name).collect();
     }
-    let mut contents = Contents { segments: Vec::new(), snapshots: Vec::new(), txn_indexes: Vec::new() };
+    let mut contents = Contents { segments: Vec::new(), snapshots: Vec::new(), txn_indexes: Vec::new(), compacted_end };
     for (offset, suffix) in names.iter().filter_map(|name| name::parse(name)) {
         match suffix {
             name::LOG => contents.segments.push(offset),

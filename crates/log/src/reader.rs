@@ -19,6 +19,7 @@ use crate::dir_health::DirHealth;
 use crate::disk::Disk;
 use crate::epoch::Epochs;
 use crate::error::ReadError;
+use crate::offset_file::OffsetFile;
 use crate::producer::{ActiveProducer, Producers, Verdict};
 use crate::read::Hint;
 use crate::segment::Segment;
@@ -107,6 +108,8 @@ pub struct LogReader {
     /// Sorted by their last offsets; the log as it was opened has them, and none come after.
     pub(crate) aborted: Vec<AbortedTransaction>,
     pub(crate) view: RwLock<View>,
+    /// See `compact/horizon.rs`.
+    pub(crate) tombstone_horizon: Arc<OffsetFile>,
     /// Changed by the writer only, for as long as a batch is compared.
     pub(crate) producers: Mutex<Producers>,
     /// Where sequential readers will go on.

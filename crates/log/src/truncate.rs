@@ -1,4 +1,7 @@
-//! Cutting off the end of a log: a follower does that when its leader's log is another one.
+//! Truncation: a follower removes the part of its log that differs from the leader's.
+//!
+//! Records that may be committed are set aside: those below the high watermark, and whole segments from before the log was opened, when
+//! only a checkpoint of the high watermark was known. Records below the log start, the leader's or this log's, are not.
 
 use std::sync::Arc;
 
@@ -12,30 +15,120 @@ use crate::producer;
 use crate::reader::{Mark, Place};
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
+use crate::set_aside::{SetAsideReason, SetAsideWriter};
+
+/// Where a truncation divides the log.
+struct Boundary {
+    /// The segment that becomes the last.
+    index: usize,
+    segment: Arc<Segment>,
+    position: u64,
+    /// The offset after the last batch that stays, as recovery would find it. In a compacted log a gap may follow.
+    end: Offset,
+    first_removed: Offset,
+}
 
 impl Log {
-    /// Removes all batches that reach `offset` or beyond, durably; returns the log's end, which is `offset`
-    /// or, if that was inside a batch, where that batch began. The recovery point checkpoint must not
-    /// be above `offset` when this is called.
+    /// As [`Log::truncate_diverged`], for a log without checkpoints.
     pub fn truncate_to(&mut self, offset: Offset, now: WallMillis) -> Result<Offset, LogError> {
-        self.check_online()?;
-        let end = self.log_end();
-        if offset >= end {
-            return Ok(end);
-        }
-        let first = self.reader.view.read().segments.first().map(|segment| segment.base_offset);
-        if first.is_some_and(|first| offset < first) {
-            self.truncate_fully(offset, now)?;
-            return Ok(offset);
-        }
-        let end = self.cut(offset, now).map_err(|error| self.fail(error))?;
-        Ok(end)
+        self.truncate_diverged(offset, Offset::ZERO, now, |_| Ok(()))?;
+        Ok(self.log_end())
     }
 
-    /// Removes everything; the next batch gets `offset`.
+    /// As [`Log::reset`], for a log without checkpoints, and without setting anything aside.
     pub fn truncate_fully(&mut self, offset: Offset, now: WallMillis) -> Result<(), LogError> {
+        self.reset(offset, None, now, |_| Ok(()))
+    }
+
+    /// Removes all batches that reach `offset` or beyond, durably. Before that, `lower_checkpoints` is called with an offset that no
+    /// checkpoint of this log may exceed. No sync may be under way.
+    pub fn truncate_diverged(
+        &mut self,
+        offset: Offset,
+        leader_start: Offset,
+        now: WallMillis,
+        lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
         self.check_online()?;
-        self.restart(offset, now).map_err(|error| self.fail(error))
+        if offset >= self.log_end() {
+            // An epoch without records can differ from the leader's too.
+            let has_changed = self.reader.view.write().epochs.truncate_end(offset);
+            return if has_changed {
+                self.settle(self.log_end(), now).map_err(|error| self.fail(error))
+            } else {
+                Ok(())
+            };
+        }
+        let boundary = self.boundary(offset).map_err(|error| self.fail(error))?;
+        let reason = self.reason_to_keep(&boundary, leader_start);
+        if boundary.index == 0 && boundary.position == 0 {
+            return self.reset(boundary.end.min(offset), reason, now, lower_checkpoints);
+        }
+        let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
+        let begin = |reason| SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, boundary.end);
+        let mut writer = reason.map(begin).transpose()?;
+        if let Some(writer) = &mut writer {
+            // First: after a crash, a lowered checkpoint would no longer say that these records were committed.
+            let file = boundary.segment.file().context("open", &boundary.segment.log_path())?;
+            let copied = writer.copy_tail(&*file, boundary.position, self.config.disk_reserve_bytes);
+            copied.map_err(|error| self.storage_failed(error))?;
+        }
+        self.forget_synced(boundary.end);
+        let result = lower_checkpoints(boundary.end)
+            .and_then(|()| self.cut(&boundary, &mut writer, now).map_err(|error| self.fail(error)));
+        self.set_aside.extend(writer.and_then(SetAsideWriter::finish));
+        result
+    }
+
+    /// Empties the log; the next batch gets `offset`. With a `reason` the segments are set aside. Otherwise as
+    /// [`Log::truncate_diverged`].
+    pub fn reset(
+        &mut self,
+        offset: Offset,
+        reason: Option<SetAsideReason>,
+        now: WallMillis,
+        lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
+        self.check_online()?;
+        let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
+        let begin = |reason| SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, self.reader.log_start());
+        let mut writer = reason.map(begin).transpose()?;
+        // A crash may leave any prefix of the log.
+        self.forget_synced(Offset::ZERO);
+        lower_checkpoints(Offset::ZERO)?;
+        let result = self.restart(offset, &mut writer, now).map_err(|error| self.fail(error));
+        self.set_aside.extend(writer.and_then(SetAsideWriter::finish));
+        result
+    }
+
+    fn boundary(&self, offset: Offset) -> Result<Boundary, LogError> {
+        let (index, segment) = {
+            let view = self.reader.view.read();
+            let index = view.segment_index(offset);
+            (index, view.segments.get(index).cloned().expect("a log has at least one segment"))
+        };
+        let path = segment.log_path();
+        let located = segment.locate(offset, segment.size()).context("read", &path)?;
+        let (position, first_removed) =
+            located.map_or((segment.size(), offset), |located| (located.position, located.header.base_offset));
+        let mut scanner = Scanner::new(segment.file().context("open", &path)?, 0, position, WALK_CHUNK_BYTES);
+        let mut end = segment.base_offset;
+        while let Step::Batch(header) = scanner.step().context("read", &path)? {
+            end = header.next_offset();
+            scanner.skip(&header);
+        }
+        Ok(Boundary { index, segment, position: scanner.position(), end, first_removed })
+    }
+
+    fn reason_to_keep(&self, boundary: &Boundary, leader_start: Offset) -> Option<SetAsideReason> {
+        let view = self.reader.view.read();
+        let first = boundary.first_removed.max(leader_start).max(view.log_start);
+        if first < view.high_watermark.offset() {
+            return Some(SetAsideReason::Committed);
+        }
+        let unknown_end = self.reader.opened_at.min(view.end.offset);
+        let first_whole = view.segments.get(boundary.index + usize::from(boundary.position > 0))?;
+        (first_whole.base_offset.max(first) < unknown_end).then_some(SetAsideReason::Diverged)
     }
 
     fn fail(&mut self, error: LogError) -> LogError {
@@ -43,8 +136,15 @@ impl Log {
         error
     }
 
-    fn restart(&mut self, offset: Offset, now: WallMillis) -> Result<(), LogError> {
-        self.remove_segments(0)?;
+    fn restart(
+        &mut self,
+        offset: Offset,
+        writer: &mut Option<SetAsideWriter<'_>>,
+        now: WallMillis,
+    ) -> Result<(), LogError> {
+        // The first segment goes last, or a crash could leave a log that looks complete and lacks its beginning.
+        self.remove_segments(1, writer)?;
+        self.remove_segments(0, writer)?;
         self.dirty.files.clear();
         let path = name::path(self.dir(), offset, name::LOG);
         let segment = Segment::create(self.disk(), self.dir(), offset).context("create", &path)?;
@@ -56,36 +156,30 @@ impl Log {
         self.settle(offset, now)
     }
 
-    fn cut(&mut self, offset: Offset, now: WallMillis) -> Result<Offset, LogError> {
-        let (index, segment) = {
-            let view = self.reader.view.read();
-            let index = view.segment_index(offset);
-            (index, view.segments.get(index).cloned())
-        };
-        let segment = segment.expect("a log has at least one segment");
+    fn cut(
+        &mut self,
+        boundary: &Boundary,
+        writer: &mut Option<SetAsideWriter<'_>>,
+        now: WallMillis,
+    ) -> Result<(), LogError> {
+        let (segment, position) = (&boundary.segment, boundary.position);
         let path = segment.log_path();
-        let located = segment.locate(offset, segment.size()).context("read", &path)?;
-        let (position, end) = match located {
-            Some(located) => (located.position, located.header.base_offset.min(offset)),
-            None => (segment.size(), offset),
-        };
-        self.remove_segments(index + 1)?;
+        self.remove_segments(boundary.index + 1, writer)?;
         let file = segment.file().context("open", &path)?;
         file.set_len(position).context("cut", &path)?;
         file.sync_data().context("sync", &path)?;
         segment.set_size(position);
-        self.active = self.walk_again(&segment, now)?;
+        self.active = self.walk_again(segment, now)?;
         let mut view = self.reader.view.write();
         view.segments.pop();
         view.segments.push(Arc::clone(&self.active.segment));
         drop(view);
         segment.retire();
-        self.settle(end, now)?;
-        Ok(end)
+        self.settle(boundary.end, now)
     }
 
     /// Removes segments from the last down to the one at `index`.
-    fn remove_segments(&mut self, index: usize) -> Result<(), LogError> {
+    fn remove_segments(&mut self, index: usize, writer: &mut Option<SetAsideWriter<'_>>) -> Result<(), LogError> {
         loop {
             let segment = {
                 let mut view = self.reader.view.write();
@@ -97,6 +191,9 @@ impl Log {
             };
             let Some(segment) = segment else { break };
             segment.retire();
+            if let Some(writer) = writer {
+                writer.move_segment(segment.base_offset)?;
+            }
             remove_segment(&**self.disk(), self.dir(), segment.base_offset)?;
         }
         self.disk().sync_dir(self.dir()).context("sync", self.dir())?;
@@ -135,6 +232,8 @@ impl Log {
     fn settle(&mut self, end: Offset, now: WallMillis) -> Result<(), LogError> {
         let dir = Arc::clone(self.dir());
         self.remove_swaps()?;
+        self.reader.tombstone_horizon.lower_to(&**self.disk(), &dir, end)?;
+        self.compacted_end.lower_to(&**self.disk(), &dir, end)?;
         let mut snapshots = producer::list_snapshots(&**self.disk(), &dir)?;
         while let Some(snapshot) = snapshots.pop_if(|snapshot| *snapshot > end) {
             let path = name::path(&dir, snapshot, name::SNAPSHOT);

@@ -51,6 +51,9 @@ impl Log {
             // that does not begin where the one before it ended is known to have lost its neighbour.
             let is_far = group.next_offset.0 - self.log_end().0 > i64::from(i32::MAX);
             let base_offset = if is_far { first } else { self.log_end() };
+            if base_offset > self.log_end() {
+                self.allow_gap_before(base_offset).map_err(|error| self.write_failed(error))?;
+            }
             self.roll(base_offset, &group.undo, now).map_err(|error| self.write_failed(error))?;
             self.activate().map_err(|error| self.write_failed(error))?;
         }
@@ -59,6 +62,9 @@ impl Log {
             self.write(&[Piece { head: records.clone(), body: Bytes::new() }])?;
             self.publish(group, Vec::new());
         } else {
+            // A replica that was elected before it had caught up reuses offsets below its tombstone horizon.
+            let lowered = self.reader.tombstone_horizon.lower_to(&**self.disk(), self.dir(), first);
+            lowered.map_err(|error| self.write_failed(error))?;
             let pieces = self.pieces(&group.batches);
             self.write(&pieces)?;
             self.publish(group, pieces);

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use stream_codec::batch::{BatchHeader, HEADER_BYTES};
-use stream_log::{AppendError, Log, LogError, LogReader};
+use stream_log::{AppendError, Log, LogError, LogReader, SetAsideReason};
 use stream_replica::{EpochEnd, FetchAnswer, FetchPosition, FollowerAction, IsrDecision, NotAReplica, diverging};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Now, Offset, planted};
 
@@ -46,8 +46,9 @@ pub enum FollowError {
 impl<Token> Replica<Token> {
     /// What to ask the leader for; `None` where this replica does not follow, or has to sync first.
     pub fn next_fetch(&self) -> Option<FetchPosition> {
+        let log_start = self.saved_log_start();
         match &self.standing.lock().role {
-            Role::Following(follower) => follower.next_fetch(),
+            Role::Following(follower) => Some(FetchPosition { log_start, ..follower.next_fetch()? }),
             Role::Idle | Role::Leading(_) => None,
         }
     }
@@ -57,17 +58,23 @@ impl<Token> Replica<Token> {
         matches!(self.standing.lock().role, Role::Following(_))
     }
 
-    /// A follower that is registered with `broker_epoch` fetches from `offset`: it holds everything below.
+    /// A follower that is registered with `broker_epoch` fetches at `position`: it holds everything below. This log begins at `log_start`.
     fn fetched(
         &self,
         now: Monotonic,
         node: NodeId,
         broker_epoch: i64,
-        offset: Offset,
+        position: FetchPosition,
+        log_start: Offset,
     ) -> Result<Effects<Token>, NotAReplica> {
+        let mut has_new_start = false;
         let mut fetched = Err(NotAReplica);
-        let effects = self.with_standing(|standing| {
-            let committed = standing.leader().map(|leader| leader.fetched(now, node, broker_epoch, offset));
+        let mut effects = self.with_standing(|standing| {
+            let committed = standing.leader().map(|leader| {
+                leader.set_log_start(log_start);
+                has_new_start = leader.record_follower_log_start(node, position.log_start);
+                leader.fetched(now, node, broker_epoch, position.fetch_offset)
+            });
             match committed {
                 Some(Ok(committed)) => {
                     fetched = Ok(());
@@ -76,6 +83,8 @@ impl<Token> Replica<Token> {
                 Some(Err(NotAReplica)) | None => Vec::new(),
             }
         });
+        // DeleteRecords may wait for it.
+        effects.has_news |= has_new_start;
         fetched.map(|()| effects)
     }
 
@@ -115,8 +124,23 @@ impl<Token> Replica<Token> {
         if broker_epoch > registered {
             return Ok((None, Effects::default()));
         }
-        let effects = self.fetched(now, node, broker_epoch, asked.fetch_offset);
+        let effects = self.fetched(now, node, broker_epoch, asked, reader.log_start());
         Ok((None, effects.map_err(|_| ErrorCode::NotLeaderOrFollower)?))
+    }
+
+    /// OffsetForLeaderEpoch: the largest epoch with records that is at most `epoch`, and where it ends. An epoch counts from its
+    /// election on, so one without records ends where the next begins. `None` for an epoch that has not begun.
+    pub fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
+        let (reader, current) = (self.reader()?, self.leader_epoch());
+        // Read first: an append in between makes the lookup below succeed.
+        let (latest, log_end) = (reader.latest_epoch(), reader.log_end());
+        if epoch.get() < 0 || epoch > current {
+            return None;
+        }
+        if epoch == current {
+            return Some((epoch, log_end));
+        }
+        reader.epoch_end_offset(epoch).or(Some((latest.unwrap_or(epoch), log_end)))
     }
 
     /// What there is to do about the in-sync replicas (see [`stream_replica::Leader::review_isr`]).
@@ -150,10 +174,12 @@ impl<Token> Replica<Token> {
     /// # Errors
     /// As [`Replica::check_leader_epoch`].
     pub fn check_epoch(&self, epoch: LeaderEpoch) -> Result<(), ErrorCode> {
-        let following = match &self.standing.lock().role {
-            Role::Following(follower) => follower.epoch(),
-            Role::Idle | Role::Leading(_) => LeaderEpoch::NONE,
+        let standing = self.standing.lock();
+        let following = match &standing.role {
+            Role::Following(follower) if !standing.may_be_stale() => follower.epoch(),
+            _ => LeaderEpoch::NONE,
         };
+        drop(standing);
         match following {
             LeaderEpoch::NONE => self.check_leader_epoch(epoch),
             _ if epoch == LeaderEpoch::NONE || epoch == following => Ok(()),
@@ -183,7 +209,7 @@ impl<Token> Replica<Token> {
         now: Now,
         note_end: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<bool, LogError> {
-        begins_earlier(&log.reader(), records).map_or(Ok(true), |first| self.empty(log, first, now, note_end))
+        begins_earlier(&log.reader(), records).map_or(Ok(true), |first| self.empty(log, first, None, now, note_end))
     }
 
     /// Removes all that the log has, which goes on at `offset`; whether it could be done now.
@@ -191,15 +217,14 @@ impl<Token> Replica<Token> {
         &self,
         log: &mut Log,
         offset: Offset,
+        set_aside: Option<SetAsideReason>,
         now: Now,
         note_end: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<bool, LogError> {
         if log.is_syncing() {
             return Ok(false);
         }
-        log.forget_synced(offset);
-        note_end(offset)?;
-        log.truncate_fully(offset, now.wall)?;
+        log.reset(offset, set_aside, now.wall, note_end)?;
         if let Role::Following(follower) = &mut self.standing.lock().role {
             follower.truncated(end_of(&log.reader()));
         }
@@ -208,7 +233,7 @@ impl<Token> Replica<Token> {
 }
 
 impl<Token> Writer<'_, Token> {
-    /// Gives up all that the log has, which is damaged: the leader's is copied from its start. `note_end` is told before, and notes it
+    /// Sets a damaged log aside: the leader's is copied from its start. `note_end` is told before, and notes it
     /// durably. Whether it could be done now.
     ///
     /// # Errors
@@ -219,7 +244,9 @@ impl<Token> Writer<'_, Token> {
         note_end: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<bool, LogError> {
         match self.log.as_mut() {
-            Some(log) if self.replica.is_following() => self.replica.empty(log, Offset::ZERO, now, note_end),
+            Some(log) if self.replica.is_following() => {
+                self.replica.empty(log, Offset::ZERO, Some(SetAsideReason::Damaged), now, note_end)
+            }
             _ => Ok(false),
         }
     }
@@ -238,7 +265,7 @@ impl<Token> Writer<'_, Token> {
         let Some(log) = self.log.as_mut() else { return idle() };
         let reader = log.reader();
         let local = match answered.answer {
-            FetchAnswer::Diverging(end) => {
+            FetchAnswer::Diverging { end, .. } => {
                 let local = reader.epoch_end_offset(end.epoch);
                 local.map(|(epoch, end_offset)| EpochEnd { epoch, end_offset })
             }
@@ -249,6 +276,17 @@ impl<Token> Writer<'_, Token> {
             let Role::Following(follower) = &mut standing.role else { return idle() };
             follower.answered(answered.position, answered.answer, local)
         };
+        let (leader_start, horizon) = match answered.answer {
+            FetchAnswer::Records { log_start, tombstone_horizon, .. } => (log_start, tombstone_horizon),
+            FetchAnswer::Diverging { log_start, .. } | FetchAnswer::OutOfRange { log_start, .. } => {
+                (log_start, Offset::ZERO)
+            }
+            FetchAnswer::NotLeader => return idle(),
+        };
+        let is_stale = action == FollowerAction::Append
+            && log.has_missed_tombstones(horizon, leader_start)
+            && !planted::is("missed-tombstones-go-unnoticed");
+        let action = if is_stale { FollowerAction::RestartAt(leader_start.max(Offset::ZERO)) } else { action };
         match action {
             FollowerAction::Append => {
                 let records = whole_batches(&answered.records);
@@ -256,32 +294,38 @@ impl<Token> Writer<'_, Token> {
                     return idle();
                 }
                 if !records.is_empty() {
+                    log.follow_tombstone_horizon(horizon)?;
                     log.append_as_follower(now, &records)?;
                 }
             }
+            FollowerAction::BackOff => return idle(),
+            // What a sync under way covers would no longer be known.
+            _ if log.is_syncing() => return idle(),
             FollowerAction::TruncateTo(_) if planted::is("a-follower-keeps-what-its-leader-lacks") => return idle(),
             FollowerAction::TruncateTo(offset) => {
-                // What a sync under way covers would no longer be known.
-                if log.is_syncing() {
+                let before = end_of(&reader);
+                log.truncate_diverged(offset, leader_start, now.wall, note_end)?;
+                if end_of(&reader) == before {
                     return idle();
                 }
-                log.forget_synced(offset);
-                note_end(offset)?;
-                log.truncate_to(offset, now.wall)?;
             }
             FollowerAction::RestartAt(offset) => {
-                if log.is_syncing() {
-                    return idle();
-                }
-                log.truncate_fully(offset, now.wall)?;
+                log.reset(offset, is_stale.then_some(SetAsideReason::MissedTombstones), now.wall, note_end)?;
             }
-            FollowerAction::BackOff => return idle(),
         }
+        Ok((Pace::On, self.replica.followed(log, action, answered.answer)?))
+    }
+}
+
+impl<Token> Replica<Token> {
+    /// Tells the follower what `action` has made of the log.
+    fn followed(&self, log: &mut Log, action: FollowerAction, answer: FetchAnswer) -> Result<Effects<Token>, LogError> {
+        let reader = log.reader();
         let mut effects = Effects::default();
-        let mut standing = self.replica.standing.lock();
+        let mut standing = self.standing.lock();
         let Role::Following(follower) = &mut standing.role else { unreachable!("roles change while nobody writes") };
-        match (action, answered.answer) {
-            (FollowerAction::Append, FetchAnswer::Records { high_watermark, log_start }) => {
+        match (action, answer) {
+            (FollowerAction::Append, FetchAnswer::Records { high_watermark, log_start, .. }) => {
                 follower.appended(end_of(&reader), high_watermark);
                 effects.has_news = follower.high_watermark() > reader.high_watermark();
                 reader.set_high_watermark(follower.high_watermark());
@@ -290,7 +334,7 @@ impl<Token> Writer<'_, Token> {
             _ => follower.truncated(end_of(&reader)),
         }
         (effects.sync, effects.syncs_soon) = next_sync(log, standing.sync_need());
-        Ok((Pace::On, effects))
+        Ok(effects)
     }
 }
 

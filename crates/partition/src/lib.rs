@@ -12,6 +12,7 @@
 pub mod dirs;
 
 mod append;
+mod delete_records;
 mod follow;
 mod gap;
 mod open;

@@ -90,6 +90,7 @@ impl<Token> Replica<Token> {
         }
         log.share_health(plan.health);
         log.share_memory(Arc::clone(&shared.memory));
+        self.set_saved_log_start(plan.recovery.log_start);
         let cut = log.cut_off().cloned();
         let mut work = None;
         // Without syncs, files that a recovery has left to be synced would stay open.

@@ -29,6 +29,8 @@ pub struct Replica<Token> {
     pub(crate) gaps: Mutex<Gaps>,
     /// Everything below was acknowledged, perhaps before it was committed.
     acknowledged: AtomicI64,
+    /// The log start that a follower reports, because a restart would find it.
+    pub(crate) saved_log_start: AtomicI64,
 }
 
 /// What the caller has to do, in this order.
@@ -89,6 +91,7 @@ impl<Token> Replica<Token> {
             is_deleted: AtomicBool::new(false),
             gaps: Mutex::default(),
             acknowledged: AtomicI64::new(0),
+            saved_log_start: AtomicI64::new(0),
         }
     }
 

@@ -82,6 +82,12 @@ impl<Token> Standing<Token> {
         self.assignment.isr.contains(&node)
     }
 
+    /// Whether this replica is outside the ISR and may hold records that the leader has deleted.
+    pub(crate) fn may_be_stale(&self) -> bool {
+        matches!(&self.role, Role::Following(follower) if !follower.has_matched_leader())
+            && self.terms.is_some_and(|terms| !self.is_in_sync(terms.node))
+    }
+
     pub(crate) fn leader(&mut self) -> Option<&mut Leader<Waiting<Token>>> {
         match &mut self.role {
             Role::Leading(leader) => Some(leader),

@@ -20,6 +20,8 @@ pub struct FetchPosition {
     pub fetch_offset: Offset,
     /// Epoch of the record before `fetch_offset`.
     pub last_fetched_epoch: LeaderEpoch,
+    /// The log start that the follower has stored; [`Offset::NONE`] if it reports none.
+    pub log_start: Offset,
 }
 
 /// What a leader answered for this partition.
@@ -31,9 +33,16 @@ pub enum FetchAnswer {
         high_watermark: Offset,
         /// First offset of the leader's log.
         log_start: Offset,
+        /// The offset after the last tombstone that the leader's compaction has removed.
+        tombstone_horizon: Offset,
     },
-    /// The histories part: how far the leader's largest common epoch reaches.
-    Diverging(EpochEnd),
+    /// The logs diverge.
+    Diverging {
+        /// How far the leader's largest common epoch reaches.
+        end: EpochEnd,
+        /// First offset of the leader's log.
+        log_start: Offset,
+    },
     /// OFFSET_OUT_OF_RANGE: where the leader's log begins and ends.
     OutOfRange {
         /// First offset of the leader's log.
@@ -68,6 +77,7 @@ pub struct Follower {
     synced: Offset,
     last_epoch: LeaderEpoch,
     high_watermark: Offset,
+    has_matched_leader: bool,
 }
 
 impl Follower {
@@ -84,7 +94,7 @@ impl Follower {
         let EpochEnd { epoch: last_epoch, end_offset: log_end } = log_end;
         assert!(synced <= log_end, "nothing is durable that was not written");
         let high_watermark = high_watermark.min(log_end);
-        Follower { leader, epoch, flush_policy, log_end, synced, last_epoch, high_watermark }
+        Follower { leader, epoch, flush_policy, log_end, synced, last_epoch, high_watermark, has_matched_leader: false }
     }
 
     /// Follows another leader, or the same in a newer epoch.
@@ -104,7 +114,12 @@ impl Follower {
         self.high_watermark
     }
 
-    /// The next fetch, or none while what was written waits for its sync.
+    /// Whether a leader's response has confirmed this log. Until then it may hold records that were deleted meanwhile.
+    pub fn has_matched_leader(&self) -> bool {
+        self.has_matched_leader
+    }
+
+    /// The next fetch, or none while what was written waits for its sync. The caller adds the log start.
     pub fn next_fetch(&self) -> Option<FetchPosition> {
         // Fetching from an offset vouches for everything below it.
         if self.flush_policy == FlushPolicy::Always && self.synced < self.log_end {
@@ -115,6 +130,7 @@ impl Follower {
             current_leader_epoch: self.epoch,
             fetch_offset: self.log_end,
             last_fetched_epoch: self.last_epoch,
+            log_start: Offset::NONE,
         })
     }
 
@@ -126,7 +142,7 @@ impl Follower {
         answer: FetchAnswer,
         local: Option<EpochEnd>,
     ) -> FollowerAction {
-        let current = self.next_fetch() == Some(position);
+        let current = self.next_fetch() == Some(FetchPosition { log_start: Offset::NONE, ..position });
         if !current {
             // The leader or the log has changed since; the answer is about another situation.
             return FollowerAction::BackOff;
@@ -137,9 +153,8 @@ impl Follower {
                 self.leader_committed(high_watermark);
                 FollowerAction::Append
             }
-            FetchAnswer::Diverging(leader) => {
-                let offset = truncation_offset(leader, local, self.log_end, self.high_watermark);
-                if offset == self.log_end { FollowerAction::BackOff } else { FollowerAction::TruncateTo(offset) }
+            FetchAnswer::Diverging { end: leader, .. } => {
+                FollowerAction::TruncateTo(truncation_offset(leader, local, self.log_end, self.high_watermark))
             }
             FetchAnswer::OutOfRange { log_start, .. } if log_start > self.log_end => {
                 FollowerAction::RestartAt(log_start)
@@ -155,6 +170,7 @@ impl Follower {
         assert!(log_end.end_offset >= self.log_end, "an append makes a log longer");
         self.log_end = log_end.end_offset;
         self.last_epoch = log_end.epoch;
+        self.has_matched_leader = true;
         self.leader_committed(leader_high_watermark);
     }
 
@@ -187,7 +203,11 @@ mod tests {
     }
 
     fn records(high_watermark: i64) -> FetchAnswer {
-        FetchAnswer::Records { high_watermark: Offset(high_watermark), log_start: Offset(0) }
+        FetchAnswer::Records {
+            high_watermark: Offset(high_watermark),
+            log_start: Offset(0),
+            tombstone_horizon: Offset(0),
+        }
     }
 
     fn follower(flush_policy: FlushPolicy) -> Follower {
@@ -219,7 +239,11 @@ mod tests {
     fn another_history_is_cut_off() {
         let mut follower = follower(FlushPolicy::Auto);
         let position = follower.next_fetch().unwrap();
-        let action = follower.answered(position, FetchAnswer::Diverging(end(1, 7)), Some(end(1, 8)));
+        let action = follower.answered(
+            position,
+            FetchAnswer::Diverging { end: end(1, 7), log_start: Offset(0) },
+            Some(end(1, 8)),
+        );
         assert_eq!(action, FollowerAction::TruncateTo(Offset(7)));
         follower.truncated(end(1, 7));
         assert_eq!(follower.high_watermark(), Offset(6));

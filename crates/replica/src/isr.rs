@@ -193,6 +193,7 @@ impl<Token> Leader<Token> {
             return !self.isr.contains(&node);
         }
         !self.isr.contains(&node)
+            && progress.starts_at_or_after(self.log_start)
             && progress.log_end.is_some_and(|end| end >= self.high_watermark && end >= self.epoch_start)
     }
 

@@ -57,6 +57,8 @@ pub struct Leader<Token> {
     pub(crate) replicas_min: usize,
     /// Whether the controller counts on replicas outside `isr` to have everything that is committed.
     pub(crate) has_eligible: bool,
+    /// A follower needs this log start to join the ISR.
+    pub(crate) log_start: Offset,
     pub(crate) log_end: Offset,
     pub(crate) synced: Offset,
     pub(crate) high_watermark: Offset,
@@ -90,6 +92,7 @@ impl<Token> Leader<Token> {
             flush_messages: i64::MAX,
             replicas_min: 1,
             has_eligible: false,
+            log_start: Offset::ZERO,
             log_end,
             synced,
             high_watermark: Offset::ZERO,

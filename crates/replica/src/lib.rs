@@ -10,6 +10,7 @@ mod follower;
 mod isr;
 mod isr_proposer;
 mod leader;
+mod log_start;
 mod progress;
 mod purgatory;
 mod repair;

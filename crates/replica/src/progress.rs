@@ -11,6 +11,8 @@ use stream_types::{Monotonic, Offset};
 pub(crate) struct Progress {
     /// First offset that the follower does not hold; none before its first fetch.
     pub(crate) log_end: Option<Offset>,
+    /// The log start that it has stored; none before its first fetch.
+    pub(crate) log_start: Option<Offset>,
     pub(crate) last_fetch: Option<Monotonic>,
     pub(crate) last_caught_up: Monotonic,
     /// The registration of the broker that fetched last. Another may hold less.
@@ -23,6 +25,7 @@ impl Progress {
     pub(crate) fn new(now: Monotonic) -> Progress {
         Progress {
             log_end: None,
+            log_start: None,
             last_fetch: None,
             last_caught_up: now,
             broker_epoch: -1,

@@ -74,6 +74,8 @@ messages! {
         @0 diverging_epoch: EpochEndOffset, since 12;
         @1 current_leader: LeaderIdAndEpoch, since 12;
         @2 snapshot_id: SnapshotId, since 12;
+        // Not in Apache Kafka, and sent to followers only.
+        @10000 tombstone_horizon: i64, since 12, ignorable;
     }
     EpochEndOffset {
         epoch: i32 = -1;

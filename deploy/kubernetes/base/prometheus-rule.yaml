@@ -91,6 +91,14 @@ spec:
             summary: "{{ $labels.directory }} on {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
             action: "As for KafkaDiskFilling, now: with hanzo.disk.reserve.bytes left, producers are refused."
 
+        - alert: KafkaRecordsSetAside
+          expr: hanzo_log_set_aside_bytes > 0
+          for: 1m
+          labels: {severity: critical}
+          annotations:
+            summary: "{{ $labels.instance }} has set records aside in {{ $labels.directory }}/hanzo-set-aside"
+            action: "They may be the only copy of acknowledged records; the broker's log says why. Read them with `hanzo-stream dump --records`, produce again what is missing, then remove them."
+
         - alert: KafkaDiskFull
           expr: hanzo_log_directory_full > 0
           for: 1m

@@ -16,7 +16,9 @@ pub(crate) struct Filter<'a> {
     pub(crate) log_start: Offset,
     /// What is before it was compacted before: only there no older value of a tombstone's key is left, even if the power
     /// fails while new segments take the place of old ones.
-    pub(crate) first_dirty: Offset,
+    pub(crate) removal_limit: Offset,
+    /// The offset after the last tombstone that was removed for its age.
+    pub(crate) removed_end: &'a Cell<Offset>,
     pub(crate) now: WallMillis,
     pub(crate) delete_retention_ms: i64,
     /// Older values may be in segments or batches that stay whole: without its tombstone a key would come back. Batches
@@ -77,7 +79,10 @@ impl Filter<'_> {
         if planted::is("compaction-drops-the-newest-value") && offset.plus(1) == self.keys.end() {
             return false;
         }
-        let is_dead_tombstone = record.value.is_none() && may_drop_tombstones && offset < self.first_dirty;
+        let is_dead_tombstone = record.value.is_none() && may_drop_tombstones && offset < self.removal_limit;
+        if is_dead_tombstone {
+            self.removed_end.set(self.removed_end.get().max(offset.plus(1)));
+        }
         !(self.keys.is_superseded(key, offset) || is_dead_tombstone || offset < self.log_start)
     }
 }

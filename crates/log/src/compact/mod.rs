@@ -8,7 +8,7 @@
 //!   but for the last of its producer, and the last of a new segment: that one stays, empty if need be, so
 //!   that a segment always reaches to the one after it.
 //! - A tombstone stays until `delete.retention.ms` after it was first seen here; the batch remembers when
-//!   that is (KIP-534).
+//!   that is (KIP-534). Removing it raises the log's tombstone horizon.
 //! - Records without a key go. Control batches stay. Records of transactions stay and supersede nothing. A segment
 //!   with records of aborted transactions stays whole, and with it the index that says so; so do tombstones then.
 //! - Only what is committed and synced takes part.
@@ -19,6 +19,7 @@
 
 mod apply;
 mod filter;
+mod horizon;
 mod key_map;
 mod origin;
 mod plan;

@@ -8,6 +8,7 @@ use super::run::CompactionError;
 use crate::error::Context;
 use crate::held_dir::HeldDir;
 use crate::log::Log;
+use crate::offset_file::OffsetFile;
 use crate::producer::Producers;
 use crate::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step};
 use crate::segment::Segment;
@@ -32,12 +33,25 @@ pub struct CompactionPlan {
     pub(crate) segment_bytes_max: u64,
     pub(crate) index_interval_bytes: u32,
     pub(crate) delete_retention_ms: i64,
+    /// Tombstones from here on stay; at most `first_dirty`.
+    pub(crate) removal_limit: Offset,
+    pub(crate) tombstone_horizon: Arc<OffsetFile>,
 }
 
 impl CompactionPlan {
     /// The part of the log that was not compacted, between 0 and 1: `min.cleanable.dirty.ratio` is about it.
     pub fn dirty_ratio(&self) -> f64 {
         self.dirty_bytes as f64 / (self.clean_bytes + self.dirty_bytes).max(1) as f64
+    }
+
+    /// Keeps the tombstones at and after `offset`, however old they are.
+    pub fn keep_tombstones_from(&mut self, offset: Offset) {
+        self.removal_limit = self.removal_limit.min(offset);
+    }
+
+    /// Whether the log was truncated under the plan. An error of the compaction then says nothing about the disk.
+    pub fn is_obsolete(&self) -> bool {
+        self.segments.iter().any(|segment| segment.is_retired())
     }
 
     /// Leaves out the first segment that was not compacted before and has a record later than `latest`, and all after it
@@ -124,6 +138,8 @@ impl Log {
             segment_bytes_max: self.config.segment_bytes_max,
             index_interval_bytes: self.config.index_interval_bytes,
             delete_retention_ms: self.config.delete_retention_ms,
+            removal_limit: first_dirty,
+            tombstone_horizon: Arc::clone(&self.reader.tombstone_horizon),
             segments,
         })
     }

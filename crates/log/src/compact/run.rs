@@ -86,6 +86,7 @@ impl CompactionPlan {
         let first_dirty = if keys.is_full() { keys.end() } else { self.end };
         let mut replacement = Replacement { groups: Vec::new(), first_dirty, bytes_before: 0, bytes_after: 0 };
         let keeps_tombstones = Cell::new(self.segments.iter().any(|segment| self.stays_whole(segment)));
+        let removed_end = Cell::new(Offset::ZERO);
         for mut old in self.groups() {
             old.retain(|segment| segment.base_offset < first_dirty);
             if old.is_empty() {
@@ -94,7 +95,8 @@ impl CompactionPlan {
             let filter = Filter {
                 keys: &keys,
                 log_start: self.log_start,
-                first_dirty: self.first_dirty,
+                removal_limit: self.removal_limit,
+                removed_end: &removed_end,
                 now,
                 delete_retention_ms: self.delete_retention_ms,
                 keeps_tombstones: &keeps_tombstones,
@@ -103,6 +105,10 @@ impl CompactionPlan {
             replacement.bytes_before += old.iter().map(|segment| segment.size()).sum::<u64>();
             replacement.bytes_after += files.size;
             replacement.groups.push(Group { old, files });
+        }
+        if !self.is_obsolete() {
+            // Before the renames: from then on recovery completes the compaction.
+            self.tombstone_horizon.raise_to(&self.dir, removed_end.get())?;
         }
         for group in &replacement.groups {
             group.files.rename_to_swap()?;

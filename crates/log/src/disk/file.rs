@@ -203,6 +203,11 @@ impl Disk for FileDisk {
         Ok(Arc::new(OsDir(File::open(dir)?)))
     }
 
+    fn free_bytes(&self, dir: &Path) -> Option<u64> {
+        let stat = rustix::fs::statvfs(dir).ok().filter(|stat| stat.f_blocks > 0)?;
+        Some(stat.f_bavail.saturating_mul(stat.f_frsize))
+    }
+
     fn volume(&self, dir: &Path) -> io::Result<Arc<dyn DiskVolume>> {
         Ok(Arc::new(OsVolume(File::open(dir)?)))
     }

@@ -409,6 +409,10 @@ impl Disk for MemoryDisk {
         MemoryDir::open(self, dir)
     }
 
+    fn free_bytes(&self, _dir: &Path) -> Option<u64> {
+        Some(self.world.lock().free())
+    }
+
     fn volume(&self, _dir: &Path) -> io::Result<Arc<dyn DiskVolume>> {
         let world = self.world.lock();
         world.check_power()?;

@@ -84,6 +84,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Locks a file against other processes, creating it; `WouldBlock` if another holds it.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>>;
 
+    /// How much may still be written to the file system of a directory, if that is known.
+    fn free_bytes(&self, _dir: &Path) -> Option<u64> {
+        None
+    }
+
     /// Reads a whole small file, at most `limit` bytes; `InvalidData` if there are more.
     fn read(&self, path: &Path, limit: usize) -> io::Result<Vec<u8>> {
         let file = self.open(path)?;

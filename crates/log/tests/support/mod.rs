@@ -56,6 +56,7 @@ pub fn config() -> LogConfig {
         delete_retention_ms: 24 * 3600 * 1000,
         producer_id_expiration_ms: 24 * 3600 * 1000,
         tail_cache_bytes_max: 1 << 20,
+        disk_reserve_bytes: 0,
     }
 }
 
@@ -112,7 +113,7 @@ pub fn create(disk: &Arc<dyn Disk>, dir: &Path, config: LogConfig) -> Log {
 }
 
 pub fn recovery(clean: bool, recovery_point: i64) -> Recovery {
-    Recovery { clean, recovery_point: Offset(recovery_point), log_start: Offset(0) }
+    Recovery { clean, recovery_point: Offset(recovery_point), ..Recovery::default() }
 }
 
 pub fn open(disk: &Arc<dyn Disk>, dir: &Path, config: LogConfig, recovery: Recovery) -> Log {

@@ -7,6 +7,7 @@
 pub mod known;
 
 mod close;
+mod log_start;
 mod missing;
 mod notes;
 mod previous_run;
@@ -272,6 +273,8 @@ impl LogDirs {
                 clean: dir.clean,
                 recovery_point: noted(Noted::RecoveryPoint),
                 log_start: noted(Noted::LogStart),
+                high_watermark: noted(Noted::HighWatermark),
+                first_dirty: noted(Noted::FirstDirty),
             },
             high_watermark: noted(Noted::HighWatermark),
             health: Arc::clone(&dir.health),

@@ -90,6 +90,12 @@ impl Notes {
         self.offsets[noted as usize].insert(id.clone(), offset.max(least));
     }
 
+    /// As [`Notes::set`], for a log start that may move back.
+    pub(super) fn replace_log_start(&mut self, id: &TopicPartition, topic_id: Uuid, offset: Offset) {
+        self.offsets[Noted::LogStart as usize].remove(id);
+        self.set(Noted::LogStart, id, topic_id, offset);
+    }
+
     /// Keeps what is noted of these partitions only.
     pub(super) fn retain(&mut self, mut is_here: impl FnMut(&TopicPartition) -> bool) {
         self.offsets.iter_mut().for_each(|offsets| offsets.retain(|id, _| is_here(id)));

@@ -23,6 +23,7 @@ const CONFIG: LogConfig = LogConfig {
     delete_retention_ms: i64::MAX,
     producer_id_expiration_ms: i64::MAX,
     tail_cache_bytes_max: 0,
+    disk_reserve_bytes: 0,
 };
 
 /// Reads every log in `dir` again, cuts off what a crash tore, and marks the directory as one that was stopped cleanly.
@@ -42,8 +43,13 @@ pub fn recover(
     for (id, path) in log_dir::partitions(&**disk, dir)? {
         let Some(topic_id) = topic_id(&id) else { continue };
         let noted = |noted| notes.get(noted, &id, topic_id).unwrap_or(Offset::ZERO);
-        let recovery =
-            Recovery { clean: false, recovery_point: noted(Noted::RecoveryPoint), log_start: noted(Noted::LogStart) };
+        let recovery = Recovery {
+            clean: false,
+            recovery_point: noted(Noted::RecoveryPoint),
+            log_start: noted(Noted::LogStart),
+            high_watermark: noted(Noted::HighWatermark),
+            first_dirty: noted(Noted::FirstDirty),
+        };
         let log = Log::open(Arc::clone(disk), &path, topic_id, CONFIG, recovery, now)?;
         let start = log.reader().log_start();
         let end = log.close()?;

@@ -67,6 +67,7 @@ fn config() -> LogConfig {
         delete_retention_ms: 0,
         producer_id_expiration_ms: i64::MAX,
         tail_cache_bytes_max: 0,
+        disk_reserve_bytes: 0,
     }
 }
 

@@ -17,11 +17,13 @@ use std::sync::Arc;
 
 use stream_log::disk::memory::MemoryDisk;
 use stream_log::disk::{Disk, DiskLock};
+use stream_log::log_dir::{self, Mark};
+use stream_log::set_aside;
 use stream_metadata::MetadataImage;
 use stream_metadata::adoption::{KafkaMetadata, WayBack};
 use stream_partition::dirs::recover;
 use stream_quorum::NodeConfig;
-use stream_types::{NodeId, TopicPartition, WallMillis};
+use stream_types::{NodeId, TopicPartition, Uuid, WallMillis};
 
 use super::carry_out::{ReadBack, read_back};
 use super::error::{AdoptError, io_error};
@@ -139,6 +141,13 @@ impl Undo {
         let broker_epoch = self.image.broker(self.node_id).map_or(-1, |broker| broker.epoch);
         for dir in self.dirs.iter().filter(|dir| !dir.clean) {
             recover(disk, &dir.path, topic_id, broker_epoch, now)?;
+        }
+        for dir in self.dirs.iter().map(|dir| &dir.path).filter(|dir| disk.list(&dir.join(set_aside::DIR)).is_ok()) {
+            // Kafka refuses to start with a directory that is not named like a partition.
+            let id = Uuid(i128::from(now.0).to_be_bytes());
+            let stray = log_dir::marked_as(&dir.join(format!("{}-0", set_aside::DIR)), id, Mark::Stray);
+            rename(&**disk, &dir.join(set_aside::DIR), &stray)?;
+            disk.sync_dir(dir).map_err(io_error("sync", dir))?;
         }
         Ok(())
     }

@@ -52,6 +52,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.metrics.max.series",
     "hanzo.metrics.partition.labels",
     "hanzo.registry.listener",
+    "hanzo.set.aside.max.bytes",
     "hanzo.start.wait.ms",
     "inter.broker.listener.name",
     "leader.imbalance.check.interval.seconds",

@@ -305,6 +305,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
             _ => FlushPolicy::Auto,
         },
         memory_bytes: reader.long("hanzo.memory.bytes")? as u64,
+        set_aside_bytes_max: reader.long("hanzo.set.aside.max.bytes")? as u64,
         disk_reserve_bytes: reader.long("hanzo.disk.reserve.bytes")? as u64,
         audit_topic: audit_topic(reader)?,
         metrics: MetricsSettings {

@@ -65,7 +65,7 @@ impl Running {
             config: settings().log,
             flush_messages: i64::MAX,
             high_watermark: Offset::ZERO,
-            recovery: Recovery { clean: false, recovery_point: Offset::ZERO, log_start: Offset::ZERO },
+            recovery: Recovery::default(),
             with_many: false,
         };
         let (reply, opened) = oneshot::channel();
@@ -142,6 +142,7 @@ fn settings() -> TopicSettings {
             delete_retention_ms: 0,
             producer_id_expiration_ms: i64::MAX,
             tail_cache_bytes_max: 0,
+            disk_reserve_bytes: 0,
         },
         flush: FlushSettings { messages: i64::MAX, ms: i64::MAX },
         replicas_min: 1,

@@ -6,12 +6,15 @@
 //! - POLICY_VIOLATION where `cleanup.policy` has no `delete`, INVALID_TOPIC_EXCEPTION for Kafka's own topics.
 //! - The new start is noted durably, then readers see it, then the answer leaves. Where it cannot be noted, the answer is
 //!   KAFKA_STORAGE_ERROR and the records stay. Segments wholly below the start go with the next look at retention.
+//! - The response waits until every replica that can be elected has stored the new start; REQUEST_TIMED_OUT after `timeout_ms`, though
+//!   the deletion goes on. It does not wait in an upgraded cluster before `hanzo.version` is raised.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use stream_log::{Log, LogError};
-use stream_metadata::MetadataImage;
+use stream_metadata::{MetadataImage, features};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, Offset, PartitionIndex, TopicPartition, planted};
 use stream_wire::delete_records::{
@@ -58,13 +61,27 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             }
         }
     }
+    let deadline = broker.clock.deadline(Duration::from_millis(u64::try_from(body.timeout_ms).unwrap_or(0)));
+    let waits = features::is_recovery_enabled(&image);
+    let awaited: Vec<_> = asked.iter().filter(|_| waits).map(|(partition, _)| Arc::clone(partition)).collect();
     // A task of its own: who leaves does not stop it halfway.
     let deleting = tokio::spawn(delete(Arc::clone(broker), request.session.clone(), asked));
-    let responder = request.responder;
+    let (broker, responder) = (Arc::clone(broker), request.responder);
     Pending::later(async move {
         match deleting.await {
             Ok(Ok(deleted)) => outcomes.extend(deleted),
             Ok(Err(error)) | Err(error) => return Answer::Close(format!("records were not deleted: {error}")),
+        }
+        for partition in awaited {
+            let Some(Ok(start)) = outcomes.get(&partition.id).copied() else { continue };
+            let replicated = tokio::select! {
+                biased;
+                replicated = partition.deletion_replicated(start, deadline) => replicated,
+                () = broker.stopping.asked() => Err(ErrorCode::NotLeaderOrFollower),
+            };
+            if let Err(error) = replicated {
+                outcomes.insert(partition.id.clone(), Err(error));
+            }
         }
         responder.respond(&DeleteRecordsResponse { throttle_time_ms: 0, topics: results(outcomes) })
     })
@@ -94,24 +111,16 @@ fn ask(partition: Arc<Partition>, question: impl FnOnce(&Partition, &mut Log) ->
     (partition, answer)
 }
 
-fn start_without(log: &mut Log, wanted: i64) -> Start {
-    if !log.config().delete {
-        return Err(ErrorCode::PolicyViolation);
-    }
-    let offset = match wanted {
-        -1 => log.reader().high_watermark(),
-        0.. => Offset(wanted),
-        _ => return Err(ErrorCode::OffsetOutOfRange),
-    };
-    let is_early = planted::is("records-go-before-it-is-noted");
-    let start = if is_early { log.advance_log_start(offset) } else { log.start_without(offset) };
-    start.map_err(|error| error_map::log_error(&error))
+fn start_without(partition: &Partition, log: &mut Log, wanted: i64) -> Start {
+    let start = partition.deletion_offset(log, wanted)?;
+    if planted::is("records-go-before-it-is-noted") { advance(partition, log, start) } else { Ok(start) }
 }
 
 fn advance(partition: &Partition, log: &mut Log, start: Offset) -> Start {
     let start = log.advance_log_start(start).map_err(|error| error_map::log_error(&error))?;
     // Who waits below it has to be told.
     partition.fetch_waiters.wake_all();
+    partition.follower_waiters.wake_all();
     Ok(start)
 }
 
@@ -126,7 +135,7 @@ async fn delete(
     for (partition, offset) in wanted {
         // Records that were acknowledged before their sync can be deleted like others.
         match partition.catch_up(broker.clock).await {
-            Ok(()) => asked.push(ask(partition, move |_, log| start_without(log, offset))),
+            Ok(()) => asked.push(ask(partition, move |partition, log| start_without(partition, log, offset))),
             Err(error) => drop(outcomes.insert(partition.id.clone(), Err(error))),
         }
     }
@@ -194,46 +203,4 @@ fn results(outcomes: BTreeMap<TopicPartition, Start>) -> Vec<DeleteRecordsTopicR
         }
     }
     topics
-}
-
-#[cfg(test)]
-mod tests {
-    use stream_log::LogConfig;
-    use stream_log::disk::memory::MemoryDisk;
-    use stream_types::{Uuid, WallMillis};
-
-    use super::*;
-
-    fn empty_log(delete: bool) -> Log {
-        let config = LogConfig {
-            segment_bytes_max: 1 << 20,
-            segment_ms: i64::MAX,
-            segment_jitter_ms: 0,
-            segment_index_bytes_max: 1 << 20,
-            index_interval_bytes: 4096,
-            delete,
-            compact: !delete,
-            retention_ms: None,
-            retention_bytes: None,
-            delete_retention_ms: 0,
-            producer_id_expiration_ms: i64::MAX,
-            tail_cache_bytes_max: 0,
-        };
-        let disk = Arc::new(MemoryDisk::new(1));
-        Log::create(disk, "/t-0".as_ref(), Uuid([1; 16]), config, WallMillis(0)).expect("an empty disk takes a log")
-    }
-
-    #[test]
-    fn only_what_is_committed_can_be_deleted() {
-        let mut log = empty_log(true);
-        assert_eq!(start_without(&mut log, -1), Ok(Offset(0)));
-        assert_eq!(start_without(&mut log, 0), Ok(Offset(0)));
-        assert_eq!(start_without(&mut log, 1), Err(ErrorCode::OffsetOutOfRange));
-        assert_eq!(start_without(&mut log, -2), Err(ErrorCode::OffsetOutOfRange));
-    }
-
-    #[test]
-    fn a_topic_that_is_only_compacted_keeps_its_records() {
-        assert_eq!(start_without(&mut empty_log(false), -1), Err(ErrorCode::PolicyViolation));
-    }
 }

@@ -5,6 +5,7 @@
 //!   tiered storage: there is none, so -1; -6 (v11) the earliest not yet in it, which is nothing without it.
 //! - A time of zero or more gives the first record at or after it, found inside batches too; none:
 //!   offset -1, timestamp -1.
+//! - OFFSET_NOT_AVAILABLE while the result depends on records that a new leader does not know to be committed (KIP-207).
 //! - Needs Describe on each topic.
 //! - v4: leader epochs checked and answered.
 //! - Records that were acknowledged before the question count: it waits for their sync.
@@ -188,9 +189,12 @@ fn locate(
     let reader = partition.online_reader()?;
     partition.check_leader_epoch(LeaderEpoch(wanted.current_leader_epoch))?;
     let nothing = (-1, -1, LeaderEpoch::NONE);
+    // Read before the high watermark is.
+    let is_settled = partition.is_settled();
     Ok(match wanted.timestamp {
         // What earlier leaders have shown must not seem to be gone (KIP-207).
-        LATEST if !partition.is_settled() => return Err(ErrorCode::OffsetNotAvailable),
+        LATEST if !is_settled => return Err(ErrorCode::OffsetNotAvailable),
+        MAX_TIMESTAMP if version >= 7 && !is_settled => return Err(ErrorCode::OffsetNotAvailable),
         LATEST => {
             let end = match bound {
                 ReadBound::LastStable => reader.last_stable_offset(),
@@ -208,6 +212,7 @@ fn locate(
             Err(error) => return Err(error_map::read_error(&partition.id, &error)),
         },
         time if time >= 0 => match reader.offset_for_time(time, bound) {
+            Ok(None) if !is_settled => return Err(ErrorCode::OffsetNotAvailable),
             Ok(Some(found)) => (found.offset.get(), found.timestamp, found.leader_epoch),
             Ok(None) => nothing,
             Err(error) => return Err(error_map::read_error(&partition.id, &error)),

@@ -1,7 +1,8 @@
 //! OffsetForLeaderEpoch (key 23), versions 2–4.
 //!
 //! - The largest epoch that is at most the one asked for, and the offset after its last record (KIP-101, KIP-320); for
-//!   the current epoch that is the end of the log. (-1, -1) where the epoch is not known.
+//!   the current epoch that is the end of the log. An epoch without records ends where the next begins.
+//!   (-1, -1) for an epoch that has not begun.
 //! - Needs Describe on each topic, or ClusterAction.
 //! - The epoch that the client believes in is checked: FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH; -1 asks for no check.
 
@@ -52,14 +53,9 @@ fn end_of(
     partition: &Partition,
     wanted: &OffsetForLeaderPartition,
 ) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
-    let reader = partition.online_reader()?;
+    partition.online_reader()?;
     partition.check_leader_epoch(LeaderEpoch(wanted.current_leader_epoch))?;
-    let epoch = LeaderEpoch(wanted.leader_epoch);
-    if epoch == partition.leader_epoch() {
-        // Also before this leader has written anything.
-        return Ok(Some((epoch, reader.log_end())));
-    }
-    Ok(reader.epoch_end_offset(epoch))
+    Ok(partition.end_of_epoch(LeaderEpoch(wanted.leader_epoch)))
 }
 
 fn answer(

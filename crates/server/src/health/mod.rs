@@ -2,6 +2,7 @@
 
 pub(crate) mod inter_broker;
 pub(crate) mod min_isr;
+mod set_aside;
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
@@ -14,6 +15,7 @@ type Source = fn(&Broker, &MetadataImage) -> Vec<Finding>;
 const SOURCES: &[Source] = &[
     // In the order in which they are shown.
     min_isr::findings,
+    set_aside::findings,
 ];
 
 /// The findings that need no request to another node.

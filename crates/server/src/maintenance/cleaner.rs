@@ -145,7 +145,8 @@ impl Work {
         let Some(Some(mut plan)) = on_log(partition, move |log| log.plan_compaction(first_dirty)) else {
             return Ok(Outcome::NothingToDo);
         };
-        match is_wanted(&topic, &mut plan, wall) {
+        plan.keep_tombstones_from(partition.tombstone_removal_limit(self.broker.clock.monotonic()));
+        let outcome = match is_wanted(&topic, &mut plan, wall) {
             Ok(true) => self.run(partition, &plan),
             Ok(false) => {
                 abandon(partition);
@@ -155,6 +156,13 @@ impl Work {
                 abandon(partition);
                 Err(error.into())
             }
+        };
+        match outcome {
+            // Checked on the log's thread, after a truncation that is under way.
+            Err(CleanError::Run(_)) if on_log(partition, move |_| plan.is_obsolete()) == Some(true) => {
+                Ok(Outcome::NothingToDo)
+            }
+            outcome => outcome,
         }
     }
 
@@ -169,12 +177,14 @@ impl Work {
                 return Err(error.into());
             }
         };
-        let applied = on_log(partition, move |log| log.apply_compaction(replacement));
-        let Some(compacted) = applied.transpose()?.flatten() else {
-            return Ok(Outcome::NothingToDo);
-        };
-        self.broker.log_dirs.write_first_dirty(partition, compacted.first_dirty)?;
-        Ok(Outcome::Compacted(compacted))
+        let (log_dirs, replica) = (Arc::clone(&self.broker.log_dirs), Arc::clone(partition));
+        // One step, so that the checkpoint is not raised after a truncation has lowered it.
+        let applied = on_log(partition, move |log| {
+            let Some(compacted) = log.apply_compaction(replacement)? else { return Ok(Outcome::NothingToDo) };
+            log_dirs.write_first_dirty(&replica, compacted.first_dirty)?;
+            Ok(Outcome::Compacted(compacted))
+        });
+        applied.unwrap_or(Ok(Outcome::NothingToDo))
     }
 }
 

@@ -14,6 +14,7 @@ use super::cleaner::Cleaner;
 use super::retention::{expire, has_jumped};
 use super::rounds::on_each_log;
 use super::schedule::{Schedule, Task};
+use super::set_aside::SetAsidePruner;
 use crate::broker::Broker;
 use crate::config::FlushPolicy;
 use crate::partitions::Partition;
@@ -97,11 +98,13 @@ impl Maintainer {
         let start = clock.now();
         let log = &self.broker.config.log;
         let mut schedule = Schedule::new(start.monotonic, log.retention_check_interval, log.checkpoint_interval);
+        let mut pruner = SetAsidePruner::default();
         loop {
             if let Some(task) = schedule.take_due(clock.monotonic()) {
                 match task {
                     Task::Space => {
                         self.open_again();
+                        pruner.run(&self.broker);
                         if self.broker.disk_space.look() {
                             schedule.hasten(Task::Retention, clock.monotonic(), RETENTION_WHILE_FULL);
                         }

@@ -9,6 +9,7 @@ mod maintainer;
 mod retention;
 mod rounds;
 mod schedule;
+mod set_aside;
 
 pub(crate) use maintainer::Maintenance;
 pub(crate) use retention::expire;

@@ -36,6 +36,8 @@ pub(crate) struct ClusterState {
     pub(crate) log_dirs: Vec<LogDirState>,
     /// `hanzo.disk.reserve.bytes`
     pub(crate) disk_reserve_bytes: u64,
+    /// Bytes of set-aside records, by log directory.
+    pub(crate) set_aside: Vec<(String, u64)>,
     /// The metadata quorum.
     pub(crate) quorum: QuorumState,
     /// Requests that wait, by what is delayed.
@@ -215,6 +217,11 @@ fn write_log_dirs(families: &mut Families, state: &ClusterState) {
     family("hanzo_log_directory_full", help, |dir| dir.is_full.into());
     let help = "Below so many free bytes a log directory is full.";
     families.gauge("hanzo_disk_reserve_bytes", help, state.disk_reserve_bytes as f64);
+    let help = "Size of the records that truncation, recovery or repair have set aside in the log directory.";
+    let mut family = families.family("hanzo_log_set_aside_bytes", Kind::Gauge, help);
+    for (directory, bytes) in &state.set_aside {
+        family.integer(&[("directory", directory)], *bytes);
+    }
 }
 
 fn write_requests(families: &mut Families, metrics: &Metrics, state: &ClusterState) {

@@ -27,6 +27,7 @@ pub(super) fn take(broker: &Broker) -> ClusterState {
         offline_log_dirs: broker.log_dirs.offline().len() + broker.log_dirs.missing().len(),
         log_dirs: log_dirs(broker),
         disk_reserve_bytes: broker.config.disk_reserve_bytes,
+        set_aside: broker.disk_space.set_aside().map(|(dir, bytes)| (dir.display().to_string(), bytes)).collect(),
         quorum: quorum(&status, broker.node_id()),
         certificate_ends: broker
             .certificates

@@ -6,7 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_types::ErrorCode;
+use stream_types::{ErrorCode, Offset};
+use tokio::time::Instant;
 
 use super::fetch_waiter::{FetchWaiter, FetchWaiters};
 use super::partition::Partition;
@@ -34,6 +35,21 @@ impl Partition {
             if tokio::time::timeout_at(deadline, waiter.woken()).await.is_err() {
                 return Err(ErrorCode::RequestTimedOut);
             }
+        }
+    }
+
+    /// Waits until the followers have stored the log start `start`.
+    ///
+    /// # Errors
+    /// REQUEST_TIMED_OUT at the deadline, NOT_LEADER_OR_FOLLOWER when leadership moves.
+    pub(crate) async fn deletion_replicated(&self, start: Offset, deadline: Instant) -> Result<(), ErrorCode> {
+        let waiter = Arc::new(FetchWaiter::default());
+        loop {
+            let _registered = Registered::new(&self.fetch_waiters, &waiter);
+            if self.is_deletion_replicated(start)? {
+                return Ok(());
+            }
+            tokio::time::timeout_at(deadline, waiter.woken()).await.map_err(|_| ErrorCode::RequestTimedOut)?;
         }
     }
 }

@@ -37,6 +37,7 @@ struct Dir {
     /// What the file system said last; zeros before that.
     total_bytes: AtomicU64,
     free_bytes: AtomicU64,
+    set_aside_bytes: AtomicU64,
 }
 
 /// The room in every log directory.
@@ -55,6 +56,7 @@ impl DiskSpace {
             budget: AtomicI64::new(0),
             total_bytes: AtomicU64::new(0),
             free_bytes: AtomicU64::new(0),
+            set_aside_bytes: AtomicU64::new(0),
         };
         DiskSpace { reserve_bytes, dirs: log_dirs.iter().map(dir).collect() }
     }
@@ -104,6 +106,17 @@ impl DiskSpace {
             let space = Space { total_bytes, free_bytes: dir.free_bytes.load(Ordering::Relaxed) };
             (dir.path.as_path(), space, dir.is_full.load(Ordering::Relaxed))
         })
+    }
+
+    /// The size of the set-aside records in each log directory, as last measured.
+    pub(crate) fn set_aside(&self) -> impl Iterator<Item = (&Path, u64)> {
+        self.dirs.iter().map(|dir| (dir.path.as_path(), dir.set_aside_bytes.load(Ordering::Relaxed)))
+    }
+
+    pub(crate) fn record_set_aside(&self, log_dir: &Path, bytes: u64) {
+        if let Some(dir) = self.dirs.iter().find(|dir| dir.path == log_dir) {
+            dir.set_aside_bytes.store(bytes, Ordering::Relaxed);
+        }
     }
 
     fn look_at(&self, dir: &Dir) {

@@ -210,6 +210,7 @@ impl Partition {
                 "recovery has cut off {bytes} bytes from offset {offset} on, which no sync had reached before the crash: {reason}"
             );
         }
+        self.report_set_aside(self.writer().log());
         // Somebody may wait for the log to open.
         self.fetch_waiters.wake_all();
         Ok(opened.unsynced)
@@ -238,14 +239,18 @@ impl Partition {
         log_dirs: &LogDirs,
     ) -> Result<(Pace, Option<SyncWork>), FollowError> {
         let mut writer = self.writer();
-        let (pace, effects) = writer.follow(context.clock.now(), answered, |end| log_dirs.write_end(self, end))?;
+        let followed = writer.follow(context.clock.now(), answered, |end| log_dirs.write_end(self, end));
+        self.report_set_aside(writer.log());
         drop(writer);
+        let (pace, effects) = followed?;
         Ok((pace, self.carry_out(effects)))
     }
 
     /// Gives up a log that is damaged, to copy its leader's from the start; whether it could be done now.
     pub(super) fn begin_anew(&self, now: Now, log_dirs: &LogDirs) -> bool {
-        match self.writer().begin_anew(now, |end| log_dirs.write_end(self, end)) {
+        let emptied = self.writer().begin_anew(now, |end| log_dirs.write_end(self, end));
+        self.report_set_aside(self.writer().log());
+        match emptied {
             Ok(true) => {
                 self.is_repaired();
                 true
@@ -255,6 +260,12 @@ impl Partition {
                 tracing::error!(partition = %self.id, "the damaged log cannot be emptied: {error}");
                 false
             }
+        }
+    }
+
+    fn report_set_aside(&self, log: Option<&mut Log>) {
+        for set_aside in log.map(Log::take_set_aside).unwrap_or_default() {
+            tracing::error!(partition = %self.id, "{set_aside}");
         }
     }
 

@@ -111,7 +111,7 @@ impl TopicSettings {
         let expiration = static_config.effective_number(image, "producer.id.expiration.ms");
         let expiration_ms = expiration.unwrap_or(config.log.producer_id_expiration.as_millis() as i64);
         TopicSettings {
-            log: log_config(expiration_ms, &topic),
+            log: log_config(config, expiration_ms, &topic),
             rules: check_rules(&topic),
             flush: FlushSettings { messages: topic.flush_messages, ms: topic.flush_ms },
             replicas_min: usize::try_from(topic.min_insync_replicas).unwrap_or(1),
@@ -122,7 +122,7 @@ impl TopicSettings {
     }
 }
 
-fn log_config(producer_id_expiration_ms: i64, topic: &TopicConfig) -> LogConfig {
+fn log_config(config: &ServerConfig, producer_id_expiration_ms: i64, topic: &TopicConfig) -> LogConfig {
     // A record has to be in a closed segment when its time to be compacted comes.
     let lag_max = if topic.cleanup_policy.compact { topic.max_compaction_lag_ms } else { i64::MAX };
     LogConfig {
@@ -138,6 +138,7 @@ fn log_config(producer_id_expiration_ms: i64, topic: &TopicConfig) -> LogConfig 
         delete_retention_ms: topic.delete_retention_ms,
         producer_id_expiration_ms,
         tail_cache_bytes_max: limits::TAIL_CACHE_BYTES_PER_PARTITION_MAX,
+        disk_reserve_bytes: config.disk_reserve_bytes,
     }
 }
 

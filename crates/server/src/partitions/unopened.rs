@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
-use stream_log::{LogError, Recovery};
+use stream_log::disk::file::FileDisk;
+use stream_log::{LogError, Recovery, set_aside};
 use stream_partition::OpenPlan;
 use stream_types::{ErrorCode, Monotonic, Offset};
 use tokio::sync::oneshot;
@@ -170,7 +171,7 @@ impl Partition {
         }
     }
 
-    /// Opens an empty log in place of one that cannot be opened because it is damaged, and has the files of that removed.
+    /// Opens an empty log in place of one that cannot be opened because it is damaged, and sets its segments aside.
     ///
     /// # Errors
     /// When the disk refuses.
@@ -178,7 +179,13 @@ impl Partition {
         let retry = self.unopened.lock().as_mut().and_then(|unopened| unopened.retry.take());
         // It is being opened.
         let Some(Retry { plan, due }) = retry else { return Ok(()) };
-        if let Err(error) = log_dirs.write_end(self, Offset::ZERO) {
+        let moved = log_dirs
+            .write_end(self, Offset::ZERO)
+            .and_then(|()| set_aside::damaged_log(&FileDisk, &plan.dir, self.topic_id));
+        if let Ok(Some(set_aside)) = &moved {
+            tracing::error!(partition = %self.id, "{set_aside}");
+        }
+        if let Err(error) = moved {
             if let Some(unopened) = self.unopened.lock().as_mut() {
                 unopened.retry = Some(Retry { plan, due });
             }
@@ -187,7 +194,7 @@ impl Partition {
         log_dirs.remove(&[Arc::clone(self)], Vec::new());
         // Nothing is missing: the log was here.
         let Ok(place) = log_dirs.place(&self.id, self.topic_id) else { return Ok(()) };
-        let recovery = Recovery { clean: false, recovery_point: Offset::ZERO, log_start: Offset::ZERO };
+        let recovery = Recovery::default();
         let place = OpenPlan { dir: place.dir, exists: place.exists, health: place.health, ..*plan };
         let plan = Box::new(OpenPlan { recovery, high_watermark: Offset::ZERO, ..place });
         self.is_repaired();

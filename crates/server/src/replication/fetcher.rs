@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_client::{ClientError, Connection};
+use stream_log::LogError;
 use stream_partition::{Answered, Pace};
 use stream_replica::{EpochEnd, FetchAnswer};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex};
@@ -222,12 +223,32 @@ impl Fetcher {
                 under_way.push((key, done));
             }
         }
+        let mut unsaved = Vec::new();
         for (key, done) in under_way {
             let rest = match done.await {
                 Ok(Pace::On) => None,
                 Ok(Pace::Wait) | Err(_) => Some(self.clock.monotonic().plus(REST)),
             };
             asked.again(key, rest);
+            unsaved.extend(partitions.get(&key).filter(|partition| partition.has_unsaved_log_start()).cloned());
+        }
+        if !unsaved.is_empty() {
+            self.save_log_starts(asked, unsaved).await;
+        }
+    }
+
+    /// Checkpoints the log starts that one response has moved, all with one write.
+    async fn save_log_starts(&self, asked: &mut Asked, partitions: Vec<Arc<Partition>>) {
+        let (log_dirs, saving) = (Arc::clone(&self.log_dirs), partitions.clone());
+        let save = move || log_dirs.save_log_starts(saving.iter().map(|partition| &***partition));
+        let Ok(Err(error)) = tokio::task::spawn_blocking(save).await else { return };
+        // A directory that is full or offline is reported elsewhere.
+        if !error.is_no_space() && !matches!(error, LogError::Offline { .. }) {
+            tracing::error!("cannot checkpoint the log start offsets of followers: {error}");
+        }
+        for partition in partitions.iter().filter(|partition| partition.has_unsaved_log_start()) {
+            // After a backoff the leader's response names the partition again.
+            asked.again((partition.topic_id, partition.id.partition), Some(self.clock.monotonic().plus(REST)));
         }
     }
 }
@@ -241,11 +262,13 @@ fn answer(data: &PartitionData) -> FetchAnswer {
     let (high_watermark, log_start) = (Offset(data.high_watermark), Offset(data.log_start_offset));
     let diverging = &data.diverging_epoch;
     match ErrorCode::from_code(data.error_code) {
-        Some(ErrorCode::None) if diverging.end_offset >= 0 => FetchAnswer::Diverging(EpochEnd {
-            epoch: LeaderEpoch(diverging.epoch),
-            end_offset: Offset(diverging.end_offset),
-        }),
-        Some(ErrorCode::None) => FetchAnswer::Records { high_watermark, log_start },
+        Some(ErrorCode::None) if diverging.end_offset >= 0 => FetchAnswer::Diverging {
+            log_start,
+            end: EpochEnd { epoch: LeaderEpoch(diverging.epoch), end_offset: Offset(diverging.end_offset) },
+        },
+        Some(ErrorCode::None) => {
+            FetchAnswer::Records { high_watermark, log_start, tombstone_horizon: Offset(data.tombstone_horizon) }
+        }
         Some(ErrorCode::OffsetOutOfRange) => FetchAnswer::OutOfRange { log_start, log_end: high_watermark },
         _ => FetchAnswer::NotLeader,
     }

@@ -101,6 +101,7 @@ impl Asked {
                         current_leader_epoch: position.current_leader_epoch.get(),
                         fetch_offset: position.fetch_offset.get(),
                         last_fetched_epoch: position.last_fetched_epoch.get(),
+                        log_start_offset: position.log_start.get(),
                         partition_max_bytes: settings.partition_bytes_max,
                         ..FetchPartition::default()
                     });

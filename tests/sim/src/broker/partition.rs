@@ -248,5 +248,6 @@ pub(crate) fn log_config(id: &TopicPartition) -> LogConfig {
         delete_retention_ms: 24 * 3600 * 1000,
         producer_id_expiration_ms: 24 * 3600 * 1000,
         tail_cache_bytes_max: 700,
+        disk_reserve_bytes: 0,
     }
 }

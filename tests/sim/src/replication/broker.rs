@@ -307,14 +307,20 @@ impl Process {
         let (diverging, effects) = self.replica.asked_by(now.monotonic, by, epoch, known, position)?;
         self.carry_out(effects);
         if let Some(EpochEnd { epoch, end_offset }) = diverging {
-            return Ok((FetchAnswer::Diverging(EpochEnd { epoch, end_offset }), Bytes::new()));
+            return Ok((
+                FetchAnswer::Diverging { end: EpochEnd { epoch, end_offset }, log_start: self.reader().log_start() },
+                Bytes::new(),
+            ));
         }
         let reader = self.reader();
         let (high_watermark, log_start) = (reader.high_watermark(), reader.log_start());
         match reader.read(position.fetch_offset, FETCH_BYTES_MAX, ReadBound::LogEnd, true) {
             Ok(slice) => {
                 let records = slice.to_bytes().expect("the disk does what it should");
-                Ok((FetchAnswer::Records { high_watermark, log_start }, records))
+                Ok((
+                    FetchAnswer::Records { high_watermark, log_start, tombstone_horizon: reader.tombstone_horizon() },
+                    records,
+                ))
             }
             Err(ReadError::OffsetOutOfRange { .. }) => {
                 Ok((FetchAnswer::OutOfRange { log_start, log_end: reader.log_end() }, Bytes::new()))

@@ -100,6 +100,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
             "If the port is in use, the server does not start when this key is set, and warns when it is not \
              (docs/registry.md).",
         ),
+    long("hanzo.set.aside.max.bytes", "10737418240")
+        .from(0)
+        .honoured()
+        .doc("How much each log directory keeps of records that truncation, recovery or repair have set aside.")
+        .note("Above it, and when the disk is full, the oldest of these files are deleted."),
     long("hanzo.start.wait.ms", "60000")
         .from(0)
         .honoured()

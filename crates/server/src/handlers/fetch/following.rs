@@ -7,8 +7,9 @@ use stream_replica::{EpochEnd, FetchPosition};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset};
 use stream_wire::fetch::FetchPartition;
 
-use super::Wanted;
+use super::{Plan, Wanted};
 use crate::broker::Broker;
+use crate::fetch_sessions::SessionContext;
 use crate::partitions::Partition;
 
 /// The controller tells all brokers of a start at about the same time.
@@ -29,7 +30,36 @@ impl Follower {
     }
 }
 
+impl Plan {
+    /// Whether a follower needs a response even without records.
+    pub(super) fn has_news_for_follower(&self) -> bool {
+        self.follower.is_some() && (self.wanted.iter().any(Wanted::has_old_log_start) || self.has_committed_more())
+    }
+
+    /// Whether a follower that answers consumers does not know yet how far they may read.
+    fn has_committed_more(&self) -> bool {
+        let (SessionContext::Full(session) | SessionContext::Incremental(session)) = &self.session else {
+            return false;
+        };
+        if !self.is_spread || self.follower.is_none() {
+            return false;
+        }
+        let mut session = session.lock();
+        self.wanted.iter().any(|wanted| {
+            let reader = wanted.partition.as_ref().ok().and_then(|partition| partition.reader());
+            reader.is_some_and(|reader| session.told_less(&wanted.asked, reader.high_watermark().get()))
+        })
+    }
+}
+
 impl Wanted {
+    /// Whether the follower has yet to store the leader's log start, for which DeleteRecords waits.
+    fn has_old_log_start(&self) -> bool {
+        let reader = self.partition.as_ref().ok().and_then(|partition| partition.reader());
+        let reported = self.asked.partition.log_start_offset;
+        !self.must_wait && reader.is_some_and(|reader| (0..reader.log_start().get()).contains(&reported))
+    }
+
     /// A follower says by what it asks for how far its log goes.
     pub(super) fn hear(&mut self, broker: &Broker, follower: Follower) {
         let Ok(partition) = &self.partition else { return };
@@ -56,6 +86,7 @@ fn hear(
         current_leader_epoch: LeaderEpoch(asked.current_leader_epoch),
         fetch_offset: Offset(asked.fetch_offset),
         last_fetched_epoch: LeaderEpoch(asked.last_fetched_epoch),
+        log_start: Offset(asked.log_start_offset),
     };
     let diverging = partition.hear(broker.clock.monotonic(), follower.node, follower.epochs, position)?;
     if diverging.is_none() && partition.is_under_replicated() {

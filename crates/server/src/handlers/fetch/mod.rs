@@ -364,7 +364,7 @@ impl Plan {
             // What was acknowledged is worth a little more time: its sync wakes this.
             let until = if self.is_owed() { deadline + SYNC_WAIT_MAX } else { deadline };
             let over = broker.clock.has_passed(until) || broker.stopping.is_asked() || is_in_the_way;
-            if pass.failed || pass.bytes >= self.bytes_min || over || self.has_committed_more() {
+            if pass.failed || pass.bytes >= self.bytes_min || over || self.has_news_for_follower() {
                 return self.answer(broker, pass);
             }
             drop(pass);
@@ -376,21 +376,6 @@ impl Plan {
             }
             drop(registered);
         }
-    }
-
-    /// Whether a follower that answers consumers does not know yet how far they may read.
-    fn has_committed_more(&self) -> bool {
-        let (SessionContext::Full(session) | SessionContext::Incremental(session)) = &self.session else {
-            return false;
-        };
-        if !self.is_spread || self.follower.is_none() {
-            return false;
-        }
-        let mut session = session.lock();
-        self.wanted.iter().any(|wanted| {
-            let reader = wanted.partition.as_ref().ok().and_then(|partition| partition.reader());
-            reader.is_some_and(|reader| session.told_less(&wanted.asked, reader.high_watermark().get()))
-        })
     }
 
     /// Whether nothing is worth waiting for: the client does not want to, or it reads no partition, as when it leaves.
@@ -548,6 +533,9 @@ fn partition_data(
     }
     let mut data = offsets(wanted, Some(partition));
     data.records = Some(records);
+    if bound == ReadBound::LogEnd {
+        data.tombstone_horizon = partition.reader().map_or(0, |reader| reader.tombstone_horizon().get());
+    }
     data.aborted_transactions = (bound == ReadBound::LastStable).then(|| match partition.reader() {
         Some(reader) if !is_empty => aborted(reader, Offset(wanted.asked.partition.fetch_offset)),
         _ => Vec::new(),

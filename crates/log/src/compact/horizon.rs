@@ -1,0 +1,39 @@
+//! The tombstone horizon: the offset after the last tombstone that compaction has removed.
+//!
+//! Invariant: the log lacks no tombstone at or above its horizon, and holds no value that a tombstone below it deletes.
+//!
+//! A follower whose log ends below its leader's horizon may hold values whose tombstones it will never receive. It may continue only
+//! if its own horizon is as high: then it copied what it has after those values were removed.
+
+use stream_types::Offset;
+
+use crate::error::LogError;
+use crate::held_dir::HeldDir;
+use crate::log::Log;
+use crate::reader::LogReader;
+
+impl LogReader {
+    /// The horizon that a leader sends to its followers. Read it after the records that it accompanies.
+    pub fn tombstone_horizon(&self) -> Offset {
+        self.log_end().min(self.tombstone_horizon.get())
+    }
+}
+
+impl Log {
+    /// Whether this log may hold values whose tombstones are gone from a leader with this horizon and log start.
+    pub fn has_missed_tombstones(&self, leader_horizon: Offset, leader_start: Offset) -> bool {
+        let end = self.log_end();
+        leader_horizon > end.max(self.reader.tombstone_horizon.get()) && end > leader_start.max(self.reader.log_start())
+    }
+
+    /// Stores the leader's horizon before its records are appended: this log will lack the same tombstones.
+    pub fn follow_tombstone_horizon(&mut self, leader_horizon: Offset) -> Result<(), LogError> {
+        let (own, end) = (&self.reader.tombstone_horizon, self.log_end());
+        let stored = if leader_horizon > end.max(own.get()) {
+            HeldDir::open(&**self.disk(), self.dir()).and_then(|dir| own.raise_to(&dir, leader_horizon))
+        } else {
+            own.lower_to(&**self.disk(), self.dir(), leader_horizon.max(end))
+        };
+        stored.map_err(|error| self.storage_failed(error))
+    }
+}

@@ -1,0 +1,67 @@
+//! One offset in a file of a partition's directory. Without the file the offset is 0, so most partitions have none.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use parking_lot::Mutex;
+use stream_types::Offset;
+
+use crate::disk::Disk;
+use crate::error::{Context, DiskError, LogError};
+use crate::held_dir::HeldDir;
+
+const FILE_BYTES_MAX: usize = 64;
+
+/// A change is durable before it is visible. Reading never waits for the disk.
+#[derive(Debug)]
+pub(crate) struct OffsetFile {
+    pub(crate) name: &'static str,
+    offset: AtomicI64,
+    /// Both the cleaner and the log's thread write.
+    writing: Mutex<()>,
+}
+
+impl OffsetFile {
+    pub(crate) fn new(name: &'static str) -> OffsetFile {
+        OffsetFile { name, offset: AtomicI64::new(0), writing: Mutex::new(()) }
+    }
+
+    pub(crate) fn load(&self, disk: &dyn Disk, dir: &Path) -> Result<(), LogError> {
+        let path = dir.join(self.name);
+        let bytes = match disk.read(&path, FILE_BYTES_MAX) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            result => result.context("read", &path)?,
+        };
+        let Ok(offset @ 0..) = String::from_utf8_lossy(&bytes).trim().parse::<i64>() else {
+            return Err(LogError::Malformed { path, reason: "not an offset".to_owned() });
+        };
+        self.offset.store(offset, Ordering::Release);
+        Ok(())
+    }
+
+    pub(crate) fn get(&self) -> Offset {
+        Offset(self.offset.load(Ordering::Acquire))
+    }
+
+    pub(crate) fn raise_to(&self, dir: &HeldDir, offset: Offset) -> Result<(), DiskError> {
+        let _writing = self.writing.lock();
+        if offset > self.get() { self.write(dir, offset) } else { Ok(()) }
+    }
+
+    /// For the log's own thread. Costs one atomic load if nothing changes.
+    pub(crate) fn lower_to(&self, disk: &dyn Disk, dir: &Arc<Path>, offset: Offset) -> Result<(), DiskError> {
+        if offset >= self.get() {
+            return Ok(());
+        }
+        let _writing = self.writing.lock();
+        self.write(&HeldDir::open(disk, dir)?, offset)
+    }
+
+    fn write(&self, dir: &HeldDir, offset: Offset) -> Result<(), DiskError> {
+        dir.replace(self.name, format!("{offset}\n").as_bytes())?;
+        self.offset.store(offset.get(), Ordering::Release);
+        Ok(())
+    }
+}

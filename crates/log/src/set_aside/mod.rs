@@ -1,0 +1,147 @@
+//! Records that truncation, recovery or repair take out of a log, and that may be the only copy of committed data.
+//!
+//! ```text
+//! LOG_DIR/hanzo-set-aside/orders-0.<topic id>.<sequence number>.<reason>/00000000000000000300.log
+//! ```
+//! Whole segments are renamed, which needs no space. The tail of a segment is copied, if it fits above the disk reserve. The files are
+//! outside the partition's directory, so that they outlive a move of the replica; [`prune`] limits them.
+
+mod prune;
+mod write;
+
+use std::path::{Path, PathBuf};
+use std::{fmt, io};
+
+use stream_types::{Offset, PartitionIndex, Uuid};
+
+use crate::disk::Disk;
+use crate::error::{Context, DiskError};
+
+pub use prune::{Limits, Pruned, prune};
+pub(crate) use write::SetAsideWriter;
+pub use write::damaged_log;
+
+/// The directory for set-aside records in each log directory.
+pub const DIR: &str = "hanzo-set-aside";
+
+/// Why records were set aside.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SetAsideReason {
+    /// The leader lacks records below this replica's high watermark.
+    Committed,
+    /// The leader lacks whole segments from before this replica's restart; the checkpointed high watermark may be too low.
+    Diverged,
+    /// Recovery ended the log below the high watermark, or before later segments.
+    Recovery,
+    /// The log is damaged, and is replicated again.
+    Damaged,
+    /// The leader has removed tombstones that this replica never received, so the log is replicated again.
+    MissedTombstones,
+}
+
+/// Records that were taken out of a log in one step.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SetAside {
+    /// Why.
+    pub reason: SetAsideReason,
+    /// The first offset.
+    pub offset: Offset,
+    /// Where the files are.
+    pub dir: PathBuf,
+    /// Size of the files.
+    pub bytes: u64,
+    /// Size of what was deleted for lack of space.
+    pub dropped_bytes: u64,
+}
+
+/// A directory in [`DIR`], as its name describes it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Entry {
+    /// The directory.
+    pub dir: PathBuf,
+    /// The topic of the records.
+    pub topic_id: Uuid,
+    /// Their partition.
+    pub partition: PartitionIndex,
+    /// Why they were set aside.
+    pub reason: SetAsideReason,
+    sequence: u64,
+}
+
+impl SetAsideReason {
+    const ALL: [Self; 5] = [Self::Committed, Self::Diverged, Self::Recovery, Self::Damaged, Self::MissedTombstones];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Committed => "committed",
+            Self::Diverged => "diverged",
+            Self::Recovery => "recovery",
+            Self::Damaged => "damaged",
+            Self::MissedTombstones => "missed-tombstones",
+        }
+    }
+}
+
+impl fmt::Display for SetAside {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let cause = match self.reason {
+            SetAsideReason::Committed => "the leader lacks committed records of this replica",
+            SetAsideReason::Diverged => {
+                "the leader lacks whole segments of this replica, which may have been committed"
+            }
+            SetAsideReason::Recovery => {
+                "recovery found an incomplete segment before records that may have been committed"
+            }
+            SetAsideReason::Damaged => "the log is damaged and is replicated again",
+            SetAsideReason::MissedTombstones => {
+                "this replica missed tombstones for longer than delete.retention.ms and is replicated again"
+            }
+        };
+        write!(
+            f,
+            "{cause}: {} bytes from offset {} on are set aside in {}",
+            self.bytes,
+            self.offset,
+            self.dir.display()
+        )?;
+        if self.dropped_bytes > 0 {
+            write!(
+                f,
+                "; {} bytes are deleted because they do not fit above hanzo.disk.reserve.bytes",
+                self.dropped_bytes
+            )?;
+        }
+        Ok(())
+    }
+}
+
+impl Entry {
+    fn parse(root: &Path, name: &str) -> Option<Entry> {
+        let mut parts = name.rsplitn(4, '.');
+        let (reason, sequence, topic_id, partition) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
+        Some(Entry {
+            dir: root.join(name),
+            topic_id: topic_id.parse().ok()?,
+            partition: PartitionIndex(partition.rsplit_once('-')?.1.parse().ok()?),
+            reason: SetAsideReason::ALL.into_iter().find(|known| known.name() == reason)?,
+            sequence: sequence.parse().ok()?,
+        })
+    }
+}
+
+/// The entries in `root`, oldest first. Other names are left alone.
+fn entries(disk: &dyn Disk, root: &Path) -> Result<Vec<Entry>, DiskError> {
+    let listed = unless_removed(disk.list(root)).context("list", root)?;
+    let dirs = listed.iter().filter(|entry| entry.is_dir);
+    let mut entries: Vec<Entry> = dirs.filter_map(|entry| Entry::parse(root, &entry.name)).collect();
+    entries.sort_by(|a, b| (a.sequence, &a.dir).cmp(&(b.sequence, &b.dir)));
+    Ok(entries)
+}
+
+/// An operator may remove set-aside files at any moment.
+fn unless_removed<T: Default>(result: io::Result<T>) -> io::Result<T> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(T::default()),
+        result => result,
+    }
+}

@@ -1,0 +1,75 @@
+//! Deleting set-aside records: those that are obsolete, then the oldest files until the rest is within its limits.
+
+use std::path::{Path, PathBuf};
+
+use super::{DIR, Entry, entries, unless_removed};
+use crate::disk::Disk;
+use crate::error::{Context, DiskError};
+
+/// How much may be set aside in one log directory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Limits {
+    /// `hanzo.set.aside.max.bytes`.
+    pub bytes_max: u64,
+    /// `hanzo.disk.reserve.bytes`.
+    pub disk_reserve_bytes: u64,
+}
+
+/// The result of [`prune`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Pruned {
+    /// Size of what is still set aside.
+    pub kept_bytes: u64,
+    /// Size of what was deleted to stay within the limits.
+    pub evicted_bytes: u64,
+}
+
+/// Applies the limits to one log directory.
+pub fn prune(
+    disk: &dyn Disk,
+    log_dir: &Path,
+    limits: Limits,
+    is_obsolete: impl Fn(&Entry) -> bool,
+) -> Result<Pruned, DiskError> {
+    let remove_entry = |entry: &Entry| unless_removed(disk.remove_dir_all(&entry.dir)).context("remove", &entry.dir);
+    let mut kept = Vec::new();
+    for entry in entries(disk, &log_dir.join(DIR))? {
+        if is_obsolete(&entry) {
+            remove_entry(&entry)?;
+        } else {
+            kept.push((files(disk, &entry.dir)?, entry));
+        }
+    }
+    let bytes: u64 = kept.iter().flat_map(|(files, _)| files).map(|(_, bytes)| bytes).sum();
+    if bytes == 0 {
+        return Ok(Pruned::default());
+    }
+    // A log directory is full unless more than the reserve is free.
+    let free_min = limits.disk_reserve_bytes.saturating_add(1);
+    let lacking = disk.free_bytes(log_dir).map_or(0, |free| free_min.saturating_sub(free));
+    let excess = bytes.saturating_sub(limits.bytes_max).max(lacking);
+    let mut evicted_bytes = 0;
+    'evict: for (files, entry) in kept.iter().filter(|(files, _)| !files.is_empty()) {
+        for (path, bytes) in files {
+            if evicted_bytes >= excess {
+                break 'evict;
+            }
+            unless_removed(disk.remove(path)).context("remove", path)?;
+            evicted_bytes += bytes;
+        }
+        remove_entry(entry)?;
+    }
+    Ok(Pruned { kept_bytes: bytes - evicted_bytes, evicted_bytes })
+}
+
+/// The files of an entry and their sizes, lowest offset first.
+fn files(disk: &dyn Disk, dir: &Path) -> Result<Vec<(PathBuf, u64)>, DiskError> {
+    let mut files = Vec::new();
+    for file in unless_removed(disk.list(dir)).context("list", dir)?.into_iter().filter(|file| !file.is_dir) {
+        let path = dir.join(file.name);
+        let bytes = unless_removed(disk.file_len(&path)).context("measure", &path)?;
+        files.push((path, bytes));
+    }
+    files.sort();
+    Ok(files)
+}

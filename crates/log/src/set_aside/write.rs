@@ -1,0 +1,129 @@
+//! Setting records aside. They are durable in their new place before the log deletes anything.
+
+use std::io;
+use std::path::Path;
+
+use stream_types::{Offset, Uuid};
+
+use super::{DIR, SetAside, SetAsideReason, entries, unless_removed};
+use crate::disk::{Disk, DiskFile, read_exact};
+use crate::error::{Context, DiskError, LogError};
+use crate::name;
+use crate::scan::WALK_CHUNK_BYTES;
+
+/// Leaves room for the rest of a directory's name.
+const TOPIC_BYTES_MAX: usize = 160;
+
+/// Fills one entry with records of the log in `dir`.
+pub(crate) struct SetAsideWriter<'a> {
+    disk: &'a dyn Disk,
+    dir: &'a Path,
+    report: SetAside,
+}
+
+/// Sets all segments of a log aside that cannot be opened.
+pub fn damaged_log(disk: &dyn Disk, dir: &Path, topic_id: Uuid) -> Result<Option<SetAside>, LogError> {
+    let listed = unless_removed(disk.list(dir)).context("list", dir)?;
+    let parsed = listed.iter().filter_map(|entry| name::parse(&entry.name));
+    let mut segments: Vec<Offset> =
+        parsed.filter(|(_, suffix)| *suffix == name::LOG).map(|(offset, _)| offset).collect();
+    segments.sort();
+    let Some(first) = segments.first() else { return Ok(None) };
+    let mut writer = SetAsideWriter::new(disk, dir, topic_id, SetAsideReason::Damaged, *first)?;
+    for base_offset in segments.into_iter().rev() {
+        writer.move_segment(base_offset)?;
+    }
+    Ok(writer.finish())
+}
+
+impl<'a> SetAsideWriter<'a> {
+    pub(crate) fn new(
+        disk: &'a dyn Disk,
+        dir: &'a Path,
+        topic_id: Uuid,
+        reason: SetAsideReason,
+        offset: Offset,
+    ) -> Result<Self, DiskError> {
+        let root = dir.with_file_name(DIR);
+        let sequence = entries(disk, &root)?.last().map_or(1, |last| last.sequence.saturating_add(1));
+        let name = dir.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        let (topic, partition) = name.rsplit_once('-').unwrap_or((name, "0"));
+        let topic = topic.get(..TOPIC_BYTES_MAX).unwrap_or(topic);
+        let entry = root.join(format!("{topic}-{partition}.{topic_id}.{sequence}.{}", reason.name()));
+        Ok(SetAsideWriter { disk, dir, report: SetAside { reason, offset, dir: entry, bytes: 0, dropped_bytes: 0 } })
+    }
+
+    /// Moves a segment's `.log` file, unless it is empty or missing.
+    pub(crate) fn move_segment(&mut self, base_offset: Offset) -> Result<(), DiskError> {
+        let (disk, from) = (self.disk, name::path(self.dir, base_offset, name::LOG));
+        let bytes = unless_removed(disk.file_len(&from)).context("measure", &from)?;
+        self.store(base_offset, bytes, |to| {
+            disk.open(&from)?.sync_data()?;
+            disk.rename(&from, to)
+        })
+    }
+
+    /// Copies `file` from `position` on, if `reserve_bytes` stay free.
+    pub(crate) fn copy_tail(
+        &mut self,
+        file: &dyn DiskFile,
+        position: u64,
+        reserve_bytes: u64,
+    ) -> Result<(), DiskError> {
+        let (disk, dir) = (self.disk, self.dir);
+        let bytes = file.len().context("measure a segment in", dir)?.saturating_sub(position);
+        self.store(self.report.offset, bytes, |to| {
+            let target = disk.create(to)?;
+            let mut buffer = Vec::new();
+            for done in (0..bytes).step_by(WALK_CHUNK_BYTES) {
+                // Checked for every chunk, because other logs write too.
+                if disk.free_bytes(dir).is_some_and(|free| free.saturating_sub(reserve_bytes) < bytes - done) {
+                    return Err(io::ErrorKind::StorageFull.into());
+                }
+                buffer.resize((bytes - done).min(WALK_CHUNK_BYTES as u64) as usize, 0);
+                read_exact(file, &mut buffer, position + done)?;
+                target.write_at(&buffer, done)?;
+            }
+            target.sync_data()
+        })
+    }
+
+    /// What was set aside, if anything.
+    pub(crate) fn finish(self) -> Option<SetAside> {
+        (self.report.bytes + self.report.dropped_bytes > 0).then_some(self.report)
+    }
+
+    /// Has `write` create the entry's file for `offset`. A full disk must not keep the replica from following, so that is only reported.
+    fn store(&mut self, offset: Offset, bytes: u64, write: impl Fn(&Path) -> io::Result<()>) -> Result<(), DiskError> {
+        if bytes == 0 {
+            return Ok(());
+        }
+        let to = name::path(&self.report.dir, offset, name::LOG);
+        let attempt = || self.create_entry().and_then(|()| write(&to));
+        let written = match attempt() {
+            // The entry was pruned while it was empty.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => attempt(),
+            result => result,
+        };
+        match written {
+            Ok(()) => {
+                self.report.bytes += bytes;
+                unless_removed(self.disk.sync_dir(&self.report.dir)).context("sync", &self.report.dir)
+            }
+            Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
+                self.report.dropped_bytes += bytes;
+                unless_removed(self.disk.remove(&to)).context("remove", &to)
+            }
+            Err(error) => Err(error).context("set records aside in", &to),
+        }
+    }
+
+    fn create_entry(&self) -> io::Result<()> {
+        self.disk.create_dir(&self.report.dir)?;
+        if self.report.bytes > 0 {
+            return Ok(());
+        }
+        // A rename is durable only between directories whose own entries are.
+        self.report.dir.ancestors().skip(1).take(2).chain([self.dir]).try_for_each(|dir| self.disk.sync_dir(dir))
+    }
+}
