@@ -47,9 +47,9 @@ spec:
           resources:
             requests: {memory: 1Gi, cpu: 500m}
             limits: {memory: 2Gi, cpu: 1000m}
-          # A start after kill -9 reads what was not synced: there is time for that, and none lost otherwise.
+          # Not /readyz: a broker may copy its partitions for hours before it is ready, and must not be killed meanwhile.
           startupProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /healthz, port: http}
             periodSeconds: 1
             failureThreshold: 300
           livenessProbe:

@@ -99,7 +99,7 @@ spec:
               cpu: 100m
               memory: 256Mi
           startupProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /healthz, port: http}
             periodSeconds: 1
             failureThreshold: 300
           livenessProbe:

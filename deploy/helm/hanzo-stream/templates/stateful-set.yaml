@@ -71,7 +71,7 @@ spec:
             {{- end }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           startupProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /healthz, port: http}
             periodSeconds: 1
             failureThreshold: 300
           livenessProbe:
