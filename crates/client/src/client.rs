@@ -261,7 +261,7 @@ impl Client {
         Err(first_error.unwrap_or(ClientError::InvalidAddress { address: String::new() }))
     }
 
-    async fn connection_to(&self, address: &str, wait: Duration) -> Result<Arc<Connection>, ClientError> {
+    pub(crate) async fn connection_to(&self, address: &str, wait: Duration) -> Result<Arc<Connection>, ClientError> {
         if let Some(open) = self.open_connection(address) {
             return Ok(open);
         }

@@ -84,6 +84,7 @@ impl HttpAccess {
             tls,
             frame_bytes_max: 0,
             is_controller: false,
+            is_inter_broker: false,
         });
         let checks = || Semaphore::new(CHECKS_MAX);
         HttpAccess { listener, metrics_checks: checks(), health_checks: checks() }

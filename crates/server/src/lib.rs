@@ -21,6 +21,7 @@ pub fn load_config(arguments: &Arguments) -> Result<Loaded, ConfigError> {
 }
 
 mod audit;
+mod audit_records;
 mod bearer_keys;
 mod broker;
 mod broker_links;

@@ -103,7 +103,7 @@ pub(crate) async fn deliver(
 
 async fn create(broker: &Broker, topic: &str) -> Result<(), ErrorCode> {
     let configs = vec![("retention.ms".to_owned(), Some(dead_letter_retention_ms(topic).to_string()))];
-    let new = NewTopic { configs, ..NewTopic::new(topic, 1, -1) };
+    let new = NewTopic { configs, partition_count: 1, ..broker.default_topic(topic) };
     let command = Command::CreateTopics(CreateTopics { topics: vec![new], validate_only: false });
     if let Reply::CreateTopics(reply) = broker.controller.submit(command).await? {
         for (_, outcome) in reply.topics {

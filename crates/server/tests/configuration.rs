@@ -128,7 +128,6 @@ fn the_environments_of_the_documents_come_to_what_they_say() {
             "log.dirs=./data # inferred from no log.dirs being given",
             "log.retention.hours=168 # environment variable KAFKA_CFG_LOG_RETENTION_HOURS",
             "node.id=0 # environment variable KAFKA_CFG_NODE_ID",
-            "offsets.topic.replication.factor=1 # inferred from this node being the whole cluster",
             "process.roles=broker,controller # environment variable KAFKA_CFG_PROCESS_ROLES",
         ],
     );
@@ -140,7 +139,6 @@ fn the_environments_of_the_documents_come_to_what_they_say() {
         "listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9094 # inferred from its being left out",
         "log.dirs=./data # inferred from no log.dirs being given",
         "node.id=1 # inferred from the default of a single node",
-        "offsets.topic.replication.factor=1 # inferred from this node being the whole cluster",
         "process.roles=broker,controller # inferred from its being left out",
     ];
     check(GATEWAY, &[], &nothing_given);

@@ -32,6 +32,30 @@ spec:
             summary: "{{ $value }} partitions led by {{ $labels.instance }} have fewer in-sync replicas than replicas"
             action: "`hanzo-stream topics describe` shows the ISR: the broker that is missing everywhere is down, slow or out of disk. Do not restart another one before it is back."
 
+        - alert: KafkaUnderMinIsrPartitions
+          expr: kafka_under_min_isr_partitions > 0
+          for: 1m
+          labels: {severity: critical}
+          annotations:
+            summary: "{{ $value }} partitions led by {{ $labels.instance }} refuse acks=all"
+            action: "`hanzo-stream cluster status` names the brokers that are not in sync. Bring them back, and stop no other broker."
+
+        - alert: KafkaFencedBrokers
+          expr: max by (job, namespace) (kafka_fenced_brokers) > 0
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $value }} brokers are fenced"
+            action: "`hanzo-stream cluster status` names them. One that runs cannot reach the active controller or its disk: read its log. Unregister one that is gone for good with `hanzo-stream cluster brokers --forget ID`."
+
+        - alert: KafkaStuckCoordinator
+          expr: hanzo_stuck_coordinators > 0
+          for: 2m
+          labels: {severity: critical}
+          annotations:
+            summary: "{{ $labels.instance }} does not serve the groups of {{ $value }} partitions of __consumer_offsets"
+            action: "`hanzo-stream cluster status` names the partitions. Loading waits while one is under min ISR: bring its replicas back. Otherwise the broker's log says what it cannot read."
+
         - alert: KafkaOfflinePartitions
           expr: max by (job, namespace) (kafka_offline_partitions) > 0
           for: 1m

@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use stream_client::{Finding, Partition, Topic};
 
 use super::partitions;
-use super::problems::{Explains, OFFLINE_PARTITION, Problem};
+use super::problems::{BROKER_DOWN, Explains, OFFLINE_PARTITION, Problem};
 use crate::moving::{Moving, is_under_replicated};
 use crate::output::list;
 
 /// Partitions that a line names; JSON has all.
 const NAMED_MAX: usize = 3;
+/// A broker that reports this has had itself fenced for it.
+const HUNG_LOG_DIRECTORY: &str = "hung-log-directory";
 
 /// The worst that holds for a partition, the most severe first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -67,6 +69,11 @@ pub(super) fn add_findings(problems: &mut Vec<Problem>, findings: Vec<(i32, Find
                 Some(down) => down.partitions.extend(finding.partitions),
                 None => links.push((broker, finding)),
             }
+        } else if finding.kind == HUNG_LOG_DIRECTORY
+            && let Some(fenced) =
+                problems.iter_mut().find(|one| one.kind == BROKER_DOWN && one.explains == Explains::Broker(broker))
+        {
+            (fenced.kind, fenced.name, fenced.message) = (finding.kind, finding.name, finding.message);
         } else if finding.is_problem {
             merge(problems, finding);
         } else {

@@ -62,6 +62,8 @@ impl Problem {
 
 /// The kind of a partition without a leader.
 pub(super) const OFFLINE_PARTITION: &str = "offline-partition";
+/// The kind of a fenced broker.
+pub(super) const BROKER_DOWN: &str = "broker-down";
 
 /// How long a voter may say nothing to the leader of the quorum, which it hears many times a second.
 const SILENCE_MAX_MS: i64 = 10_000;
@@ -75,7 +77,7 @@ pub(super) fn of_nodes(
 ) -> Vec<Problem> {
     let down = |id: &i32| {
         let message = format!("broker {id} is down, or cannot be reached by the others: the controller has fenced it");
-        Problem { explains: Explains::Broker(*id), ..Problem::new("broker-down", id.to_string(), message) }
+        Problem { explains: Explains::Broker(*id), ..Problem::new(BROKER_DOWN, id.to_string(), message) }
     };
     // First, because nobody else repairs anything then.
     let mut problems: Vec<Problem> = leaderless(quorum).into_iter().collect();
@@ -221,6 +223,7 @@ mod tests {
             controller_id: -1,
             brokers: vec![broker(1), broker(2)],
             fenced: vec![3],
+            fenced_brokers: vec![broker(3)],
         };
         let unreached = BTreeMap::from([(2, "connection refused".to_owned())]);
         let problems = of_nodes(&cluster, &[], &unreached, &Ok(quorum));

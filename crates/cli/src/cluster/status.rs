@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value, json};
-use stream_client::{Client, ClientError, DescribedCluster, Finding, Topic, wall_millis};
+use stream_client::{Broker, Client, ClientError, DescribedCluster, Finding, Topic, wall_millis};
 use stream_types::ErrorCode;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -117,16 +117,17 @@ async fn look(client: &Client) -> Result<Status, CliError> {
         reported: Reported::default(),
         unseen: Vec::new(),
     };
-    let (quorum, brokers) = tokio::join!(
+    let (quorum, brokers, of_fenced) = tokio::join!(
         timeout_at(deadline, super::quorum::look(client, patience)),
         look_at_brokers(client, &status.cluster, patience),
+        problems_of_fenced(client, &status.cluster, patience / 2),
     );
     // Not every broker tells of its quorum; the rest is worth showing.
     let quorum = quorum.unwrap_or_else(|_| Err(silent()));
     status.quorum_leader = quorum.as_ref().ok().map(|quorum| quorum.leader_id).filter(|leader| *leader >= 0);
     status.problems = of_nodes(&status.cluster, &status.topics, &brokers.unreached, &quorum);
     status.problems.extend(brokers.problems);
-    status.reported = add_findings(&mut status.problems, brokers.findings);
+    status.reported = add_findings(&mut status.problems, [brokers.findings, of_fenced].concat());
     status.unseen = brokers.unseen;
     if let Err(error) = quorum
         && error.is_unreachable()
@@ -164,14 +165,15 @@ struct Brokers {
 /// Asks all brokers at the same time.
 async fn look_at_brokers(client: &Client, cluster: &DescribedCluster, patience: Duration) -> Brokers {
     let mut questions = JoinSet::new();
-    for id in cluster.brokers.iter().map(|broker| broker.id) {
+    for broker in &cluster.brokers {
+        let (id, broker) = (broker.id, broker.clone());
         // One client dials one address after the other.
         let client = client.within(patience);
         questions.spawn(async move {
             // Each of its two requests may take so long.
             let dirs = timeout(patience.mul_f32(1.5), of_log_dirs(&client, id)).await;
             let findings = match &dirs {
-                Ok(Ok(dirs)) if dirs.is_hanzo != Some(false) => findings(&client, id, patience).await,
+                Ok(Ok(dirs)) if dirs.is_hanzo != Some(false) => findings(&client, &broker, patience).await,
                 _ => Ok(Vec::new()),
             };
             (id, dirs, findings)
@@ -201,8 +203,26 @@ async fn look_at_brokers(client: &Client, cluster: &DescribedCluster, patience: 
     brokers
 }
 
+/// A fenced broker that still runs may know why it is fenced. Most do not respond.
+async fn problems_of_fenced(client: &Client, cluster: &DescribedCluster, wait: Duration) -> Vec<(i32, Finding)> {
+    let mut requests = JoinSet::new();
+    for broker in &cluster.fenced_brokers {
+        let (client, broker) = (client.within(wait), broker.clone());
+        requests.spawn(async move { (broker.id, timeout(wait, client.findings(&broker, Duration::ZERO)).await) });
+    }
+    let mut problems = Vec::new();
+    for (id, response) in requests.join_all().await {
+        let findings = response.ok().and_then(Result::ok).unwrap_or_default().into_iter();
+        // It leads nothing, whatever its metadata says.
+        let current = findings.filter(|finding| finding.is_problem && finding.kind != Finding::UNDER_MIN_ISR);
+        problems.extend(current.map(|finding| (id, finding)));
+    }
+    problems.sort_by_key(|(id, _)| *id);
+    problems
+}
+
 /// The findings of a broker that has just described its log directories, which needs the same permission. An older release has none.
-async fn findings(client: &Client, broker: i32, patience: Duration) -> Result<Vec<Finding>, ClientError> {
+async fn findings(client: &Client, broker: &Broker, patience: Duration) -> Result<Vec<Finding>, ClientError> {
     client.findings(broker, patience * 2 / 3).await.or_else(|error| {
         let is_unsupported = matches!(error, ClientError::Disconnected { .. })
             || matches!(error.code(), Some(ErrorCode::InvalidRequest | ErrorCode::ClusterAuthorizationFailed));

@@ -8,9 +8,10 @@ use stream_types::ErrorCode;
 use stream_wire::api_versions::ApiVersionsRequest;
 use stream_wire::node_message::NodeMessageRequest;
 
-use crate::client::{Client, Target};
+use crate::client::Client;
 use crate::connection::Connection;
 use crate::error::ClientError;
+use crate::metadata::Broker;
 
 /// The first ApiVersions in which a client names the node that it means (KIP-1242).
 const IDENTITY_VERSION: i16 = 5;
@@ -80,18 +81,18 @@ impl Finding {
 }
 
 impl Client {
-    /// The findings of one broker, which tries for `probe_wait` to connect to the others.
+    /// The findings of one broker, which tries for `probe_wait` to connect to the others, and not at all if that is zero.
     ///
     /// # Errors
     /// When it cannot be reached or refuses. Older releases refuse with INVALID_REQUEST or CLUSTER_AUTHORIZATION_FAILED, and Apache Kafka
     /// closes the connection.
-    pub async fn findings(&self, broker: i32, probe_wait: Duration) -> Result<Vec<Finding>, ClientError> {
-        let connection = self.connection(Target::Node(broker), self.config().timeout).await?;
+    pub async fn findings(&self, broker: &Broker, probe_wait: Duration) -> Result<Vec<Finding>, ClientError> {
+        let connection = self.connection_to(&broker.address(), self.config().timeout).await?;
         let content = Bytes::from(probe_wait.as_millis().to_string());
         let content =
             connection.node_message(-1, Finding::MESSAGE_KIND, content, self.config().request_timeout).await?;
         Finding::decode_all(&content).ok_or_else(|| ClientError::Refused {
-            what: format!("broker {broker}"),
+            what: format!("broker {}", broker.id),
             code: ErrorCode::CorruptMessage.code(),
             message: Some("its health report is malformed".to_owned()),
         })

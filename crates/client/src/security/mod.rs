@@ -11,6 +11,8 @@ pub(crate) mod tls_error;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use stream_security::{CertificateFacts, certificate_facts};
+
 pub use keys::TLS_KEYS;
 pub use link::Link;
 pub(crate) use sasl::Sasl;
@@ -80,6 +82,23 @@ impl Security {
     pub fn with_unconfirmed_max(mut self, wait: Duration) -> Security {
         self.unconfirmed_max = Some(wait);
         self
+    }
+
+    /// The certificate that is presented to servers, if there is one.
+    pub fn certificate(&self) -> Option<CertificateFacts> {
+        certificate_facts(&self.tls.as_ref()?.certificate()?)
+    }
+
+    /// New connections of this value and of all its clones use the key store and trust store of `renewed`.
+    pub fn renew_tls(&self, renewed: &Security) {
+        if let (Some(tls), Some(renewed)) = (&self.tls, &renewed.tls) {
+            tls.replace(renewed);
+        }
+    }
+
+    /// Fails every connection with `reason`.
+    pub fn unusable(reason: String) -> Security {
+        Security::by(Link::new(move |_| Err(std::io::Error::other(reason.clone()))))
     }
 
     /// Connects by `link`, and so needs neither TLS nor SASL.

@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, ring};
@@ -33,10 +34,17 @@ const MACHINES_ROOTS: &[&str] = &[
     "/etc/ssl/cert.pem",
 ];
 
-/// TLS of a client.
+/// TLS of a client. Clones share it, so that a renewed certificate reaches all of them.
 #[derive(Clone)]
 pub(crate) struct Tls {
+    current: Arc<Mutex<Stores>>,
+}
+
+#[derive(Clone)]
+struct Stores {
     config: Arc<rustls::ClientConfig>,
+    /// The client's own.
+    certificate: Option<CertificateDer<'static>>,
 }
 
 impl fmt::Debug for Tls {
@@ -69,13 +77,24 @@ impl Tls {
             .map_err(|error| SecurityError::new(CIPHERS, error.to_string()))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
-        let config = match key_material(keys)? {
+        let material = key_material(keys)?;
+        let certificate = material.as_ref().and_then(|(_, material)| material.chain.first().cloned());
+        let config = match material {
             Some((key, material)) => builder
                 .with_client_auth_cert(material.chain, material.key)
                 .map_err(|error| SecurityError::new(key, format!("key and certificate do not fit: {error}")))?,
             None => builder.with_no_client_auth(),
         };
-        Ok(Tls { config: Arc::new(config) })
+        Ok(Tls { current: Arc::new(Mutex::new(Stores { config: Arc::new(config), certificate })) })
+    }
+
+    pub(super) fn certificate(&self) -> Option<CertificateDer<'static>> {
+        self.current.lock().certificate.clone()
+    }
+
+    pub(super) fn replace(&self, renewed: &Tls) {
+        let stores = renewed.current.lock().clone();
+        *self.current.lock() = stores;
     }
 
     /// Reads `ssl.*`, whatever the protocol of the brokers is; without any, whom this machine trusts is trusted.
@@ -97,7 +116,7 @@ impl Tls {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let invalid = |_| ClientError::InvalidAddress { address: address.to_owned() };
         let name = ServerName::try_from(host.to_owned()).map_err(invalid)?;
-        let connector = TlsConnector::from(Arc::clone(&self.config));
+        let connector = TlsConnector::from(Arc::clone(&self.current.lock().config));
         connector.connect(name, stream).await.map_err(|error| tls_error::explain(address, &error, plain))
     }
 }

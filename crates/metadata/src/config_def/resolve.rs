@@ -63,6 +63,11 @@ impl StaticConfig {
     pub fn effective_number(&self, image: &MetadataImage, key: &str) -> Option<i64> {
         whole_number(&self.effective(image, key)?)
     }
+
+    /// As [`StaticConfig::effective_number`], but none where only the default applies.
+    pub fn configured_number(&self, image: &MetadataImage, key: &str) -> Option<i64> {
+        whole_number(layers(image, self, key, OWN).find(|found| found.source != ConfigSource::Default)?.value)
+    }
 }
 
 /// A value found under a broker key.

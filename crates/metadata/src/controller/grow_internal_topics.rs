@@ -1,19 +1,92 @@
-//! Kafka's own topics that were made on a single broker get more replicas when the cluster has grown.
+//! Internal topics are created with no more replicas than there are brokers, and get the others when brokers join.
+//!
+//! A partition with one replica grows whenever it can. One with several grows only when a broker joins for the first time or the topic is
+//! new, so that an operator can lower the replication factor.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use stream_types::{NodeId, TopicPartition};
+use stream_types::{NodeId, TopicPartition, Uuid};
 
 use super::alter_partition_reassignments::PartitionReassignment;
 use super::{Controller, Decision};
-use crate::image::{BrokerRegistration, PartitionImage, SCHEMAS_TOPIC, TopicImage};
+use crate::features::is_recovery_enabled;
+use crate::image::{BrokerRegistration, MetadataImage, PartitionImage, SCHEMAS_TOPIC, TopicImage};
+
+/// How many replicas `_schemas` has where there are enough brokers.
+pub const SCHEMAS_REPLICATION_FACTOR: usize = 3;
 
 /// How many replicas the cluster's own topics are to have.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct GrowInternalTopics {
     /// `offsets.topic.replication.factor`; fewer while there are fewer brokers.
     pub replication_factor: usize,
+    /// Whether partitions grow that have several replicas already. An older controller ignores it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub includes_replicated: bool,
+}
+
+impl GrowInternalTopics {
+    fn target(&self, topic: &TopicImage, broker_count: usize) -> usize {
+        broker_count.min(if topic.is_internal() { self.replication_factor } else { SCHEMAS_REPLICATION_FACTOR })
+    }
+
+    /// A reassignment that only adds replicas is extended: the next broker may join before it ends.
+    fn applies_to(&self, partition: &PartitionImage, target: usize) -> bool {
+        let count = partition.replicas.len();
+        count < target && partition.removing_replicas.is_empty() && (count == 1 || self.includes_replicated)
+    }
+}
+
+/// Decides for one broker when to send [`GrowInternalTopics`].
+#[derive(Debug)]
+pub struct InternalTopicGrowth {
+    command: GrowInternalTopics,
+    seen_brokers: BTreeSet<NodeId>,
+    seen_topics: BTreeSet<Uuid>,
+}
+
+impl InternalTopicGrowth {
+    /// Begins with the image at the broker's start. `joining` is the broker itself, if this is its first start.
+    pub fn new(replication_factor: usize, image: &MetadataImage, joining: Option<NodeId>) -> InternalTopicGrowth {
+        InternalTopicGrowth {
+            command: GrowInternalTopics { replication_factor, includes_replicated: false },
+            seen_brokers: image.brokers().map(|broker| broker.id).filter(|id| Some(*id) != joining).collect(),
+            seen_topics: own_topics(image).map(|topic| topic.id).collect(),
+        }
+    }
+
+    /// The command that is due. It is repeated until [`InternalTopicGrowth::completed`].
+    pub fn poll(&mut self, image: &MetadataImage) -> Option<GrowInternalTopics> {
+        let active = || image.brokers().filter(|broker| broker.is_active());
+        for broker in active() {
+            self.command.includes_replicated |= self.seen_brokers.insert(broker.id);
+        }
+        for topic in own_topics(image) {
+            self.command.includes_replicated |= self.seen_topics.insert(topic.id);
+        }
+        let can_grow = |broker_count: usize| {
+            own_topics(image).any(|topic| {
+                let target = self.command.target(topic, broker_count);
+                topic.partitions.values().any(|partition| self.command.applies_to(partition, target))
+            })
+        };
+        if can_grow(active().count()) {
+            return Some(self.command.clone());
+        }
+        // Otherwise a fenced broker is awaited.
+        if !can_grow(image.brokers().count()) {
+            self.command.includes_replicated = false;
+        }
+        None
+    }
+
+    /// The controller has carried out the command on an image at least as new as `image`.
+    pub fn completed(&mut self, image: &MetadataImage) {
+        // Work may be left for a fenced broker, or by a controller of an older release.
+        self.command.includes_replicated =
+            image.brokers().any(|broker| !broker.is_active()) || !is_recovery_enabled(image);
+    }
 }
 
 /// What brokers have of a topic already.
@@ -30,23 +103,24 @@ impl Load {
     }
 }
 
-fn is_own(topic: &TopicImage) -> bool {
-    topic.is_internal() || &*topic.name == SCHEMAS_TOPIC
+fn own_topics(image: &MetadataImage) -> impl Iterator<Item = &TopicImage> {
+    let candidates = image.topics().iter_from("_").take_while(|topic| topic.name.starts_with('_'));
+    candidates.map(|topic| &**topic).filter(|topic| topic.is_internal() || &*topic.name == SCHEMAS_TOPIC)
 }
 
 impl Controller {
-    /// Gives partitions of internal topics that are on one broker alone further replicas; how many. Whoever chose another number of
-    /// replicas keeps it.
+    /// Adds replicas to partitions of internal topics that have too few; returns to how many.
     pub fn grow_internal_topics(&self, command: &GrowInternalTopics) -> Decision<usize> {
         let brokers: Vec<&BrokerRegistration> =
             self.image.brokers().map(|broker| &**broker).filter(|broker| broker.is_active()).collect();
-        let count = command.replication_factor.min(brokers.len());
         let mut records = Vec::new();
-        for topic in self.image.topics().iter().filter(|topic| is_own(topic) && count > 1) {
+        for topic in own_topics(&self.image) {
+            let count = command.target(topic, brokers.len());
             let mut load = Load::default();
-            let (alone, others): (Vec<_>, Vec<_>) = topic.partitions.iter().partition(|(_, one)| is_alone(one));
+            let (short, others): (Vec<_>, Vec<_>) =
+                topic.partitions.iter().partition(|(_, one)| command.applies_to(one, count));
             others.iter().for_each(|(_, partition)| load.add(&partition.replicas));
-            for (index, partition) in alone {
+            for (index, partition) in short {
                 let replicas = more_replicas(partition, &brokers, count, &load);
                 load.add(&replicas);
                 let wanted = PartitionReassignment {
@@ -60,15 +134,6 @@ impl Controller {
         let grown = records.len();
         Decision { records, reply: grown }
     }
-}
-
-/// Whether internal topics of an image may need [`GrowInternalTopics`].
-pub fn has_lonely_partitions(topic: &TopicImage) -> bool {
-    topic.is_internal() && topic.partitions.values().any(|partition| is_alone(partition))
-}
-
-fn is_alone(partition: &PartitionImage) -> bool {
-    partition.replicas.len() == 1 && !partition.is_reassigning()
 }
 
 /// The partition's replica and those brokers that have least of the topic, first on other racks. Who is preferred least often leads.

@@ -65,7 +65,7 @@ pub use delegation_tokens::{CreateDelegationToken, DelegationTokenReply, ExpireD
 pub use delete_acls::{DeleteAcls, DeleteAclsReply};
 pub use delete_topics::{DeleteTopics, DeleteTopicsReply, DeletedTopic, TopicSelector};
 pub use elect_leaders::{ElectLeaders, ElectLeadersReply, ElectionType, PartitionElection};
-pub use grow_internal_topics::{GrowInternalTopics, has_lonely_partitions};
+pub use grow_internal_topics::{GrowInternalTopics, InternalTopicGrowth, SCHEMAS_REPLICATION_FACTOR};
 pub use offline_log_dirs::OfflineLogDirs;
 pub use register_broker::{BrokerReply, FenceBroker, RegisterBroker, ShutDownBroker, UnfenceBroker, UnregisterBroker};
 pub use report_logs::{LogReport, ReportLogs};

@@ -4,6 +4,7 @@ mod authorization;
 mod change;
 mod give_up;
 mod names;
+mod new_topic;
 mod producer_ids;
 
 use std::sync::Arc;

@@ -1,9 +1,11 @@
 //! How this node works with the others of its cluster: times and sizes of replication, and how it logs in at their listeners.
 
 use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
 use std::time::Duration;
 
-use stream_client::{Security, TLS_KEYS};
+use stream_client::{Security, SecurityError, TLS_KEYS};
 use stream_metadata::SecurityProtocol;
 
 use super::error::ConfigError;
@@ -37,6 +39,40 @@ pub struct ClusterSettings {
     pub broker_security: Security,
     /// How it logs in at their controllers' listener.
     pub controller_security: Security,
+    /// Those of the two that use TLS.
+    pub outgoing_tls: Vec<OutgoingTls>,
+}
+
+/// What is needed to reload the stores of connections to one listener of the other nodes.
+#[derive(Clone)]
+pub struct OutgoingTls {
+    pub(crate) listener: String,
+    pub(crate) security: Security,
+    /// `ssl.allow.dn.changes`
+    pub(crate) may_change_name: bool,
+    /// `ssl.allow.san.changes`
+    pub(crate) may_lose_names: bool,
+    /// They hold passwords.
+    properties: BTreeMap<String, String>,
+}
+
+impl OutgoingTls {
+    /// The stores that are files.
+    pub(crate) fn files(&self) -> Vec<PathBuf> {
+        let keys = ["ssl.keystore.location", "ssl.truststore.location"];
+        keys.iter().filter_map(|key| self.properties.get(*key)).map(PathBuf::from).collect()
+    }
+
+    /// Reads the stores again.
+    pub(crate) fn reopen(&self) -> Result<Security, SecurityError> {
+        Security::from_properties(&self.properties)
+    }
+}
+
+impl fmt::Debug for OutgoingTls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OutgoingTls").field("listener", &self.listener).finish_non_exhaustive()
+    }
 }
 
 /// Two of them are the same where all that is written is: security is made of other keys.
@@ -59,10 +95,10 @@ impl PartialEq for ClusterSettings {
     }
 }
 
-/// Reads the keys. `is_alone`: there is nobody to log in at, and what that would need may be missing.
+/// Reads the keys. `may_be_alone`: this is the only voter, so missing credentials are an error only once it connects to another node.
 pub(super) fn resolve(
     settings: &Settings,
-    is_alone: bool,
+    may_be_alone: bool,
     broker_listener: Option<&Listener>,
     controller_listener: Option<&Listener>,
 ) -> Result<ClusterSettings, ConfigError> {
@@ -72,9 +108,14 @@ pub(super) fn resolve(
     };
     let rebalances = reader.bool("auto.leader.rebalance.enable")?;
     let interval = u64::try_from(reader.long("leader.imbalance.check.interval.seconds")?).unwrap_or(0);
-    let security = |listener: Option<&Listener>, mechanism| match listener.filter(|_| !is_alone) {
-        Some(listener) => Ok(login_at(settings, listener, mechanism)?.with_unconfirmed_max(UNCONFIRMED_MAX)),
-        None => Ok(Security::default()),
+    let mut outgoing_tls = Vec::new();
+    let mut security = |listener: Option<&Listener>, mechanism: &str| {
+        let Some(listener) = listener else { return Ok(Security::default()) };
+        match login_at(settings, listener, mechanism, &mut outgoing_tls) {
+            Ok(security) => Ok(security.with_unconfirmed_max(UNCONFIRMED_MAX)),
+            Err(error) if may_be_alone => Ok(Security::unusable(error.to_string())),
+            Err(error) => Err(error),
+        }
     };
     Ok(ClusterSettings {
         session_timeout: millis("broker.session.timeout.ms")?,
@@ -87,6 +128,7 @@ pub(super) fn resolve(
         response_bytes_max: reader.int("replica.fetch.response.max.bytes")?,
         broker_security: security(broker_listener, "sasl.mechanism.inter.broker.protocol")?,
         controller_security: security(controller_listener, "sasl.mechanism.controller.protocol")?,
+        outgoing_tls,
     })
 }
 
@@ -105,13 +147,19 @@ fn reads_closest(reader: Reader<'_>) -> Result<bool, ConfigError> {
 
 /// How a node connects to a listener that is like its own of the same name: with the same key store, and as the user whom the listener's
 /// login configuration names.
-fn login_at(settings: &Settings, listener: &Listener, mechanism_key: &str) -> Result<Security, ConfigError> {
+fn login_at(
+    settings: &Settings,
+    listener: &Listener,
+    mechanism_key: &str,
+    outgoing_tls: &mut Vec<OutgoingTls>,
+) -> Result<Security, ConfigError> {
     let prefix = format!("listener.name.{}.", listener.name.to_ascii_lowercase());
     let find = |key: &str| settings.text(&format!("{prefix}{key}")).or_else(|| settings.text(key));
     let mut properties = BTreeMap::new();
     let mut put = |key: &str, text: &str| drop(properties.insert(key.to_owned(), text.to_owned()));
     put("security.protocol", listener.protocol.name());
-    if matches!(listener.protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl) {
+    let is_tls = matches!(listener.protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl);
+    if is_tls {
         TLS_KEYS.iter().filter_map(|key| Some((key, find(key)?))).for_each(|(key, text)| put(key, text));
     }
     if listener.protocol.speaks_sasl() {
@@ -122,12 +170,23 @@ fn login_at(settings: &Settings, listener: &Listener, mechanism_key: &str) -> Re
             put("sasl.jaas.config", text);
         }
     }
-    Security::from_properties(&properties).map_err(|error| {
+    let security = Security::from_properties(&properties).map_err(|error| {
         let problem =
             format!("the other brokers' listener {} cannot be logged in at: {}", listener.name, error.problem);
         let key = format!("{prefix}{}", error.key);
         let given = settings.get(&key).map(|setting| (key.as_str(), setting));
         let (key, setting) = given.map_or((error.key.as_str(), settings.get(&error.key)), |(key, it)| (key, Some(it)));
         invalid(key, setting, problem)
-    })
+    })?;
+    if is_tls {
+        let is_true = |key: &str| find(key).is_some_and(|text| text.eq_ignore_ascii_case("true"));
+        outgoing_tls.push(OutgoingTls {
+            listener: listener.name.clone(),
+            security: security.clone(),
+            may_change_name: is_true("ssl.allow.dn.changes"),
+            may_lose_names: is_true("ssl.allow.san.changes"),
+            properties,
+        });
+    }
+    Ok(security)
 }

@@ -136,11 +136,6 @@ impl ServerConfig {
                            1@HOST:9094,2@HOST:9094,3@HOST:9094";
             return Err(reader.invalid(BOOTSTRAP, problem));
         }
-        if !self.is_sole_voter() && self.audit_topic.is_some() {
-            let problem =
-                "clusters of several nodes have no topic for the audit trail yet, only the log; take the key away";
-            return Err(reader.invalid("hanzo.audit.topic", problem));
-        }
         Ok(())
     }
 
@@ -262,9 +257,9 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
     let connections_and_requests = network_settings(reader, &network.listeners)?;
     let all_listeners: Vec<_> = network.listeners.iter().chain(&network.controller_listeners).collect();
     let mut tls = ssl::resolve(&settings, &all_listeners)?;
-    let is_alone = network.quorum_voters.len() <= 1 && network.roles.controller;
+    let may_be_alone = network.quorum_voters.len() <= 1 && network.roles.controller;
     let for_brokers = network.listeners.iter().find(|listener| listener.name == network.inter_broker_listener_name);
-    let cluster = cluster::resolve(&settings, is_alone, for_brokers, network.controllers.as_ref())?;
+    let cluster = cluster::resolve(&settings, may_be_alone, for_brokers, network.controllers.as_ref())?;
     let (http_listener, http_tls) = http::resolve(&settings, &network.listeners, &tls)?.unzip();
     let (registry_listener, registry_tls) = registry::resolve(reader, &network.listeners)?.unzip();
     tls.extend([http_tls, registry_tls].into_iter().flatten().flatten());
@@ -307,7 +302,8 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         memory_bytes: reader.long("hanzo.memory.bytes")? as u64,
         set_aside_bytes_max: reader.long("hanzo.set.aside.max.bytes")? as u64,
         disk_reserve_bytes: reader.long("hanzo.disk.reserve.bytes")? as u64,
-        audit_topic: audit_topic(reader)?,
+        // A node that is only a controller has no credentials for the brokers: its events are in its log.
+        audit_topic: audit_topic(reader)?.filter(|_| network.roles.broker),
         metrics: MetricsSettings {
             partition_labels: reader.bool("hanzo.metrics.partition.labels")?,
             series_max: usize::try_from(reader.long("hanzo.metrics.max.series")?).unwrap_or(usize::MAX),

@@ -47,7 +47,7 @@ use stream_security::quota::QuotaWindow;
 use stream_types::NodeId;
 
 pub use classify::Warning;
-pub use cluster::ClusterSettings;
+pub use cluster::{ClusterSettings, OutgoingTls};
 pub use connections::{ConnectionLimits, ListenerLimits};
 pub(crate) use declared::acl_text;
 pub use declared::{DeclaredAccess, DeclaredUser};
@@ -133,7 +133,7 @@ pub struct TopicSettings {
 pub struct OffsetsSettings {
     /// `offsets.topic.num.partitions`
     pub num_partitions: i32,
-    /// `offsets.topic.replication.factor`; 1 where nobody gave it and the cluster is this node alone.
+    /// `offsets.topic.replication.factor`
     pub replication_factor: i16,
     /// `offsets.topic.segment.bytes`
     pub segment_bytes: i32,

@@ -67,9 +67,6 @@ pub(crate) fn infer(settings: &mut Settings) -> Result<(), ConfigError> {
             "this node being the whole cluster",
         );
     }
-    if voters.len() <= 1 {
-        settings.infer("offsets.topic.replication.factor", "1", "this node being the whole cluster");
-    }
     Ok(())
 }
 

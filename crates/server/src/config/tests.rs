@@ -56,7 +56,7 @@ fn nothing_at_all_is_a_cluster_of_one_on_loopback() {
     assert_eq!(texts(&config.controller_listeners), ["CONTROLLER://localhost:9094"]);
     assert_eq!(texts(&config.quorum_voters), ["1@localhost:9094"]);
     assert_eq!(config.log_dirs, [PathBuf::from("./data")]);
-    assert_eq!(config.offsets.replication_factor, 1);
+    assert_eq!(config.offsets.replication_factor, 3);
     assert_eq!(config.flush_policy, FlushPolicy::Auto);
     assert_eq!(config.memory_bytes, 2 << 30);
     assert!(config.is_sole_voter() && config.topics.auto_create);
@@ -375,7 +375,7 @@ fn the_sample_file_loads_without_a_word() {
         default.is_some_and(|default| config.static_config()[*key] != default)
     };
     let differing: Vec<_> = config.static_config().into_keys().filter(|key| differs(&key)).collect();
-    let expected = ["controller.quorum.voters", "listeners", "offsets.topic.replication.factor"];
+    let expected = ["controller.quorum.voters", "listeners"];
     assert_eq!(differing, expected);
 }
 
@@ -384,8 +384,7 @@ fn what_clusters_of_several_nodes_lack_is_refused() {
     let of_two = [("controller.quorum.voters", "1@a:9094,2@b:9094"), ("node.id", "1")];
     let with_trail = [of_two[0], of_two[1], ("hanzo.audit.topic", "audit")];
     for (entries, key) in [
-        (&with_trail[..], "hanzo.audit.topic"),
-        (&[("process.roles", "broker"), ("node.id", "2")], "process.roles"),
+        (&[("process.roles", "broker"), ("node.id", "2")][..], "process.roles"),
         (&[("controller.quorum.bootstrap.servers", "a:9094,b:9094")], "controller.quorum.bootstrap.servers"),
     ] {
         let error = set(entries).refuse_missing().unwrap_err().to_string();
@@ -403,4 +402,5 @@ fn what_clusters_of_several_nodes_lack_is_refused() {
     }
     assert!(set(&[]).refuse_missing().is_ok());
     assert!(set(&of_two).refuse_missing().is_ok());
+    assert!(set(&with_trail).refuse_missing().is_ok());
 }

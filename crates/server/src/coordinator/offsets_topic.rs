@@ -12,11 +12,9 @@ use crate::controller::{ControllerHandle, LEADERLESS_MAX};
 /// The topic whose partitions hold the groups.
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-/// The topic as Kafka creates it, with no more replicas than there are brokers. Those that have still to start count too: the topic
-/// is there for years, and comes into being in the first second of a cluster.
-pub(crate) fn offsets_topic(config: &ServerConfig, live_brokers: usize) -> NewTopic {
-    let brokers = live_brokers.max(config.quorum_voters.len());
-    let brokers = i16::try_from(brokers).unwrap_or(i16::MAX).max(1);
+/// The topic as Kafka creates it, with no more replicas than there are registered brokers. It grows when more of them join.
+pub(crate) fn offsets_topic(config: &ServerConfig, image: &MetadataImage) -> NewTopic {
+    let brokers = i16::try_from(image.brokers().count()).unwrap_or(i16::MAX).max(1);
     let offsets = &config.offsets;
     let configs = [
         ("cleanup.policy", "compact".to_owned()),
@@ -42,7 +40,7 @@ pub(crate) async fn ensure_offsets_topic(
     if image.topic(OFFSETS_TOPIC).is_some() {
         return Ok(());
     }
-    let topic = offsets_topic(config, image.unfenced_brokers().count());
+    let topic = offsets_topic(config, &image);
     let command = Command::CreateTopics(CreateTopics { topics: vec![topic], validate_only: false });
     match controller.submit_within(command, LEADERLESS_MAX).await {
         Ok(Reply::CreateTopics(reply)) => {

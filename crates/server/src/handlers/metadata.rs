@@ -15,7 +15,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use stream_codec::Str;
-use stream_metadata::controller::{CreateTopics, NewTopic, check_topic_name};
+use stream_metadata::controller::{CreateTopics, check_topic_name};
 use stream_metadata::{Command, MetadataImage, PartitionImage, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::limits::TOPICS_MADE_BY_ASKING_MAX;
@@ -124,10 +124,9 @@ fn topics_to_create(broker: &Broker, session: &Session, version: i16, body: &Met
 }
 
 async fn create(broker: &Broker, names: Vec<Str>) {
-    let live_brokers = broker.image().unfenced_brokers().count();
     let topic = |name: &Str| match &**name {
-        OFFSETS_TOPIC => offsets_topic(&broker.config, live_brokers),
-        name => NewTopic::new(name, -1, -1),
+        OFFSETS_TOPIC => offsets_topic(&broker.config, &broker.image()),
+        name => broker.default_topic(name),
     };
     let topics = names.iter().map(topic).collect();
     let command = Command::CreateTopics(CreateTopics { topics, validate_only: false });

@@ -58,6 +58,7 @@ mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
+mod quota_exemption;
 mod remove_raft_voter;
 mod renew_delegation_token;
 mod sasl_authenticate;
@@ -194,7 +195,7 @@ fn dispatch(broker: &Arc<Broker>, session: &mut Session, authentication: &mut Au
 
 /// Answers, and has the client pay for the time that beginning it takes.
 fn answer_and_charge(broker: &Arc<Broker>, request: &Request) -> Pending {
-    if !broker.quotas.limits_any(QuotaType::Request) {
+    if !broker.quotas.limits_any(QuotaType::Request) || quota_exemption::is_exempt(broker, request) {
         return answer(broker, request);
     }
     let Request { responder, session, client_id, .. } = request;

@@ -3,7 +3,7 @@
 //! - What the nodes of a cluster say to each other: messages of the metadata quorum, changes for the active controller, also of who
 //!   decides, and what that knows of the quorum. Not advertised.
 //! - Needs ClusterAction on the cluster; the health report for `cluster status` needs Describe.
-//! - Listeners for clients take requests to the schema registry only: a broker that is no controller may lead its topic.
+//! - Listeners for clients take only that, registry requests and audit events: a broker that is no controller may lead their topics.
 //! - A change is answered with the entry of the metadata log that holds it: whoever asked waits until it has that entry too.
 
 use std::io::ErrorKind;
@@ -21,8 +21,9 @@ use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 
 use super::request::Request;
+use crate::audit_records;
 use crate::broker::Broker;
-use crate::health;
+use crate::health::{self, known_nodes};
 use crate::net::Pending;
 use crate::peers::MessageKind;
 use crate::registry;
@@ -41,13 +42,26 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     if body.kind == Finding::MESSAGE_KIND {
         return report_health(broker, request, &body);
     }
-    from_node(broker, request, body)
-}
-
-fn from_node(broker: &Arc<Broker>, request: &Request, body: NodeMessageRequest) -> Pending {
     if !broker.may_on_cluster(&request.session, Operation::ClusterAction) {
         return request.ready(&refused(ErrorCode::ClusterAuthorizationFailed));
     }
+    let (sender, listener) = (NodeId(body.sender_id), &request.session.listener);
+    match body.kind {
+        known_nodes::MESSAGE_KIND if listener.is_controller => {
+            request.ready(&NodeMessageResponse { content: known_nodes::respond(broker, sender), ..Default::default() })
+        }
+        audit_records::MESSAGE_KIND => {
+            let (broker, listener, responder) = (Arc::clone(broker), Arc::clone(listener), request.responder);
+            Pending::later(async move {
+                let appended = audit_records::append_forwarded(broker, &listener.name, sender, body.content).await;
+                responder.respond(&appended.map_or_else(refused, |()| NodeMessageResponse::default()))
+            })
+        }
+        _ => from_peer(broker, request, body),
+    }
+}
+
+fn from_peer(broker: &Arc<Broker>, request: &Request, body: NodeMessageRequest) -> Pending {
     let is_controller = request.session.listener.is_controller;
     match MessageKind::from_code(body.kind).filter(|kind| is_controller || *kind == MessageKind::Schemas) {
         Some(MessageKind::Schemas) => ask_registry(broker, request, &body),

@@ -22,8 +22,11 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 /// When the last round of checks ended, and its findings. Concurrent requests share a round, so clients cannot multiply connections.
 static LAST_ROUND: Mutex<Option<(Monotonic, Vec<Finding>)>> = Mutex::const_new(None);
 
-/// One finding for each unfenced broker that cannot be followed within `wait`.
+/// One finding for each unfenced broker that cannot be followed within `wait`. Nothing is checked if that is zero.
 pub(crate) async fn findings(broker: &Arc<Broker>, wait: Duration) -> Vec<Finding> {
+    if wait.is_zero() {
+        return Vec::new();
+    }
     let requested = broker.clock.monotonic();
     let mut last_round = LAST_ROUND.lock().await;
     if let Some((ended, findings)) = &*last_round

@@ -1,7 +1,10 @@
-//! What this broker reports to `cluster status`: one finding for each cause, one file for each source.
+//! What this broker reports to `cluster status`: one finding for each cause, one file for each source. And its readiness.
 
+pub(crate) mod coordinators;
 pub(crate) mod inter_broker;
+pub(crate) mod known_nodes;
 pub(crate) mod min_isr;
+pub(crate) mod readiness;
 mod set_aside;
 
 use stream_client::Finding;
@@ -16,6 +19,7 @@ const SOURCES: &[Source] = &[
     // In the order in which they are shown.
     min_isr::findings,
     set_aside::findings,
+    coordinators::findings,
 ];
 
 /// The findings that need no request to another node.

@@ -6,7 +6,6 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use prometheus::core::Collector;
 use stream_http::{Access, Backend, BindError, Caller, Readiness, Resource, Site, Sockets, Tls};
@@ -17,6 +16,7 @@ use super::sampler::keep_history;
 use crate::broker::Broker;
 use crate::config::{HTTP_LISTENER, HttpListener, ServerConfig};
 use crate::console::Entrance;
+use crate::health::readiness::StartProgress;
 use crate::http_access::HttpAccess;
 use crate::net::ListenerTls;
 
@@ -40,15 +40,15 @@ pub(crate) async fn bind(config: &ServerConfig) -> Result<Option<Sockets>, BindE
 #[derive(Debug)]
 pub(crate) struct Health {
     broker: Arc<Broker>,
-    ready: AtomicBool,
+    progress: Arc<StartProgress>,
     collector: BrokerCollector,
     access: HttpAccess,
 }
 
 impl Health {
-    /// From now on `/readyz` says yes: the quorum is joined and the logs are recovered.
-    pub(crate) fn set_ready(&self) {
-        self.ready.store(true, Ordering::Release);
+    /// The logs are recovered: `/readyz` says yes as soon as this node has caught up with the others.
+    pub(crate) fn set_serving(&self) {
+        self.progress.set_serving(&self.broker);
     }
 
     /// What keeps one of the partitions offline whose logs are not open.
@@ -64,8 +64,8 @@ impl Health {
 pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, registry: Option<String>) -> Arc<Health> {
     let tls = broker.certificates.iter().find(|tls| tls.listener() == HTTP_LISTENER).cloned();
     let access = HttpAccess::new(broker, HTTP_LISTENER, tls.clone());
-    let (ready, collector) = (AtomicBool::new(false), BrokerCollector::new(Arc::clone(broker)));
-    let health = Arc::new(Health { broker: Arc::clone(broker), ready, collector, access });
+    let (progress, collector) = (StartProgress::watch(broker), BrokerCollector::new(Arc::clone(broker)));
+    let health = Arc::new(Health { broker: Arc::clone(broker), progress, collector, access });
     let ticking = Arc::clone(broker);
     tokio::spawn(async move {
         tokio::select! {
@@ -107,8 +107,8 @@ pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, registry: Op
 
 impl Backend for Health {
     fn readiness(&self) -> Readiness {
-        if !self.ready.load(Ordering::Acquire) {
-            return Readiness::NotReady("the quorum is being joined and the logs are being recovered".to_owned());
+        if let Some(obstacle) = self.progress.obstacle(&self.broker) {
+            return Readiness::NotReady(obstacle);
         }
         match self.broker.workers.unopened().count() {
             0 => Readiness::Ready,

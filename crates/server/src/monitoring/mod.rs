@@ -3,6 +3,7 @@
 mod collector;
 mod entities;
 mod families;
+mod health;
 pub(crate) mod http;
 mod process;
 mod sampler;

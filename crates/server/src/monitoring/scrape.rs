@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::families::{Families, Kind};
-
+use super::health::HealthGauges;
 use super::{entities, process};
 use crate::audit::AuditCount;
 use crate::config::MetricsSettings;
@@ -20,6 +20,8 @@ pub(crate) struct ClusterState {
     pub(crate) active_controller: bool,
     /// Brokers that are registered and not fenced.
     pub(crate) brokers: usize,
+    /// Unhealthy states.
+    pub(crate) health: HealthGauges,
     /// Topics of the cluster, and how many partitions they have.
     pub(crate) topics: Vec<(Box<str>, usize)>,
     /// Versions of schemas in the registry.
@@ -127,6 +129,7 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     write_info(families, state);
     write_traffic(families, metrics);
     write_cluster(families, state);
+    state.health.write(families);
     write_quorum(families, &state.quorum);
     write_log_dirs(families, state);
     entities::write(families, metrics, state, settings);

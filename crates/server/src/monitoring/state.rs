@@ -6,6 +6,7 @@ use stream_metadata::MetadataImage;
 use stream_quorum::QuorumStatus;
 use stream_types::{NodeId, Offset};
 
+use super::health::HealthGauges;
 use super::scrape::{ClusterState, LogDirState, MemoryUse, PartitionState, QuorumState};
 use crate::broker::Broker;
 use crate::coordinator::{Census, GroupLag};
@@ -18,6 +19,7 @@ pub(super) fn take(broker: &Broker) -> ClusterState {
         flush_policy: broker.config.flush_policy.name(),
         active_controller: status.leader == Some(broker.node_id()),
         brokers: image.unfenced_brokers().count(),
+        health: HealthGauges::take(broker, &image),
         schemas: broker.schemas.registry().schema_count(),
         topics: image.topics().iter().map(|topic| ((&*topic.name).into(), topic.partitions.len())).collect(),
         refused_connections: broker.admission.refused().collect(),

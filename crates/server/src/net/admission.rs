@@ -8,6 +8,7 @@
 //!   quotas are; a connection above it is closed at once.
 //! - Limits may change at any time; they count for the connections that come then.
 //! - Listeners of the controller quorum are not limited: nobody may lock the voters out.
+//! - A separate inter-broker listener is exempt from the broker-wide limits (KIP-402, KIP-612); its own and those of addresses apply.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -235,7 +236,7 @@ impl State {
             }
         }
         if !visitor.listener.is_controller {
-            self.count_rates(now, &visitor.listener.name, visitor.ip)?;
+            self.count_rates(now, &visitor.listener, visitor.ip)?;
         }
         for scope in &scopes {
             // Who made room in a narrow scope did so in the wider ones.
@@ -244,7 +245,7 @@ impl State {
             }
         }
         if !visitor.listener.is_controller {
-            self.open += 1;
+            self.open += usize::from(!visitor.listener.is_inter_broker);
             *self.open_by_listener.entry(visitor.listener.name.clone()).or_default() += 1;
             *self.open_by_ip.entry(visitor.ip).or_default() += 1;
         }
@@ -286,21 +287,21 @@ impl State {
 
     fn leave(&mut self, visitor: &Visitor) {
         if !visitor.listener.is_controller {
-            self.open -= 1;
+            self.open -= usize::from(!visitor.listener.is_inter_broker);
             leave(&mut self.open_by_listener, &visitor.listener.name);
             leave(&mut self.open_by_ip, &visitor.ip);
         }
     }
 
     /// Counts the connection in every rate that is limited, or in none.
-    fn count_rates(&mut self, now: Monotonic, listener: &str, ip: IpAddr) -> Result<(), Refusal> {
-        let (window, own) = (self.window, self.limits_of(listener));
+    fn count_rates(&mut self, now: Monotonic, listener: &ListenerInfo, ip: IpAddr) -> Result<(), Refusal> {
+        let (window, own) = (self.window, self.limits_of(&listener.name));
         let mut rates: Vec<(&mut Rate, f64)> = Vec::new();
-        if let Some(limit) = self.limits.creation_rate_max {
+        if let Some(limit) = self.limits.creation_rate_max.filter(|_| !listener.is_inter_broker) {
             rates.push((&mut self.rate, limit));
         }
         if let Some(limit) = own.creation_rate_max {
-            let rate = self.rates_by_listener.entry(listener.to_owned()).or_insert_with(|| Rate::new(now));
+            let rate = self.rates_by_listener.entry(listener.name.clone()).or_insert_with(|| Rate::new(now));
             rates.push((rate, limit));
         }
         if self.quotas.limits_ips()
@@ -341,6 +342,7 @@ mod tests {
             tls: None,
             frame_bytes_max: 0,
             is_controller: false,
+            is_inter_broker: false,
         })
     }
 

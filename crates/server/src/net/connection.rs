@@ -61,6 +61,8 @@ pub(crate) struct ListenerInfo {
     pub(crate) frame_bytes_max: usize,
     /// Whether this is a controller listener (9094): it answers the controller's APIs.
     pub(crate) is_controller: bool,
+    /// Whether this is the inter-broker listener and clients have another one: broker-wide connection limits do not apply.
+    pub(crate) is_inter_broker: bool,
 }
 
 /// What handlers may know of the connection that a request came by.

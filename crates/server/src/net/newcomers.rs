@@ -40,7 +40,8 @@ impl Visitor {
     pub(super) fn scopes(&self) -> Vec<Scope> {
         let mut scopes = Vec::with_capacity(5);
         if !self.listener.is_controller {
-            scopes.extend([Scope::Ip(self.ip), Scope::Listener(self.listener.name.clone()), Scope::Broker]);
+            scopes.extend([Scope::Ip(self.ip), Scope::Listener(self.listener.name.clone())]);
+            scopes.extend((!self.listener.is_inter_broker).then_some(Scope::Broker));
         }
         if self.listener.tls.is_some() || self.listener.protocol.speaks_sasl() {
             scopes.push(Scope::Unknown);

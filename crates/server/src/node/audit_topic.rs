@@ -3,21 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_codec::batch::BatchBuilder;
-use stream_metadata::controller::{CreateTopics, NewTopic};
-use stream_metadata::{Command, Reply};
-use stream_types::{ErrorCode, PartitionIndex};
+use stream_types::ErrorCode;
 use tokio::sync::mpsc;
 
 use crate::audit::{Queued, REPEATS_WINDOW};
+use crate::audit_records::{AuditBatch, AuditWriter};
 use crate::broker::Broker;
-use crate::own_records;
-use crate::partitions::Partition;
 
 /// Records of one append, about (bytes).
 const APPEND_BYTES_MAX: usize = 256 * 1024;
 /// Between two complaints about a topic that cannot be written.
 const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
+/// How long a batch is retried before it is dropped.
+const RETRY_MAX: Duration = Duration::from_secs(60);
+const RETRY_BACKOFF: Duration = Duration::from_millis(250);
 
 /// Starts them, once the broker can write to its own topics.
 pub(super) fn start(broker: &Arc<Broker>) {
@@ -38,21 +37,25 @@ pub(super) fn start(broker: &Arc<Broker>) {
 /// Writes until the broker stops.
 async fn write(broker: Arc<Broker>, topic: String, mut queue: mpsc::Receiver<Queued>) {
     let mut complained = None;
+    let mut writer = AuditWriter::default();
     while let Some(first) = queue.recv().await {
         let mut finished = None;
-        let mut builder = BatchBuilder::new();
+        let (mut batch, mut bytes) = (AuditBatch { topic: topic.clone(), events: Vec::new() }, 0);
         let mut next = Some(first);
         while let Some(queued) = next {
             match queued {
-                Queued::Record { at, json } => builder.push(at, None, Some(json.as_bytes()), &[]),
+                Queued::Record { at, json } => {
+                    bytes += json.len();
+                    batch.events.push((at, json));
+                }
                 Queued::Finish(done) => finished = Some(done),
             }
-            let full = builder.size() >= APPEND_BYTES_MAX || finished.is_some();
+            let full = bytes >= APPEND_BYTES_MAX || finished.is_some();
             next = if full { None } else { queue.try_recv().ok() };
         }
-        let records = u64::try_from(builder.record_count()).unwrap_or(0);
+        let records = batch.events.len() as u64;
         if records > 0
-            && let Err(error) = append(&broker, &topic, builder).await
+            && let Err(error) = write_with_retries(&broker, &mut writer, &batch).await
         {
             broker.audit.dropped(records);
             let now = broker.clock.monotonic();
@@ -69,30 +72,18 @@ async fn write(broker: Arc<Broker>, topic: String, mut queue: mpsc::Receiver<Que
     }
 }
 
-async fn append(broker: &Broker, topic: &str, builder: BatchBuilder) -> Result<(), ErrorCode> {
-    let partition = partition(broker, topic).await?;
-    let reader = partition.reader().ok_or(ErrorCode::NotLeaderOrFollower)?;
-    // The reserve is for what the cluster cannot work without.
-    if !broker.disk_space.admits(&reader.dir(), builder.size()) {
-        return Err(ErrorCode::KafkaStorageError);
-    }
-    own_records::append(&partition, builder).await.map(drop)
-}
-
-/// The trail's partition: the first one of the topic, so that the order is one. The topic is created if it is missing.
-async fn partition(broker: &Broker, topic: &str) -> Result<Arc<Partition>, ErrorCode> {
-    if broker.image().topic(topic).is_none() {
-        let new = NewTopic {
-            configs: vec![("cleanup.policy".to_owned(), Some("delete".to_owned()))],
-            ..NewTopic::new(topic, 1, -1)
-        };
-        let command = Command::CreateTopics(CreateTopics { topics: vec![new], validate_only: false });
-        if let Reply::CreateTopics(reply) = broker.controller.submit(command).await? {
-            for (_, outcome) in reply.topics {
-                outcome.map_err(|refusal| refusal.code)?;
-            }
+/// Outlasts a failover, and the start of the other brokers of a new cluster. A batch whose response was lost is written twice.
+async fn write_with_retries(broker: &Broker, writer: &mut AuditWriter, batch: &AuditBatch) -> Result<(), ErrorCode> {
+    let deadline = broker.clock.deadline(RETRY_MAX);
+    loop {
+        let written = writer.write(broker, batch).await;
+        if written.is_ok()
+            || broker.controller.is_alone()
+            || broker.clock.has_passed(deadline)
+            || broker.stopping.is_asked()
+        {
+            return written;
         }
+        tokio::time::sleep(RETRY_BACKOFF).await;
     }
-    let id = broker.image().topic(topic).map(|topic| topic.id).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    broker.partitions.get(id, PartitionIndex(0)).ok_or(ErrorCode::NotLeaderOrFollower)
 }

@@ -6,8 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use stream_metadata::controller::{
-    ElectLeaders, ElectionType, GrowInternalTopics, RegisterBroker, ShutDownBroker, StepAside, UnfenceBroker,
-    has_lonely_partitions,
+    ElectLeaders, ElectionType, RegisterBroker, ShutDownBroker, StepAside, UnfenceBroker,
 };
 use stream_metadata::{Command, Reply};
 use stream_types::{PartitionIndex, Uuid};
@@ -16,8 +15,6 @@ use crate::broker::Broker;
 
 /// Between two looks at whether this broker is fenced, where no news of the metadata come.
 const LOOK: Duration = Duration::from_secs(1);
-/// How often the cluster's own topics are looked at.
-const GROW: Duration = Duration::from_secs(5);
 /// How long a controller may take to move what this broker leads, before it stops all the same.
 const HAND_OVER_MAX: Duration = Duration::from_secs(5);
 
@@ -105,25 +102,6 @@ pub(super) async fn rebalance(broker: Arc<Broker>) {
             let command = ElectLeaders { election: ElectionType::Preferred, partitions: None };
             // Those that cannot lead now have their turn the next time.
             let _ = broker.controller.submit(Command::ElectLeaders(command)).await;
-        }
-    }
-}
-
-/// Gives the cluster's own topics, which a single broker made, more replicas while this node is the active controller.
-pub(super) async fn grow_internal_topics(broker: Arc<Broker>) {
-    let replication_factor = usize::try_from(broker.config.offsets.replication_factor).unwrap_or(1);
-    if replication_factor < 2 {
-        return;
-    }
-    while broker.stopping.goes_on_after(GROW).await {
-        let image = broker.image();
-        let is_due =
-            || image.unfenced_brokers().count() > 1 && image.topics().iter().any(|topic| has_lonely_partitions(topic));
-        if broker.controller.is_active() && is_due() {
-            let command = Command::GrowInternalTopics(GrowInternalTopics { replication_factor });
-            if let Ok(Reply::GrowInternalTopics(count @ 1..)) = broker.controller.submit(command).await {
-                tracing::info!("{count} partitions of the cluster's own topics get replicas on other brokers");
-            }
         }
     }
 }

@@ -5,6 +5,7 @@ mod dir_failures;
 mod expired_tokens;
 mod full_dirs;
 mod in_sync;
+mod internal_topics;
 mod membership;
 mod open_logs;
 mod others;

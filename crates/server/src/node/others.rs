@@ -8,12 +8,11 @@ use stream_metadata::controller::RegisterBroker;
 use stream_types::NodeId;
 use tokio::sync::mpsc;
 
-use super::{full_dirs, in_sync, membership, relocate, repair};
+use super::{full_dirs, in_sync, internal_topics, membership, relocate, repair};
 use crate::broker::Broker;
 use crate::clock::Clock;
 use crate::config::ServerConfig;
 use crate::data_dir::DataDir;
-use crate::monitoring::http::Health;
 use crate::net::{self, BoundListener};
 use crate::partitions::{DiskSpace, LogDirs, Partition};
 use crate::peers::PeerSettings;
@@ -54,20 +53,13 @@ pub(super) fn replication(
 }
 
 /// Lets the other voters in, without whom there is no controller; the listeners that are left are for clients.
-pub(super) fn meet(
-    broker: &Arc<Broker>,
-    data_dir: &DataDir,
-    health: &Health,
-    listeners: Vec<BoundListener>,
-) -> Vec<BoundListener> {
+pub(super) fn meet(broker: &Arc<Broker>, listeners: Vec<BoundListener>) -> Vec<BoundListener> {
+    // Before the registration: a node may be waiting for its renewed certificate.
+    net::watch_certificates(&broker.certificates, &broker.config.cluster.outgoing_tls, broker.clock, &broker.stopping);
     if broker.controller.started_alone() {
         return listeners;
     }
     broker.controller.ask_for_messages();
-    if data_dir.is_new {
-        // Kubernetes starts the node that this one waits for once this one is ready.
-        health.set_ready();
-    }
     let (controllers, clients): (Vec<_>, Vec<_>) = listeners.into_iter().partition(BoundListener::is_controller);
     controllers.into_iter().for_each(|listener| listener.start(broker));
     clients
@@ -76,18 +68,18 @@ pub(super) fn meet(
 /// Takes part in a cluster of several nodes, now that this broker serves.
 pub(super) fn join(
     broker: &Arc<Broker>,
+    data_dir: &DataDir,
     registration: Option<RegisterBroker>,
     to_review: mpsc::Receiver<Arc<Partition>>,
 ) {
-    net::watch_certificates(&broker.certificates, broker.clock, &broker.stopping);
     tokio::spawn(in_sync::keep(Arc::clone(broker), to_review));
     if let Some(registration) = registration {
         tokio::spawn(membership::stay(Arc::clone(broker), registration));
         tokio::spawn(super::report_logs::run(Arc::clone(broker)));
+        tokio::spawn(internal_topics::grow(Arc::clone(broker), data_dir.is_new));
     }
     tokio::spawn(full_dirs::watch(Arc::clone(broker)));
     tokio::spawn(repair::watch(Arc::clone(broker)));
     tokio::spawn(relocate::watch(Arc::clone(broker)));
     tokio::spawn(membership::rebalance(Arc::clone(broker)));
-    tokio::spawn(membership::grow_internal_topics(Arc::clone(broker)));
 }

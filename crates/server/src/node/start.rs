@@ -171,7 +171,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     });
     let publishing = follow(&broker, images);
     let health = http::start(http_sockets, &broker, registry::url(registry_sockets.as_ref(), &broker.config));
-    let listeners = others::meet(&broker, &data_dir, &health, listeners);
+    let listeners = others::meet(&broker, listeners);
     let Some(registration) = register(&broker, &data_dir).await? else { return Ok(()) };
     let maintenance = Maintenance::start(&broker).map_err(cannot("start the maintenance of logs"))?;
     if let Some(reason) = unsecured::refusal(&broker.config, &broker.image()) {
@@ -182,10 +182,10 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     // From here on somebody may see that it serves and is ready, and stop it.
     let signals = StopSignals::catch().map_err(cannot("catch SIGTERM"))?;
     broker.credentials.start(&broker.config, &broker.stopping);
-    health.set_ready();
+    health.set_serving();
     listeners.into_iter().for_each(|listener| listener.start(&broker));
     registry::start(registry_sockets, &broker);
-    others::join(&broker, registration, to_review);
+    others::join(&broker, &data_dir, registration, to_review);
     announce(&broker, &data_dir);
     signals.wait(orphaned, broker.config.is_ephemeral).await;
     stop::stop(&broker, publishing, maintenance).await.map_err(storage)
@@ -319,6 +319,7 @@ async fn bind_all(
             tls: certificates.iter().find(|tls| tls.listener() == listener.name).cloned(),
             frame_bytes_max: config.network.request_bytes_max,
             is_controller,
+            is_inter_broker: config.listeners.len() > 1 && listener.name == config.inter_broker_listener_name,
         });
         let addresses = listener.endpoint.bind_addresses();
         let bind = async || {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stream_codec::batch::BatchBuilder;
-use stream_metadata::controller::{CreateTopics, NewTopic};
+use stream_metadata::controller::{CreateTopics, NewTopic, SCHEMAS_REPLICATION_FACTOR};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{Command, Reply};
 use stream_schema::registry::{RegistryError, Request};
@@ -14,16 +14,13 @@ use super::{Answered, Place, REPLAY_WAIT_MAX, place, timed_out};
 use crate::broker::Broker;
 use crate::own_records;
 
-const REPLICAS: i16 = 3;
-
 /// Creates the topic if nobody has.
 pub(super) async fn ensure_topic(broker: &Broker) -> Result<Place, RegistryError> {
     if let Some(place) = place(broker) {
         return Ok(place);
     }
-    let image = broker.image();
-    let brokers = image.unfenced_brokers().count().max(broker.config.quorum_voters.len());
-    let replicas = i16::try_from(brokers).unwrap_or(i16::MAX).clamp(1, REPLICAS);
+    // It grows when more brokers join.
+    let replicas = broker.image().brokers().count().clamp(1, SCHEMAS_REPLICATION_FACTOR) as i16;
     let topic = NewTopic {
         configs: vec![("cleanup.policy".to_owned(), Some("compact".to_owned()))],
         ..NewTopic::new(SCHEMAS_TOPIC, 1, replicas)

@@ -162,7 +162,7 @@ const LINES: &[Line] = &[
     Line::Title("Groups"),
     Line::Default("group.initial.rebalance.delay.ms"),
     Line::Default("offsets.retention.minutes"),
-    Line::Set("offsets.topic.replication.factor", "1", ""),
+    Line::Default("offsets.topic.replication.factor"),
     Line::Title("The server itself"),
     Line::Default("hanzo.http.listener"),
     Line::Default("hanzo.log.format"),

@@ -258,7 +258,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .high()
         .honoured()
         .doc("How many replicas the offsets topic has.")
-        .note("1 in a cluster of one."),
+        .note("Fewer while there are fewer brokers; the topic grows when brokers join."),
     int("offsets.topic.segment.bytes", "104857600")
         .from(1)
         .high()

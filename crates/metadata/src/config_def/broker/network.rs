@@ -75,7 +75,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(0)
         .cluster_wide()
         .live()
-        .doc("How many connections per second the broker accepts.")
+        .doc("How many connections per second the broker accepts, apart from a separate inter-broker listener.")
         .note(
             "Measured like client quotas; can be set for one listener. Further connections are closed at once; Kafka \
              lets them wait. 0 is refused, because nobody could connect.",
@@ -84,7 +84,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(0)
         .cluster_wide()
         .live()
-        .doc("How many connections the broker holds.")
+        .doc("How many connections the broker holds, apart from a separate inter-broker listener.")
         .note(
             "Can be set for one listener: `listener.name.NAME.max.connections`. When there are more, the oldest \
              connection that has neither logged in nor sent a request is closed, or else the newest. Kafka lets the \

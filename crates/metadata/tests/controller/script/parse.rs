@@ -35,7 +35,10 @@ pub(crate) fn command(words: &[&str], image: &MetadataImage) -> Command {
             updates: rest.split(|word| *word == ";").map(level).collect(),
             validate_only,
         }),
-        "internal" => Command::GrowInternalTopics(GrowInternalTopics { replication_factor: number(rest[0]) }),
+        "internal" => Command::GrowInternalTopics(GrowInternalTopics {
+            replication_factor: number(rest[0]),
+            includes_replicated: rest.contains(&"replicated"),
+        }),
         "create" => {
             let topics = rest.split(|word| *word == ";").map(new_topic).collect();
             Command::CreateTopics(CreateTopics { topics, validate_only })

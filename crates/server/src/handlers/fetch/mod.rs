@@ -219,7 +219,7 @@ fn until_room(broker: &Broker, now: Monotonic, wanted: &[Wanted]) -> Duration {
 }
 
 /// The broker that fetches, if it is one.
-fn follower(version: i16, body: &FetchRequest) -> Option<NodeId> {
+pub(super) fn follower(version: i16, body: &FetchRequest) -> Option<NodeId> {
     let replica = if version >= 15 { body.replica_state.replica_id } else { body.replica_id };
     (replica >= 0).then_some(NodeId(replica))
 }

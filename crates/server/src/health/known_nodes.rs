@@ -1,0 +1,69 @@
+//! Whether a cluster counts on a node id: a node that starts with an empty disk asks the voters.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use stream_client::{ClientError, Connection};
+use stream_quorum::QuorumStatus;
+use stream_types::{ErrorCode, NodeId};
+use tokio::task::JoinSet;
+
+use crate::broker::Broker;
+use crate::peers::MessageKind;
+
+/// The kind of NodeMessage that asks about its sender. The response is one byte, 1 if the sender is known.
+pub(crate) const MESSAGE_KIND: i8 = 65;
+const WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// What a voter says. Of several responses the greatest counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Known {
+    No,
+    /// It accepts connections and does not respond: it is starting, or overloaded.
+    Undecided,
+    Yes,
+}
+
+/// The response to `node`: whether it has a vote or a replica. It needs no active controller.
+pub(crate) fn respond(broker: &Broker, node: NodeId) -> Bytes {
+    let image = broker.image();
+    let mut partitions = image.topics().iter().flat_map(|topic| topic.partitions.values());
+    let is_known = is_voter(&broker.controller.status(), node)
+        || (image.broker(node).is_some() && partitions.any(|partition| partition.replicas.contains(&node)));
+    Bytes::from(vec![u8::from(is_known)])
+}
+
+/// Asks all other voters of the configuration at once.
+pub(super) async fn ask_voters(broker: &Arc<Broker>) -> Known {
+    let mut requests = JoinSet::new();
+    for voter in broker.config.quorum_voters.iter().filter(|voter| voter.node_id != broker.node_id()) {
+        let (broker, address) = (Arc::clone(broker), voter.endpoint.to_string());
+        requests.spawn(async move {
+            match ask(&broker, &address).await {
+                Ok(true) => Known::Yes,
+                Err(ClientError::NoAnswer { .. }) => Known::Undecided,
+                // It has not been started, or lets this node in only after its own restart.
+                Ok(false) | Err(_) => Known::No,
+            }
+        });
+    }
+    requests.join_all().await.into_iter().max().unwrap_or(Known::No)
+}
+
+async fn ask(broker: &Broker, address: &str) -> Result<bool, ClientError> {
+    let (node, security) = (broker.node_id(), &broker.config.cluster.controller_security);
+    let connection = Connection::open(address, "hanzo-stream-node", security, WAIT_MAX).await?;
+    match connection.node_message(node.get(), MESSAGE_KIND, Bytes::new(), WAIT_MAX).await {
+        // An older release, which describes the quorum if it leads it.
+        Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => {
+            let status = connection.node_message(node.get(), MessageKind::Status as i8, Bytes::new(), WAIT_MAX).await?;
+            Ok(serde_json::from_slice::<QuorumStatus>(&status).is_ok_and(|status| is_voter(&status, node)))
+        }
+        response => Ok(response?.first() == Some(&1)),
+    }
+}
+
+fn is_voter(status: &QuorumStatus, node: NodeId) -> bool {
+    status.voters.iter().any(|voter| voter.replica.node == node)
+}
