@@ -6,7 +6,6 @@ from lib import strace
 from lib.batch import Batch, read_batches
 from lib.broker import wait_for
 from lib.produce import produce
-from lib.wire import Connection
 
 from .conftest import create_topic
 from .test_failed_directory import commit, committed, coordinator_error

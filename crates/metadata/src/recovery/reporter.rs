@@ -94,7 +94,11 @@ impl LogReporter {
         let old_topic = before.topics().by_id(topic.id);
         for (index, partition) in &topic.partitions {
             let old = old_topic.and_then(|old| old.partition(*index));
-            let is_stalled = |state: &PartitionImage| state.leader == Some(self.node) && state.blocks_commits();
+            // The controller may not know the `min.insync.replicas` of this broker, so a sole ISR member counts too.
+            let is_stalled = |state: &PartitionImage| {
+                state.leader == Some(self.node)
+                    && (state.blocks_commits() || state.isr.len() == 1 && state.replicas.len() > 1)
+            };
             polled.checkpoint |= is_stalled(partition) && !old.is_some_and(|old| is_stalled(old));
             let Some(loss) = partition.recovery.loss else { continue };
             if old.is_some_and(|old| old.recovery.loss == Some(loss)) {

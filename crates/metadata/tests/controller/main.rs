@@ -7,6 +7,7 @@
 
 mod placement;
 mod random;
+mod recovery;
 mod script;
 
 use std::fs;

@@ -5,6 +5,7 @@ pub(crate) mod inter_broker;
 pub(crate) mod known_nodes;
 pub(crate) mod min_isr;
 pub(crate) mod readiness;
+mod recovery;
 mod set_aside;
 
 use stream_client::Finding;
@@ -17,6 +18,7 @@ type Source = fn(&Broker, &MetadataImage) -> Vec<Finding>;
 
 const SOURCES: &[Source] = &[
     // In the order in which they are shown.
+    recovery::findings,
     min_isr::findings,
     set_aside::findings,
     coordinators::findings,
