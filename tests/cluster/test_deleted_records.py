@@ -1,5 +1,6 @@
 """Deleted records and keys stay deleted on every replica, and a new leader does not deny records or epochs that exist."""
 
+import re
 import shutil
 
 import pytest
@@ -9,12 +10,14 @@ from lib.admin import create_topic
 from lib.batch import Batch
 from lib.broker import wait_for
 from lib.produce import EARLIEST, delete_records, offset_for, produce
+from lib.rest import Rest
 from lib.wire import Connection
 
 LEADER_NOT_AVAILABLE, REQUEST_TIMED_OUT, OFFSET_NOT_AVAILABLE = 5, 7, 78
 MAX_TIMESTAMP = -3
 # No periodic checkpoint stores a log start in passing, and a frozen broker stays in the ISR.
 SETTINGS = {"log.flush.offset.checkpoint.interval.ms": "3600000", "broker.session.timeout.ms": "60000", "log.cleaner.backoff.ms": "100"}
+COMPACT_SOON = {"cleanup.policy": "compact", "delete.retention.ms": "100", "segment.ms": "100", "min.cleanable.dirty.ratio": "0.01"}
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -99,8 +102,7 @@ def test_a_replica_that_missed_tombstones_does_not_revive_keys(own_cluster, topi
     """First it was down; then its log is restored from a copy, after it had been in sync."""
     cluster = own_cluster(settings=SETTINGS)
     cluster.start()
-    config = {"cleanup.policy": "compact", "delete.retention.ms": "100", "segment.ms": "100", "min.cleanable.dirty.ratio": "0.01"}
-    topic = cluster.create_topic(topic_name(), 1, config=config)
+    topic = cluster.create_topic(topic_name(), 1, config=COMPACT_SOON)
     leader, _, absent = roles(cluster, topic)
     source, replica = cluster.brokers[leader], cluster.brokers[absent]
     send(source, topic, Batch([b"old", b"value"], keys=[b"deleted", b"kept"]))
@@ -129,6 +131,37 @@ def test_a_replica_that_missed_tombstones_does_not_revive_keys(own_cluster, topi
         send(replica, topic, Batch([b"value"], keys=[b"filler"]))
         assert table(replica.bootstrap, topic) == {b"kept": b"value", b"filler": b"value"}
         wait_for(lambda: not list(replica.data.glob("hanzo-set-aside/*")), 30, "the old values are deleted")
+
+
+def test_a_registry_that_missed_tombstones_forgets_deleted_schemas(own_cluster):
+    """It replays its old log at the start, before the follower learns that it is stale."""
+    cluster = own_cluster(settings=SETTINGS | {"log.flush.offset.checkpoint.interval.ms": "100"})
+    cluster.start()
+    topic = cluster.create_topic("_schemas", 1, config=COMPACT_SOON)
+    _, _, leader = roles(cluster, topic)
+    (absent,) = set(cluster.brokers) - {leader, cluster.controller()}
+    cluster.lead(topic, leader)
+    cluster.wait_until_in_sync(topic)
+    source, replica = (Rest(cluster.brokers[number].registry) for number in (leader, absent))
+    source.register("obsolete", {"type": "string"})
+    checkpoint = cluster.brokers[absent].data / "replication-offset-checkpoint"
+    wait_for(lambda: checkpoint.exists() and re.search("_schemas 0 [1-9]", checkpoint.read_text()), 60, "the high watermark is stored")
+    cluster.kill(absent)
+    cluster.wait_until_in_sync(topic, 2)
+    for path in ("/subjects/obsolete", "/subjects/obsolete?permanent=true"):
+        assert source.ask("DELETE", path)[0] == 200
+    fillers = []
+
+    def tombstones_are_gone() -> bool:
+        fillers.append(f"filler-{len(fillers):04}")
+        source.register(fillers[-1], {"type": "number"})
+        return None not in table(cluster.brokers[leader].bootstrap, topic).values()
+
+    wait_for(tombstones_are_gone, 150, "the leader removes the tombstones", every=0.2)
+    with cluster.frozen(leader):
+        cluster.start(absent)
+        wait_for(lambda: replica.ask("GET", "/subjects") == (200, ["obsolete"]), 30, "the old log is replayed")
+    wait_for(lambda: replica.ask("GET", "/subjects?deleted=true") == (200, fillers), 30, lambda: replica.get("/subjects?deleted=true"))
 
 
 def test_a_new_leader_does_not_deny_records_that_may_be_committed(shared_cluster, topic_name):

@@ -178,6 +178,7 @@ impl Log {
             high_watermark: Mark::Offset(parts.log_start),
             first_unstable,
             synced: parts.synced,
+            generation: 0,
             ends: VecDeque::new(),
             tail: Tail::new(config.tail_cache_bytes_max),
             epochs: parts.epochs,

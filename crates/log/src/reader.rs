@@ -65,6 +65,8 @@ pub(crate) struct View {
     /// First offset of the oldest transaction that is open.
     pub(crate) first_unstable: Option<Offset>,
     pub(crate) synced: Offset,
+    /// See [`LogReader::generation`].
+    pub(crate) generation: u64,
     /// Ends of appends above the high watermark, oldest first.
     pub(crate) ends: VecDeque<Place>,
     pub(crate) tail: Tail,
@@ -235,6 +237,11 @@ impl LogReader {
     /// Moves the high watermark, within log start and log end; returns where it is now.
     pub fn set_high_watermark(&self, offset: Offset) -> Offset {
         self.view.write().set_high_watermark(offset)
+    }
+
+    /// Changes when truncation removes committed records. State that was replayed from them has to be built again.
+    pub fn generation(&self) -> u64 {
+        self.view.read().generation
     }
 
     /// The newest leader epoch that wrote to the log.

@@ -251,6 +251,7 @@ impl Log {
                 Place { offset: end, segment: self.active.segment.base_offset, position: self.active.segment.size() };
             view.log_start = view.log_start.min(end);
             view.synced = view.synced.min(end);
+            view.generation += u64::from(end < view.high_watermark.offset());
             let high_watermark = view.high_watermark.offset().clamp(view.log_start, end);
             view.high_watermark = Mark::Offset(high_watermark);
             view.first_unstable = first_unstable;

@@ -56,12 +56,13 @@ fn replica(broker: &Broker) -> Option<(Uuid, Arc<Partition>)> {
 /// Replays the partition from its start until it is another one, or has lost records that were replayed.
 async fn replay(broker: &Broker, topic: Uuid, partition: Arc<Partition>) {
     let (mut registry, mut next) = (Registry::default(), Offset::ZERO);
-    let mut is_first = true;
+    let (mut is_first, mut generation) = (true, None);
     loop {
         let waiter = Arc::new(FetchWaiter::default());
         partition.fetch_waiters.add(&waiter);
         if let Some(reader) = partition.reader() {
-            if reader.log_end() < next {
+            // The log may have been replicated again meanwhile, without the tombstones of schemas that are still known here.
+            if *generation.get_or_insert(reader.generation()) != reader.generation() {
                 tracing::warn!("records of {SCHEMAS_TOPIC} are gone that were there: it is read again from its start");
                 return;
             }
