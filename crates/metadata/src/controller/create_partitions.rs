@@ -103,7 +103,7 @@ impl Controller {
         }
         check_partitions_left(added, partitions_left)?;
         let replicas = match &wanted.assignments {
-            None => place(&self.image, &self.drained_brokers(), random, added, topic.replication_factor())?,
+            None => place(&self.image, random, added, topic.replication_factor())?,
             Some(assignments) => {
                 if assignments.len() != added {
                     let message = format!("{added} partitions are to be added, but {} are assigned", assignments.len());

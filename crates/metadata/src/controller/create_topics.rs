@@ -184,7 +184,7 @@ impl Controller {
         let replicas = if topic.assignments.is_empty() {
             let partition_count = self.partition_count(topic)?;
             check_partitions_left(partition_count, partitions_left)?;
-            place(&self.image, &self.drained_brokers(), random, partition_count, self.replication_factor(topic)?)?
+            place(&self.image, random, partition_count, self.replication_factor(topic)?)?
         } else {
             check_partitions_left(topic.assignments.len(), partitions_left)?;
             self.assigned(topic)?

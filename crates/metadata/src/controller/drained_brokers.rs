@@ -3,32 +3,32 @@
 use stream_codec::stored::metadata::ConfigRecord;
 use stream_types::NodeId;
 
-use super::Controller;
-use crate::image::ConfigResource;
+use crate::image::{BrokerRegistration, ConfigResource, MetadataImage};
 use crate::record::MetadataRecord;
 
 const KEY: &str = "hanzo.drained.brokers";
 
-impl Controller {
-    pub(super) fn drained_brokers(&self) -> Vec<NodeId> {
-        broker_ids(&self.config.effective(&self.image, KEY).unwrap_or_default())
-    }
-
-    /// Takes an unregistered broker off the list, so that a later broker with its id is not drained.
-    pub(super) fn undrain(&self, broker: NodeId) -> Option<MetadataRecord> {
-        let resource = ConfigResource::default_broker();
-        let drained = broker_ids(self.image.configs().value(&resource, KEY)?);
-        let others: Vec<String> = drained.iter().filter(|id| **id != broker).map(NodeId::to_string).collect();
-        let record = ConfigRecord {
-            resource_type: resource.kind.code(),
-            resource_name: resource.name.into(),
-            name: KEY.into(),
-            value: (!others.is_empty()).then(|| others.join(",").into()),
-        };
-        drained.contains(&broker).then(|| record.into())
-    }
+/// The registered brokers that are not drained.
+pub(super) fn undrained_brokers(image: &MetadataImage) -> impl Iterator<Item = &BrokerRegistration> {
+    let drained = drained_ids(image);
+    image.brokers().map(|broker| &**broker).filter(move |broker| !drained.contains(&broker.id))
 }
 
-fn broker_ids(list: &str) -> Vec<NodeId> {
+/// Takes an unregistered broker off the list, so that a later broker with its id is not drained.
+pub(super) fn undrain(image: &MetadataImage, broker: NodeId) -> Option<MetadataRecord> {
+    let drained = drained_ids(image);
+    let others: Vec<String> = drained.iter().filter(|id| **id != broker).map(NodeId::to_string).collect();
+    let resource = ConfigResource::default_broker();
+    let record = ConfigRecord {
+        resource_type: resource.kind.code(),
+        resource_name: resource.name.into(),
+        name: KEY.into(),
+        value: (!others.is_empty()).then(|| others.join(",").into()),
+    };
+    drained.contains(&broker).then(|| record.into())
+}
+
+fn drained_ids(image: &MetadataImage) -> Vec<NodeId> {
+    let list = image.configs().value(&ConfigResource::default_broker(), KEY).unwrap_or_default();
     list.split(',').filter_map(|id| id.trim().parse().ok()).map(NodeId).collect()
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use stream_types::{NodeId, TopicPartition, Uuid};
 
 use super::alter_partition_reassignments::PartitionReassignment;
+use super::drained_brokers::undrained_brokers;
 use super::{Controller, Decision};
 use crate::features::is_recovery_enabled;
 use crate::image::{BrokerRegistration, MetadataImage, PartitionImage, SCHEMAS_TOPIC, TopicImage};
@@ -58,7 +59,7 @@ impl InternalTopicGrowth {
 
     /// The command that is due. It is repeated until [`InternalTopicGrowth::completed`].
     pub fn poll(&mut self, image: &MetadataImage) -> Option<GrowInternalTopics> {
-        let active = || image.brokers().filter(|broker| broker.is_active());
+        let active = || undrained_brokers(image).filter(|broker| broker.is_active());
         for broker in active() {
             self.command.includes_replicated |= self.seen_brokers.insert(broker.id);
         }
@@ -75,7 +76,7 @@ impl InternalTopicGrowth {
             return Some(self.command.clone());
         }
         // Otherwise a fenced broker is awaited.
-        if !can_grow(image.brokers().count()) {
+        if !can_grow(undrained_brokers(image).count()) {
             self.command.includes_replicated = false;
         }
         None
@@ -112,7 +113,7 @@ impl Controller {
     /// Adds replicas to partitions of internal topics that have too few; returns to how many.
     pub fn grow_internal_topics(&self, command: &GrowInternalTopics) -> Decision<usize> {
         let brokers: Vec<&BrokerRegistration> =
-            self.image.brokers().map(|broker| &**broker).filter(|broker| broker.is_active()).collect();
+            undrained_brokers(&self.image).filter(|broker| broker.is_active()).collect();
         let mut records = Vec::new();
         for topic in own_topics(&self.image) {
             let count = command.target(topic, brokers.len());

@@ -10,26 +10,26 @@ use std::collections::BTreeMap;
 
 use stream_types::{ErrorCode, NodeId};
 
+use super::drained_brokers::undrained_brokers;
 use super::{ApiError, RandomSource};
-use crate::image::MetadataImage;
+use crate::image::{BrokerRegistration, MetadataImage};
 
 /// The replicas of `partition_count` new partitions, the preferred leader of each first.
 pub(super) fn place(
     image: &MetadataImage,
-    drained: &[NodeId],
     random: &mut dyn RandomSource,
     partition_count: usize,
     replication_factor: usize,
 ) -> Result<Vec<Vec<NodeId>>, ApiError> {
-    let others = || image.brokers().filter(|broker| !drained.contains(&broker.id));
-    let suffice = others().count() >= replication_factor && others().any(|broker| broker.is_active());
-    let excluded = if suffice { drained } else { &[] };
-    let mut racks = racks(image, excluded);
+    let mut candidates: Vec<&BrokerRegistration> = undrained_brokers(image).collect();
+    if candidates.len() < replication_factor || !candidates.iter().any(|broker| broker.is_active()) {
+        candidates = image.brokers().map(|broker| &**broker).collect();
+    }
+    let mut racks = racks(&candidates);
     let broker_count: usize = racks.iter().map(Vec::len).sum();
     let mut fenced: Vec<NodeId> = Vec::new();
     if replication_factor > broker_count {
-        fenced.extend(image.brokers().filter(|broker| !broker.is_active()).map(|broker| broker.id));
-        fenced.retain(|broker| !excluded.contains(broker));
+        fenced.extend(candidates.iter().filter(|broker| !broker.is_active()).map(|broker| broker.id));
         let registered = broker_count + fenced.len();
         if broker_count == 0 || replication_factor > registered {
             let known = if registered == 1 { "1 broker is" } else { &format!("{registered} brokers are") };
@@ -98,9 +98,9 @@ impl Walk {
 }
 
 /// Brokers that may take partitions, by rack; those without a rack share one.
-fn racks(image: &MetadataImage, excluded: &[NodeId]) -> Vec<Vec<NodeId>> {
+fn racks(candidates: &[&BrokerRegistration]) -> Vec<Vec<NodeId>> {
     let mut racks: BTreeMap<Option<&str>, Vec<NodeId>> = BTreeMap::new();
-    for broker in image.brokers().filter(|broker| broker.is_active() && !excluded.contains(&broker.id)) {
+    for broker in candidates.iter().filter(|broker| broker.is_active()) {
         racks.entry(broker.rack.as_deref()).or_default().push(broker.id);
     }
     racks.into_values().collect()

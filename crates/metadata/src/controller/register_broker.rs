@@ -184,7 +184,7 @@ impl Controller {
         let mut records = self.lead_no_more(id, false);
         let gone = UnregisterBrokerRecord { broker_id: id.get(), broker_epoch: before.epoch };
         records.push(gone.into());
-        records.extend(self.undrain(id));
+        records.extend(super::drained_brokers::undrain(&self.image, id));
         Decision { records, reply: Ok(before.epoch) }
     }
 

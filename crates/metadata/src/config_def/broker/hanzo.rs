@@ -41,7 +41,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .cluster_wide()
         .live()
         .doc("Ids of brokers that get replicas of new partitions only where the other brokers are too few.")
-        .note("`cluster reassign --remove-broker` maintains it for all brokers (docs/operations.md)."),
+        .note("Only the dynamic value for all brokers counts; `cluster reassign --remove-broker` maintains it."),
     string("hanzo.flush.policy", "auto")
         .one_of(&["auto", "always", "never"])
         .high()
