@@ -90,6 +90,7 @@ COMMANDS = [
     "cluster status",
     "cluster brokers",
     "cluster quorum",
+    "cluster upgrade",
     "cluster elect-leaders --topic usage",
     "cluster reassign --replication-factor 1 --dry-run",
     "cluster log-dirs",

@@ -19,6 +19,8 @@ DOCUMENTS = ["docs/catalog.md", "docs/cli.md", "docs/registry.md", "docs/operati
 # What is not run here, and why. Each has to be told somewhere.
 LEFT_OUT = {
     "hanzo-stream adopt": "takes over a directory of Apache Kafka: the suite adopt",
+    "hanzo-stream restore": "needs a stopped node: the suite cluster",
+    "hanzo-stream recover-quorum": "needs a stopped node: the suite cluster",
     "hanzo-stream server": "starts a broker: every suite",
     "--command-config": "needs a file with a login: the suite security",
     ":9093": "needs TLS: the suite security",

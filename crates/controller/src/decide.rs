@@ -31,7 +31,7 @@ impl<Token> QuorumController<Token> {
             return None;
         }
         let controller = Controller::new(Arc::clone(&self.speculative), Arc::clone(&self.static_config));
-        let decision = controller.handle(now, random, &command);
+        let decision = self.gate_features(&command, controller.handle(now, random, &command));
         drop(controller);
         if !decision.records.is_empty()
             && let Err(reason) = self.propose(&decision.records)

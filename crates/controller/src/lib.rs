@@ -9,17 +9,19 @@
 //! - When the leadership changes, the speculative image is dropped whole and nothing is undone in place. Replies that were
 //!   parked are refused: whoever waited for one asks the next controller.
 
+mod addresses;
 mod advance;
 mod decide;
 mod error;
+mod feature_gate;
 mod sessions;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_metadata::config_def::StaticConfig;
-use stream_metadata::{Command, MetadataImage, Reply};
+use stream_metadata::{Command, Endpoint, MetadataImage, Reply, features};
 use stream_quorum::{
     CommittedEntry, InstalledSnapshot, Leadership, MemberChange, Node, ProposeError, QuorumStatus, StepError,
 };
@@ -50,6 +52,8 @@ pub struct QuorumController<Token> {
     parked: VecDeque<Parked<Token>>,
     refused: Vec<Refused<Token>>,
     sessions: Sessions,
+    /// The controller listeners that this node knows.
+    endpoints: BTreeMap<NodeId, Endpoint>,
 }
 
 /// A reply that waits for its entry.
@@ -105,11 +109,12 @@ impl<Token> Turn<Token> {
 impl<Token> QuorumController<Token> {
     /// A controller over an open metadata log. `image` is what there is before the first record.
     pub fn new(
-        node: Node,
+        mut node: Node,
         image: MetadataImage,
         static_config: Arc<StaticConfig>,
         snapshot_entries: u64,
     ) -> QuorumController<Token> {
+        node.set_supported_level(features::HANZO_VERSION_LATEST);
         let image = Arc::new(image);
         QuorumController {
             node,
@@ -125,6 +130,7 @@ impl<Token> QuorumController<Token> {
             parked: VecDeque::new(),
             refused: Vec::new(),
             sessions: Sessions::default(),
+            endpoints: BTreeMap::new(),
         }
     }
 
@@ -153,6 +159,11 @@ impl<Token> QuorumController<Token> {
         self.leading
     }
 
+    /// Whether the metadata log is being copied again. The broker must not work with the committed image meanwhile.
+    pub fn is_rejoining(&self) -> bool {
+        self.node.is_rejoining()
+    }
+
     /// What the quorum says of itself.
     pub fn status(&self) -> QuorumStatus {
         self.node.status()
@@ -167,6 +178,7 @@ impl<Token> QuorumController<Token> {
     pub fn tick(&mut self, now: Now) {
         self.node.tick(now);
         self.fence_silent(now.monotonic);
+        self.record_endpoints();
     }
 
     /// Takes in what another node sent.

@@ -9,6 +9,8 @@ pub(crate) const INDEX: &str = ".index";
 pub(crate) const TIME_INDEX: &str = ".timeindex";
 pub(crate) const TXN_INDEX: &str = ".txnindex";
 pub(crate) const SNAPSHOT: &str = ".snapshot";
+/// Marks where the log ended when it was restored from a backup.
+pub(crate) const RESTORED: &str = ".restored";
 /// Every suffix that belongs to a segment; a snapshot belongs to the state before it.
 pub(crate) const SEGMENT_SUFFIXES: [&str; 4] = [LOG, INDEX, TIME_INDEX, TXN_INDEX];
 /// Written by a compaction that has not finished.

@@ -42,6 +42,8 @@ struct Contents {
     txn_indexes: Vec<Offset>,
     /// Gaps between segments up to here are left by compaction.
     compacted_end: Offset,
+    /// Where the log ended when it was last restored from a backup.
+    restored_at: Offset,
 }
 
 /// What a recovery has cut off: a batch that is not whole was not reached by any sync, and nothing after it was.
@@ -141,7 +143,7 @@ impl Log {
             compacted_end: contents.compacted_end,
             set_aside: None,
         };
-        let log = opening.finish()?;
+        let log = opening.finish(contents.restored_at)?;
         if log.reader.log_end() < recovery.log_start {
             return log.restart_at(recovery.log_start, now);
         }
@@ -161,7 +163,7 @@ impl Log {
 }
 
 impl Opening<'_> {
-    fn finish(mut self) -> Result<Log, LogError> {
+    fn finish(mut self, restored_at: Offset) -> Result<Log, LogError> {
         let is_clean = self.recovery.clean || planted::is("a-torn-tail-is-believed");
         let clean_end = if is_clean { self.clean_end()? } else { None };
         let (log_end, active) = match clean_end {
@@ -187,6 +189,7 @@ impl Opening<'_> {
         // coordinated, to a version that took it. It must not hold up readers for ever.
         aborted.extend(self.producers.given_up());
         aborted.sort_by_key(|transaction| transaction.last_offset);
+        self.producers.forget_before(restored_at);
         let synced = if active.is_some() { self.recovery.recovery_point } else { log_end };
         let log_start = self.recovery.log_start.max(first).min(log_end);
         // The epoch checkpoint may be older than the log start.
@@ -476,11 +479,18 @@ fn list(disk: &dyn Disk, dir: &Path, recovery: Recovery, compacted_end: &OffsetF
     if finish_removals(disk, dir, &names)? {
         names = disk.list(dir).context("list", dir)?.into_iter().map(|entry| entry.name).collect();
     }
-    let mut contents = Contents { segments: Vec::new(), snapshots: Vec::new(), txn_indexes: Vec::new(), compacted_end };
+    let mut contents = Contents {
+        segments: Vec::new(),
+        snapshots: Vec::new(),
+        txn_indexes: Vec::new(),
+        compacted_end,
+        restored_at: Offset::ZERO,
+    };
     for (offset, suffix) in names.iter().filter_map(|name| name::parse(name)) {
         match suffix {
             name::LOG => contents.segments.push(offset),
             name::SNAPSHOT => contents.snapshots.push(offset),
+            name::RESTORED => contents.restored_at = contents.restored_at.max(offset),
             name::TXN_INDEX => contents.txn_indexes.push(offset),
             _ if suffix.ends_with(name::DELETED) => remove_if_there(disk, &name::path(dir, offset, suffix))?,
             _ => {}

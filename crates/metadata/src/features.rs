@@ -16,11 +16,14 @@ pub const HANZO_VERSION: &str = "hanzo.version";
 /// The level of [`HANZO_VERSION`] that enables the records and commands of safe recovery.
 const RECOVERY_LEVEL: i16 = 1;
 
+/// The highest level of [`HANZO_VERSION`] that this release supports.
+pub const HANZO_VERSION_LATEST: i16 = RECOVERY_LEVEL;
+
 /// Lowest and highest level of each feature, and the level of a new cluster.
 const FEATURES: &[(&str, i16, i16, i16)] = &[
     // 4.0-IV3 to 4.3-IV0.
     (METADATA_VERSION, 25, 30, 30),
-    (HANZO_VERSION, 0, RECOVERY_LEVEL, RECOVERY_LEVEL),
+    (HANZO_VERSION, 0, HANZO_VERSION_LATEST, HANZO_VERSION_LATEST),
 ];
 
 /// Whether every node supports safe recovery. Until then nothing may be written or sent that release 2ddb31d cannot read.

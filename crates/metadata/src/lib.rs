@@ -15,6 +15,7 @@ pub mod recovery;
 mod error;
 pub mod features;
 mod record;
+pub mod restore;
 
 pub use controller::{ApiError, Command, Controller, Decision, RandomSource, Reply};
 pub use error::MetadataError;

@@ -58,6 +58,22 @@ pub enum QuorumError {
         /// The node that said so.
         witness: NodeId,
     },
+    /// The leader lacks entries that are committed here. The next [`crate::Node::open`] moves this log aside.
+    #[error(
+        "the active controller, node {leader}, lacks metadata that is committed on this node: the quorum was restored to an older state"
+    )]
+    Diverged {
+        /// The leader.
+        leader: NodeId,
+    },
+    /// This replica was a voter before the quorum was recovered without it.
+    #[error(
+        "node {witness} reports that recover-quorum removed this voter: it can rejoin only with empty data directories"
+    )]
+    Expelled {
+        /// The node that reported it.
+        witness: NodeId,
+    },
     /// An earlier error stopped this node.
     #[error("the metadata log stopped after an earlier storage error")]
     Stopped,
@@ -98,7 +114,7 @@ pub enum ProposeError {
     LastVoter,
 }
 
-/// Why a peer's message was dropped. The peer is at fault, not this node.
+/// Why a peer's message was dropped. The peer is at fault, except for [`StepError::EntriesLost`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum StepError {
     /// The bytes are not a message of this protocol.
@@ -149,6 +165,19 @@ pub enum StepError {
         "it leads a cluster of its own with the same id: keep the one that has your topics, and start the nodes of the other with empty data directories"
     )]
     OtherQuorum,
+    /// The peer was a voter before the quorum was recovered without it.
+    #[error("recover-quorum removed it from the voters: it can rejoin only with empty data directories")]
+    Expelled,
+    /// This node lacks entries that it had acknowledged. The leader replicates them again.
+    #[error(
+        "the metadata log ends at offset {last_index}, but this node had acknowledged {acknowledged}: it was restored from a backup or lost data, and copies the rest from the active controller"
+    )]
+    EntriesLost {
+        /// The last index of this log.
+        last_index: u64,
+        /// The index that the leader remembers.
+        acknowledged: u64,
+    },
     /// A well-formed message that no correct peer sends.
     #[error("impossible quorum message: {reason}")]
     Impossible {

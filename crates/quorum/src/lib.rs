@@ -34,6 +34,7 @@ mod crash_disk;
 
 pub use error::{ProposeError, QuorumError, StepError};
 pub use node::{
-    CommittedEntry, Effects, InstalledSnapshot, Leadership, MemberChange, Node, NodeConfig, QuorumStatus, ReplicaStatus,
+    CommittedEntry, Effects, InstalledSnapshot, Leadership, MemberChange, Node, NodeConfig, OfflineLog, QuorumStatus,
+    ReplicaStatus,
 };
 pub use replica::Replica;

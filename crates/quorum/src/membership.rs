@@ -23,6 +23,7 @@ pub(crate) struct Membership {
     /// The replica behind each id of `conf_state`.
     pub(crate) replicas: BTreeMap<u64, Replica>,
     /// Replicas that an operator removed from the voters: they are not promoted again by themselves.
+    /// An expelled replica is stored as the complement of its id, so that older releases can still read snapshots.
     pub(crate) barred: BTreeSet<u64>,
 }
 
@@ -49,6 +50,15 @@ impl Membership {
     /// Whether `id` alone decides: one voter and no change under way.
     pub(crate) fn is_sole_voter(&self, id: u64) -> bool {
         self.conf_state.voters == [id] && self.conf_state.voters_outgoing.is_empty()
+    }
+
+    /// Shuts a former voter out for good: its log may hold a history that the recovered quorum does not have.
+    pub(crate) fn expel(&mut self, id: u64) {
+        self.barred.insert(!id);
+    }
+
+    pub(crate) fn is_expelled(&self, id: u64) -> bool {
+        self.barred.contains(&!id)
     }
 
     pub(crate) fn is_joint(&self) -> bool {

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! u8 version = 1 | text cluster id ("" for none) | replica from | i32 node to | uuid directory to
-//! | u8 kind: 0 hello, 1 raft | body to the end
+//! | u8 kind: 0 hello, 1 raft, 2 expelled | body to the end
 //! ```
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -37,6 +37,8 @@ pub(crate) struct Envelope {
 pub(crate) enum Body {
     Hello(Hello),
     Raft(Box<Message>),
+    /// The quorum was recovered without the receiver.
+    Expelled,
 }
 
 /// Who am I, and who are you: how a node that is not a member yet finds the quorum.
@@ -63,6 +65,7 @@ impl Envelope {
         out.put_i32(self.to_node.0);
         out.put_slice(&self.to_directory.0);
         match &self.body {
+            Body::Expelled => out.put_u8(2),
             Body::Hello(hello) => {
                 out.put_u8(0);
                 encode_hello(&mut out, hello);
@@ -87,6 +90,7 @@ impl Envelope {
         let body = match reader.u8()? {
             0 => Body::Hello(decode_hello(&mut reader)?),
             1 => Body::Raft(Box::new(decode_raft(&mut reader, from, to)?)),
+            2 => Body::Expelled,
             other => return Err(Malformed::Value(u64::from(other))),
         };
         reader.end()?;

@@ -1,7 +1,7 @@
 //! Messages that the Raft library would panic on are refused before it sees them.
 //!
 //! The library treats an impossible message as a bug of its own cluster. Here it is a peer's
-//! mistake, which must cost nothing but the message.
+//! mistake, which must cost nothing but the message. The commit index of a heartbeat is checked in `node/rejoin.rs`.
 
 use raft::eraftpb::{Message, MessageType, Snapshot};
 
@@ -27,12 +27,6 @@ impl Receiver<'_> {
         }
         match message.get_msg_type() {
             MessageType::MsgAppend => self.check_append(message),
-            MessageType::MsgHeartbeat => {
-                if message.commit > self.log.last_index() {
-                    return impossible("a heartbeat that commits what was never sent");
-                }
-                no_entries(message)
-            }
             MessageType::MsgSnapshot => {
                 no_entries(message)?;
                 check_snapshot(message.get_snapshot(), message.term)

@@ -5,6 +5,7 @@ pub mod adopt;
 pub mod config;
 pub mod ephemeral;
 pub mod node;
+pub mod offline;
 pub mod telemetry;
 
 use config::{Arguments, ConfigError, Loaded, ServerConfig};

@@ -7,6 +7,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use stream_server::adopt::{self, AdoptArguments, ReportFormat};
 use stream_server::config::{Arguments, Loaded, ServerConfig};
 use stream_server::ephemeral::EphemeralDir;
+use stream_server::offline::{self, Confirmation, OfflineError};
 use stream_server::{node, telemetry};
 
 /// Wrong usage or configuration, as `docs/configuration.md` lists the exit codes.
@@ -29,6 +30,12 @@ enum Command {
     /// Take over the data directory of a stopped Apache Kafka node (3.7 to 4.x, KRaft)
     #[command(after_help = ADOPT_EXAMPLES)]
     Adopt(AdoptCommand),
+    /// Prepare the restored backup of a single node for its first start
+    #[command(after_help = RESTORE_EXAMPLES)]
+    Restore(RestoreCommand),
+    /// Make a stopped node the sole voter after most voters have lost their disks
+    #[command(after_help = RECOVER_QUORUM_EXAMPLES)]
+    RecoverQuorum(RecoverQuorumCommand),
     #[command(flatten)]
     Client(stream_cli::Command),
 }
@@ -63,6 +70,62 @@ Examples:
       the way back: Apache Kafka starts on the directory again, with what was written since
 
 Exit status: 0 done (with --dry-run: it can be), 2 it cannot be, 4 the storage failed.";
+
+const RESTORE_EXAMPLES: &str = "\
+Examples:
+  hanzo-stream restore --in-place --data-dir /var/lib/hanzo-stream
+      after the backup was copied there, and before the broker starts
+  hanzo-stream restore --in-place --config server.properties --dry-run
+
+Exit status: 0 done, 2 refused (such as a node of a cluster), 4 the storage failed.";
+
+const RECOVER_QUORUM_EXAMPLES: &str = "\
+Examples:
+  hanzo-stream recover-quorum --config server.properties --dry-run
+      which voters would be removed, and which partitions may lose records
+  hanzo-stream recover-quorum --config server.properties
+      the removed voters can rejoin only with empty data directories
+
+Exit status: 0 done, 2 refused or not confirmed, 4 the storage failed.";
+
+#[derive(Args)]
+struct RestoreCommand {
+    /// The backup is in the data directories already
+    #[arg(long, required = true)]
+    in_place: bool,
+
+    #[command(flatten)]
+    node: StoppedNodeArguments,
+}
+
+#[derive(Args)]
+struct RecoverQuorumCommand {
+    /// Do not prompt for confirmation
+    #[arg(long)]
+    yes: bool,
+
+    #[command(flatten)]
+    node: StoppedNodeArguments,
+}
+
+#[derive(Args)]
+struct StoppedNodeArguments {
+    /// Read log.dirs from the node's .properties file
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+
+    /// Set a key, over file and environment; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
+    set: Vec<(String, String)>,
+
+    /// The node's data (the same as --set log.dirs=DIR) [default: ./data]
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+
+    /// Show what would be done, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+}
 
 #[derive(Args)]
 struct AdoptCommand {
@@ -141,7 +204,33 @@ fn main() -> ExitCode {
             };
             adopt::run(&AdoptArguments { dirs, dry_run, undo, config, format })
         }
+        Command::Restore(RestoreCommand { node, .. }) => repair(node, offline::restore_in_place),
+        Command::RecoverQuorum(RecoverQuorumCommand { yes, node }) => repair(node, |config, dry_run| {
+            let confirmation = match (dry_run, yes) {
+                (true, _) => Confirmation::DryRun,
+                (false, true) => Confirmation::Given,
+                (false, false) => Confirmation::Prompt,
+            };
+            offline::recover_quorum(config, confirmation)
+        }),
         Command::Client(command) => stream_cli::run(command, CommandLine::command()),
+    }
+}
+
+/// Runs an offline command with the node's configuration and `--dry-run`.
+fn repair(
+    node: StoppedNodeArguments,
+    command: impl FnOnce(&ServerConfig, bool) -> Result<(), OfflineError>,
+) -> ExitCode {
+    let StoppedNodeArguments { config, set, data_dir, dry_run } = node;
+    let loaded = stream_server::load_config(&Arguments { config_file: config, set, data_dir, ephemeral: false });
+    let loaded = loaded.map_err(|error| OfflineError::Refused(error.to_string()));
+    match loaded.and_then(|loaded| command(&loaded.config, dry_run)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("hanzo-stream: {error}");
+            error.exit_code()
+        }
     }
 }
 

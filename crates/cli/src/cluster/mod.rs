@@ -9,6 +9,7 @@ mod quorum;
 mod reassign;
 mod status;
 mod unread;
+mod upgrade;
 
 use clap::Subcommand;
 
@@ -34,6 +35,8 @@ pub enum ClusterCommand {
     LogDirs(log_dirs::LogDirsArguments),
     /// Give partitions more, fewer or other replicas
     Reassign(reassign::ReassignArguments),
+    /// Enable the features of this release once every node runs it
+    Upgrade(upgrade::UpgradeArguments),
     /// Not in this release yet
     #[command(hide = true)]
     Transactions(NotThereArguments),
@@ -47,6 +50,7 @@ pub(crate) async fn run(command: ClusterCommand) -> Result<(), CliError> {
         ClusterCommand::Quorum(arguments) => quorum::run(arguments).await,
         ClusterCommand::ElectLeaders(arguments) => elect_leaders::run(arguments).await,
         ClusterCommand::Reassign(arguments) => reassign::run(arguments).await,
+        ClusterCommand::Upgrade(arguments) => upgrade::run(arguments).await,
         ClusterCommand::LogDirs(arguments) => log_dirs::run(arguments).await,
     }
 }

@@ -1,9 +1,10 @@
-//! Who belongs to the cluster: voters of the metadata quorum (KIP-853), and registered nodes.
+//! Who belongs to the cluster: voters of the metadata quorum (KIP-853), registered nodes, and the feature levels that they share.
 
 use stream_types::Uuid;
 use stream_wire::add_raft_voter::AddRaftVoterRequest;
 use stream_wire::remove_raft_voter::RemoveRaftVoterRequest;
 use stream_wire::unregister_broker::UnregisterBrokerRequest;
+use stream_wire::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 
 use crate::client::{Client, Target};
 use crate::error::ClientError;
@@ -34,6 +35,18 @@ impl Client {
         let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: id, voter_directory_id: directory_id };
         let response = self.call(Target::Any, &request).await?;
         ClientError::check(format!("node {id}"), response.error_code, response.error_message.as_deref())
+    }
+
+    /// Raises the level of a feature (KIP-584).
+    ///
+    /// # Errors
+    /// Kafka's error, or when no broker answers in time.
+    pub async fn raise_feature(&self, name: &str, level: i16, validate_only: bool) -> Result<(), ClientError> {
+        let update = FeatureUpdateKey { feature: name.into(), max_version_level: level, ..Default::default() };
+        let request =
+            UpdateFeaturesRequest { timeout_ms: self.timeout_ms(), feature_updates: vec![update], validate_only };
+        let response = self.call(Target::Any, &request).await?;
+        ClientError::check(format!("feature {name}"), response.error_code, response.error_message.as_deref())
     }
 
     /// Forgets a broker that is gone for good.

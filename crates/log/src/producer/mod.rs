@@ -7,6 +7,7 @@
 mod check;
 mod entry;
 mod load;
+mod restored;
 mod snapshot;
 
 use std::collections::HashMap;

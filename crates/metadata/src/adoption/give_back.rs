@@ -30,6 +30,8 @@ const METADATA_VERSION_OF_GROUPS: i16 = 22;
 /// Versions of the records that every such release can read; all others have one version.
 const REGISTER_BROKER_VERSION: i16 = 3;
 const PARTITION_VERSION: i16 = 1;
+/// Kinds of records from here on are unknown to Apache Kafka.
+const OWN_RECORDS_FROM: u32 = 10_000;
 const NO_LEADER: i32 = -1;
 /// Records of one batch.
 const BATCH_RECORDS: usize = 1_000;
@@ -164,6 +166,7 @@ impl WayBack {
                     "{} ACLs that came from the file of topics as code stay, and nothing takes them away any more",
                     declared.ids.len(),
                 )),
+                other if other.api_key() >= OWN_RECORDS_FROM => {}
                 other => self.records.push(other),
             }
         }

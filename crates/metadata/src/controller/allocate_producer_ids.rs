@@ -1,9 +1,10 @@
 //! AllocateProducerIds: each broker gets blocks of producer ids of its own (KIP-730).
 
 use serde::{Deserialize, Serialize};
-use stream_types::{ErrorCode, NodeId, ProducerId};
+use stream_types::{ErrorCode, NodeId, Now, ProducerId};
 
 use super::{ApiError, Controller, Decision};
+use crate::restore::unissued_producer_id;
 use stream_codec::stored::metadata::ProducerIdsRecord;
 
 /// How many producer ids a broker gets at a time, as in Kafka.
@@ -29,11 +30,20 @@ pub struct ProducerIdBlock {
 
 impl Controller {
     /// Hands out the next block.
-    pub fn allocate_producer_ids(&self, command: &AllocateProducerIds) -> Decision<Result<ProducerIdBlock, ApiError>> {
+    pub fn allocate_producer_ids(
+        &self,
+        now: Now,
+        command: &AllocateProducerIds,
+    ) -> Decision<Result<ProducerIdBlock, ApiError>> {
         if let Err(error) = self.registration(command.broker_id, command.broker_epoch) {
             return Decision::nothing(Err(error));
         }
-        let first = self.image.next_producer_id();
+        let mut first = self.image.next_producer_id();
+        // Nodes of a cluster start from backups without `restore --in-place`, so the stored id may have been issued already.
+        if self.image.brokers().any(|broker| broker.id != self.config.node_id()) || self.image.controllers().count() > 1
+        {
+            first = first.max(unissued_producer_id(now.wall));
+        }
         let Some(next) = first.checked_add(PRODUCER_ID_BLOCK_LEN.into()) else {
             let error = ApiError::new(ErrorCode::UnknownServerError, "every producer id was given out");
             return Decision::nothing(Err(error));

@@ -29,6 +29,7 @@ mod leadership;
 mod offline_log_dirs;
 mod placement;
 mod register_broker;
+mod register_controllers;
 mod report_logs;
 mod restarted_replicas;
 mod sent;
@@ -243,7 +244,7 @@ impl Controller {
             Command::IncrementalAlterConfigs(c) => {
                 self.incremental_alter_configs(c).map(Reply::IncrementalAlterConfigs)
             }
-            Command::AllocateProducerIds(c) => self.allocate_producer_ids(c).map(Reply::AllocateProducerIds),
+            Command::AllocateProducerIds(c) => self.allocate_producer_ids(now, c).map(Reply::AllocateProducerIds),
             Command::AlterUserScramCredentials(c) => {
                 self.alter_user_scram_credentials(c).map(Reply::AlterUserScramCredentials)
             }

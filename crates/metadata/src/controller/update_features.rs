@@ -63,8 +63,13 @@ impl Controller {
         };
         check("the controller", name, *level, own)?;
         for broker in self.image.brokers() {
-            if let Some(supported) = broker.features.get(name) {
-                check(&format!("broker {}", broker.id), name, *level, *supported)?;
+            // Fenced brokers count too: they would not be able to register again.
+            match broker.features.get(name) {
+                Some(supported) => check(&format!("broker {}", broker.id), name, *level, *supported)?,
+                None if *level > 0 => {
+                    return Err(format!("broker {} does not support {name} {level}: upgrade it first", broker.id));
+                }
+                None => {}
             }
         }
         if *level < now {

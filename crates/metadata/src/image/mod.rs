@@ -27,7 +27,7 @@ pub use cluster::{BrokerRegistration, ControllerRegistration, Endpoint, Security
 pub use configs::{ConfigResource, ConfigResourceType, ConfigsImage};
 pub use recovery::{DiskState, PartitionRecovery, RecordLoss, ReplicaEvidence};
 pub use security::{QuotaEntity, SecurityImage};
-pub(crate) use snapshot::{partition_record, register_broker};
+pub(crate) use snapshot::{partition_record, register_broker, register_controller};
 pub use topics::{LeaderRecoveryState, PartitionImage, SCHEMAS_TOPIC, TopicImage, TopicsImage, is_internal_topic};
 
 /// One moment of the cluster's metadata. Clones share everything that later records leave alone.

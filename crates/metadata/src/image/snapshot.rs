@@ -119,7 +119,7 @@ pub(crate) fn register_broker(broker: &BrokerRegistration) -> RegisterBrokerReco
     }
 }
 
-fn register_controller(controller: &ControllerRegistration) -> RegisterControllerRecord {
+pub(crate) fn register_controller(controller: &ControllerRegistration) -> RegisterControllerRecord {
     RegisterControllerRecord {
         controller_id: controller.id.get(),
         incarnation_id: controller.incarnation_id,

@@ -37,7 +37,7 @@ pub use known::KnownDir;
 pub use missing::GiveUpError;
 pub use notes::TOPIC_IDS;
 pub use previous_run::RunFacts;
-pub use recover::recover;
+pub use recover::{recover, recover_with};
 pub use relocate::Relocation;
 
 /// Where a partition's log is, and what is known of it before it is opened.

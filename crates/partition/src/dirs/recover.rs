@@ -38,6 +38,21 @@ pub fn recover(
     broker_epoch: i64,
     now: WallMillis,
 ) -> Result<(), LogError> {
+    recover_with(disk, dir, topic_id, broker_epoch, now, |_, _| Ok(()))
+}
+
+/// As [`recover`], and calls `visit` with each recovered log before it is closed.
+///
+/// # Errors
+/// The same, and the first error of `visit`.
+pub fn recover_with<E: From<LogError>>(
+    disk: &Arc<dyn Disk>,
+    dir: &Path,
+    topic_id: impl Fn(&TopicPartition) -> Option<Uuid>,
+    broker_epoch: i64,
+    now: WallMillis,
+    mut visit: impl FnMut(&TopicPartition, &mut Log) -> Result<(), E>,
+) -> Result<(), E> {
     let mut notes = Notes::load(&**disk, dir)?;
     let mut after = notes.clone();
     for (id, path) in log_dir::partitions(&**disk, dir)? {
@@ -50,7 +65,8 @@ pub fn recover(
             high_watermark: noted(Noted::HighWatermark),
             first_dirty: noted(Noted::FirstDirty),
         };
-        let log = Log::open(Arc::clone(disk), &path, topic_id, CONFIG, recovery, now)?;
+        let mut log = Log::open(Arc::clone(disk), &path, topic_id, CONFIG, recovery, now)?;
+        visit(&id, &mut log)?;
         let start = log.reader().log_start();
         let end = log.close()?;
         for (noted, offset) in [(Noted::RecoveryPoint, end), (Noted::HighWatermark, end), (Noted::LogStart, start)] {
@@ -58,5 +74,5 @@ pub fn recover(
         }
     }
     notes.write(&**disk, dir, after)?;
-    log_dir::write_clean_shutdown(&**disk, dir, broker_epoch)
+    Ok(log_dir::write_clean_shutdown(&**disk, dir, broker_epoch)?)
 }

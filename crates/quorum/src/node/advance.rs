@@ -1,7 +1,7 @@
 //! Persist what Raft asks for, then release what rests on it.
 
 use bytes::Bytes;
-use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message};
+use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, MessageType};
 use raft::{INVALID_ID, Ready, StateRole};
 use stream_types::{LeaderEpoch, Now, planted};
 
@@ -36,7 +36,11 @@ impl Node {
         if let Some(witness) = self.log_removed {
             return Err(QuorumError::LogRemoved { witness });
         }
-        if self.log_is_empty() && self.founding.is_due() {
+        if let Some(witness) = self.expelled_by {
+            return Err(QuorumError::Expelled { witness });
+        }
+        self.stop_if_diverged()?;
+        if self.log_is_empty() && !self.is_rejoining() && self.founding.is_due() {
             self.found()?;
         }
         loop {
@@ -51,6 +55,10 @@ impl Node {
             return Err(error);
         }
         self.pending.snapshot_wanted |= self.raw.store().take_snapshot_wanted();
+        self.finish_rejoin()?;
+        if self.raw.raft.leader_id != INVALID_ID {
+            self.cold_start = None;
+        }
         self.tell_leadership();
         Ok(())
     }
@@ -90,9 +98,10 @@ impl Node {
 
     /// A sole voter has nobody to wait for.
     fn campaign_alone(&mut self) -> Result<bool, QuorumError> {
-        if self.raw.raft.state == StateRole::Leader || !self.members.is_sole_voter(self.id) {
+        if self.raw.raft.state == StateRole::Leader || !self.members.is_sole_voter(self.id) || self.lacks_entries() {
             return Ok(false);
         }
+        self.skip_terms();
         self.raw.campaign().map_err(|error| QuorumError::Raft(error.to_string()))?;
         Ok(self.raw.has_ready())
     }
@@ -234,13 +243,17 @@ impl Node {
         Ok(())
     }
 
-    fn send(&mut self, message: Message) {
+    pub(super) fn send(&mut self, mut message: Message) {
         if !travels(message.get_msg_type()) {
             return;
         }
         let Some(to) = self.replica_of(message.to) else { return };
-        if message.get_msg_type() == raft::eraftpb::MessageType::MsgSnapshot {
+        if message.get_msg_type() == MessageType::MsgSnapshot {
             self.note_snapshot_sent(message.to);
+        }
+        if message.get_msg_type() == MessageType::MsgHeartbeatResponse {
+            // Raft does not use this field here, so releases without feature levels send 0 and ignore it.
+            message.index = u64::from(self.level.unsigned_abs());
         }
         let envelope = Envelope {
             cluster_id: self.cluster_id.clone(),

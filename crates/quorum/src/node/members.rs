@@ -146,7 +146,8 @@ impl Node {
         let members = &self.members;
         let is_ready = |id: &u64| {
             self.raw.raft.prs().get(*id).is_some_and(|progress| {
-                progress.recent_active && progress.state == ProgressState::Replicate && progress.matched >= committed
+                // A learner that caught up through a snapshot stays in the probing state until the next entry.
+                progress.recent_active && progress.state != ProgressState::Snapshot && progress.matched >= committed
             })
         };
         let learners = members.conf_state.learners.iter().filter(|id| !members.barred.contains(id) && is_ready(id));

@@ -6,13 +6,16 @@
 //!   commit index that covers it is durable: a node that restarts never decides with members that
 //!   it already knew to be replaced;
 //! - while the log is empty the node takes no part in elections, and it takes entries only from a
-//!   leader that does not count this replica as a voter;
+//!   leader that does not count this replica as a voter (but see `rejoin.rs`);
 //! - after a storage error the node does nothing any more.
 
 mod advance;
+mod cold_start;
 mod members;
+mod offline;
 mod open;
 mod propose;
+mod rejoin;
 mod snapshot;
 mod status;
 mod step;
@@ -39,6 +42,7 @@ use crate::state_files::StateFiles;
 use crate::storage::EntryStorage;
 
 pub use members::MemberChange;
+pub use offline::OfflineLog;
 pub use status::{QuorumStatus, ReplicaStatus};
 
 /// Who a node is and whom it knows.
@@ -154,6 +158,17 @@ pub struct Node {
     welcomed: bool,
     /// A node that counts this replica, whose log is empty, as a voter.
     log_removed: Option<NodeId>,
+    /// A node that has recovered the quorum without this replica.
+    expelled_by: Option<NodeId>,
+    /// See [`Node::expecting_restores`].
+    expects_restores: bool,
+    /// Present until the first leader is known.
+    cold_start: Option<cold_start::ColdStart>,
+    rejoin: rejoin::Rejoin,
+    /// Voters that other nodes have named.
+    discovered_voters: Vec<NodeId>,
+    /// The highest feature level that this node supports.
+    level: i16,
     /// Replicas that wrote to us, so that they can be answered before they are members.
     correspondents: BTreeMap<u64, Replica>,
     /// Strangers with the id of a member that is alive, and the tick at which each came first.

@@ -10,6 +10,7 @@ use raft::{Config, RawNode};
 use stream_log::disk::Disk;
 use stream_types::{Monotonic, Now};
 
+use super::rejoin::Rejoin;
 use super::snapshot::ENTRIES_KEPT;
 use super::{Effects, InstalledSnapshot, Node, NodeConfig};
 use crate::checkpoint::{Checkpoint, SnapshotId};
@@ -41,6 +42,7 @@ impl Node {
     pub fn open(disk: Arc<dyn Disk>, dir: &Path, config: NodeConfig, seed: u64) -> Result<Node, QuorumError> {
         create_dir(&*disk, dir)?;
         let files = Arc::new(StateFiles::new(disk.clone(), dir));
+        let rejoin = Rejoin::open(&*disk, dir, &files)?;
         let checkpoint = newest_checkpoint(&files)?;
         let covered = checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.id.index);
         let (mut journal, mut recovered) = Journal::open(disk, dir, covered)?;
@@ -65,7 +67,6 @@ impl Node {
             data: checkpoint.data,
         });
         let id = replica.raft_id();
-        let founding = Founding::new(config.node_id, &config.voters);
         let mut node = Node {
             raw: raw_node(id, storage, applied)?,
             replica,
@@ -80,10 +81,16 @@ impl Node {
             applied,
             last_data: applied,
             timer: ElectionTimer::new(seed ^ id),
-            founding,
+            founding: Founding::new(config.node_id, &config.voters),
             founded: false,
             welcomed: false,
             log_removed: None,
+            expelled_by: None,
+            expects_restores: false,
+            cold_start: None,
+            rejoin,
+            discovered_voters: Vec::new(),
+            level: 0,
             correspondents: BTreeMap::new(),
             twins: BTreeMap::new(),
             leaderless: BTreeSet::new(),

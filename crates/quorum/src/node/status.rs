@@ -1,5 +1,6 @@
 //! What DescribeQuorum tells.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use raft::StateRole;
@@ -7,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Now, Offset};
 
 use super::Node;
+use super::step::SILENCE_OF_THE_DEAD;
 use crate::membership::Standing;
 use crate::replica::{Replica, node_of};
 
@@ -15,6 +17,8 @@ use crate::replica::{Replica, node_of};
 pub(super) struct Contact {
     last_heard: Option<Now>,
     last_caught_up: Option<Now>,
+    /// The feature level in its last heartbeat response.
+    level: Option<i16>,
 }
 
 /// The quorum as this node sees it.
@@ -91,6 +95,26 @@ impl Node {
         (self.raw.raft.state == StateRole::Leader).then(|| self.now.monotonic.since(heard.monotonic))
     }
 
+    /// The nodes that are voters or learners.
+    pub fn member_nodes(&self) -> BTreeSet<NodeId> {
+        self.members.replicas.values().map(|replica| replica.node).collect()
+    }
+
+    /// Sets the highest feature level that this node supports, which it reports to every leader.
+    pub fn set_supported_level(&mut self, level: i16) {
+        self.level = level;
+    }
+
+    /// The highest feature level that a node supports, if it is responding to this leader.
+    pub fn supported_level(&self, node: NodeId) -> Option<i16> {
+        if node == self.replica.node {
+            return Some(self.level);
+        }
+        let responds = |id: u64| self.silence(id).is_some_and(|silence| silence < SILENCE_OF_THE_DEAD);
+        let responding = self.members.replicas_of(node).filter(|(id, _)| responds(*id));
+        responding.filter_map(|(id, _)| self.contacts.get(&id)?.level).min()
+    }
+
     /// Which replica this node is.
     pub fn replica(&self) -> Replica {
         self.replica
@@ -114,12 +138,13 @@ impl Node {
         }
     }
 
-    pub(super) fn note_contact(&mut self, id: u64) {
+    pub(super) fn note_contact(&mut self, id: u64, level: Option<i16>) {
         let raft = &self.raw.raft;
         let Some(progress) = raft.prs().get(id).filter(|_| raft.state == StateRole::Leader) else { return };
         let caught_up = progress.matched >= raft.raft_log.last_index();
         let contact = self.contacts.entry(id).or_default();
         contact.last_heard = Some(self.now);
+        contact.level = level.or(contact.level);
         if caught_up {
             contact.last_caught_up = Some(self.now);
         }

@@ -18,7 +18,7 @@ use crate::validate::Receiver;
 /// Replicas outside the members whose ids are remembered so that they can be answered.
 const CORRESPONDENTS_MAX: usize = 1_000;
 /// A member that the leader has not heard for so long may be replaced by another directory of its node.
-const SILENCE_OF_THE_DEAD: Duration = Duration::from_secs(2);
+pub(super) const SILENCE_OF_THE_DEAD: Duration = Duration::from_secs(2);
 /// Ticks after which two living replicas of one node are two nodes with one id.
 const TWIN_TICKS: u64 = 10 * ELECTION_TICKS as u64;
 
@@ -51,7 +51,19 @@ impl Node {
         if !for_us || envelope.from == self.replica {
             return Ok(());
         }
+        if self.members.is_expelled(envelope.from.raft_id()) {
+            if envelope.body != Body::Expelled {
+                self.post(from, self.envelope(from, envelope.from.directory, Body::Expelled).encode());
+            }
+            return Err(StepError::Expelled);
+        }
         match envelope.body {
+            Body::Expelled => {
+                if envelope.to_directory == self.replica.directory {
+                    self.expelled_by = Some(from);
+                }
+                Ok(())
+            }
             Body::Hello(hello) => self.step_hello(envelope.from, envelope.cluster_id, &hello),
             Body::Raft(message) => {
                 let addressed = envelope.to_directory == self.replica.directory;
@@ -63,7 +75,8 @@ impl Node {
 
     fn step_hello(&mut self, from: Replica, cluster_id: Option<String>, hello: &Hello) -> Result<(), StepError> {
         let mut disagrees = false;
-        if self.log_is_empty() {
+        self.exchange_log_ends(from, hello);
+        if self.log_is_empty() && !self.is_rejoining() {
             if !hello.empty {
                 match (cluster_id, &self.cluster_id) {
                     (Some(cluster_id), None) => self.learn_cluster_id(cluster_id),
@@ -131,9 +144,12 @@ impl Node {
         others.any(|(id, _)| id == self.id || self.silence(id).is_some_and(|silence| silence < SILENCE_OF_THE_DEAD))
     }
 
-    fn step_raft(&mut self, from: Replica, message: Message) -> Result<(), StepError> {
+    fn step_raft(&mut self, from: Replica, mut message: Message) -> Result<(), StepError> {
         let kind = message.get_msg_type();
-        if self.log_is_empty() && !(self.welcomed && Self::fills_a_log(kind)) {
+        if self.log_is_empty() && !self.is_rejoining() && !(self.welcomed && Self::fills_a_log(kind)) {
+            return Ok(());
+        }
+        if self.detects_divergence(from, &message) {
             return Ok(());
         }
         Receiver { log: &self.raw.raft.raft_log, term: self.raw.raft.term }.check(&message)?;
@@ -144,13 +160,19 @@ impl Node {
         if self.correspondents.len() < CORRESPONDENTS_MAX || self.correspondents.contains_key(&id) {
             self.correspondents.insert(id, from);
         }
+        if self.abstains(from.node, &message) || self.postpones_election(from.node, &message) {
+            return Ok(());
+        }
+        let verified = self.verify_heartbeat(&mut message);
+        self.forget_acknowledgements(&message);
+        let level = (kind == MessageType::MsgHeartbeatResponse).then(|| i16::try_from(message.index).unwrap_or(0));
         // Messages of strangers and of earlier terms are refused by the library; that is no error.
         let _ = self.raw.step(message);
         if matches!(kind, MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse) {
-            self.note_contact(id);
+            self.note_contact(id, level);
         }
         self.timer.settle(&mut self.raw);
-        Ok(())
+        verified
     }
 
     fn check_snapshot_cluster(&self, message: &Message) -> Result<(), StepError> {
@@ -178,8 +200,7 @@ impl Node {
             && self.raw.raft.state == StateRole::Follower
             && leader.is_some_and(|leader| leader.node == node)
         {
-            let term = self.raw.raft.term;
-            self.raw.raft.become_follower(term, raft::INVALID_ID);
+            self.forget_leader();
             self.hasten_election();
         }
         if self.stopped || self.raw.raft.state != StateRole::Leader {

@@ -149,6 +149,28 @@ fn an_empty_node_takes_entries_only_from_who_does_not_count_it_as_a_voter() {
 }
 
 #[test]
+fn a_node_that_lost_entries_tells_the_leader_and_votes_for_no_log_without_them() {
+    let mut node = member(&CrashDisk::default());
+    let heartbeat = raft(MessageType::MsgHeartbeat, |message| (message.term, message.commit) = (1, 4));
+    assert_eq!(send(&mut node, 1, heartbeat), Err(StepError::EntriesLost { last_index: 3, acknowledged: 4 }));
+    let is_rejection = |body: &Body| matches!(body, Body::Raft(message) if message.reject && message.reject_hint == 3);
+    assert!(advance(&mut node).iter().any(is_rejection));
+    assert_eq!(vote(&mut node, 3, 5), None);
+}
+
+#[test]
+fn a_heartbeat_does_not_commit_the_restored_tail_of_an_earlier_leader() {
+    let mut node = member(&CrashDisk::default());
+    let tail = raft(MessageType::MsgAppend, |message| {
+        (message.term, message.log_term, message.index) = (1, 1, 3);
+        message.set_entries(vec![build(4, 1, Kind::Data, "replaced since".into()).unwrap()].into());
+    });
+    send(&mut node, 1, tail).unwrap();
+    send(&mut node, 3, raft(MessageType::MsgHeartbeat, |message| (message.term, message.commit) = (2, 4))).unwrap();
+    assert_eq!(node.advance(now()).unwrap().committed, []);
+}
+
+#[test]
 fn impossible_messages_are_refused() {
     let mut node = member(&CrashDisk::default());
     let mut gap = entries();
@@ -170,10 +192,6 @@ fn impossible_messages_are_refused() {
         raft(MessageType::MsgAppend, |message| {
             message.term = 1;
             message.index = 1_000;
-        }),
-        raft(MessageType::MsgHeartbeat, |message| {
-            message.term = 1;
-            message.commit = 4;
         }),
         raft(MessageType::MsgAppendResponse, |message| {
             message.term = 1;

@@ -48,8 +48,15 @@ impl Node {
         if quiet || self.stopped { None } else { Some(self.next_tick) }
     }
 
+    /// Sets further nodes to greet while there is no leader: voters that neither the configuration nor this log may name.
+    pub fn set_discovered_voters(&mut self, voters: Vec<NodeId>) {
+        self.discovered_voters = voters;
+    }
+
     fn tick_once(&mut self) {
         self.ticks += 1;
+        self.expire_leader();
+        self.resume_election();
         self.raw.tick();
         self.timer.settle(&mut self.raw);
         let is_stranger = self.members.standing(self.id) == Standing::Stranger;
@@ -88,6 +95,7 @@ impl Node {
         let leader = self.replica_of(self.raw.raft.leader_id).map(|replica| replica.node);
         let mut nodes = self.config.voters.clone();
         nodes.extend(leader);
+        nodes.extend(&self.discovered_voters);
         let voters = self.members.conf_state.voters.iter();
         nodes.extend(voters.filter_map(|id| self.members.replicas.get(id)).map(|replica| replica.node));
         nodes.sort_unstable();

@@ -15,7 +15,7 @@ use crash_disk::{CrashDisk, Random};
 use stream_quorum::{Effects, Leadership, Node, NodeConfig, QuorumStatus};
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Now, Uuid, WallMillis};
 
-const DIR: &str = "/data/hanzo-metadata";
+pub(crate) const DIR: &str = "/data/hanzo-metadata";
 
 /// How bad the network and the power are, in percent for each message or step.
 #[derive(Clone, Copy, Default)]
@@ -53,6 +53,10 @@ pub(crate) struct Cluster {
     pub(crate) millis: u64,
     pub(crate) trace: DefaultHasher,
     proposed: u64,
+    /// Nodes are opened as the broker opens them.
+    pub(crate) expects_restores: bool,
+    /// A restore has dropped committed entries, so the invariants no longer hold.
+    pub(crate) has_forked: bool,
 }
 
 impl Cluster {
@@ -67,6 +71,8 @@ impl Cluster {
             millis: 0,
             trace: DefaultHasher::new(),
             proposed: 0,
+            expects_restores: false,
+            has_forked: false,
         }
     }
 
@@ -106,7 +112,7 @@ impl Cluster {
         let disk = Arc::new(member.disk.clone());
         let node = Node::open(disk, Path::new(DIR), member.config.clone(), seed)
             .unwrap_or_else(|error| panic!("node {id} at {} ms: {error}", self.millis));
-        member.node = Some(node);
+        member.node = Some(if self.expects_restores { node.expecting_restores() } else { node });
         member.state.clear();
         member.applied = 0;
         self.advance(id);
@@ -155,19 +161,25 @@ impl Cluster {
             member.applied = entry.index;
             member.state.insert(entry.index, entry.data.to_vec());
             let known = self.committed.entry(entry.index).or_insert((entry.term, entry.data.to_vec()));
-            assert_eq!(*known, (entry.term, entry.data.to_vec()), "two entries with index {}", entry.index);
+            assert!(
+                self.has_forked || *known == (entry.term, entry.data.to_vec()),
+                "two entries with index {}",
+                entry.index
+            );
         }
         // Everything that was committed up to where this node is must be there.
         let expected: Vec<_> =
             self.committed.range(..=member.applied).map(|(index, (_, data))| (*index, data)).collect();
         let found: Vec<_> = member.state.iter().map(|(index, data)| (*index, data)).collect();
-        assert_eq!(found, expected, "node {id} has another history");
+        assert!(self.has_forked || found == expected, "node {id} has another history: {found:?}, not {expected:?}");
         if let Some(leadership) = effects.leadership {
             member.leading = match leadership {
                 Leadership::Leading { epoch } => Some(epoch),
                 Leadership::Following { .. } => None,
             };
-            if let Leadership::Leading { epoch } = leadership {
+            if let Leadership::Leading { epoch } = leadership
+                && !self.has_forked
+            {
                 let leader = *self.leaders.entry(epoch).or_insert(id);
                 assert_eq!(leader, id, "two leaders in epoch {epoch}");
                 // All that was committed before is known to the new leader.

@@ -35,6 +35,7 @@ pub(crate) use at_start::adopt_at_start;
 use carry_out::finish;
 pub(crate) use error::AdoptError;
 pub use report::ReportFormat;
+pub(crate) use state_topics::each_record;
 use survey::Survey;
 use undo::Undo;
 

@@ -197,7 +197,11 @@ impl StateTopics {
 }
 
 /// Hands out the records of a partition that count: those of transactions once they are committed.
-fn each_record(disk: &dyn Disk, dir: &Path, mut take: impl FnMut(Bytes, Option<Bytes>)) -> Result<(), AdoptError> {
+pub(crate) fn each_record(
+    disk: &dyn Disk,
+    dir: &Path,
+    mut take: impl FnMut(Bytes, Option<Bytes>),
+) -> Result<(), AdoptError> {
     let mut pending: HashMap<ProducerId, Vec<(Bytes, Option<Bytes>)>> = HashMap::new();
     for name in files(disk, dir, ".log")? {
         let path = dir.join(name);

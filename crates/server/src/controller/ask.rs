@@ -19,6 +19,10 @@ pub(crate) const LEADERLESS_MAX: Duration = Duration::from_millis(2_500);
 const STATUS_MAX: Duration = Duration::from_secs(5);
 /// How long another voter may take to show that it is there.
 const SIGN_OF_LIFE_MAX: Duration = Duration::from_secs(1);
+/// How long a replaced controller may still respond: repeating a change that it has committed could fail, as TOPIC_ALREADY_EXISTS.
+const REPLACED_MAX: Duration = Duration::from_secs(1);
+/// How often a pending request checks that its controller is still the active one.
+const LEADER_CHECK: Duration = Duration::from_millis(100);
 /// Before a controller is asked again that was not there, or not yet.
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -79,7 +83,7 @@ impl ControllerHandle {
             return Ok(own);
         }
         let leader = own.leader.ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let answer = self.peers.ask(leader, MessageKind::Status, Bytes::new(), STATUS_MAX).await;
+        let answer = self.ask_leader(leader, MessageKind::Status, Bytes::new(), STATUS_MAX).await;
         let answer = answer.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
         let status: QuorumStatus = serde_json::from_slice(&answer).map_err(|error| {
             tracing::error!(
@@ -101,12 +105,37 @@ impl ControllerHandle {
         answering
     }
 
+    /// Sends a request to the active controller. A frozen one keeps its connections open, so only the quorum can tell that it is gone.
+    ///
+    /// # Errors
+    /// NOT_CONTROLLER once it has been replaced; otherwise as `Peers::ask`.
+    pub(super) async fn ask_leader(
+        &self,
+        leader: NodeId,
+        kind: MessageKind,
+        content: Bytes,
+        wait: Duration,
+    ) -> Result<Bytes, ErrorCode> {
+        let is_replaced =
+            || self.status().leader.map_or_else(|| self.leaderless_for() >= LEADERLESS_MAX, |now| now != leader);
+        let replaced = async {
+            while !is_replaced() {
+                tokio::time::sleep(LEADER_CHECK).await;
+            }
+            tokio::time::sleep(REPLACED_MAX).await;
+        };
+        tokio::select! {
+            response = self.peers.ask(leader, kind, content, wait) => response,
+            () = replaced => Err(ErrorCode::NotController),
+        }
+    }
+
     async fn forward(&self, leader: NodeId, command: &Command) -> Result<Decided, ErrorCode> {
         let content = serde_json::to_vec(command).map_err(|error| {
             tracing::error!("a change of the metadata cannot be sent to the controller: {error}");
             ErrorCode::UnknownServerError
         })?;
-        let answer = self.peers.ask(leader, MessageKind::Command, Bytes::from(content), ASK_MAX).await?;
+        let answer = self.ask_leader(leader, MessageKind::Command, Bytes::from(content), ASK_MAX).await?;
         serde_json::from_slice(&answer).map_err(|error| {
             tracing::error!("the controller's answer cannot be read: {error}; is node {leader} of another version?");
             ErrorCode::UnknownServerError

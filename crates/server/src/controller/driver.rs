@@ -15,16 +15,16 @@ use stream_controller::{QuorumController, Refused, Turn};
 use stream_log::disk::Disk;
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{Command, MetadataImage, RandomSource, Reply};
-use stream_quorum::{Leadership, MemberChange, Node, NodeConfig, QuorumError, QuorumStatus};
+use stream_quorum::{Leadership, MemberChange, Node, NodeConfig, QuorumError, QuorumStatus, StepError};
 use stream_types::{ErrorCode, Monotonic, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::complaints::Complaints;
+use super::fatal;
 use super::members::refusal;
 use super::publisher::Published;
 use crate::clock::{self, Clock};
 use crate::peers::{PeerSettings, Peers, Witness};
-use crate::telemetry::logging::last_words;
 
 /// Commands that may wait for the controller.
 const MAILBOX_EVENTS_MAX: usize = 1024;
@@ -78,6 +78,11 @@ struct Mailbox {
 impl Witness for Mailbox {
     fn is_gone(&self, node: NodeId) {
         self.events.lock().push_back(Event::Gone { node });
+        self.arrived.notify_one();
+    }
+
+    fn receive(&self, from: NodeId, message: Bytes) {
+        self.events.lock().push_back(Event::Message { from, message });
         self.arrived.notify_one();
     }
 }
@@ -162,11 +167,7 @@ impl ControllerHandle {
 
     /// Asks the voters for what the quorum has to say, where nobody can connect to this node.
     pub(crate) fn ask_for_messages(&self) {
-        let mailbox = Arc::clone(&self.mailbox);
-        self.peers.ask_for_messages(move |from, message| {
-            mailbox.events.lock().push_back(Event::Message { from, message });
-            mailbox.arrived.notify_one();
-        });
+        self.peers.ask_for_messages();
     }
 
     /// What the quorum has to say to a node that nobody can connect to.
@@ -262,6 +263,8 @@ struct Driver {
     will_miss_leader: bool,
     peers: Arc<Peers>,
     complaints: Complaints,
+    /// Images were not published, because the metadata log was being copied again.
+    has_withheld_image: bool,
 }
 
 /// Opens the metadata log, replays it and starts the thread.
@@ -270,7 +273,7 @@ struct Driver {
 /// When the metadata log cannot be opened or the operating system gives no thread.
 pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumError> {
     let lists_others = start.node.voters != [start.node.node_id];
-    let node = Node::open(start.disk, &start.dir, start.node, clock::random_u64())?;
+    let node = Node::open(start.disk, &start.dir, start.node, clock::random_u64())?.expecting_restores();
     let started_alone = !lists_others && !node.knows_others();
     let status: QuorumView = Arc::new(ArcSwap::from_pointee(node.status()));
     let leaderless_since = Arc::new(Mutex::new(Some(start.clock.monotonic())));
@@ -286,6 +289,7 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
         will_miss_leader: false,
         peers: Arc::clone(&peers),
         complaints: Complaints::default(),
+        has_withheld_image: false,
     };
     let in_thread = Arc::clone(&mailbox);
     let thread = thread::Builder::new()
@@ -326,16 +330,9 @@ impl Driver {
                     }
                     Event::Members { change, reply } => {
                         // Who asked may be gone.
-                        let _ = reply.send(self.controller.change_members(change).map_err(|error| refusal(&error)));
+                        let _ = reply.send(self.change_members(change));
                     }
-                    Event::Message { from, message } => {
-                        if let Err(error) = self.controller.step(from, message) {
-                            let error = error.to_string();
-                            if self.complaints.is_new(self.clock.monotonic(), from, &error) {
-                                tracing::warn!("node {from} does not fit into this cluster: {error}");
-                            }
-                        }
-                    }
+                    Event::Message { from, message } => self.step(from, message),
                     Event::Gone { node } => self.controller.peer_is_gone(node),
                     Event::Resign => drop(self.controller.resign()),
                     Event::Stop => {
@@ -344,9 +341,32 @@ impl Driver {
                     }
                 }
             }
+            if let Some(endpoints) = self.peers.take_endpoints() {
+                self.controller.set_endpoints(endpoints);
+                self.controller.set_discovered_voters(self.peers.discovered());
+            }
             self.controller.tick(self.clock.now());
             self.advance();
         }
+    }
+
+    fn step(&mut self, from: NodeId, message: Bytes) {
+        let Err(error) = self.controller.step(from, message) else { return };
+        if !self.complaints.is_new(self.clock.monotonic(), from, &error.to_string()) {
+            return;
+        }
+        match error {
+            StepError::EntriesLost { .. } => tracing::warn!("{error}"),
+            _ => tracing::warn!("node {from} does not fit into this cluster: {error}"),
+        }
+    }
+
+    fn change_members(&mut self, change: MemberChange) -> Result<(), ErrorCode> {
+        // No node could reach it as the active controller.
+        if matches!(change, MemberChange::Promote(replica) if self.peers.address_of(replica.node).is_none()) {
+            return Err(ErrorCode::InvalidVoterKey);
+        }
+        self.controller.change_members(change).map_err(|error| refusal(&error))
     }
 
     /// How long nothing is due.
@@ -362,12 +382,7 @@ impl Driver {
                     break;
                 }
                 Ok(turn) => self.take(turn),
-                Err(error) => {
-                    // Votes and entries that cannot be stored must not be promised.
-                    tracing::error!("{error}");
-                    last_words(format_args!("{error}; the process ends so that it promises nothing more"));
-                    std::process::exit(4);
-                }
+                Err(error) => fatal::end(&error),
             }
         }
         let status = self.controller.status();
@@ -395,7 +410,7 @@ impl Driver {
     }
 
     /// Refuses what is not carried out, and publishes the committed image with the replies that it holds the changes of.
-    fn take(&self, mut turn: Turn<ReplyTo>) {
+    fn take(&mut self, mut turn: Turn<ReplyTo>) {
         match turn.leadership.filter(|_| !self.peers.are_none()) {
             Some(Leadership::Leading { .. }) => tracing::info!("this node is the active controller"),
             Some(Leadership::Following { leader: Some(leader), .. }) => {
@@ -409,7 +424,12 @@ impl Driver {
         for (to, message) in std::mem::take(&mut turn.messages) {
             self.peers.send(to, message);
         }
-        let has_image = turn.has_image();
+        if turn.has_image() {
+            self.peers.follow(self.controller.committed());
+        }
+        let is_rejoining = self.controller.is_rejoining();
+        let was_withheld = std::mem::replace(&mut self.has_withheld_image, is_rejoining);
+        let has_image = !is_rejoining && (was_withheld || turn.has_image());
         for Refused { token, reason } in turn.refused {
             if let Some(reason) = reason {
                 tracing::warn!("the controller could not write a change of the metadata: {reason}");

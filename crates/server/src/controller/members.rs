@@ -147,7 +147,7 @@ impl ControllerHandle {
             Some(leader) if leader != self.peers.node_id() => {
                 let content = serde_json::to_vec(&change)
                     .map_err(|error| ApiError::new(ErrorCode::UnknownServerError, error.to_string()))?;
-                self.peers.ask(leader, MessageKind::Members, Bytes::from(content), WAIT_MAX).await.map(drop)
+                self.ask_leader(leader, MessageKind::Members, Bytes::from(content), WAIT_MAX).await.map(drop)
             }
             _ => self.propose_members(change).await,
         };
@@ -155,6 +155,10 @@ impl ControllerHandle {
             Err(ErrorCode::InvalidRequest) => {
                 Err(ApiError::new(ErrorCode::InvalidRequest, "the last voter cannot be removed"))
             }
+            Err(ErrorCode::InvalidVoterKey) => Err(ApiError::new(
+                ErrorCode::InvalidRequest,
+                "the node has no controller listener: start it with the controller role, and with itself in controller.quorum.voters",
+            )),
             _ => Ok(()),
         }
     }

@@ -6,7 +6,9 @@
 
 mod ask;
 mod complaints;
+mod discovery;
 mod driver;
+mod fatal;
 mod members;
 mod publisher;
 

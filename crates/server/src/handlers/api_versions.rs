@@ -5,6 +5,7 @@
 //! - An unknown version is answered in version 0 with UNSUPPORTED_VERSION and the whole list
 //!   (KIP-511), and the connection stays open.
 //! - v3: supported and finalized features (KIP-584); a client name that is no name is INVALID_REQUEST.
+//! - v4: also supported features whose lowest level is 0, which older Java clients cannot read.
 //! - v5: a client that meant another cluster or node is told to look for its cluster again (KIP-1242): REBOOTSTRAP_REQUIRED. One that
 //!   names only one of the two is INVALID_REQUEST.
 
@@ -38,7 +39,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     }
     let mut response = ApiVersionsResponse { api_keys: versions(&request.session), ..Default::default() };
     if request.version() >= 3 {
-        add_features(broker, &mut response);
+        add_features(broker, request.version(), &mut response);
     }
     request.ready(&response)
 }
@@ -79,9 +80,12 @@ fn versions(session: &Session) -> Vec<ApiVersion> {
         .collect()
 }
 
-fn add_features(broker: &Broker, response: &mut ApiVersionsResponse) {
+fn add_features(broker: &Broker, version: i16, response: &mut ApiVersionsResponse) {
     let image = broker.image();
     for (name, versions) in stream_metadata::features::supported() {
+        if versions.min == 0 && version < 4 {
+            continue;
+        }
         response.supported_features.push(SupportedFeatureKey {
             name: name.into(),
             min_version: versions.min,

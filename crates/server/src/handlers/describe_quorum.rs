@@ -140,22 +140,17 @@ fn node(id: NodeId, endpoints: Vec<Endpoint>) -> Node {
     Node { node_id: id.get(), listeners: listeners.collect() }
 }
 
-/// Who votes in the quorum and where to reach them: as they registered with Apache Kafka, else as the nodes know each other.
+/// Who votes in the quorum and where to reach them: as this node reaches them, else as they are registered.
 pub(super) fn controllers(broker: &Broker, image: &MetadataImage) -> Vec<(NodeId, Vec<Endpoint>)> {
     let name = broker.config.controller_listener_names.first().map_or("CONTROLLER", String::as_str);
     let endpoint = |address: &str| {
-        let (host, port) = address.rsplit_once(':')?;
-        Some(Endpoint {
-            name: name.to_owned(),
-            host: host.trim_matches(['[', ']']).to_owned(),
-            port: port.parse().ok()?,
-            security_protocol: SecurityProtocol::Plaintext,
-        })
+        let (host, port) = crate::peers::split_address(address)?;
+        Some(Endpoint { name: name.to_owned(), host, port, security_protocol: SecurityProtocol::Plaintext })
     };
     let registered = |id| image.controllers().find(|controller| controller.id == id);
-    let endpoints = |(id, address): (NodeId, Option<String>)| match registered(id) {
-        Some(controller) => (id, controller.endpoints.clone()),
-        None => (id, address.as_deref().and_then(endpoint).into_iter().collect()),
+    let endpoints = |(id, address): (NodeId, Option<String>)| match address.as_deref().and_then(endpoint) {
+        Some(endpoint) => (id, vec![endpoint]),
+        None => (id, registered(id).map(|controller| controller.endpoints.clone()).unwrap_or_default()),
     };
     broker.controller.voters().into_iter().map(endpoints).collect()
 }

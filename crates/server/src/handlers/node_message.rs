@@ -107,6 +107,7 @@ fn from_peer(broker: &Arc<Broker>, request: &Request, body: NodeMessageRequest) 
                 }
             }
         }
+        Some(MessageKind::Voters) => request.ready(&voters(broker, &body)),
         Some(MessageKind::Members) => change_members(broker, request, &body),
         Some(MessageKind::Collect) => {
             let (broker, responder, sender) = (Arc::clone(broker), request.responder, NodeId(body.sender_id));
@@ -206,6 +207,14 @@ fn change_members(broker: &Arc<Broker>, request: &Request, body: &NodeMessageReq
         let begun = broker.controller.propose_members(change).await;
         responder.respond(&begun.map_or_else(refused, |()| NodeMessageResponse::default()))
     })
+}
+
+/// The addresses of the voters, for a node of the cluster that the request names.
+fn voters(broker: &Broker, body: &NodeMessageRequest) -> NodeMessageResponse {
+    if body.content != broker.image().cluster_id().as_bytes() {
+        return refused(ErrorCode::InconsistentClusterId);
+    }
+    NodeMessageResponse { content: broker.controller.voter_addresses(), ..NodeMessageResponse::default() }
 }
 
 fn refused(error: ErrorCode) -> NodeMessageResponse {

@@ -39,7 +39,14 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
                 let _ = broker.controller.forget_observer(broker_id, WAIT).await;
                 UnregisterBrokerResponse { error_message: None, ..Default::default() }
             }
-            Ok(Reply::UnregisterBroker(Err(error))) => refused(error.code, Some(error.message)),
+            // A controller-only node has no registration, and remains an observer after its vote was removed.
+            Ok(Reply::UnregisterBroker(Err(error))) => match broker.controller.forget_observer(broker_id, WAIT).await {
+                Ok(true) => {
+                    broker.audit.changed(&session, "UnregisterController", format_args!("node {broker_id}"));
+                    UnregisterBrokerResponse { error_message: None, ..Default::default() }
+                }
+                _ => refused(error.code, Some(error.message)),
+            },
             Ok(_) => refused(ErrorCode::UnknownServerError, None),
             Err(error) => refused(error, None),
         })

@@ -1,6 +1,7 @@
 //! What this broker reports to `cluster status`: one finding for each cause, one file for each source. And its readiness.
 
 pub(crate) mod coordinators;
+mod feature_level;
 pub(crate) mod inter_broker;
 pub(crate) mod known_nodes;
 pub(crate) mod min_isr;
@@ -22,6 +23,7 @@ const SOURCES: &[Source] = &[
     min_isr::findings,
     set_aside::findings,
     coordinators::findings,
+    feature_level::findings,
 ];
 
 /// The findings that need no request to another node.

@@ -23,7 +23,9 @@ pub(super) fn peer_settings(config: &ServerConfig) -> PeerSettings {
     let addresses: BTreeMap<NodeId, String> =
         config.quorum_voters.iter().map(|voter| (voter.node_id, voter.endpoint.to_string())).collect();
     let own_address = addresses.get(&config.node_id).cloned().unwrap_or_default();
+    let listener = config.controller_listeners.first();
     PeerSettings {
+        listener: listener.map(|listener| (listener.name.clone(), listener.protocol)).unwrap_or_default(),
         node_id: config.node_id,
         own_address,
         addresses,
@@ -59,6 +61,7 @@ pub(super) fn meet(broker: &Arc<Broker>, listeners: Vec<BoundListener>) -> Vec<B
     if broker.controller.started_alone() {
         return listeners;
     }
+    tokio::spawn(broker.controller.clone().discover_voters(data_dir.cluster_id.clone()));
     broker.controller.ask_for_messages();
     let (controllers, clients): (Vec<_>, Vec<_>) = listeners.into_iter().partition(BoundListener::is_controller);
     controllers.into_iter().for_each(|listener| listener.start(broker));

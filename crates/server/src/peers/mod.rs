@@ -3,20 +3,26 @@
 //! Answers keep the order of their requests, and a question may take a while. So there are two connections to each node: one for
 //! messages, whose answers nobody waits for, and one for questions.
 
+mod addresses;
 mod link;
 mod mailbox;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use stream_client::Security;
+use stream_metadata::{Endpoint, MetadataImage, SecurityProtocol};
 use stream_types::{ErrorCode, NodeId};
 use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 
+pub(crate) use addresses::{AddressMap, split_address};
+use addresses::{Addresses, join_address};
 use link::Link;
 use mailbox::Mailbox;
 
@@ -39,19 +45,24 @@ pub(crate) enum MessageKind {
     Collect = 4,
     /// A request to the schema registry, for the leader of its topic.
     Schemas = 5,
+    /// The addresses of the voters, from any controller.
+    Voters = 6,
 }
 
 impl MessageKind {
     pub(crate) fn from_code(code: i8) -> Option<MessageKind> {
-        use MessageKind::{Collect, Command, Members, Quorum, Schemas, Status};
-        [Quorum, Command, Status, Members, Collect, Schemas].into_iter().find(|kind| *kind as i8 == code)
+        use MessageKind::{Collect, Command, Members, Quorum, Schemas, Status, Voters};
+        [Quorum, Command, Status, Members, Collect, Schemas, Voters].into_iter().find(|kind| *kind as i8 == code)
     }
 }
 
-/// Whoever wants to know that a node's process is gone.
+/// Receives what the connections to other nodes find out.
 pub(crate) trait Witness: Send + Sync {
     /// Its machine has answered that nobody listens at its address.
     fn is_gone(&self, node: NodeId);
+
+    /// A message of the quorum was fetched from a node.
+    fn receive(&self, from: NodeId, message: Bytes);
 }
 
 /// How this node reaches the others.
@@ -63,6 +74,8 @@ pub(crate) struct PeerSettings {
     pub(crate) own_address: String,
     /// Where the voters are to be reached.
     pub(crate) addresses: BTreeMap<NodeId, String>,
+    /// Name and protocol of the controllers' listeners.
+    pub(crate) listener: (String, SecurityProtocol),
     /// TLS and SASL of the controllers' listeners.
     pub(crate) security: Security,
 }
@@ -70,8 +83,11 @@ pub(crate) struct PeerSettings {
 /// The other nodes of the cluster.
 pub(crate) struct Peers {
     settings: PeerSettings,
-    /// Nodes that said by themselves where they are: this node's list is older than theirs.
-    learned: Mutex<BTreeMap<NodeId, String>>,
+    addresses: Mutex<Addresses>,
+    /// Set when an address changes, until the controller has taken the endpoints.
+    has_changed: AtomicBool,
+    /// On a node without a controller listener: the task that fetches messages from each controller.
+    fetchers: Mutex<BTreeMap<NodeId, JoinHandle<()>>>,
     links: Mutex<BTreeMap<NodeId, Arc<Link>>>,
     /// Of nodes that nobody can connect to: they ask for their messages.
     mailboxes: Mutex<BTreeMap<NodeId, Arc<Mailbox>>>,
@@ -88,8 +104,16 @@ impl fmt::Debug for Peers {
 impl Peers {
     /// Connects to nobody yet. To be called where tasks can be started.
     pub(crate) fn new(settings: PeerSettings, witness: Arc<dyn Witness>) -> Peers {
-        let (learned, links, mailboxes) = (Mutex::default(), Mutex::default(), Mutex::default());
-        Peers { settings, learned, links, mailboxes, witness, runtime: Handle::current() }
+        Peers {
+            addresses: Mutex::new(Addresses { configured: settings.addresses.clone(), ..Addresses::default() }),
+            has_changed: AtomicBool::new(true),
+            fetchers: Mutex::default(),
+            links: Mutex::default(),
+            mailboxes: Mutex::default(),
+            settings,
+            witness,
+            runtime: Handle::current(),
+        }
     }
 
     /// This node.
@@ -101,7 +125,7 @@ impl Peers {
     pub(crate) fn are_none(&self) -> bool {
         let is_other = |node: &NodeId| *node != self.settings.node_id;
         !self.settings.addresses.keys().any(is_other)
-            && self.learned.lock().is_empty()
+            && self.addresses.lock().learned.is_empty()
             && self.mailboxes.lock().is_empty()
     }
 
@@ -110,32 +134,86 @@ impl Peers {
         if address.is_empty() || self.settings.addresses.contains_key(&node) || node == self.settings.node_id {
             return;
         }
-        let mut learned = self.learned.lock();
-        if learned.get(&node).is_none_or(|known| known != address) {
-            tracing::info!(
-                "node {node} says that it is at {address}: if it is to vote, list it in controller.quorum.voters"
-            );
-            learned.insert(node, address.to_owned());
-            if let Some(before) = self.links.lock().remove(&node) {
-                before.end();
-            }
+        self.mailboxes.lock().remove(&node);
+        if self.addresses.lock().learned.get(&node).is_some_and(|known| known == address) {
+            return;
         }
+        tracing::info!("node {node}, which controller.quorum.voters does not list, is at {address}");
+        self.change_addresses(|addresses| drop(addresses.learned.insert(node, address.to_owned())));
     }
 
-    /// Where a node's controller listener is, as the configuration or the node itself says.
+    /// Notes where another node says that the voters are.
+    pub(crate) fn discover(&self, mut voters: AddressMap) {
+        voters.retain(|node, _| !self.settings.addresses.contains_key(node) && *node != self.settings.node_id);
+        self.change_addresses(|addresses| addresses.discovered.extend(voters));
+    }
+
+    /// Takes over the addresses that the metadata log records.
+    pub(crate) fn follow(&self, image: &MetadataImage) {
+        let endpoints = image.controllers().filter_map(|known| Some((known.id, known.endpoints.first()?)));
+        let registered: AddressMap = endpoints.map(|(id, at)| (id, join_address(&at.host, at.port))).collect();
+        if self.addresses.lock().registered == registered {
+            return;
+        }
+        self.change_addresses(|addresses| {
+            addresses.discovered.retain(|node, _| registered.get(node) == addresses.registered.get(node));
+            addresses.registered = registered;
+        });
+    }
+
+    /// Where a node's controller listener is.
     pub(crate) fn address_of(&self, node: NodeId) -> Option<String> {
-        self.settings.addresses.get(&node).cloned().or_else(|| self.learned.lock().get(&node).cloned())
+        self.addresses.lock().get(node).cloned()
+    }
+
+    /// All known controller listeners.
+    pub(crate) fn addresses(&self) -> AddressMap {
+        self.addresses.lock().all()
+    }
+
+    /// The voters that only other nodes have named.
+    pub(crate) fn discovered(&self) -> Vec<NodeId> {
+        self.addresses.lock().discovered.keys().copied().collect()
+    }
+
+    /// All known controller listeners, if they may have changed since the last call.
+    pub(crate) fn take_endpoints(&self) -> Option<BTreeMap<NodeId, Endpoint>> {
+        let endpoint = |(node, address): (NodeId, String)| {
+            let ((name, security_protocol), (host, port)) = (self.settings.listener.clone(), split_address(&address)?);
+            Some((node, Endpoint { name, host, port, security_protocol }))
+        };
+        self.has_changed
+            .swap(false, Ordering::AcqRel)
+            .then(|| self.addresses().into_iter().filter_map(endpoint).collect())
+    }
+
+    /// Applies a change, and drops the connections to addresses that are no longer valid.
+    fn change_addresses(&self, change: impl FnOnce(&mut Addresses)) {
+        let mut addresses = self.addresses.lock();
+        let mut outdated = addresses.all();
+        change(&mut addresses);
+        outdated.retain(|node, address| addresses.get(*node) != Some(address));
+        drop(addresses);
+        for node in outdated.keys() {
+            if let Some(link) = self.links.lock().remove(node) {
+                link.end();
+            }
+            if let Some(fetcher) = self.fetchers.lock().remove(node) {
+                fetcher.abort();
+            }
+        }
+        self.has_changed.store(true, Ordering::Release);
+        self.ask_for_messages();
     }
 
     /// Sends a message of the quorum, which may be lost.
     pub(crate) fn send(&self, to: NodeId, message: Bytes) {
-        match self.link(to) {
-            Some(link) => link.send(message),
-            None => {
-                if let Some(mailbox) = self.mailboxes.lock().get(&to) {
-                    mailbox.put(message);
-                }
-            }
+        // A former controller that fetches its messages now may still be registered.
+        let mailbox = self.mailboxes.lock().get(&to).cloned().filter(|_| !self.settings.addresses.contains_key(&to));
+        if let Some(mailbox) = mailbox {
+            mailbox.put(message);
+        } else if let Some(link) = self.link(to) {
+            link.send(message);
         }
     }
 
@@ -151,15 +229,18 @@ impl Peers {
         mailbox.take().await
     }
 
-    /// Asks every voter for what it has to say, where nobody can connect to this node. `receive` takes it in.
-    pub(crate) fn ask_for_messages(&self, receive: impl Fn(NodeId, Bytes) + Clone + Send + 'static) {
+    /// Fetches the quorum's messages from every known controller, if this node has no controller listener.
+    pub(crate) fn ask_for_messages(&self) {
         if !self.settings.own_address.is_empty() {
             return;
         }
-        for (node, address) in self.settings.addresses.iter().filter(|(node, _)| **node != self.settings.node_id) {
-            // Questions wait for their turn on a connection, and this one takes its time.
-            let link = Link::new(&self.settings, *node, address.clone());
-            self.runtime.spawn(mailbox::empty(link, *node, receive.clone()));
+        let mut fetchers = self.fetchers.lock();
+        for (node, address) in self.addresses().into_iter().filter(|(node, _)| *node != self.settings.node_id) {
+            fetchers.entry(node).or_insert_with(|| {
+                // Requests wait for their turn on a connection, and this one takes its time.
+                let (link, witness) = (Link::new(&self.settings, node, address), Arc::clone(&self.witness));
+                self.runtime.spawn(mailbox::empty(link, node, move |from, message| witness.receive(from, message)))
+            });
         }
     }
 

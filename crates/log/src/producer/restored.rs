@@ -1,0 +1,30 @@
+//! A log that was restored from a backup forgets its producers' sequences: running producers are further than the backup, and would
+//! fail with OUT_OF_ORDER_SEQUENCE_NUMBER. An unknown producer continues with any sequence.
+//!
+//! Recovery rebuilds producer state from batches, so removing snapshots is not enough. The empty file `<log end>.restored` stays in the
+//! partition's directory, and every opening drops the producers that have written nothing since that offset.
+
+use stream_types::Offset;
+
+use super::Producers;
+use crate::error::{Context, LogError};
+use crate::log::Log;
+use crate::name;
+
+impl Log {
+    /// Has every later opening of this log forget the sequences written so far. Durable when it returns.
+    pub fn mark_restored(&self) -> Result<(), LogError> {
+        let path = name::path(self.dir(), self.log_end(), name::RESTORED);
+        Ok(self.disk().replace(&path, &[]).context("write", &path)?)
+    }
+}
+
+impl Producers {
+    /// Drops producers whose last batch is below `offset`, unless they have an open transaction.
+    pub(crate) fn forget_before(&mut self, offset: Offset) {
+        self.entries.retain(|_, entry| {
+            entry.transaction_first_offset.is_some()
+                || entry.last_batch().is_none_or(|batch| batch.last_offset >= offset)
+        });
+    }
+}

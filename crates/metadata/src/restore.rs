@@ -1,0 +1,105 @@
+//! Metadata that may be older than what clients have seen: that of a backup, or of the last surviving voter.
+//!
+//! Clients outlive the disk. They hold producer ids and leader epochs that this metadata would issue again, so both skip ahead.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stream_codec::stored::metadata::ProducerIdsRecord;
+use stream_types::{NodeId, TopicPartition, WallMillis};
+
+use crate::config_def::StaticConfig;
+use crate::controller::{Controller, UnregisterBroker};
+use crate::error::MetadataError;
+use crate::image::MetadataImage;
+use crate::record::MetadataRecord;
+
+/// By how much leader and partition epochs are raised.
+pub const SKIPPED_EPOCHS: i32 = 1_000;
+/// By how much the next producer id is raised at least.
+const SKIPPED_PRODUCER_IDS: i64 = 1_000_000_000;
+/// The range of the random distance that separates two restores where the clock does not.
+const PRODUCER_ID_SPREAD: u64 = 10_000_000_000;
+/// A later clock (the year 2248) is wrong, and must not use up the producer ids.
+const CLOCK_MILLIS_MAX: i64 = 1 << 43;
+
+/// The image with producer ids and epochs that no client has seen.
+///
+/// # Errors
+/// When the image contradicts itself.
+pub fn skip_ahead(image: &MetadataImage, now: WallMillis, random: u64) -> Result<MetadataImage, MetadataError> {
+    let mut records = image.to_records();
+    for record in &mut records {
+        if let MetadataRecord::Partition(partition) = record {
+            partition.leader_epoch = partition.leader_epoch.saturating_add(SKIPPED_EPOCHS);
+            partition.partition_epoch = partition.partition_epoch.saturating_add(SKIPPED_EPOCHS);
+        }
+    }
+    let next_producer_id = next_producer_id(image.next_producer_id(), now, random);
+    records.push(ProducerIdsRecord { next_producer_id, ..ProducerIdsRecord::default() }.into());
+    let mut raised = MetadataImage::empty(image.cluster_id());
+    raised.replay_all(&records)?;
+    Ok(raised)
+}
+
+/// The image in which the brokers whose disks are lost are unregistered. Partitions keep them as replicas, to be filled again.
+///
+/// # Errors
+/// When the image contradicts itself.
+pub fn without_brokers(
+    image: &MetadataImage,
+    survivor: NodeId,
+    lost: &[NodeId],
+) -> Result<MetadataImage, MetadataError> {
+    let config = Arc::new(StaticConfig::new(survivor, BTreeMap::new()));
+    let mut image = image.clone();
+    for broker_id in lost.iter().copied() {
+        let controller = Controller::new(Arc::new(image.clone()), Arc::clone(&config));
+        image.replay_all(&controller.unregister_broker(&UnregisterBroker { broker_id }).records)?;
+    }
+    Ok(image)
+}
+
+/// The partitions of which no remaining replica is known to have every committed record.
+pub fn incomplete_without(image: &MetadataImage, lost: &[NodeId]) -> Vec<TopicPartition> {
+    let mut incomplete = Vec::new();
+    for topic in image.topics().iter() {
+        for (index, partition) in &topic.partitions {
+            if !partition.replicas.iter().any(|replica| !lost.contains(replica) && partition.has_all(*replica)) {
+                incomplete.push(TopicPartition::new(&*topic.name, *index));
+            }
+        }
+    }
+    incomplete
+}
+
+/// A producer id above all that were issued before `now`, whatever a disk remembers: the time in microseconds. No cluster issues a
+/// million ids a second.
+pub(crate) fn unissued_producer_id(now: WallMillis) -> i64 {
+    now.0.clamp(0, CLOCK_MILLIS_MAX) * 1_000
+}
+
+/// A fixed distance would issue the same ids after each restore of the same backup.
+fn next_producer_id(stored: i64, now: WallMillis, random: u64) -> i64 {
+    let (least, by_clock) = (stored.saturating_add(SKIPPED_PRODUCER_IDS), unissued_producer_id(now));
+    if by_clock >= least { by_clock } else { least.saturating_add((random % PRODUCER_ID_SPREAD) as i64) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_restores_of_one_backup_issue_different_producer_ids() {
+        let now = WallMillis(1_800_000_000_000);
+        let first = next_producer_id(2_000, now, 7);
+        assert_eq!(next_producer_id(2_000, WallMillis(now.0 + 1_000), 7), first + 1_000_000);
+        // A backup taken just after a restore, and a clock that was reset.
+        for (stored, now) in [(first, now), (2_000, WallMillis(-5))] {
+            let ids = [7, 5_000_007].map(|random| next_producer_id(stored, now, random));
+            assert!(ids[0] >= stored + SKIPPED_PRODUCER_IDS);
+            assert_eq!(ids[1] - ids[0], 5_000_000);
+        }
+        assert!(next_producer_id(0, WallMillis(i64::MAX), 0) < i64::MAX / 1_000);
+    }
+}

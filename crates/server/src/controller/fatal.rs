@@ -1,0 +1,45 @@
+//! How the process ends when its metadata log cannot go on.
+
+use std::os::unix::process::CommandExt;
+use std::process::{Command, exit};
+
+use stream_controller::ControllerError;
+use stream_quorum::QuorumError;
+
+use crate::telemetry::logging::{self, last_words};
+
+const EXIT_CONFIGURATION: i32 = 2;
+const EXIT_STORAGE: i32 = 4;
+
+/// Ends the process, or starts it again where that is the remedy.
+pub(super) fn end(error: &ControllerError) -> ! {
+    match error {
+        ControllerError::Log(error @ QuorumError::Diverged { .. }) => {
+            tracing::error!(
+                "{error}; this node restarts, keeps its metadata log as hanzo-metadata/diverged-log and copies the leader's"
+            );
+            logging::finish();
+            last_words(format_args!("{error}; start this node again, it could not restart itself: {}", restart()));
+            exit(EXIT_STORAGE)
+        }
+        ControllerError::Log(error @ QuorumError::Expelled { .. }) => {
+            last_words(error);
+            exit(EXIT_CONFIGURATION)
+        }
+        _ => {
+            // Votes and entries that cannot be stored must not be promised.
+            tracing::error!("{error}");
+            last_words(format_args!("{error}; the process ends so that it promises nothing more"));
+            exit(EXIT_STORAGE)
+        }
+    }
+}
+
+/// Replaces the process, which keeps its id. A running broker cannot follow metadata that goes back: it would delete the partitions of
+/// topics that disappear, whereas a start keeps them as strays.
+fn restart() -> std::io::Error {
+    let mut arguments = std::env::args_os();
+    let name = arguments.next().unwrap_or_default();
+    let program = std::env::current_exe().unwrap_or_else(|_| name.clone().into());
+    Command::new(program).arg0(name).args(arguments).exec()
+}

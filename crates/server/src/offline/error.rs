@@ -1,0 +1,44 @@
+//! Why an offline command failed.
+
+use std::io;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use stream_log::LogError;
+use stream_metadata::MetadataError;
+use stream_quorum::QuorumError;
+
+/// Why an offline command failed.
+#[derive(Debug, thiserror::Error)]
+pub enum OfflineError {
+    /// The command does not apply to these directories.
+    #[error("{0}; nothing was changed")]
+    Refused(String),
+    /// The metadata log cannot be read or written.
+    #[error(transparent)]
+    Quorum(#[from] QuorumError),
+    /// Its records cannot be replayed.
+    #[error("the metadata log cannot be replayed: {0}")]
+    Metadata(#[from] MetadataError),
+    /// A partition's log cannot be read or written.
+    #[error(transparent)]
+    Log(#[from] LogError),
+    /// `__consumer_offsets` cannot be read or written.
+    #[error("cannot lower committed offsets: {0}")]
+    Offsets(String),
+    /// Files written by root cannot be given to the broker's user.
+    #[error("cannot give the files in {} to the directory's owner: {error}", dir.display())]
+    Owner {
+        /// The log directory.
+        dir: PathBuf,
+        /// The operating system's error.
+        error: io::Error,
+    },
+}
+
+impl OfflineError {
+    /// 2 for a refusal, 4 when the storage failed.
+    pub fn exit_code(&self) -> ExitCode {
+        ExitCode::from(if matches!(self, OfflineError::Refused(_)) { 2 } else { 4 })
+    }
+}

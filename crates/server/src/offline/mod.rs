@@ -1,0 +1,13 @@
+//! Commands that repair the data directories of a stopped node: `restore --in-place` and `recover-quorum`.
+//!
+//! Each checks everything before it writes, replaces the metadata last and in one atomic step, and can be repeated after a crash.
+
+mod committed_offsets;
+mod error;
+mod recover_quorum;
+mod restore;
+mod stopped_node;
+
+pub use error::OfflineError;
+pub use recover_quorum::{Confirmation, recover_quorum};
+pub use restore::restore_in_place;

@@ -1,0 +1,81 @@
+//! `hanzo-stream recover-quorum`: makes a stopped node the sole voter after most voters have lost their disks.
+
+use std::io::{self, IsTerminal};
+
+use stream_metadata::restore::{incomplete_without, skip_ahead, without_brokers};
+use stream_types::WallMillis;
+
+use super::error::OfflineError;
+use super::stopped_node::{StoppedNode, list, print_line};
+use crate::clock;
+use crate::config::ServerConfig;
+
+/// Partitions that are named in the report.
+const NAMES_MAX: usize = 20;
+
+/// Whether the operator has agreed to the change.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Confirmation {
+    /// `--dry-run`: only report.
+    DryRun,
+    /// Prompt at the terminal; refuse without one.
+    Prompt,
+    /// `--yes`.
+    Given,
+}
+
+/// Expels all other voters and unregisters their brokers.
+///
+/// # Errors
+/// When the directories are not those of a stopped voter, the operator does not confirm, or the storage fails.
+pub fn recover_quorum(config: &ServerConfig, confirmation: Confirmation) -> Result<(), OfflineError> {
+    let node = StoppedNode::open(config)?;
+    let (id, lost) = (node.id(), node.log.other_voters());
+    if !node.log.is_voter() {
+        let reason = format!("node {id} is not a voter: run this on a survivor among the voters {}", list(&lost));
+        return Err(OfflineError::Refused(reason));
+    }
+    if lost.is_empty() {
+        print_line(&format!("node {id} is the sole voter already; nothing was changed"));
+        return Ok(());
+    }
+    // The lost voters may have committed entries that never reached this node.
+    let image = without_brokers(&node.image, id, &lost)?;
+    let image = skip_ahead(&image, WallMillis(clock::wall_millis()), clock::random_u64())?;
+    let incomplete = incomplete_without(&node.image, &lost);
+    let at_risk = match incomplete.len() {
+        0 => "none: every partition has an in-sync replica on a remaining node".to_owned(),
+        count => format!(
+            "{count} without an in-sync replica on a remaining node: {}{}",
+            list(&incomplete[..count.min(NAMES_MAX)]),
+            if count > NAMES_MAX { ", ..." } else { "" }
+        ),
+    };
+    node.report(&[
+        ("metadata log end", node.log.end_offset().to_string()),
+        ("voters to remove", format!("{}; they can rejoin only with empty data directories", list(&lost))),
+        ("partitions at risk", at_risk),
+    ]);
+    match confirmation {
+        Confirmation::DryRun => {
+            print_line("this was a dry run; nothing was changed");
+            return Ok(());
+        }
+        Confirmation::Prompt => confirm(&format!("Make node {id} the sole voter? This cannot be undone."))?,
+        Confirmation::Given => {}
+    }
+    node.replace_metadata(&image)?;
+    print_line(&format!("node {id} is the sole voter; start it, and then the other nodes"));
+    Ok(())
+}
+
+fn confirm(question: &str) -> Result<(), OfflineError> {
+    if !io::stdin().is_terminal() {
+        return Err(OfflineError::Refused("this cannot be undone: confirm it at a terminal, or with --yes".to_owned()));
+    }
+    eprint!("{question} [y/N] ");
+    let mut reply = String::new();
+    let is_confirmed =
+        io::stdin().read_line(&mut reply).is_ok() && matches!(reply.trim().to_lowercase().as_str(), "y" | "yes");
+    if is_confirmed { Ok(()) } else { Err(OfflineError::Refused("not confirmed".to_owned())) }
+}

@@ -1,0 +1,104 @@
+//! `hanzo-stream restore --in-place`: prepares the backup of a single node for clients that have seen a later state.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use stream_log::{Log, log_dir};
+use stream_metadata::restore::{SKIPPED_EPOCHS, skip_ahead};
+use stream_partition::dirs::recover_with;
+use stream_types::{NodeId, TopicPartition, WallMillis};
+
+use super::committed_offsets;
+use super::error::OfflineError;
+use super::stopped_node::{StoppedNode, list, print_line};
+use crate::config::ServerConfig;
+use crate::coordinator::OFFSETS_TOPIC;
+use crate::{clock, data_dir};
+
+/// Raises the next producer id and the leader epochs, forgets producer sequences, and lowers committed offsets to the log ends.
+///
+/// # Errors
+/// When the directories are not all those of a stopped single node, or the storage fails.
+pub fn restore_in_place(config: &ServerConfig, dry_run: bool) -> Result<(), OfflineError> {
+    let node = StoppedNode::open(config)?;
+    check_alone(&node)?;
+    if let Some(dir) = data_dir::missing(config).first() {
+        let reason = format!("log directory {} is missing: restore and name every one of log.dirs", dir.display());
+        return Err(OfflineError::Refused(reason));
+    }
+    let now = WallMillis(clock::wall_millis());
+    let image = skip_ahead(&node.image, now, clock::random_u64())?;
+    let lowered = if dry_run {
+        "lowered to the log end where they are beyond it".to_owned()
+    } else {
+        let count = restore_logs(&node, now)?;
+        node.replace_metadata(&image)?;
+        format!("{count} lowered to the log end")
+    };
+    let partitions: usize = image.topics().iter().map(|topic| topic.partition_count()).sum();
+    node.report(&[
+        ("next producer id", format!("{} (was {})", image.next_producer_id(), node.image.next_producer_id())),
+        ("partitions", format!("{partitions}: producer sequences forgotten, leader epochs raised by {SKIPPED_EPOCHS}")),
+        ("committed offsets", lowered),
+    ]);
+    print_line(if dry_run { "this was a dry run; nothing was changed" } else { "restored; start the broker" });
+    Ok(())
+}
+
+fn check_alone(node: &StoppedNode) -> Result<(), OfflineError> {
+    let brokers = node.image.brokers().map(|broker| broker.id);
+    let partitions = node.image.topics().iter().flat_map(|topic| topic.partitions.values());
+    let replicas = partitions.flat_map(|partition| partition.replicas.iter().copied());
+    let named: BTreeSet<NodeId> =
+        brokers.chain(replicas).chain(node.log.other_voters()).chain(node.log.observers()).collect();
+    let others: Vec<NodeId> = named.into_iter().filter(|id| *id != node.id()).collect();
+    if others.is_empty() {
+        return Ok(());
+    }
+    Err(OfflineError::Refused(format!(
+        "the metadata of node {} names other nodes ({}), and --in-place is for a single node: start a restored node of a cluster as it \
+         is, and it catches up from the others",
+        node.id(),
+        list(&others)
+    )))
+}
+
+/// Returns how many committed offsets were lowered.
+fn restore_logs(node: &StoppedNode, now: WallMillis) -> Result<usize, OfflineError> {
+    let mut log_ends = BTreeMap::new();
+    visit_logs(node, None, now, |partition, log| {
+        log_ends.insert(partition.clone(), log.reader().log_end());
+        Ok(log.mark_restored()?)
+    })?;
+    let mut lowered = 0;
+    visit_logs(node, Some(OFFSETS_TOPIC), now, |_, log| {
+        lowered += committed_offsets::lower(&*node.disk, log, &log_ends, now)?;
+        Ok(())
+    })?;
+    Ok(lowered)
+}
+
+/// Recovers and visits the logs of one topic, or of all.
+fn visit_logs(
+    node: &StoppedNode,
+    only: Option<&str>,
+    now: WallMillis,
+    mut visit: impl FnMut(&TopicPartition, &mut Log) -> Result<(), OfflineError>,
+) -> Result<(), OfflineError> {
+    let topic_id = |place: &TopicPartition| {
+        let topic = node.image.topic(&place.topic).filter(|topic| only.is_none_or(|name| *name == *topic.name))?;
+        topic.partition(place.partition).map(|_| topic.id)
+    };
+    let broker_epoch = node.image.broker(node.id()).map_or(-1, |broker| broker.epoch);
+    for dir in &node.dirs {
+        // After a crash from here on, the logs have to be recovered.
+        log_dir::take_clean_shutdown(&*node.disk, dir)?;
+        // A snapshot may hold the directory of a deleted topic of the same name, which the next start removes.
+        let is_stray = |place: &TopicPartition, id| {
+            let stored = stream_log::read_topic_id(&*node.disk, &log_dir::partition_dir(dir, place));
+            matches!(stored, Ok(Some(stored)) if stored != id)
+        };
+        let held = |place: &TopicPartition| topic_id(place).filter(|id| !is_stray(place, *id));
+        recover_with(&node.disk, dir, held, broker_epoch, now, &mut visit)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,60 @@
+//! Where the controller listeners of the other nodes are.
+
+use std::collections::BTreeMap;
+
+use stream_types::NodeId;
+
+/// `host:port` by node.
+pub(crate) type AddressMap = BTreeMap<NodeId, String>;
+
+/// The sources of addresses; an earlier one overrides the later ones.
+#[derive(Debug, Default)]
+pub(super) struct Addresses {
+    /// `controller.quorum.voters`.
+    pub(super) configured: AddressMap,
+    /// What nodes have sent about themselves.
+    pub(super) learned: AddressMap,
+    /// What other nodes have sent about the voters while this node had no leader.
+    pub(super) discovered: AddressMap,
+    /// What the metadata log records.
+    pub(super) registered: AddressMap,
+}
+
+impl Addresses {
+    pub(super) fn get(&self, node: NodeId) -> Option<&String> {
+        self.sources().into_iter().find_map(|source| source.get(&node))
+    }
+
+    pub(super) fn all(&self) -> AddressMap {
+        self.sources().into_iter().rev().flat_map(Clone::clone).collect()
+    }
+
+    fn sources(&self) -> [&AddressMap; 4] {
+        [&self.configured, &self.learned, &self.discovered, &self.registered]
+    }
+}
+
+/// Host and port of an address.
+pub(crate) fn split_address(address: &str) -> Option<(String, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
+}
+
+/// The address of a host and a port.
+pub(crate) fn join_address(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_survive_the_metadata_log() {
+        for address in ["kafka-1:9094", "[::1]:9094"] {
+            let (host, port) = split_address(address).unwrap();
+            assert_eq!(join_address(&host, port), address);
+        }
+        assert_eq!(split_address("kafka-1"), None);
+    }
+}

@@ -1,0 +1,132 @@
+"""The backup of a single node is restored as docs/operations.md says, while its clients keep running."""
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+
+from lib.quorum import digests, new_producer_id, offline, put_back, snapshot
+from lib.wire import Connection
+from lib.workload import Workload
+
+pytestmark = pytest.mark.timeout(300)
+RESTORE = ("restore", "--in-place")
+NOBODY = 65534
+
+
+@pytest.fixture
+def cluster(own_cluster):
+    cluster = own_cluster(count=1, settings={"offsets.topic.num.partitions": "3"})
+    cluster.brokers[1].seconds_to_start = 60
+    cluster.start()
+    return cluster
+
+
+def producer_of(cluster) -> Producer:
+    return Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "log_level": 0, "reconnect.backoff.max.ms": 200})
+
+
+def send(producer: Producer, value: str) -> None:
+    errors = []
+    producer.produce("orders", value, partition=0, on_delivery=lambda error, _: errors.append(error))
+    assert (producer.flush(60), errors) == (0, [None])
+
+
+def leader_epoch(cluster) -> int:
+    with Connection(cluster.bootstrap) as connection:
+        return connection.ask("Metadata", 12, topics=[{"name": "orders"}]).topics[0].partitions[0].leader_epoch
+
+
+def test_running_producers_continue_and_no_id_is_issued_twice(cluster, tmp_path):
+    broker = cluster.brokers[1]
+    cluster.create_topic("orders", 1, replicas=1)
+    producers = [producer_of(cluster)]
+    send(producers[0], "in the backup")
+    backup = snapshot(cluster, 1, tmp_path / "backup")
+    epoch = leader_epoch(cluster)
+    # The next block of producer ids is one that the backup does not know.
+    broker.restart()
+    issued = [new_producer_id(broker)]
+    producers.append(producer_of(cluster))
+    for producer in producers:
+        send(producer, "after the backup")
+
+    for _ in range(2):
+        broker.kill()
+        put_back(backup, broker)
+        offline(broker.data, *RESTORE)
+        broker.start()
+        # Crash recovery must not bring the old sequences back.
+        broker.kill()
+        broker.start()
+        issued.append(new_producer_id(broker))
+        producers.append(producer_of(cluster))
+        for number, producer in enumerate(producers):
+            send(producer, str(number))
+        stored = cluster.command("consume", "orders", "--from-beginning", "--exit-at-end").splitlines()
+        assert stored == ["in the backup", *map(str, range(len(producers)))]
+        assert leader_epoch(cluster) >= epoch + 1000
+    assert issued[1] >= issued[0] + 10**9 and issued[2] >= issued[1] + 1000, issued
+
+
+def test_committed_offsets_are_lowered_to_the_log_end(cluster):
+    broker = cluster.brokers[1]
+    cluster.create_topic("orders", 1, replicas=1)
+    producer = producer_of(cluster)
+    for value in "abc":
+        send(producer, value)
+
+    def committed(group: str, *commits: int) -> int:
+        consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group, "log_level": 0})
+        try:
+            consumer.committed([TopicPartition("orders", 0)], timeout=60)
+            for offset in commits:
+                consumer.commit(offsets=[TopicPartition("orders", 0, offset)], asynchronous=False)
+            return consumer.committed([TopicPartition("orders", 0)], timeout=60)[0].offset
+        finally:
+            consumer.close()
+
+    assert (committed("beyond", 1, 50), committed("within", 50, 2)) == (50, 2)
+    broker.stop()
+    assert "1 lowered to the log end" in offline(broker.data, *RESTORE)
+    assert "0 lowered to the log end" in offline(broker.data, *RESTORE)
+    broker.start()
+    assert (committed("beyond"), committed("within")) == (3, 2)
+
+
+def test_refusals_and_dry_runs_change_nothing(cluster, tmp_path):
+    broker = cluster.brokers[1]
+    first = broker.data
+    assert "stop the node first" in offline(first, *RESTORE, status=2)
+    broker.data = Path(f"{first},{tmp_path / 'second'}")
+    broker.restart()
+    cluster.create_topic("orders", 2, replicas=1)
+    broker.stop()
+    before = digests(tmp_path)
+    assert "--in-place" in offline(broker.data, "restore", status=2)
+    assert "second is missing" in offline(first, *RESTORE, status=2)
+    assert "there is no metadata log" in offline(tmp_path / "mistyped", *RESTORE, status=2)
+    assert "dry run" in offline(broker.data, *RESTORE, "--dry-run")
+    assert digests(tmp_path) == before and not (tmp_path / "mistyped").exists()
+
+    owner = NOBODY if os.geteuid() == 0 else os.geteuid()
+    os.chown(first, owner, -1)
+    offline(broker.data, *RESTORE)
+    assert {path.stat().st_uid for path in first.rglob("*")} == {owner}
+
+
+def test_backup_and_restore_under_load(cluster, tmp_path, topic_name, seed):
+    """Nothing is written between the backup and the restore, so every promise has to hold."""
+    broker = cluster.brokers[1]
+    with Workload(cluster, topic_name, seed) as workload:
+        workload.start()
+        broker.stop()
+        put_back(shutil.copytree(broker.data, tmp_path / "backup"), broker)
+        offline(broker.data, *RESTORE)
+        broker.start()
+        workload.wait_for_progress(120)
+        workload.stop_clients()
+        cluster.command("cluster", "status", "--wait", "60s")
+        workload.check()
