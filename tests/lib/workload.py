@@ -250,7 +250,9 @@ class Workload:
             if error is not None:
                 self._failed.append(f"{record}: {error}")
                 return
-            self.events.append(Acknowledged(record, message.offset() if message.offset() >= 0 else None))
+            # A record that was acknowledged implicitly, by the success of a later batch, has no offset.
+            offset = message.offset()
+            self.events.append(Acknowledged(record, offset if offset is not None and offset >= 0 else None))
             self.acknowledged += 1
 
         self.events.append(Sent(record))
