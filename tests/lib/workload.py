@@ -48,6 +48,8 @@ PARTITIONS = 4
 SETTINGS = {"default.replication.factor": "3", "min.insync.replicas": "2"}
 
 _CLIENT = {"log_level": 0, "reconnect.backoff.max.ms": 200, "retry.backoff.max.ms": 200, "socket.timeout.ms": 10_000}
+# After all brokers were down, librdkafka 2.16 re-bootstraps, and a consumer that is committing then may never reconnect.
+_CLIENT["metadata.recovery.strategy"] = "none"
 _SECONDS = 60
 
 
