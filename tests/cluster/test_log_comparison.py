@@ -120,3 +120,37 @@ def test_a_killed_sole_leader_keeps_its_high_watermark(own_cluster):
     with Connection(cluster.brokers[1].bootstrap, 30) as connection:
         assert end_offset(connection, TOPIC) == 100
     assert read(cluster) == list(range(100))
+
+
+def test_a_leader_whose_segments_were_removed_after_a_clean_stop_steps_down(own_cluster):
+    cluster = start_cluster(own_cluster, dedicated_controller=True)
+    create(cluster, [1, 2, 3])
+    write(cluster, range(100))
+    for number in (1, 2, 3):
+        cluster.brokers[number].stop()
+    for file in cluster.brokers[3].data.glob(f"{TOPIC}-0/0*"):
+        file.unlink()
+    start(cluster, 3)
+    start(cluster, 1, 2)
+    wait_for_isr(cluster, {1, 2, 3})
+    assert read(cluster) == list(range(100))
+
+
+def test_all_nodes_are_restored_and_the_newest_backup_starts_last(own_cluster):
+    """The first two nodes continue from older metadata, in which the clean shutdown of node 2 has the current broker epoch."""
+    cluster = start_cluster(own_cluster)
+    create(cluster, [1, 2, 3])
+    for number in (1, 2, 3):
+        write(cluster, range(200 * number - 200, 200 * number))
+        cluster.stop()
+        back_up(cluster, number)
+        start(cluster, 1, 2, 3)
+        wait_for_isr(cluster, {1, 2, 3})
+    cluster.kill()
+    for number in (1, 2, 3):
+        restore(cluster, number)
+    start(cluster, 1, 2)
+    wait_until_awaited(cluster, 3)
+    start(cluster, 3)
+    wait_for_isr(cluster, {1, 2, 3})
+    assert read(cluster) == list(range(600))

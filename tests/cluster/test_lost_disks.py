@@ -93,3 +93,18 @@ def test_a_partition_moves_to_a_broker_that_returns_with_a_new_disk(own_cluster)
     cluster.command("cluster", "elect-leaders", "--topic", TOPIC, broker=3)
     assert recovery.states(cluster)[-1][0] == 3
     assert read(cluster) == list(range(100))
+
+
+def test_a_partition_directory_of_a_single_node_is_removed(own_cluster):
+    cluster = own_cluster(count=1)
+    start(cluster, 1)
+    create(cluster, [1])
+    write(cluster, range(100))
+    commit(cluster, 100)
+    cluster.stop()
+    shutil.rmtree(cluster.brokers[1].data / f"{TOPIC}-0")
+    start(cluster, 1)
+    wait_for(lambda: committed(cluster) == 0, 60, "the committed offset is reset")
+    assert list(findings(cluster, "lost-records")) == [TOPIC]
+    write(cluster, range(10))
+    assert read(cluster) == list(range(10))

@@ -1,7 +1,7 @@
 //! ReportLogs: a broker describes its replicas. One report has one of three effects:
 //!
 //! - It records the replica's log directory, like Kafka's AssignReplicasToDirs (KIP-858).
-//! - From a leader, it bounds what the offline replicas can hold.
+//! - From a leader, it bounds what the offline replicas can hold. A leader that cannot read its log steps down.
 //! - Without a leader, it enters the log comparison, and may complete the election (KIP-966).
 //!
 //! A report for another partition epoch is ignored: the broker repeats it.
@@ -75,6 +75,11 @@ impl Controller {
                 Some(directory) if !broker.log_dirs.contains(&directory) => {}
                 Some(directory) if directory != assigned => {
                     records.extend(self.assign_directory(broker, topic, partition, report, directory));
+                }
+                None if partition.leader == Some(broker.id) => {
+                    let mut change = change_of(topic.id, report.index);
+                    self.step_down(broker.id, false, topic, partition, &mut change);
+                    records.push(change.into());
                 }
                 _ if partition.leader == Some(broker.id) => records.extend(self.bound_offline(partition, report)),
                 _ if partition.leader.is_none() => {

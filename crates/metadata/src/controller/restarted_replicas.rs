@@ -20,6 +20,7 @@ impl Controller {
     pub(super) fn restart_replicas(&self, command: &RegisterBroker) -> Vec<MetadataRecord> {
         let broker = command.broker_id;
         let is_fenced = command.fenced && !planted::is("a-new-start-stays-in-sync");
+        let is_restored = command.disks.iter().flat_map(|claim| &claim.directories).any(|directory| directory.is_copy);
         let mut records = Vec::new();
         for (topic, index, partition) in self.partitions().filter(|(_, _, one)| one.replicas.contains(&broker)) {
             let restarted = self.check_replica(command, topic, index, partition);
@@ -35,6 +36,10 @@ impl Controller {
                         evidence.disk = restarted.disk;
                     }
                 });
+                if is_restored && partition.has_all(broker) {
+                    // The metadata may come from the same backup, and the other replicas from newer ones.
+                    partition.replicas.iter().for_each(|replica| recovery.update(*replica, |other| other.bound = None));
+                }
                 if recovery != partition.recovery {
                     records.push(recovery.to_record(topic.id, index).into());
                 }

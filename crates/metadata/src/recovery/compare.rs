@@ -53,7 +53,7 @@ pub fn compare_logs(image: &MetadataImage, partition: &PartitionImage) -> Compar
     }
     let is_corroborated = intact_count >= 2 && has_intact_survivor;
     let best = comparison.best;
-    let is_reached = |position: LogPosition| best.is_some_and(|(_, best)| best.reaches(position));
+    let is_reached = |position: LogPosition| best.is_some_and(|(_, best)| covers(best, position));
     for (replica, evidence) in unavailable {
         let is_retired = image.broker(replica).is_none() && comparison.has_survivor;
         let holds_no_more = match evidence.position {
@@ -69,5 +69,10 @@ pub fn compare_logs(image: &MetadataImage, partition: &PartitionImage) -> Compar
 
 /// Of two equally complete logs, the one with the higher start offset wins: the other missed a deletion.
 fn is_better(position: LogPosition, best: LogPosition) -> bool {
-    position.reaches(best) && (!best.reaches(position) || position.start_offset > best.start_offset)
+    covers(position, best) && (!covers(best, position) || position.start_offset > best.start_offset)
+}
+
+/// Everything below a log's start was committed. That decides before epochs do, because an emptied log may have an outdated one.
+fn covers(log: LogPosition, other: LogPosition) -> bool {
+    other.end_offset <= log.start_offset || (log.end_offset >= other.start_offset && log.reaches(other))
 }

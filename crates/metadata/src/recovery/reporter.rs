@@ -128,6 +128,11 @@ impl LogReporter {
             offline.extend(self.image.offline_replicas(partition).filter(needs_bound));
             has_witness = partition.replicas.iter().any(|id| partition.recovery.of(*id).disk >= DiskState::Intact);
         }
+        // As the only ISR member, a leader that cannot read its log would block the other replicas for ever.
+        let blocks_others = partition.leader == Some(self.node)
+            && directory.is_none()
+            && partition.isr.len() == 1
+            && self.image.offline_replicas(partition).count() + 1 < partition.replicas.len();
         let is_position_needed = partition.leader.is_none() || !offline.is_empty() || has_witness;
         if is_assigned && !is_position_needed {
             return None;
@@ -138,7 +143,7 @@ impl LogReporter {
         let is_ready = match partition.leader {
             None => local.position.is_none() || (local.leading_epoch == LeaderEpoch::NONE && !local.is_following),
             Some(_) if is_assigned => local.leading_epoch == partition.leader_epoch,
-            Some(_) => directory.is_some(),
+            Some(_) => directory.is_some() || blocks_others,
         };
         let partition_epoch = partition.partition_epoch;
         is_ready.then_some(LogReport { topic_id, index, partition_epoch, directory, position: local.position, offline })

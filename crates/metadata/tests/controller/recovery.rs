@@ -137,6 +137,8 @@ fn the_most_complete_log_wins() {
         ([log(0, 600), log(0, 300), log(-1, 0)], 1),
         ([log(0, 300), log(0, 300), starting_at(600, log(-1, 600))], 3),
         ([log(0, 600), starting_at(100, log(0, 600)), log(0, 600)], 2),
+        ([log(1, 300), starting_at(600, log(0, 600)), log(1, 300)], 2),
+        ([log(0, 650), starting_at(600, log(1, 600)), log(1, 300)], 2),
         // The metadata is older than this log.
         ([log(40, 700), log(0, 600), log(0, 600)], 1),
     ];

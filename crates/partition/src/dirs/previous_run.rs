@@ -130,7 +130,10 @@ impl LogDirs {
         let (leading_epoch, is_following) = (replica.leader_epoch(), replica.is_following());
         let position = replica.reader().filter(|_| !replica.is_offline()).map(|reader| {
             let (start_offset, end_offset) = (reader.log_start(), reader.log_end());
-            let last_epoch = reader.epoch_of(Offset(end_offset.get() - 1)).filter(|_| start_offset < end_offset);
+            let last_epoch = reader
+                .epoch_of(Offset(end_offset.get() - 1))
+                .or(reader.latest_epoch())
+                .filter(|_| end_offset > Offset::ZERO);
             LogPosition { last_epoch: last_epoch.unwrap_or(LeaderEpoch::NONE), end_offset, start_offset }
         });
         LocalLog { directory: position.and(self.directory_of(replica)), position, leading_epoch, is_following }
