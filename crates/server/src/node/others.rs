@@ -68,8 +68,8 @@ pub(super) fn meet(broker: &Arc<Broker>, listeners: Vec<BoundListener>) -> Vec<B
     clients
 }
 
-/// Takes part in a cluster of several nodes, now that this broker serves.
-pub(super) fn join(
+/// Takes part in a cluster of several nodes, and returns when this broker can serve clients.
+pub(super) async fn join(
     broker: &Arc<Broker>,
     data_dir: &DataDir,
     registration: Option<RegisterBroker>,
@@ -85,4 +85,5 @@ pub(super) fn join(
     tokio::spawn(repair::watch(Arc::clone(broker)));
     tokio::spawn(relocate::watch(Arc::clone(broker)));
     tokio::spawn(membership::rebalance(Arc::clone(broker)));
+    super::register::wait_until_unfenced(broker).await;
 }

@@ -17,6 +17,8 @@ use crate::data_dir::{DataDir, boot_id, file_id};
 
 /// How long there may be no controller before somebody wants to know why.
 const SAID_AFTER: Duration = Duration::from_secs(5);
+/// How long the client listeners wait for the controller to unfence this broker.
+const UNFENCE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Tells the controller where this broker is to be reached; then all that was in the metadata log is known. What was told, if this node is
 /// a broker.
@@ -82,6 +84,14 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
         )),
         Err(error) => Err(storage(format!("the controller did not register this broker: {error}"))),
     }
+}
+
+/// Delays the client listeners, as Kafka does. After a restart of the whole cluster, Metadata would otherwise list no broker at all, and
+/// librdkafka then drops every address that it knows. A broker that stays fenced opens them all the same, so that it can be diagnosed.
+pub(super) async fn wait_until_unfenced(broker: &Broker) {
+    let mut applied = broker.controller.follow_applied();
+    let unfenced = applied.wait_for(|_| !super::membership::is_fenced(broker));
+    let _ = tokio::time::timeout(UNFENCE_WAIT_MAX, unfenced).await;
 }
 
 /// Asks for as long as there is no controller: the others may not have started yet.

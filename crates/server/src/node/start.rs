@@ -182,10 +182,10 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     // From here on somebody may see that it serves and is ready, and stop it.
     let signals = StopSignals::catch().map_err(cannot("catch SIGTERM"))?;
     broker.credentials.start(&broker.config, &broker.stopping);
+    others::join(&broker, &data_dir, registration, to_review).await;
     health.set_serving();
     listeners.into_iter().for_each(|listener| listener.start(&broker));
     registry::start(registry_sockets, &broker);
-    others::join(&broker, &data_dir, registration, to_review);
     announce(&broker, &data_dir);
     signals.wait(orphaned, broker.config.is_ephemeral).await;
     stop::stop(&broker, publishing, maintenance).await.map_err(storage)
