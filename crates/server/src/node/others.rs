@@ -61,7 +61,7 @@ pub(super) fn meet(broker: &Arc<Broker>, listeners: Vec<BoundListener>) -> Vec<B
     if broker.controller.started_alone() {
         return listeners;
     }
-    tokio::spawn(broker.controller.clone().discover_voters(data_dir.cluster_id.clone()));
+    tokio::spawn(broker.controller.clone().discover_voters(broker.image().cluster_id().to_owned()));
     broker.controller.ask_for_messages();
     let (controllers, clients): (Vec<_>, Vec<_>) = listeners.into_iter().partition(BoundListener::is_controller);
     controllers.into_iter().for_each(|listener| listener.start(broker));
