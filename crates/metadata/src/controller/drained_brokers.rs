@@ -9,7 +9,7 @@ use crate::record::MetadataRecord;
 const KEY: &str = "hanzo.drained.brokers";
 
 /// The registered brokers that are not drained.
-pub(super) fn undrained_brokers(image: &MetadataImage) -> impl Iterator<Item = &BrokerRegistration> {
+pub fn undrained_brokers(image: &MetadataImage) -> impl Iterator<Item = &BrokerRegistration> {
     let drained = drained_ids(image);
     image.brokers().map(|broker| &**broker).filter(move |broker| !drained.contains(&broker.id))
 }

@@ -65,6 +65,7 @@ pub use declare_acls::{DeclareAcls, DeclareAclsReply, DeclaredAcl};
 pub use delegation_tokens::{CreateDelegationToken, DelegationTokenReply, ExpireDelegationToken, RenewDelegationToken};
 pub use delete_acls::{DeleteAcls, DeleteAclsReply};
 pub use delete_topics::{DeleteTopics, DeleteTopicsReply, DeletedTopic, TopicSelector};
+pub use drained_brokers::undrained_brokers;
 pub use elect_leaders::{ElectLeaders, ElectLeadersReply, ElectionType, PartitionElection};
 pub use grow_internal_topics::{GrowInternalTopics, InternalTopicGrowth, SCHEMAS_REPLICATION_FACTOR};
 pub use offline_log_dirs::OfflineLogDirs;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stream_metadata::controller::{CreateTopics, NewTopic};
+use stream_metadata::controller::{CreateTopics, NewTopic, undrained_brokers};
 use stream_metadata::{Command, MetadataImage, Reply};
 use stream_types::ErrorCode;
 
@@ -14,7 +14,7 @@ pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The topic as Kafka creates it, with no more replicas than there are registered brokers. It grows when more of them join.
 pub(crate) fn offsets_topic(config: &ServerConfig, image: &MetadataImage) -> NewTopic {
-    let brokers = i16::try_from(image.brokers().count()).unwrap_or(i16::MAX).max(1);
+    let brokers = i16::try_from(undrained_brokers(image).count()).unwrap_or(i16::MAX).max(1);
     let offsets = &config.offsets;
     let configs = [
         ("cleanup.policy", "compact".to_owned()),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stream_codec::batch::BatchBuilder;
-use stream_metadata::controller::{CreateTopics, NewTopic, SCHEMAS_REPLICATION_FACTOR};
+use stream_metadata::controller::{CreateTopics, NewTopic, SCHEMAS_REPLICATION_FACTOR, undrained_brokers};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{Command, Reply};
 use stream_schema::registry::{RegistryError, Request};
@@ -20,7 +20,7 @@ pub(super) async fn ensure_topic(broker: &Broker) -> Result<Place, RegistryError
         return Ok(place);
     }
     // It grows when more brokers join.
-    let replicas = broker.image().brokers().count().clamp(1, SCHEMAS_REPLICATION_FACTOR) as i16;
+    let replicas = undrained_brokers(&broker.image()).count().clamp(1, SCHEMAS_REPLICATION_FACTOR) as i16;
     let topic = NewTopic {
         configs: vec![("cleanup.policy".to_owned(), Some("compact".to_owned()))],
         ..NewTopic::new(SCHEMAS_TOPIC, 1, replicas)
