@@ -83,3 +83,8 @@ def test_every_test_file_is_in_a_suite():
     selected = {path for suite in run(TESTS / "run", "--list")[1].split() for path in listed.get(suite, suite).split()}
     files = [path.relative_to(TESTS) for path in TESTS.glob("*/test_*.py")]
     assert files and [path for path in files if not {str(path), str(path.parent)} & selected] == []
+
+
+@pytest.mark.parametrize("package", ["sim", "fuzz"])
+def test_optimised_packages_have_only_integration_tests(package):
+    assert [path for path in (TESTS / package / "src").rglob("*.rs") if "#[test]" in path.read_text()] == [], "tests/run would miss them"
