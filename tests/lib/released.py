@@ -3,6 +3,11 @@
 import subprocess
 from pathlib import Path
 
+from lib.broker import TOOLS
+
+# Of the last release; tests/setup/released builds it.
+BINARY = TOOLS / "released" / "2ddb31d" / "hanzo-stream"
+
 SETTINGS = {
     # The directories have ACLs and users, which nothing is opened without.
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",

@@ -1,6 +1,6 @@
 """What a release promised to every later one: its data directory opens whole, and its flags and metrics are still there.
 
-Each release has a folder: `stopped.tar.xz` is a data directory that it left, `interface.json` its flags and metrics, and `seen.json` what its
+Each release has a folder: `stopped.tar.xz` is a data directory that it left, `interface.json` its flags, metrics and routes, and `seen.json` what its
 own binary showed to clients in that directory:
 
     HANZO_STREAM_BINARY=the-released-binary UPDATE_SEEN=1 .tools/python/bin/pytest tests/released -k whole
@@ -17,6 +17,7 @@ import pytest
 from lib import released, seen
 from lib.broker import HanzoStream, release_binary
 from lib.prometheus import scrape
+from lib.rest import Rest
 
 HERE = Path(__file__).resolve().parent
 RELEASES = sorted(path.name for path in HERE.iterdir() if (path / "interface.json").exists())
@@ -76,5 +77,13 @@ def test_its_metrics_are_there(release, broker_on_its_data):
         assert samples.get(name) == set(labels), name
     # A test beside the code holds this document to what is exported.
     documented = {name: set(labels.split(",")) for name, labels in re.findall(r"`([a-z_]+)\{([a-z_,]+)\}`", METRICS_DOCUMENT.read_text())}
-    for name, labels in interface["metrics_once_there_is_something_to_count"].items():
+    for name, labels in interface.get("metrics_once_there_is_something_to_count", {}).items():
         assert documented.get(name) == set(labels), name
+
+
+@pytest.mark.parametrize("release", [HERE / "2ddb31d"], ids=["2ddb31d"])
+def test_its_routes_are_there(release, broker_on_its_data):
+    """The suite console holds the OpenAPI document to what is served."""
+    paths = Rest(f"http://127.0.0.1:{broker_on_its_data().http_port}").get("/api/v1/openapi.json")["paths"]
+    routes = {f"{method} {path}" for path, operations in paths.items() for method in operations}
+    assert set(json.loads((release / "interface.json").read_text())["routes"]) <= routes
