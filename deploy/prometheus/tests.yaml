@@ -122,6 +122,19 @@ tests:
         eval_time: 3m
         exp_samples:
           - {labels: '{alertname="KafkaOfflineLogDirectory"}', value: 1}
+  - name: "KafkaLogDirectoryHung: at once, and until the disk responds"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_log_directory_hung{job="hanzo-stream",instance="kafka-0:8080",directory="/data"}', values: '0 0 0 1 1 0x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="KafkaLogDirectoryHung"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples: []
   - name: "KafkaNoActiveController: nobody is the active controller, and two are one too many"
     interval: 1m
     input_series:

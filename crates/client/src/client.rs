@@ -244,6 +244,11 @@ impl Client {
             tried.push(address.clone());
             is_new
         });
+        let last = self.inner.known.lock().last_any.clone();
+        if last.is_some_and(|last| self.open_connection(&last).is_none()) && addresses.len() > 1 {
+            // A broker that closed the connection may accept the next one and close it again.
+            addresses.rotate_left(1);
+        }
         let mut first_error = None;
         // Those that do not answer leave time for the others.
         let wait = wait / addresses.len().max(1) as u32;

@@ -78,10 +78,7 @@ impl<Token: Appender> Writer<'_, Token> {
             self.replica.standing.lock().leader().map(|leader| (leader.epoch(), leader.has_enough_replicas()));
         let (Some(log), Some((epoch, has_enough_replicas))) = (self.log.as_mut(), leading) else {
             let refusal = if self.log.is_some() { self.replica.not_leading() } else { Refusal::NotOpen };
-            let mut gaps = self.replica.gaps.lock();
-            appends.iter().for_each(|append| gaps.note(now.monotonic, append.batch.header(), &refusal));
-            effects.replies = appends.into_iter().map(|append| (append.token, Err(refusal.clone()))).collect();
-            return effects;
+            return self.reject_all(now, appends, &refusal);
         };
         let mut gaps = self.replica.gaps.lock();
         let (mut batches, mut waiting) = (Vec::with_capacity(appends.len()), Vec::with_capacity(appends.len()));
@@ -143,6 +140,13 @@ impl<Token: Appender> Writer<'_, Token> {
         effects.replies.extend(answers(committed));
         (effects.sync, effects.syncs_soon) = next_sync(log, standing.sync_need());
         effects
+    }
+
+    fn reject_all(&self, now: Now, appends: Vec<Append<Token>>, refusal: &Refusal) -> Effects<Token> {
+        let mut gaps = self.replica.gaps.lock();
+        appends.iter().for_each(|append| gaps.note(now.monotonic, append.batch.header(), refusal));
+        let replies = appends.into_iter().map(|append| (append.token, Err(refusal.clone()))).collect();
+        Effects { replies, ..Effects::default() }
     }
 }
 

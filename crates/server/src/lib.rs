@@ -33,6 +33,7 @@ mod coordinator;
 mod credentials;
 mod data_dir;
 mod delegation_tokens;
+mod disk_watch;
 mod fetch_sessions;
 mod handlers;
 mod health;

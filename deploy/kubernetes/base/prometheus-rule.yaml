@@ -71,6 +71,13 @@ spec:
             summary: "{{ $value }} log directories of {{ $labels.instance }} failed or are missing"
             action: "A write or sync failed, or a disk was not mounted at the start: the directory stays offline until restart. The log names it and the reason; check the disk (dmesg, SMART, mounts) before the restart."
 
+        - alert: KafkaLogDirectoryHung
+          expr: hanzo_log_directory_hung > 0
+          labels: {severity: critical}
+          annotations:
+            summary: "log directory {{ $labels.directory }} of {{ $labels.instance }} does not respond"
+            action: "Check the disk (dmesg, the storage network, a frozen file system). Other in-sync replicas lead meanwhile; the broker rejoins when the disk responds."
+
         - alert: KafkaNoActiveController
           expr: sum by (job, namespace) (kafka_active_controller) != 1
           for: 2m

@@ -12,6 +12,7 @@
 pub mod conformance;
 pub mod file;
 pub mod memory;
+pub mod watched;
 
 use std::fmt;
 use std::io::{self, IoSlice};

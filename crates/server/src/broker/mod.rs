@@ -24,6 +24,7 @@ use crate::controller::ControllerHandle;
 use crate::coordinator::GroupCoordinator;
 use crate::credentials::Credentials;
 use crate::delegation_tokens::DelegationTokens;
+use crate::disk_watch::DiskWatch;
 use crate::fetch_sessions::FetchSessions;
 use crate::history::History;
 use crate::net::{Admission, ListenerTls, Memory};
@@ -48,6 +49,7 @@ pub(crate) struct Broker {
     pub(crate) log_dirs: Arc<LogDirs>,
     pub(crate) replication: Replication,
     pub(crate) disk_space: Arc<DiskSpace>,
+    pub(crate) disk_watch: Arc<DiskWatch>,
     pub(crate) workers: Workers,
     pub(crate) controller: ControllerHandle,
     pub(crate) groups: GroupCoordinator,

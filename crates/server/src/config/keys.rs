@@ -40,6 +40,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.cluster.id",
     "hanzo.console",
     "hanzo.disk.reserve.bytes",
+    "hanzo.disk.timeout.ms",
     "hanzo.drained.brokers",
     "hanzo.flush.policy",
     "hanzo.http.health.auth",

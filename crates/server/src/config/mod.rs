@@ -275,6 +275,8 @@ pub struct ServerConfig {
     pub disk_reserve_bytes: u64,
     /// `hanzo.set.aside.max.bytes`
     pub set_aside_bytes_max: u64,
+    /// `hanzo.disk.timeout.ms`
+    pub disk_timeout: Duration,
     /// How much `/metrics` tells.
     pub metrics: MetricsSettings,
     /// `hanzo.audit.topic`

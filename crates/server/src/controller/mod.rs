@@ -8,6 +8,7 @@ mod ask;
 mod complaints;
 mod discovery;
 mod driver;
+mod every_voter;
 mod fatal;
 mod members;
 mod publisher;

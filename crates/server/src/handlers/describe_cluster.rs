@@ -62,7 +62,12 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             })
             .collect()
     } else {
-        brokers(&image, &request.session.listener.name, body.include_fenced_brokers)
+        // A hung disk can keep this broker's own fencing out of its image.
+        let withdrawn = broker.disk_watch.is_withdrawn().then(|| broker.node_id().get());
+        let mut brokers = brokers(&image, &request.session.listener.name);
+        brokers.iter_mut().for_each(|listed| listed.is_fenced |= Some(listed.broker_id) == withdrawn);
+        brokers.retain(|listed| body.include_fenced_brokers || !listed.is_fenced);
+        brokers
     };
     let operations = if body.include_cluster_authorized_operations {
         broker.authorized_cluster_operations(&request.session)
@@ -93,9 +98,9 @@ fn check_endpoint_type(asked: i8, is_controller: bool) -> Result<(), (ErrorCode,
     }
 }
 
-fn brokers(image: &MetadataImage, listener: &str, include_fenced: bool) -> Vec<DescribeClusterBroker> {
-    let brokers = image.brokers().filter(|broker| include_fenced || !broker.fenced);
-    brokers
+fn brokers(image: &MetadataImage, listener: &str) -> Vec<DescribeClusterBroker> {
+    image
+        .brokers()
         .filter_map(|broker| {
             let endpoint = broker.endpoint(listener)?;
             Some(DescribeClusterBroker {

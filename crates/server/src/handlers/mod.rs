@@ -80,6 +80,7 @@ use stream_security::sasl::server::{Context, Exchange, Step};
 use stream_types::limits;
 use stream_wire::api::{Api, ApiKey};
 use stream_wire::header::{self, RequestHeader};
+use tokio::sync::Notify;
 
 use crate::broker::Broker;
 use crate::clients::Clients;
@@ -118,6 +119,10 @@ impl Service for Broker {
         &self.stopping
     }
 
+    fn disconnect(&self) -> &Notify {
+        &self.disk_watch.disconnect
+    }
+
     fn idle_max(&self) -> Option<Duration> {
         self.config.network.connection_idle_max
     }
@@ -147,6 +152,19 @@ impl Service for Broker {
     }
 }
 
+/// The requests that a broker with a hung disk still serves: those of other nodes, and those that `cluster status` needs.
+/// Metadata is not among them: a stale response would keep sending clients here.
+fn is_diagnostic(key: ApiKey) -> bool {
+    matches!(
+        key,
+        ApiKey::ApiVersions
+            | ApiKey::SaslHandshake
+            | ApiKey::SaslAuthenticate
+            | ApiKey::NodeMessage
+            | ApiKey::DescribeCluster
+    )
+}
+
 /// Starts the request in `frame`. What cannot be understood ends the connection, as Kafka does;
 /// only an unknown version of ApiVersions has an answer (KIP-511).
 fn dispatch(broker: &Arc<Broker>, session: &mut Session, authentication: &mut Authentication, frame: Frame) -> Pending {
@@ -171,6 +189,9 @@ fn dispatch(broker: &Arc<Broker>, session: &mut Session, authentication: &mut Au
             return Pending::Ready(api_versions::unsupported_version(session, correlation_id));
         }
         return close(format!("request {key} v{api_version} is not served on listener {}", session.listener.name));
+    }
+    if broker.disk_watch.is_withdrawn() && !is_diagnostic(key) {
+        return close("this broker is fenced because its disk hangs".to_owned());
     }
     // Decoded structs are larger than their bytes: only record data, which is not decoded, may be large.
     let carries_bytes = matches!(key, ApiKey::Produce | ApiKey::NodeMessage);

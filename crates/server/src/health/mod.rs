@@ -2,6 +2,7 @@
 
 pub(crate) mod coordinators;
 mod feature_level;
+mod hung_disk;
 pub(crate) mod inter_broker;
 pub(crate) mod known_nodes;
 pub(crate) mod min_isr;
@@ -20,6 +21,7 @@ type Source = fn(&Broker, &MetadataImage) -> Vec<Finding>;
 const SOURCES: &[Source] = &[
     // In the order in which they are shown.
     recovery::findings,
+    hung_disk::findings,
     min_isr::findings,
     set_aside::findings,
     coordinators::findings,

@@ -111,6 +111,9 @@ impl Backend for Health {
             return Readiness::NotReady(obstacle);
         }
         match self.broker.workers.unopened().count() {
+            _ if self.broker.disk_watch.is_withdrawn() => {
+                Readiness::NotReady("fenced because a log directory hangs".into())
+            }
             0 => Readiness::Ready,
             // Those that are well are served: nobody is to be sent elsewhere, or the broker to be restarted, for the others.
             count => Readiness::ReadyBut(format!("{count} partitions are offline: {}", self.why_offline())),

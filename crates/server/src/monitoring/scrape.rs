@@ -103,6 +103,7 @@ pub(crate) struct LogDirState {
     pub(crate) free_bytes: u64,
     /// Whether producers are refused.
     pub(crate) is_full: bool,
+    pub(crate) is_hung: bool,
 }
 
 /// The metadata quorum as this node sees it.
@@ -218,6 +219,8 @@ fn write_log_dirs(families: &mut Families, state: &ClusterState) {
     family("hanzo_log_directory_free_bytes", help, |dir| dir.free_bytes);
     let help = "1 while producers are refused because the log directory is full, else 0.";
     family("hanzo_log_directory_full", help, |dir| dir.is_full.into());
+    let help = "1 while a disk operation in the log directory exceeds hanzo.disk.timeout.ms, else 0.";
+    family("hanzo_log_directory_hung", help, |dir| dir.is_hung.into());
     let help = "Below so many free bytes a log directory is full.";
     families.gauge("hanzo_disk_reserve_bytes", help, state.disk_reserve_bytes as f64);
     let help = "Size of the records that truncation, recovery or repair have set aside in the log directory.";
@@ -362,7 +365,13 @@ mod tests {
             topics: vec![("llm_usage".into(), 2)],
             schemas: 5,
             waiting: vec![("Fetch", 3)],
-            log_dirs: vec![LogDirState { path: "/data".into(), total_bytes: 100, free_bytes: 40, is_full: false }],
+            log_dirs: vec![LogDirState {
+                path: "/data".into(),
+                total_bytes: 100,
+                free_bytes: 40,
+                is_full: false,
+                is_hung: false,
+            }],
             quorum: QuorumState { leader_id: 1, voters: 1, replica_lags: vec![(1, 0)], ..QuorumState::default() },
             certificate_ends: vec![("SSL".into(), 1_800_000_000)],
             partitions: vec![PartitionState {

@@ -81,6 +81,7 @@ fn log_dirs(broker: &Broker) -> Vec<LogDirState> {
         total_bytes: space.total_bytes,
         free_bytes: space.free_bytes,
         is_full,
+        is_hung: broker.disk_watch.dirs().any(|(dir, is_hung)| is_hung && dir == path),
     });
     state.collect()
 }

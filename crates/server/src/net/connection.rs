@@ -220,10 +220,12 @@ impl<S: Service> Connection<S> {
         let check = tokio::time::sleep(self.check_interval());
         let closer = self.session.closer.clone();
         let stopping = self.service.stopping().clone();
+        let (service, is_controller) = (Arc::clone(&self.service), self.session.listener.is_controller);
         // Made once: making them anew for every event would cost a registration each time.
         let end = async move {
             tokio::select! {
                 reason = closer.closed() => Event::Asked(reason),
+                () = service.disconnect().notified(), if !is_controller => Event::Asked("the broker cannot serve".into()),
                 () = stopping.asked() => Event::ShuttingDown,
             }
         };

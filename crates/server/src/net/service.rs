@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_security::sasl::server::{Exchange, Step};
+use tokio::sync::Notify;
 
 use super::admission::Admission;
 use super::authentication::Authentication;
@@ -26,6 +27,9 @@ pub(crate) trait Service: Send + Sync + 'static {
     fn admission(&self) -> &Arc<Admission>;
     fn clients(&self) -> &Clients;
     fn stopping(&self) -> &Stopping;
+
+    /// Notified to close every connection, except those of controller listeners.
+    fn disconnect(&self) -> &Notify;
 
     /// How long a connection may be idle (`connections.max.idle.ms`).
     fn idle_max(&self) -> Option<Duration>;

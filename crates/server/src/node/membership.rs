@@ -25,7 +25,7 @@ pub(super) async fn stay(broker: Arc<Broker>, registration: RegisterBroker) {
         if broker.image().broker(broker.node_id()).is_none() {
             come_back(&broker, registration.clone()).await;
         }
-        if is_fenced(&broker) {
+        if is_fenced(&broker) && !broker.disk_watch.is_hung() && !broker.disk_watch.is_withdrawn() {
             let command = UnfenceBroker { broker_id: broker.node_id(), broker_epoch: broker.broker_epoch() };
             // It is tried again.
             let _ = broker.controller.submit(Command::UnfenceBroker(command)).await;

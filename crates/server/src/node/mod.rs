@@ -4,6 +4,7 @@ mod audit_topic;
 mod dir_failures;
 mod expired_tokens;
 mod full_dirs;
+mod hung_disk;
 mod in_sync;
 mod internal_topics;
 mod membership;

@@ -82,6 +82,7 @@ pub(super) async fn join(
         tokio::spawn(internal_topics::grow(Arc::clone(broker), data_dir.is_new));
     }
     tokio::spawn(full_dirs::watch(Arc::clone(broker)));
+    tokio::spawn(super::hung_disk::watch(Arc::clone(broker)));
     tokio::spawn(repair::watch(Arc::clone(broker)));
     tokio::spawn(relocate::watch(Arc::clone(broker)));
     tokio::spawn(membership::rebalance(Arc::clone(broker)));

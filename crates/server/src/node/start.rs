@@ -39,6 +39,7 @@ use crate::coordinator::GroupCoordinator;
 use crate::credentials::Credentials;
 use crate::data_dir::{self, DataDir, DataDirError};
 use crate::delegation_tokens::DelegationTokens;
+use crate::disk_watch::DiskWatch;
 use crate::ephemeral;
 use crate::fetch_sessions::FetchSessions;
 use crate::history::History;
@@ -125,11 +126,10 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     stop::survive_quit().map_err(cannot("catch SIGQUIT"))?;
     let patience = Patience::new(clock, config.start_wait);
     let bearer_keys = BearerKeys::load(&config).map_err(surroundings)?;
-    let certificates = open_certificates(&config)?;
-    let listeners = bind_all(&mut config, &certificates, &patience).await?;
+    let (listeners, certificates) = bind_all(&mut config, &patience).await?;
     let (http_sockets, registry_sockets) = bind_http(&config, &patience).await?;
-    let disk: Arc<dyn Disk> = Arc::new(FileDisk);
-    let data_dir = open_data_dir(&config, &disk, &patience).await?;
+    let data_dir = open_data_dir(&config, &patience).await?;
+    let (disk_watch, disk) = DiskWatch::new(Arc::new(FileDisk), data_dir.paths());
     let (log_dirs, disk_space) = load_log_dirs(&config, &disk, &data_dir)?;
     let (replication, to_review) = others::replication(&config, clock, &log_dirs, &disk_space);
     let static_config = Arc::new(StaticConfig::new(config.node_id, config.static_config()));
@@ -143,6 +143,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
         log_dirs,
         replication,
         disk_space,
+        disk_watch,
         workers,
         controller,
         credentials: Arc::new(Credentials::new(&config, data_dir.directory_id, bearer_keys, &tokens)),
@@ -206,12 +207,9 @@ fn follow(broker: &Arc<Broker>, images: mpsc::Receiver<controller::Published>) -
 }
 
 /// Opens the data directory, after taking it over from Apache Kafka where it is one of its own.
-async fn open_data_dir(
-    config: &ServerConfig,
-    disk: &Arc<dyn Disk>,
-    patience: &Patience,
-) -> Result<DataDir, StartError> {
-    let adopted = patience.keep_trying(AdoptError::may_pass, async || adopt_at_start(disk, config)).await;
+async fn open_data_dir(config: &ServerConfig, patience: &Patience) -> Result<DataDir, StartError> {
+    let disk: Arc<dyn Disk> = Arc::new(FileDisk);
+    let adopted = patience.keep_trying(AdoptError::may_pass, async || adopt_at_start(&disk, config)).await;
     adopted.map_err(|error| if error.is_storage() { storage(error) } else { surroundings(error) })?;
     patience.keep_trying(DataDirError::may_pass, async || data_dir::open(config)).await.map_err(surroundings)
 }
@@ -302,12 +300,12 @@ async fn bind_http(
     Ok((metrics, schemas.map_err(surroundings)?))
 }
 
-/// Binds every listener, and notes in the configuration which ports they got.
+/// Opens the key stores, binds every listener, and notes in the configuration which ports they got.
 async fn bind_all(
     config: &mut ServerConfig,
-    certificates: &[Arc<ListenerTls>],
     patience: &Patience,
-) -> Result<Vec<BoundListener>, StartError> {
+) -> Result<(Vec<BoundListener>, Vec<Arc<ListenerTls>>), StartError> {
+    let certificates = open_certificates(config)?;
     let clients = config.listeners.iter().map(|listener| (listener, false));
     let controllers = config.controller_listeners.iter().map(|listener| (listener, true));
     let mut bound = Vec::new();
@@ -331,7 +329,7 @@ async fn bind_all(
     for listener in &bound {
         config.learn_port(listener.name(), listener.port().map_err(surroundings)?);
     }
-    Ok(bound)
+    Ok((bound, certificates))
 }
 
 fn start_controller(

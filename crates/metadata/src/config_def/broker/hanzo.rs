@@ -37,6 +37,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("How much disk stays free for the metadata log and committed offsets when records fill the rest.")
         .note("With less free space a log directory takes no records until retention or deletion has made room."),
+    long("hanzo.disk.timeout.ms", "10000")
+        .from(0)
+        .honoured()
+        .doc("How long one read, write or sync may take before its log directory counts as hung; 0 turns the check off.")
+        .note("A broker with a hung directory has itself fenced, so that other replicas take over, until the disk responds."),
     list("hanzo.drained.brokers", "")
         .cluster_wide()
         .live()

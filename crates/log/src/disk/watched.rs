@@ -1,0 +1,205 @@
+//! A disk that notices operations which do not return.
+//!
+//! An operation counts itself in one of two generations, which costs two atomic additions and no clock. [`InFlight::tick`] starts a
+//! new generation only when the older one is empty, so the ticks that it has to wait measure the age of the oldest operation.
+//! Operations whose duration grows with a whole volume or directory tree are not counted.
+
+use std::io::{self, IoSlice};
+use std::os::fd::BorrowedFd;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+
+use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume};
+
+/// The operations in progress in one log directory.
+#[derive(Debug, Default)]
+pub struct InFlight {
+    counts: [AtomicUsize; 2],
+    /// The index of the generation that new operations join.
+    current: AtomicUsize,
+    waited_ticks: AtomicU32,
+}
+
+impl InFlight {
+    /// Returns for how many intervals between ticks the oldest operation has run, at least. Only one thread may call it.
+    pub fn tick(&self) -> u32 {
+        let older = 1 - self.current.load(Ordering::Relaxed);
+        if self.counts[older].load(Ordering::Relaxed) > 0 {
+            return self.waited_ticks.fetch_add(1, Ordering::Relaxed).saturating_add(1);
+        }
+        self.current.store(older, Ordering::Relaxed);
+        self.waited_ticks.store(0, Ordering::Relaxed);
+        0
+    }
+
+    fn run<T>(&self, operation: impl FnOnce() -> T) -> T {
+        let count = &self.counts[self.current.load(Ordering::Relaxed)];
+        count.fetch_add(1, Ordering::Relaxed);
+        let result = operation();
+        count.fetch_sub(1, Ordering::Relaxed);
+        result
+    }
+}
+
+/// Passes every operation on to another disk, and counts it for its log directory.
+#[derive(Debug)]
+pub struct WatchedDisk {
+    inner: Arc<dyn Disk>,
+    dirs: Vec<(PathBuf, Arc<InFlight>)>,
+    elsewhere: Arc<InFlight>,
+}
+
+impl WatchedDisk {
+    /// Counts the operations below each of these directories.
+    pub fn new(inner: Arc<dyn Disk>, mut dirs: Vec<(PathBuf, Arc<InFlight>)>) -> WatchedDisk {
+        // One directory may be mounted inside another.
+        dirs.sort_by(|(one, _), (other, _)| other.cmp(one));
+        WatchedDisk { inner, dirs, elsewhere: Arc::default() }
+    }
+
+    fn at(&self, path: &Path) -> &Arc<InFlight> {
+        self.dirs.iter().find(|(dir, _)| path.starts_with(dir)).map_or(&self.elsewhere, |(_, in_flight)| in_flight)
+    }
+}
+
+impl Disk for WatchedDisk {
+    fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(Watched::opened(self.at(path), || self.inner.open(path))?))
+    }
+
+    fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(Watched::opened(self.at(path), || self.inner.create(path))?))
+    }
+
+    fn file_len(&self, path: &Path) -> io::Result<u64> {
+        self.at(path).run(|| self.inner.file_len(path))
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<DirEntry>> {
+        self.at(dir).run(|| self.inner.list(dir))
+    }
+
+    fn create_dir(&self, dir: &Path) -> io::Result<()> {
+        self.at(dir).run(|| self.inner.create_dir(dir))
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.at(to).run(|| self.inner.rename(from, to))
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        self.at(path).run(|| self.inner.remove(path))
+    }
+
+    fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
+        self.inner.remove_dir_all(dir)
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.at(dir).run(|| self.inner.sync_dir(dir))
+    }
+
+    fn open_dir(&self, dir: &Path) -> io::Result<Arc<dyn DiskDir>> {
+        Ok(Arc::new(Watched::opened(self.at(dir), || self.inner.open_dir(dir))?))
+    }
+
+    fn volume(&self, dir: &Path) -> io::Result<Arc<dyn DiskVolume>> {
+        self.inner.volume(dir)
+    }
+
+    fn free_bytes(&self, dir: &Path) -> Option<u64> {
+        self.at(dir).run(|| self.inner.free_bytes(dir))
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>> {
+        self.inner.lock(path)
+    }
+}
+
+/// An open file or directory.
+#[derive(Debug)]
+struct Watched<T: ?Sized> {
+    inner: Arc<T>,
+    in_flight: Arc<InFlight>,
+}
+
+impl<T: ?Sized> Watched<T> {
+    fn opened(in_flight: &Arc<InFlight>, open: impl FnOnce() -> io::Result<Arc<T>>) -> io::Result<Watched<T>> {
+        Ok(Watched { inner: in_flight.run(open)?, in_flight: Arc::clone(in_flight) })
+    }
+}
+
+impl DiskDir for Watched<dyn DiskDir> {
+    fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(Watched::opened(&self.in_flight, || self.inner.open(name))?))
+    }
+
+    fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(Watched::opened(&self.in_flight, || self.inner.create(name))?))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.in_flight.run(|| self.inner.rename(from, to))
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.in_flight.run(|| self.inner.remove(name))
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.in_flight.run(|| self.inner.sync())
+    }
+}
+
+impl DiskFile for Watched<dyn DiskFile> {
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.in_flight.run(|| self.inner.read_at(buffer, position))
+    }
+
+    fn write_vectored_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
+        self.in_flight.run(|| self.inner.write_vectored_at(buffers, position))
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.in_flight.run(|| self.inner.sync_data())
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.in_flight.run(|| self.inner.set_len(len))
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        self.in_flight.run(|| self.inner.len())
+    }
+
+    fn allocate(&self, position: u64, len: u64) -> io::Result<()> {
+        self.in_flight.run(|| self.inner.allocate(position, len))
+    }
+
+    fn as_fd(&self) -> Option<BorrowedFd<'_>> {
+        self.inner.as_fd()
+    }
+
+    fn is_resident(&self, position: u64, len: usize) -> bool {
+        self.inner.is_resident(position, len)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_that_is_always_busy_is_not_hung() {
+        let in_flight = InFlight::default();
+        assert_eq!([(); 4].map(|()| in_flight.run(|| in_flight.tick())), [0; 4]);
+    }
+
+    #[test]
+    fn operations_that_return_do_not_hide_one_that_hangs() {
+        let in_flight = InFlight::default();
+        assert_eq!(in_flight.run(|| [(); 4].map(|()| in_flight.run(|| in_flight.tick()))), [0, 1, 2, 3]);
+        assert_eq!(in_flight.tick(), 0);
+    }
+}
