@@ -5,6 +5,8 @@ import shutil
 import pytest
 
 from lib.broker import release_binary, wait_for
+from lib.commands import run
+from lib.probe import wait_until_serving
 from lib.quorum import digests, new_producer_id, offline, put_back, snapshot, wait_for_voters
 from lib.terminal import Terminal
 from lib.workload import SETTINGS, Workload
@@ -24,6 +26,15 @@ def cluster(own_cluster):
 
 def topics(cluster, broker: int) -> str:
     return cluster.run("topics", "list", broker=broker).stdout
+
+
+def start_before_the_others(cluster, number: int) -> None:
+    first = cluster.brokers[number]
+    seen = len(first.log_lines())
+    first.launch()
+    wait_for(lambda: any("health on" in line for line in first.log_lines()[seen:]), 60, first.log_tail)
+    cluster.start(*set(cluster.brokers) - {number})
+    wait_until_serving(first.bootstrap, 60, first.is_alive)
 
 
 def test_a_voter_restored_into_a_running_cluster_votes_again(cluster, tmp_path):
@@ -50,7 +61,7 @@ def test_the_newest_of_three_backups_wins_and_producer_ids_are_new(cluster, tmp_
         cluster.kill()
         for number, broker in cluster.brokers.items():
             put_back(backups[number], broker)
-        cluster.start(3, 2, 1)
+        start_before_the_others(cluster, 3)
         assert all("in-backup-3" in topics(cluster, number) for number in cluster.brokers)
         issued += [new_producer_id(broker) for broker in cluster.brokers.values()]
     assert len(set(issued)) == len(issued), issued
@@ -115,3 +126,30 @@ def test_the_last_voter_recovers_the_quorum(cluster, topic_name, seed):
         workload.stop_clients()
         cluster.command("cluster", "status", "--wait", "60s")
         workload.check()
+
+
+def test_a_broker_keeps_its_records_when_its_only_controller_is_restored(own_cluster, tmp_path):
+    cluster = own_cluster(count=2)
+    controller, broker = cluster.brokers.values()
+    voters = {"controller.quorum.voters": broker.settings["controller.quorum.voters"].partition(",")[0]}
+    listeners = f"CONTROLLER://{controller.host}:{controller.controller_port}"
+    controller.settings |= {**voters, "process.roles": "controller", "listeners": listeners, "advertised.listeners": ""}
+    broker.settings |= {**voters, "process.roles": "broker", "listeners": f"PLAINTEXT://{broker.bootstrap}"}
+    broker.seconds_to_start = 60
+    controller.launch()
+    broker.start()
+    cluster.command("topics", "create", "orders", "--partitions", "1", broker=2)
+    backup = snapshot(cluster, 1, tmp_path / "backup")
+    # The partition's log gets leader epochs that the backup does not know.
+    for _ in range(3):
+        broker.restart()
+    produce = [release_binary(), "produce", "orders", "--bootstrap-server", broker.bootstrap]
+    run(produce, "before\n")
+
+    controller.kill()
+    put_back(backup, controller)
+    controller.launch()
+    wait_for(lambda: (broker.data / "hanzo-metadata/diverged-log").exists(), 60, broker.log_tail)
+    cluster.command("cluster", "status", "--wait", "60s", broker=2)
+    run(produce, "after\n")
+    assert cluster.command("consume", "orders", "--from-beginning", "--exit-at-end", broker=2) == "before\nafter\n"
