@@ -28,13 +28,12 @@ def metadata_records(cluster, number: int) -> str:
     return subprocess.run([release_binary(), "dump", "--records", *files], capture_output=True, text=True, timeout=60).stdout
 
 
-def wait_until_awaited(cluster, *numbers: int) -> dict[str, str]:
-    def awaited():
-        assert all(leader not in recovery.running(cluster) for leader, _ in recovery.states(cluster)), "elected without waiting"
-        found = findings(cluster, "awaited-replica")
-        return set(found) == {str(number) for number in numbers} and found
+def wait_until_awaited(cluster, *numbers: int) -> None:
+    def are_awaited() -> bool:
+        is_leaderless = all(leader == -1 for leader, _ in recovery.states(cluster))
+        return is_leaderless and set(findings(cluster, "awaited-replica")) == {str(number) for number in numbers}
 
-    return wait_for(awaited, 60, f"brokers {numbers} are awaited", every=0.2)
+    wait_for(are_awaited, 60, lambda: f"brokers {numbers} are awaited: {recovery.states(cluster)}", every=0.2)
 
 
 @pytest.mark.parametrize("damage", [wipe, remove_partition, roll_back])
