@@ -272,6 +272,11 @@ fn apply(bytes: &mut Vec<u8>, change: &Change) {
     }
 }
 
+/// `root` and the names below it, which sort next to each other.
+fn subtree<'a>(names: &'a Names, root: &'a Path) -> impl Iterator<Item = (&'a PathBuf, &'a Option<u64>)> {
+    names.range(root.to_owned()..).take_while(move |(path, _)| path.starts_with(root))
+}
+
 fn apply_name(names: &mut Names, change: &NameChange) {
     match change {
         NameChange::Link { path, inode } => {
@@ -283,8 +288,8 @@ fn apply_name(names: &mut Names, change: &NameChange) {
         NameChange::Rename { from, to } => {
             let Some(target) = names.remove(from) else { return };
             names.insert(to.clone(), target);
-            let inside: Vec<_> = names.range(from.clone()..).map(|(path, _)| path.clone()).collect();
-            for path in inside.into_iter().filter(|path| path.starts_with(from)) {
+            let inside: Vec<_> = subtree(names, from).map(|(path, _)| path.clone()).collect();
+            for path in inside {
                 if let (Some(target), Ok(rest)) = (names.remove(&path), path.strip_prefix(from)) {
                     names.insert(to.join(rest), target);
                 }
@@ -339,7 +344,7 @@ impl Disk for MemoryDisk {
         if world.names.get(dir) != Some(&None) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        let inside = world.names.iter().filter(|(path, _)| path.parent() == Some(dir));
+        let inside = subtree(&world.names, dir).filter(|(path, _)| path.parent() == Some(dir));
         let entry = |(path, target): (&PathBuf, &Option<u64>)| {
             let name = path.file_name()?.to_str()?.to_owned();
             Some(DirEntry { name, is_dir: target.is_none() })
@@ -481,7 +486,7 @@ impl DiskFile for MemoryFile {
     }
 
     fn write_vectored_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        let mut bytes: Vec<u8> = buffers.iter().flat_map(|buffer| buffer.iter().copied()).collect();
+        let mut bytes = buffers.iter().map(|buffer| &**buffer).collect::<Vec<_>>().concat();
         let position = usize::try_from(position).map_err(|_| io::ErrorKind::InvalidInput)?;
         self.with(|world, inode| {
             let fault = world.begin()?;

@@ -85,6 +85,15 @@ impl MemoryDir {
     }
 }
 
+impl Drop for MemoryDir {
+    fn drop(&mut self) {
+        let mut world = self.disk.world.lock();
+        if world.generation == self.generation {
+            world.open_dirs[self.index] = None;
+        }
+    }
+}
+
 impl DiskDir for MemoryDir {
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         self.disk.open(&self.path()?.join(name))
