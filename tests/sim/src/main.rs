@@ -1,62 +1,77 @@
-//! `cargo run -p stream-sim -- [SCENARIO] [--seed N | --seeds N | --long] [--planted BUG]`: simulations by hand.
+//! `cargo run -p stream-sim -- [SCENARIO] [--seed N | --seeds N | --long] [--from N] [--planted BUG]`: simulations by hand.
 
+use std::hash::{BuildHasher, RandomState};
 use std::process::ExitCode;
 
 use stream_sim::scenario::{SCENARIOS, Scenario};
 
 /// Seeds of a long run, times those of an ordinary one.
-const LONG: u64 = 50;
+const LONG: u64 = 20;
 
-const USAGE: &str = "usage: stream-sim [SCENARIO] [--seed N | --seeds N | --long] [--planted BUG]
-  --seed N    run this seed only and print what happens
-  --seeds N   run the seeds 0 to N-1
-  --long      run fifty times as many seeds as the tests do
-  --planted   with a bug of tests/sim/tests/found.rs; needs `cargo run --features planted`";
+const USAGE: &str = "usage: stream-sim [SCENARIO] [--seed N | --seeds N | --long] [--from N] [--planted BUG]
+  --seed N       run this seed only and print what happens
+  --seeds N      run N seeds of each scenario
+  --long         run fresh seeds, twenty times as many as the tests do
+  --from N       begin with this seed, not with 0 or a fresh one
+  --planted BUG  with a bug of tests/sim/tests/found.rs; needs `cargo run --features planted`";
 
-fn main() -> ExitCode {
-    let mut chosen: Vec<Scenario> = SCENARIOS.to_vec();
-    let (mut seed, mut seeds, mut times, mut bug) = (None, None, 1, String::new());
-    let mut arguments = std::env::args().skip(1);
-    while let Some(argument) = arguments.next() {
-        match argument.as_str() {
-            "--planted" => bug = arguments.next().unwrap_or_default(),
-            "--seed" => seed = number(&mut arguments),
-            "--seeds" => seeds = number(&mut arguments),
-            "--long" => times = LONG,
-            name => match Scenario::named(name) {
-                Some(scenario) => chosen = vec![scenario],
-                None => {
-                    eprintln!("{USAGE}");
-                    return ExitCode::from(2);
-                }
-            },
-        }
-    }
-    for scenario in chosen {
-        let range = match seed {
-            Some(seed) => seed..seed + 1,
-            None => 0..seeds.unwrap_or(scenario.seeds * times),
-        };
-        for number in range {
-            let report = scenario.run(number, &bug, seed.is_some());
-            if let Some(violation) = &report.violation {
-                println!("{}", scenario.describe(number, &report, violation));
-                return ExitCode::FAILURE;
-            }
-            if seed.is_some() {
-                println!("{:#?}", report.trace.outcomes());
-            }
-            println!(
-                "{} seed {number}: {} events, trace {:016x}",
-                scenario.name,
-                report.trace.lines(),
-                report.trace.hash()
-            );
-        }
-    }
-    ExitCode::SUCCESS
+#[derive(Default)]
+struct Options {
+    scenario: Option<Scenario>,
+    first: Option<u64>,
+    count: Option<u64>,
+    is_long: bool,
+    prints_events: bool,
+    bug: String,
 }
 
-fn number(arguments: &mut impl Iterator<Item = String>) -> Option<u64> {
-    arguments.next().and_then(|text| text.parse().ok())
+fn main() -> ExitCode {
+    let options = match parse(std::env::args().skip(1)) {
+        Ok(options) => options,
+        Err(error) => {
+            eprintln!("stream-sim: {error}\n{USAGE}");
+            return ExitCode::from(2);
+        }
+    };
+    // The standard library seeds its hasher from the operating system.
+    let first = options.first.unwrap_or_else(|| if options.is_long { RandomState::new().hash_one(0) >> 24 } else { 0 });
+    let mut failures = Vec::new();
+    for scenario in options.scenario.map_or(SCENARIOS.to_vec(), |scenario| vec![scenario]) {
+        let name = scenario.name;
+        let count = options.count.unwrap_or(scenario.seeds * if options.is_long { LONG } else { 1 });
+        println!("{name} --from {first} --seeds {count}");
+        for seed in (0..count).map(|number| first.wrapping_add(number)) {
+            let report = scenario.run(seed, &options.bug, options.prints_events);
+            if let Some(violation) = &report.violation {
+                if !options.prints_events {
+                    println!("{}", scenario.describe(seed, &report, violation));
+                }
+                failures.push(format!("FAILED {name} --seed {seed}: {violation}"));
+                continue;
+            }
+            if options.prints_events {
+                println!("{:#?}", report.trace.outcomes());
+            }
+            println!("{name} seed {seed}: {} events, trace {:016x}", report.trace.lines(), report.trace.hash());
+        }
+    }
+    failures.iter().for_each(|failure| println!("{failure}"));
+    if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String> {
+    let mut options = Options::default();
+    while let Some(argument) = arguments.next() {
+        let mut number =
+            || arguments.next().and_then(|text| text.parse().ok()).ok_or(format!("{argument} needs a number"));
+        match argument.as_str() {
+            "--seed" => (options.first, options.count, options.prints_events) = (Some(number()?), Some(1), true),
+            "--seeds" => options.count = Some(number()?),
+            "--from" => options.first = Some(number()?),
+            "--long" => options.is_long = true,
+            "--planted" => options.bug = arguments.next().ok_or("--planted needs the name of a bug")?,
+            name => options.scenario = Some(Scenario::named(name).ok_or(format!("unknown scenario or option {name}"))?),
+        }
+    }
+    Ok(options)
 }

@@ -12,8 +12,8 @@ pub enum Stream {
     Disk,
     /// How wrong clocks are, and when they are set.
     Clocks,
-    /// Which disks are lost for good.
-    Media,
+    /// What an operator configures and does.
+    Operator,
     /// When controllers fail.
     Controllers,
     /// Which of several things that are due comes first, and how late.
@@ -32,7 +32,7 @@ impl Stream {
             Stream::Network => 0x6e65_7477_6f72_6b00,
             Stream::Disk => 0x6469_736b_0000_0000,
             Stream::Clocks => 0x636c_6f63_6b73_0000,
-            Stream::Media => 0x6d65_6469_6100_0000,
+            Stream::Operator => 0x6d65_6469_6100_0000,
             Stream::Controllers => 0x636f_6e74_726f_6c00,
             Stream::Scheduler => 0x7363_6865_6475_6c65,
             Stream::Workload => 0x776f_726b_6c6f_6164,

@@ -34,7 +34,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "cluster", seeds: 28, run: run_cluster },
     Scenario { name: "elections", seeds: 20, run: run_elections },
     Scenario { name: "broker", seeds: 60, run: run_broker },
-    Scenario { name: "replication", seeds: 100, run: run_replication },
+    Scenario { name: "replication", seeds: 500, run: run_replication },
 ];
 
 impl Scenario {
@@ -99,5 +99,5 @@ fn run_broker(seed: u64, trace: &mut Trace) -> Checked {
 }
 
 fn run_replication(seed: u64, trace: &mut Trace) -> Checked {
-    Replication::new(seed).run(trace)
+    Replication::new(seed, trace).run()
 }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use stream_log::LogError;
+
 /// A broken promise, in words.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Violation(pub String);
@@ -13,6 +15,12 @@ impl fmt::Display for Violation {
 }
 
 impl std::error::Error for Violation {}
+
+impl From<LogError> for Violation {
+    fn from(error: LogError) -> Violation {
+        Violation(format!("a log failed on a healthy disk: {error}"))
+    }
+}
 
 /// Whether every promise was kept.
 pub type Checked = Result<(), Violation>;

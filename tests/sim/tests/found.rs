@@ -35,6 +35,15 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("a-checkpointed-high-watermark-is-believed", "replication", 20),
     ("any-disk-has-the-records", "replication", 400),
     ("a-refused-batch-is-not-missed", "replication", 20),
+    ("the-last-replica-to-return-leads", "replication", 100),
+    ("an-old-clean-shutdown-is-trusted", "replication", 200),
+    ("a-rejection-bypasses-the-partition", "replication", 40),
+    ("reassignment-drops-in-sync-replicas", "replication", 100),
+    ("a-load-outlives-its-leadership", "replication", 500),
+    ("delete-records-ignores-followers", "replication", 200),
+    ("a-follower-does-not-save-its-log-start", "replication", 400),
+    ("missed-tombstones-go-unnoticed", "replication", 200),
+    ("a-discarded-replica-rejoins-the-isr", "replication", 500),
 ];
 
 #[test]

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use stream_sim::broker::{self, every_workload, run_workload};
 use stream_sim::cluster::{sessions, workload};
 use stream_sim::regressions::REGRESSIONS;
+use stream_sim::replication;
 use stream_sim::scenario::{SCENARIOS, Scenario};
 
 fn seeds(usual: u64) -> u64 {
@@ -68,9 +69,7 @@ fn a_broker_keeps_its_promises() {
 
 #[test]
 fn brokers_that_replicate_keep_their_promises() {
-    let faults =
-        ["cut-off", "killed", "power-loss", "machine-replaced", "disk-replaced", "logs-lost", "controller-failed"];
-    assert_reached(&run("replication"), faults.map(|fault| format!("replication/{fault}")).iter().map(String::as_str));
+    assert_reached(&run("replication"), replication::OUTCOMES.iter().copied());
 }
 
 #[test]

@@ -135,7 +135,7 @@ impl Coordinator {
     }
 }
 
-fn config() -> GroupConfig {
+pub(crate) fn config() -> GroupConfig {
     GroupConfig {
         session_timeout_min: Duration::from_millis(500),
         session_timeout_max: Duration::from_secs(60),

@@ -8,7 +8,7 @@ use super::{Refusal, Released, member};
 use crate::violation::Checked;
 
 /// What an answer of the coordinator promises.
-pub(super) fn judge_group(
+pub(crate) fn judge_group(
     oracle: &mut Oracle,
     generation: i32,
     member_id: &str,

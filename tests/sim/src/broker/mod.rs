@@ -4,13 +4,13 @@
 mod config;
 mod exhaustive;
 mod faults;
-mod groups;
+pub(crate) mod groups;
 mod host;
-mod judge;
+pub(crate) mod judge;
 pub(crate) mod link;
 mod maintain;
-mod member;
-mod oracle;
+pub(crate) mod member;
+pub(crate) mod oracle;
 pub(crate) mod partition;
 mod producer;
 mod requests;

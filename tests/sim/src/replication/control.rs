@@ -1,64 +1,69 @@
-//! The controller's decisions, and every image that came of them.
+//! The active controller, and every image that it has published.
 
+use std::fmt::Write;
 use std::sync::Arc;
 
 use stream_controller::QuorumController;
 use stream_log::disk::memory::{Loss, MemoryDisk};
-use stream_metadata::controller::{CreateTopics, NewTopic, RegisterBroker};
+use stream_metadata::controller::{CreateTopics, FenceBroker, NewTopic, RegisterBroker};
 use stream_metadata::{Command, Endpoint, MetadataImage, PartitionImage, Reply, SecurityProtocol};
-use stream_partition::Assignment;
-use stream_types::{NodeId, Now, PartitionIndex, Uuid};
+use stream_types::{NodeId, Now, Uuid};
 
-use super::BROKERS;
-use super::broker::directory;
+use super::config::{Config, NODES, Partition};
+use super::machine::Machine;
+use super::process::ProcessEvent;
+use super::{Event, Replication};
 use crate::cluster::{self, CLUSTER, alone};
 use crate::random::Random;
 use crate::violation::{Checked, promise};
 
-pub(super) const TOPIC: &str = "orders";
-/// Changes before the metadata log begins with a snapshot.
-const SNAPSHOT_ENTRIES: u64 = 20;
+/// Entries between two snapshots of the metadata log.
+const SNAPSHOT_ENTRIES: u64 = 40;
 
-/// When a controller fails that has been told to change something.
+/// When a controller fails during a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Failure {
-    /// Nothing of it is written.
-    Undone,
-    /// It is in the log, and nobody has heard of it.
-    Unanswered,
+    BeforeCommit,
+    /// No broker has heard of the change.
+    AfterCommit,
 }
 
-/// The active controller: a quorum of one, and whoever comes after it has its metadata log, as another voter would.
+/// A quorum of one. The next controller has the same metadata log, as another voter would.
 #[derive(Debug)]
 pub(super) struct Control {
-    /// Every image that was published.
     images: Vec<Arc<MetadataImage>>,
     random: Random,
     disk: MemoryDisk,
-    /// Nobody after a failure, until the next is elected.
+    /// `None` from a failure until the next election.
     active: Option<QuorumController<u64>>,
 }
 
 impl Control {
-    /// Three brokers that were there once, and a topic on all of them.
-    pub(super) fn new(mut random: Random) -> Control {
+    /// A cluster in which these brokers have registered once, and the topics exist.
+    pub(super) fn new(mut random: Random, config: Config, machines: &[Machine]) -> Control {
         let disk = cluster::formatted(random.draw());
         let mut control = Control { images: vec![Arc::default()], random, disk, active: None };
         let start = Now::default();
-        control.elect(start).expect("nothing was published");
-        for id in 1..=BROKERS {
-            let Command::RegisterBroker(command) = registration(NodeId(id), 0, directory(NodeId(id), 0), true) else {
-                unreachable!("it is one")
-            };
-            control.decide(start, &Command::RegisterBroker(RegisterBroker { fenced: false, ..command }), None);
+        control.elect(start);
+        for machine in machines {
+            control.decide(
+                start,
+                &Command::RegisterBroker(RegisterBroker { fenced: false, ..registration(machine) }),
+                None,
+            );
         }
-        let mut topic = NewTopic::new(TOPIC, -1, -1);
-        topic.assignments.push((0, (1..=BROKERS).collect()));
-        topic.configs.push(("min.insync.replicas".to_owned(), Some("2".to_owned())));
-        let command = CreateTopics { topics: vec![topic], validate_only: false };
-        control.decide(start, &Command::CreateTopics(command), None);
-        // This is where everybody begins.
-        control.images.drain(..control.images.len() - 1);
+        let (mut topics, mut replicas) = (Vec::new(), NODES.map(NodeId::get));
+        for partitions in Partition::ALL.chunk_by(|one, next| one.topic() == next.topic()) {
+            let mut topic = NewTopic::new(partitions[0].topic(), -1, -1);
+            topic.configs.push(("min.insync.replicas".to_owned(), Some(config.min_insync_replicas.to_string())));
+            for partition in partitions {
+                topic.assignments.push((partition.index().get(), replicas.to_vec()));
+                replicas.rotate_left(1);
+            }
+            topics.push(topic);
+        }
+        control.decide(start, &Command::CreateTopics(CreateTopics { topics, validate_only: false }), None);
+        control.images.drain(..control.version());
         control
     }
 
@@ -66,111 +71,131 @@ impl Control {
         self.images.len() - 1
     }
 
-    pub(super) fn is_active(&self) -> bool {
-        self.active.is_some()
+    pub(super) fn image(&self) -> &Arc<MetadataImage> {
+        self.image_at(self.version())
     }
 
-    /// The next controller goes on with what is in the log: all that was published, and perhaps what nobody has heard of.
-    pub(super) fn elect(&mut self, now: Now) -> Checked {
+    pub(super) fn image_at(&self, version: usize) -> &Arc<MetadataImage> {
+        &self.images[version]
+    }
+
+    fn elect(&mut self, now: Now) {
         let mut next = alone::open(&self.disk, self.random.draw(), SNAPSHOT_ENTRIES);
         while next.leading().is_none() {
             next.tick(now);
-            while !next.advance(now, &mut self.random).expect("the disk does what it should").is_idle {}
+            while !next.advance(now, &mut self.random).expect("no disk fault is injected").is_idle {}
         }
-        let committed = Arc::clone(next.committed());
-        let newest = &self.images[self.version()];
-        let epochs = |image: &MetadataImage| {
-            let partition = image.topic(TOPIC).and_then(|topic| topic.partition(PartitionIndex(0)));
-            partition.map(|partition| (partition.leader_epoch, partition.partition_epoch))
-        };
-        promise!(
-            epochs(&committed) >= epochs(newest),
-            "a new controller does not know what the one before it published"
-        );
-        self.active = Some(next);
-        self.publish(committed);
-        Ok(())
+        self.publish(next);
     }
 
-    /// What a command is answered; nothing where there is no controller, or where it fails over this command.
-    pub(super) fn decide(&mut self, now: Now, command: &Command, failure: Option<Failure>) -> Option<Reply> {
+    /// `None` if there is no controller, or if it fails during this command.
+    fn decide(&mut self, now: Now, command: &Command, failure: Option<Failure>) -> Option<Reply> {
         let mut active = self.active.take()?;
         active.decide(now, &mut self.random, command.clone(), 0);
-        if failure == Some(Failure::Undone) {
-            self.disk.crash(Loss::Random);
-            return None;
-        }
-        let mut reply = None;
-        loop {
-            let turn = active.advance(now, &mut self.random).expect("the disk does what it should");
+        let (mut reply, mut is_done) = (None, failure == Some(Failure::BeforeCommit));
+        while !is_done {
+            let turn = active.advance(now, &mut self.random).expect("no disk fault is injected");
+            assert!(turn.refused.is_empty(), "the controller cannot apply its own decision: {:?}", turn.refused);
             reply = turn.replies.into_iter().next().map(|parked| parked.reply).or(reply);
-            if turn.is_idle {
-                break;
-            }
+            is_done = turn.is_idle;
         }
-        if failure == Some(Failure::Unanswered) {
+        if failure.is_some() {
             self.disk.crash(Loss::Random);
             return None;
         }
-        self.publish(Arc::clone(active.committed()));
-        self.active = Some(active);
+        self.publish(active);
         reply
     }
 
-    fn publish(&mut self, image: Arc<MetadataImage>) {
-        if image != self.images[self.version()] {
-            self.images.push(image);
+    fn publish(&mut self, active: QuorumController<u64>) {
+        if !Arc::ptr_eq(active.committed(), self.image()) {
+            self.images.push(Arc::clone(active.committed()));
         }
+        self.active = Some(active);
     }
 
-    pub(super) fn topic_id(&self) -> Uuid {
-        self.images[0].topic(TOPIC).expect("it was created").id
-    }
-
-    pub(super) fn partition(&self) -> &PartitionImage {
-        self.partition_at(self.version())
-    }
-
-    pub(super) fn partition_at(&self, version: usize) -> &PartitionImage {
-        self.images[version].topic(TOPIC).and_then(|topic| topic.partition(PartitionIndex(0))).expect("it was created")
-    }
-
-    pub(super) fn assignment_at(&self, version: usize) -> Assignment {
-        let image = self.partition_at(version);
-        Assignment {
-            leader: image.leader,
-            leader_epoch: image.leader_epoch,
-            partition_epoch: image.partition_epoch,
-            replicas: image.replicas.clone(),
-            isr: image.isr.clone(),
-            has_eligible: !image.eligible_leader_replicas.is_empty(),
-        }
-    }
-
-    /// The epoch of a broker's registration, and whether it is fenced.
-    pub(super) fn registration_at(&self, version: usize, node: NodeId) -> Option<(i64, bool)> {
-        self.images[version].broker(node).map(|broker| (broker.epoch, broker.fenced))
-    }
-
-    pub(super) fn epoch_at(&self, version: usize, node: NodeId) -> i64 {
-        self.registration_at(version, node).map_or(-1, |(epoch, _)| epoch)
-    }
-
-    pub(super) fn describe(&self) -> String {
-        let PartitionImage { leader, leader_epoch, partition_epoch, isr, .. } = self.partition();
-        let eligible = &self.partition().eligible_leader_replicas;
-        format!(
-            "leader {leader:?} in {leader_epoch}, isr {isr:?}, eligible {eligible:?}, partition epoch {partition_epoch}"
-        )
+    pub(super) fn is_active(&self) -> bool {
+        self.active.is_some()
     }
 }
 
-/// What a broker says at its start.
-pub(super) fn registration(node: NodeId, life: u64, directory: Uuid, is_whole: bool) -> Command {
-    let mut incarnation = [node.get() as u8; 16];
-    incarnation[..8].copy_from_slice(&life.to_be_bytes());
-    Command::RegisterBroker(RegisterBroker {
-        broker_id: node,
+impl Replication<'_> {
+    /// Whether the controller fails during the next command. Its successor is elected soon.
+    pub(super) fn next_controller_failure(&mut self) -> Option<Failure> {
+        if !self.is_storm || !self.control.is_active() || !self.control_random.chance(6) {
+            return None;
+        }
+        self.schedule.at(self.millis + self.control_random.between(1, 1_200), Event::ElectController);
+        let failure = *self.control_random.pick(&[Failure::BeforeCommit, Failure::AfterCommit]);
+        self.note(format_args!("the controller fails: {failure:?}"));
+        self.trace.outcome("replication/controller-failed");
+        Some(failure)
+    }
+
+    pub(super) fn elect_controller(&mut self) -> Checked {
+        let before = Arc::clone(self.control.image());
+        self.control.elect(self.control_clock.now(self.millis));
+        for partition in Partition::ALL {
+            let (old, new) = (partition.state(&before), partition.state(self.control.image()));
+            promise!(new.partition_epoch >= old.partition_epoch, "a new controller lacks a published change");
+        }
+        self.note(format_args!("a new controller is active"));
+        self.distribute_image(&before);
+        Ok(())
+    }
+
+    /// A broker's session has expired.
+    pub(super) fn fence(&mut self, command: FenceBroker) {
+        let failure = self.next_controller_failure();
+        if self.decide(&Command::FenceBroker(command.clone()), failure).is_none() {
+            self.schedule.at(self.millis + 50, Event::Fence(command));
+        }
+    }
+
+    pub(super) fn decide(&mut self, command: &Command, failure: Option<Failure>) -> Option<Reply> {
+        let before = Arc::clone(self.control.image());
+        let reply = self.control.decide(self.control_clock.now(self.millis), command, failure);
+        if !Arc::ptr_eq(&before, self.control.image()) {
+            match command {
+                Command::RegisterBroker(command) => self.note(format_args!("RegisterBroker {}", command.broker_id)),
+                Command::ReportLogs(command) => self.note(format_args!("ReportLogs {}", command.broker_id)),
+                Command::AlterPartition(command) => self.note(format_args!("AlterPartition {}", command.broker_id)),
+                command => self.note(format_args!("{command:?}")),
+            }
+            self.distribute_image(&before);
+        }
+        reply
+    }
+
+    /// The newest image reaches each running broker, some time later.
+    fn distribute_image(&mut self, before: &MetadataImage) {
+        let (image, version) = (Arc::clone(self.control.image()), self.control.version());
+        for partition in Partition::ALL {
+            let (old, new) = (partition.state(before), partition.state(&image));
+            if old != new {
+                self.note(format_args!("{partition:?}: {}", describe(new)));
+                self.changed.push(partition);
+                self.observe_election(partition, old, new);
+            }
+            if old.isr != new.isr {
+                self.isr_changed_at[partition as usize] = self.millis;
+            }
+            self.has_destroyed_data |= new.replicas.len() < old.replicas.len();
+        }
+        for node in NODES {
+            let Machine { cut_until, life, .. } = *self.machine(node);
+            let arrival = self.travel(&[]).unwrap_or(self.millis + 500).max(cut_until + 1);
+            self.schedule.at(arrival, Event::Process { node, life, event: ProcessEvent::Image { version } });
+        }
+    }
+}
+
+/// A registration of the machine's current process, with no claim about its disks.
+pub(super) fn registration(machine: &Machine) -> RegisterBroker {
+    let mut incarnation = [machine.node.get() as u8; 16];
+    incarnation[..8].copy_from_slice(&machine.life.to_be_bytes());
+    RegisterBroker {
+        broker_id: machine.node,
         cluster_id: CLUSTER.to_owned(),
         incarnation_id: Uuid(incarnation),
         endpoints: vec![Endpoint {
@@ -181,14 +206,34 @@ pub(super) fn registration(node: NodeId, life: u64, directory: Uuid, is_whole: b
         }],
         features: stream_metadata::features::supported(),
         rack: None,
-        log_dirs: vec![directory],
+        log_dirs: machine.directories.iter().map(|directory| directory.id).collect(),
         fenced: true,
-        is_whole,
+        is_whole: false,
         disks: None,
-    })
+    }
 }
 
-pub(super) fn name(command: &Command) -> String {
-    let text = format!("{command:?}");
-    text.split(['(', ' ']).next().unwrap_or_default().to_owned()
+pub(super) fn describe(state: &PartitionImage) -> String {
+    let mut text = format!("leader {} in epoch {}", state.leader.map_or(-1, NodeId::get), state.leader_epoch);
+    let sets = [
+        ("replicas", &state.replicas),
+        ("adding", &state.adding_replicas),
+        ("removing", &state.removing_replicas),
+        ("ISR", &state.isr),
+        ("ELR", &state.eligible_leader_replicas),
+        ("last known ELR", &state.last_known_elr),
+    ];
+    for (name, nodes) in sets.into_iter().filter(|(_, nodes)| !nodes.is_empty()) {
+        let _ = write!(text, ", {name} {:?}", nodes.iter().map(|node| node.get()).collect::<Vec<_>>());
+    }
+    for node in state.replicas.iter().filter(|node| !state.isr.contains(node)) {
+        let evidence = state.recovery.of(*node);
+        let _ = write!(text, "; {node} {:?}", evidence.disk);
+        for (name, position) in [("bound", evidence.bound), ("reports", evidence.position)] {
+            if let Some(position) = position {
+                let _ = write!(text, " {name} {}@{}", position.end_offset, position.last_epoch);
+            }
+        }
+    }
+    text
 }

@@ -1,131 +1,207 @@
-//! What goes wrong: brokers are cut off, taken for dead, killed, and lose their power or their disks.
+//! Faults of the network, of processes and of machines.
+//!
+//! A fault is *tolerated* if the flush policy or another complete replica covers it: then no committed record may be lost. Any other
+//! is a *disaster*, which only some seeds have. After a disaster the oracle looks at what the disks still hold.
 
-use stream_log::disk::memory::Loss;
+use stream_log::disk::memory::{Fault, Loss};
 use stream_metadata::controller::FenceBroker;
+use stream_replica::FlushPolicy;
 use stream_types::NodeId;
 
-use super::control::Failure;
-use super::{BROKERS, Event, Replication};
-use crate::trace::Trace;
-use crate::violation::Checked;
+use super::config::{NODES, Partition};
+use super::machine::Machine;
+use super::process::ProcessEvent;
+use super::{Event, Replication};
 
-impl Replication {
-    pub(super) fn fault(&mut self, trace: &mut Trace) {
-        let after = self.disk_random.between(50, 1_500);
-        self.schedule.at(self.millis + after, Event::Fault);
-        let node = NodeId(self.disk_random.between(1, BROKERS as u64) as i32);
-        let choice = self.disk_random.below(10);
-        match choice {
-            0..=2 => {
-                let until = self.millis + self.disk_random.between(20, 1_500);
-                self.broker(node).cut_until = until;
-                trace.note(format_args!("{} broker {node} is cut off until {until}", self.millis));
-                trace.outcome("replication/cut-off");
-                // The controller takes it for dead if that lasts.
-                self.fence_later(node, 800);
-            }
-            3 => self.fence_later(node, 1),
-            4..=6 if self.may_lose_power(node) => self.end(node, Loss::Random, trace),
-            _ => self.end(node, Loss::Nothing, trace),
+/// After this time as the only in-sync replica, a leader has synced what it acknowledged together with others.
+const SOLE_REPLICA_SYNC_MILLIS: u64 = 500;
+
+/// How a process ends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Exit {
+    ControlledShutdown,
+    Kill,
+    PowerLoss,
+}
+
+impl Replication<'_> {
+    pub(super) fn inject_fault(&mut self) {
+        let mut pause = self.fault_random.between(50, 1_500);
+        let node = *self.fault_random.pick(&NODES);
+        match self.fault_random.below(27) {
+            0..6 => self.cut_off(node),
+            6..9 => self.fence_later(node, 1),
+            9..12 => self.stop(node, Exit::Kill),
+            12..15 => self.stop(node, Exit::ControlledShutdown),
+            15..18 if self.config.has_disasters => self.fail_power_during_a_write(node),
+            15..20 => self.stop(node, Exit::PowerLoss),
+            20..22 => self.damage_log(node),
+            22..24 => pause += self.pass_leadership_around(),
+            _ => pause += self.stop_all(),
+        }
+        self.schedule.at(self.millis + pause, Event::Fault);
+    }
+
+    pub(super) fn kill_leader(&mut self) {
+        if let Some(leader) = self.fault_random.pick(&Partition::ALL).state(self.control.image()).leader {
+            self.stop(leader, Exit::Kill);
         }
     }
 
-    /// Whether the controller fails over the next command. Another is elected soon.
-    pub(super) fn next_failure(&mut self, trace: &mut Trace) -> Option<Failure> {
-        if !self.is_storm || !self.control.is_active() || !self.control_random.chance(20) {
-            return None;
-        }
-        let after = self.control_random.between(1, 1_500);
-        self.schedule.at(self.millis + after, Event::Elect);
-        let failure = if self.control_random.chance(500) { Failure::Undone } else { Failure::Unanswered };
-        trace.note(format_args!("{} the controller fails: {failure:?}", self.millis));
-        trace.outcome("replication/controller-failed");
-        Some(failure)
+    /// Separates a broker from the other nodes. Clients still reach it.
+    fn cut_off(&mut self, node: NodeId) {
+        let until = self.millis + self.fault_random.between(20, 1_500);
+        self.machine_mut(node).cut_until = until;
+        self.note(format_args!("broker {node} is cut off until {until}"));
+        self.trace.outcome("replication/cut-off");
+        let session_timeout = self.fault_random.between(100, 900);
+        self.fence_later(node, session_timeout);
     }
 
-    pub(super) fn elect(&mut self, trace: &mut Trace) -> Checked {
-        let (before, in_sync) = (self.control.version(), self.control.partition().isr.clone());
-        self.control.elect(self.control_clock.now(self.millis))?;
-        self.tell_what_changed(before, &in_sync, "a new controller", trace);
-        Ok(())
+    /// Fences three successive leaders of an offsets partition. The third lags, so the others have a tail to truncate. Returns how
+    /// long that takes.
+    fn pass_leadership_around(&mut self) -> u64 {
+        let shard = self.fault_random.below(self.groups.len() as u64) as usize;
+        let state = Partition::OFFSETS[shard].state(self.control.image());
+        let mut succession = state.replicas.clone();
+        succession.sort_by_key(|node| Some(*node) != state.leader);
+        let [first, second, third] = succession[..] else { return 0 };
+        let (now, duration) = (self.millis, self.fault_random.between(400, 900));
+        self.note(format_args!("broker {third} lags while brokers {first} and {second} are fenced"));
+        self.machine_mut(third).cut_until = now + 250;
+        self.groups[shard].pause = now + 200..now + duration;
+        for (node, delay) in [(first, 200), (second, 215), (third, duration)] {
+            self.fence_later(node, delay);
+        }
+        duration
     }
 
-    /// A disk fails for good, or only its logs are lost.
-    pub(super) fn lose_disk(&mut self, trace: &mut Trace) {
-        let after = self.media_random.between(1_500, 6_000);
-        self.schedule.at(self.millis + after, Event::LoseDisk);
-        let node = NodeId(self.media_random.between(1, BROKERS as u64) as i32);
-        if !self.is_spare(node) {
-            return;
+    /// Stops every broker in the same way. They start in any order; returns the time until the last does.
+    fn stop_all(&mut self) -> u64 {
+        let exit = *self.fault_random.pick(&[Exit::ControlledShutdown, Exit::Kill, Exit::PowerLoss]);
+        self.trace.outcome("replication/all-stopped");
+        let mut longest = 0;
+        for node in NODES {
+            let downtime = self.fault_random.between(50, 1_200);
+            longest = longest.max(downtime);
+            self.keep_down(node, downtime);
+            self.stop(node, exit);
         }
-        let (silence, down) = (self.media_random.between(1, 900), self.media_random.between(1, 1_500));
-        let (choice, seed) = (self.media_random.below(3), self.media_random.draw());
-        let version = self.media_random.below(self.control.version() as u64 + 1) as usize;
-        let was_running = self.broker(node).process.take().is_some();
-        let broker = self.broker(node);
-        let outcome = match choice {
-            0 => {
-                // Its metadata log was there too, and comes from the others again.
-                broker.version = version;
-                broker.crash(Loss::Everything);
-                broker.replace_disk(seed);
-                "replication/machine-replaced"
+        longest
+    }
+
+    fn stop(&mut self, node: NodeId, exit: Exit) {
+        let machine = self.machine(node);
+        match exit {
+            Exit::ControlledShutdown if machine.serving().is_some() => {
+                let event = Event::Process { node, life: machine.life, event: ProcessEvent::ShutDown };
+                self.schedule.at(self.millis + self.fault_random.below(30), event);
             }
-            1 => {
-                broker.replace_disk(seed);
-                "replication/disk-replaced"
+            Exit::PowerLoss if self.config.has_disasters || self.tolerates_power_loss(node) => {
+                self.end_process(node, exit)
             }
-            _ => {
-                broker.crash(Loss::Random);
-                broker.lose_logs();
-                "replication/logs-lost"
-            }
+            _ if machine.process.is_some() => self.end_process(node, Exit::Kill),
+            _ => {}
+        }
+    }
+
+    fn fail_power_during_a_write(&mut self, node: NodeId) {
+        let operations = self.fault_random.below(200);
+        let machine = self.machine_mut(node);
+        if machine.process.is_some() {
+            machine.disk.inject(machine.disk.operations() + operations, Fault::PowerLoss);
+            machine.is_power_failing = true;
+        }
+    }
+
+    /// The broker detects a checksum error in one of its logs.
+    fn damage_log(&mut self, node: NodeId) {
+        let partition = *self.fault_random.pick(&Partition::ALL);
+        if self.tolerates_disk_loss(node)
+            && let Some(process) = &mut self.machine_mut(node).process
+            && let Some(hosted) = process.replicas.get_mut(&partition)
+        {
+            hosted.is_damaged = true;
+            self.note(format_args!("{partition:?}: the log of broker {node} is damaged"));
+        }
+    }
+
+    /// Ends the process, if one runs, and schedules the next. What a killed process has not synced stays in the page cache.
+    pub(super) fn end_process(&mut self, node: NodeId, exit: Exit) {
+        let is_tolerated = self.tolerates_power_loss(node);
+        let machine = self.machine_mut(node);
+        let exit = if std::mem::take(&mut machine.is_power_failing) { Exit::PowerLoss } else { exit };
+        if let Some(process) = machine.process.take().filter(|_| machine.disk.has_power()) {
+            let ends = process.replicas.iter().map(|(partition, hosted)| (*partition, hosted.reader().synced_offset()));
+            machine.durable_ends.extend(ends);
+        }
+        let when = if machine.disk.has_power() { "" } else { " during a write" };
+        self.note(format_args!("broker {node} ends: {exit:?}{when}"));
+        self.trace.outcome(match exit {
+            Exit::ControlledShutdown => "replication/controlled-shutdown",
+            Exit::Kill => "replication/killed",
+            Exit::PowerLoss => "replication/power-loss",
+        });
+        if exit == Exit::PowerLoss {
+            let loss = *self.fault_random.pick(&[Loss::Random, Loss::Random, Loss::Everything]);
+            let machine = self.machine_mut(node);
+            machine.disk.crash(loss);
+            machine.boot_id += 1;
+            self.record_destruction(node, is_tolerated);
+        }
+        let session_timeout = self.network_random.between(1, 900);
+        self.fence_later(node, session_timeout);
+        let downtime_max = *self.fault_random.pick(&[40, 40, 800, 800, 2_500]);
+        let downtime = self.fault_random.between(1, downtime_max);
+        self.keep_down(node, downtime);
+        if self.is_storm {
+            self.service_disks(node, exit);
+        }
+    }
+
+    pub(super) fn record_destruction(&mut self, node: NodeId, is_tolerated: bool) {
+        self.machine_mut(node).has_lost_records = true;
+        self.has_destroyed_data = true;
+        self.has_had_disaster |= !is_tolerated;
+    }
+
+    fn keep_down(&mut self, node: NodeId, downtime: u64) {
+        let until = self.machine(node).down_until.max(self.millis + downtime);
+        self.machine_mut(node).down_until = until;
+        self.schedule.at(until, Event::Start { node });
+    }
+
+    fn fence_later(&mut self, node: NodeId, delay: u64) {
+        let broker_epoch = self.control.image().broker(node).expect("no broker is unregistered").epoch;
+        self.schedule.at(self.millis + delay, Event::Fence(FenceBroker { broker_id: node, broker_epoch }));
+    }
+
+    fn tolerates_power_loss(&self, node: NodeId) -> bool {
+        let has_synced = |partition: Partition| {
+            self.config.flush_policy == FlushPolicy::Auto
+                && self.machine(node).serving().is_some()
+                && partition.state(self.control.image()).isr == [node]
+                && self.millis > self.isr_changed_at[partition as usize] + SOLE_REPLICA_SYNC_MILLIS
         };
-        trace.note(format_args!("{} {outcome} of broker {node}", self.millis));
-        trace.outcome(outcome);
-        if was_running {
-            self.fence_later(node, silence);
-            self.schedule.at(self.millis + down, Event::Start { node });
-        }
+        let is_covered = |partition| self.has_other_complete_replica(node, partition) || has_synced(partition);
+        self.config.flush_policy == FlushPolicy::Always || Partition::ALL.into_iter().all(is_covered)
     }
 
-    /// Whether this is one broker's power alone, and it is not the last that has everything in memory only: more than that `auto` does
-    /// not promise.
-    fn may_lose_power(&self, node: NodeId) -> bool {
-        // Whoever has been alone for a while has synced everything.
-        let is_synced = self.control.partition().isr == [node] && self.millis > self.changed_at + 500;
-        self.is_spare(node) || is_synced && self.are_others_whole(node)
+    pub(super) fn tolerates_disk_loss(&self, node: NodeId) -> bool {
+        Partition::ALL.into_iter().all(|partition| self.has_other_complete_replica(node, partition))
     }
 
-    /// Whether another broker has everything, and none of them lacks anything that it had when it was registered.
-    fn is_spare(&self, node: NodeId) -> bool {
-        let partition = self.control.partition();
-        self.are_others_whole(node)
-            && self.brokers.iter().any(|broker| broker.id != node && partition.has_all(broker.id))
+    fn has_other_complete_replica(&self, node: NodeId, partition: Partition) -> bool {
+        let state = partition.state(self.control.image());
+        let mut others = self.machines.iter().filter(|machine| machine.node != node);
+        others.clone().all(Machine::is_intact) && others.any(|machine| state.has_all(machine.node))
     }
+}
 
-    fn are_others_whole(&self, node: NodeId) -> bool {
-        self.brokers.iter().all(|broker| broker.id == node || !broker.has_lost_records)
-    }
-
-    fn fence_later(&mut self, node: NodeId, after: u64) {
-        let Some((broker_epoch, false)) = self.control.registration_at(self.control.version(), node) else { return };
-        let command = FenceBroker { broker_id: node, broker_epoch };
-        self.schedule.at(self.millis + after, Event::Fence { command });
-    }
-
-    pub(super) fn end(&mut self, node: NodeId, loss: Loss, trace: &mut Trace) {
-        let broker = self.broker(node);
-        if broker.process.take().is_none() {
-            return;
-        }
-        broker.crash(loss);
-        trace.note(format_args!("{} broker {node} ends, {loss:?}", self.millis));
-        trace.outcome(if loss == Loss::Nothing { "replication/killed" } else { "replication/power-loss" });
-        let silence = self.network_random.between(1, 900);
-        self.fence_later(node, silence);
-        let longest = if self.disk_random.chance(400) { 40 } else { 1_500 };
-        let down = self.disk_random.between(1, longest);
-        self.schedule.at(self.millis + down, Event::Start { node });
+impl Machine {
+    /// Whether it has every record that the controller counts on.
+    pub(super) fn is_intact(&self) -> bool {
+        let mut replicas = self.process.iter().flat_map(|process| process.replicas.values());
+        !self.has_lost_records && replicas.all(|hosted| !hosted.is_damaged)
     }
 }

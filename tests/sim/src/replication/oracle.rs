@@ -1,129 +1,282 @@
-//! What three brokers promise:
+//! The committed history of one partition. A record enters it when a leader's high watermark passes it, which is when clients see it.
 //!
-//! - a record that was acknowledged stays at its offset, whoever leads;
-//! - one broker leads in an epoch;
-//! - what a consumer has read stays as it was, and the high watermark that it sees does not go back;
-//! - a producer that sends in order is not told that it does not;
-//! - in the end everybody has the same records, and those of an idempotent producer once and in its order.
+//! - One broker leads in an epoch, and every leader has the whole history, apart from what retention, DeleteRecords and compaction
+//!   remove. A record may be missing only if no replica's disk held it after a disaster, or after an unclean election by the operator.
+//! - An acknowledged record is in the history, at its offset.
+//! - An idempotent producer's records are committed once and in order.
+//! - Deleted records and keys do not come back.
+//!
+//! `audit` has the invariants that span brokers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
-use stream_log::{AppendError, ReadBound};
-use stream_metadata::PartitionImage;
-use stream_partition::Refusal;
-use stream_types::{LeaderEpoch, NodeId, Offset};
+use bytes::Bytes;
+use stream_log::{LogReader, ReadBound};
+use stream_types::{LeaderEpoch, NodeId, Offset, ProducerId};
 
-use super::broker::{Broker, Process};
-use super::producer::sequence_of;
-use crate::broker::partition::{Found, read_all};
+use super::config::Partition;
+use super::limits::tail_outranks;
+use crate::broker::partition::read_batches;
 use crate::violation::{Checked, Violation, promise};
 
-#[derive(Debug, Default)]
-pub(super) struct Oracle {
-    acknowledged: BTreeMap<Offset, u64>,
-    leaders: BTreeMap<LeaderEpoch, NodeId>,
-    consumed: BTreeMap<Offset, String>,
-    /// Which leader was read last, and how far.
-    position: Option<(LeaderEpoch, Offset)>,
+/// The offsets of a log, for the trace.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Extent {
+    pub(super) start: Offset,
+    pub(super) end: Offset,
     high_watermark: Offset,
+    last_epoch: LeaderEpoch,
 }
 
-impl Oracle {
-    pub(super) fn acknowledged_count(&self) -> usize {
-        self.acknowledged.len()
+impl Extent {
+    pub(super) fn of(log: &LogReader) -> Extent {
+        let last_epoch = log.latest_epoch().unwrap_or(LeaderEpoch::NONE);
+        Extent { start: log.log_start(), end: log.log_end(), high_watermark: log.high_watermark(), last_epoch }
+    }
+}
+
+impl fmt::Display for Extent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}..{} (high watermark {}, epoch {})", self.start, self.end, self.high_watermark, self.last_epoch)
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct Record {
+    epoch: LeaderEpoch,
+    key: Option<Bytes>,
+    value: Option<Bytes>,
+    sequence: Option<(ProducerId, i32)>,
+}
+
+#[derive(Debug)]
+pub(super) struct History {
+    partition: Partition,
+    records: BTreeMap<Offset, Record>,
+    end: Offset,
+    /// The last record of each key, which compaction must keep unless it is a tombstone.
+    latest: BTreeMap<Bytes, Offset>,
+    next_sequences: BTreeMap<ProducerId, i32>,
+    /// Earlier producers may have lost records.
+    first_producer: ProducerId,
+    leaders: BTreeMap<LeaderEpoch, NodeId>,
+    /// The epoch that began with the last permitted loss. What earlier leaders still do is lost too.
+    loss_epoch: LeaderEpoch,
+    /// Retention or a DeleteRecords request may have removed the records below.
+    start_max: Offset,
+    /// The deletion of the records below was acknowledged.
+    start_min: Offset,
+    /// No replica's disk holds the records from here on.
+    destroyed_from: Option<Offset>,
+    /// Epochs of unclean elections whose effect has not been seen yet.
+    unclean_epochs: BTreeSet<LeaderEpoch>,
+    /// Whether the controller has elected by log comparison since the last leader was seen.
+    pub(super) was_compared: bool,
+}
+
+impl History {
+    pub(super) fn new(partition: Partition) -> History {
+        History {
+            partition,
+            records: BTreeMap::new(),
+            end: Offset::ZERO,
+            latest: BTreeMap::new(),
+            next_sequences: BTreeMap::new(),
+            first_producer: ProducerId(0),
+            leaders: BTreeMap::new(),
+            loss_epoch: LeaderEpoch::NONE,
+            start_max: Offset::ZERO,
+            start_min: Offset::ZERO,
+            destroyed_from: None,
+            unclean_epochs: BTreeSet::new(),
+            was_compared: false,
+        }
     }
 
-    pub(super) fn acknowledged(&mut self, number: u64, offset: Offset) -> Checked {
-        if let Some(other) = self.acknowledged.insert(offset, number) {
-            promise!(other == number, "records {other} and {number} were both acknowledged at offset {offset}");
-        }
-        Ok(())
+    pub(super) fn end(&self) -> Offset {
+        self.end
     }
 
-    /// A record is not stored. `is_heard`: its producer still waits for the answer.
-    pub(super) fn refused(&self, number: u64, is_heard: bool, refusal: &Refusal) -> Checked {
-        let is_out_of_order = matches!(refusal, Refusal::Log(AppendError::OutOfOrderSequence { .. }));
-        promise!(!is_heard || !is_out_of_order, "record {number} is said to be out of order: {refusal:?}");
-        Ok(())
+    /// The newest epoch in which a broker has led.
+    pub(super) fn epoch(&self) -> LeaderEpoch {
+        self.leaders.last_key_value().map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch)
     }
 
-    /// A broker has taken over an image. If it leads by what the controller says now, it has everything.
-    pub(super) fn look_at_leader(&mut self, process: &Process, partition: &PartitionImage) -> Checked {
-        if !process.replica.is_leading() {
-            return Ok(());
-        }
-        let epoch = process.replica.leader_epoch();
-        let is_new = !self.leaders.contains_key(&epoch);
-        let leader = *self.leaders.entry(epoch).or_insert(process.id);
-        promise!(leader == process.id, "brokers {leader} and {} both lead in epoch {epoch}", process.id);
-        if is_new && partition.leader == Some(process.id) && partition.leader_epoch == epoch {
-            self.has_acknowledged(process)?;
-        }
-        Ok(())
+    /// Whether the leader of this epoch is bound by the history.
+    pub(super) fn counts(&self, epoch: LeaderEpoch) -> bool {
+        epoch >= self.loss_epoch
     }
 
-    pub(super) fn consume(&mut self, process: &Process) -> Checked {
-        if !process.replica.is_leading() || !process.replica.is_settled() {
-            return Ok(());
+    pub(super) fn has_lost_records(&self) -> bool {
+        self.loss_epoch != LeaderEpoch::NONE
+    }
+
+    pub(super) fn allow_start(&mut self, offset: Offset) {
+        self.start_max = self.start_max.max(offset);
+    }
+
+    pub(super) fn require_start(&mut self, epoch: LeaderEpoch, offset: Offset) {
+        if self.counts(epoch) {
+            self.start_min = self.start_min.max(offset);
         }
-        let reader = process.reader();
-        let high_watermark = reader.high_watermark();
+    }
+
+    /// After a disaster, the replicas' disks hold the history up to `end`, and some have the records from `start` on.
+    pub(super) fn survives(&mut self, start: Offset, end: Offset) {
+        self.start_min = self.start_min.min(start);
+        if end < self.destroyed_from.unwrap_or(self.end) {
+            self.destroyed_from = Some(end);
+        }
+    }
+
+    pub(super) fn accept_loss(&mut self, epoch: LeaderEpoch) {
+        self.unclean_epochs.insert(epoch);
+    }
+
+    pub(super) fn forget_producers_before(&mut self, id: ProducerId) {
+        self.first_producer = id;
+    }
+
+    /// The offset after the last committed record that this log holds.
+    pub(super) fn held_by(&self, log: &LogReader) -> Result<Offset, Violation> {
+        let records = read(log, log.log_start(), ReadBound::LogEnd)?;
+        let held = records.iter().take_while(|(offset, record)| self.records.get(offset) == Some(record));
+        Ok(held.last().map_or(Offset::ZERO, |(offset, _)| offset.plus(1)))
+    }
+
+    /// Checks a broker that begins to lead. Returns whether the election may have lost records, as it was permitted to.
+    pub(super) fn elected(&mut self, node: NodeId, epoch: LeaderEpoch, log: &LogReader) -> Result<bool, Violation> {
+        let (partition, is_newest) = (self.partition, epoch > self.epoch());
+        let other = self.leaders.insert(epoch, node);
+        promise!(other.is_none(), "{partition:?}: broker {node} leads in epoch {epoch}, as {other:?} did before");
+        if !is_newest {
+            return Ok(false);
+        }
+        let records = read(log, log.log_start(), ReadBound::LogEnd)?;
+        let common_end = self.common_end(log, &records);
+        let is_unclean = self.unclean_epochs.first().is_some_and(|unclean| *unclean <= epoch);
+        self.unclean_epochs.retain(|unclean| *unclean > epoch);
+        let required = self.destroyed_from.take().unwrap_or(self.end);
+        let committed_epoch = self.records.range(..required).next_back().map(|(_, record)| record.epoch);
+        let is_outranked = std::mem::take(&mut self.was_compared) && tail_outranks(log.latest_epoch(), committed_epoch);
         promise!(
-            high_watermark >= self.high_watermark,
-            "the high watermark went back from {} to {high_watermark} on broker {}",
-            self.high_watermark,
-            process.id
+            common_end >= required || is_unclean || is_outranked,
+            "{partition:?}: broker {node} leads without the committed records {common_end}..{required}; its log is {}",
+            Extent::of(log)
         );
-        self.high_watermark = high_watermark;
-        let epoch = process.replica.leader_epoch();
-        // Another leader has to have everything that was read before.
-        let from = self.position.filter(|(known, _)| *known == epoch).map_or(reader.log_start(), |(_, read)| read);
-        self.position = Some((epoch, high_watermark));
-        for Found { offset, value, .. } in read_all(reader, from, ReadBound::HighWatermark).map_err(Violation)? {
-            let value = String::from_utf8_lossy(&value.unwrap_or_default()).into_owned();
-            let before = self.consumed.entry(offset).or_insert_with(|| value.clone());
-            promise!(*before == value, "a consumer read {before} at offset {offset}, and now {value}");
+        let is_lossy = is_unclean || common_end.min(required) < self.end;
+        if is_lossy {
+            self.records.retain(|offset, _| (log.log_start()..common_end).contains(offset));
+            // Compaction may have removed values in favour of records that are now lost.
+            self.latest.clear();
+            (self.end, self.loss_epoch, self.start_min) = (common_end, epoch, Offset::ZERO);
         }
+        self.check_content(node, log, &records)?;
+        Ok(is_lossy)
+    }
+
+    /// Takes in a leader's records from `from` to its high watermark.
+    pub(super) fn committed(&mut self, node: NodeId, log: &LogReader, from: Offset) -> Checked {
+        let partition = self.partition;
+        for (offset, record) in read(log, from.max(log.log_start()), ReadBound::HighWatermark)? {
+            if offset < self.end {
+                let known = self.records.get(&offset).unwrap_or(&record);
+                promise!(
+                    *known == record,
+                    "{partition:?}: broker {node} commits {record:?} at {offset}, where {known:?} was"
+                );
+                continue;
+            }
+            if let Some((id, sequence)) = record.sequence.filter(|(id, _)| *id >= self.first_producer) {
+                let expected = self.next_sequences.insert(id, sequence + 1).unwrap_or(0);
+                promise!(
+                    sequence == expected,
+                    "{partition:?}: producer {id} has sequence {sequence} at {offset}, not {expected}"
+                );
+            }
+            if let Some(key) = record.key.clone().filter(|_| partition.is_compacted()) {
+                self.latest.insert(key, offset);
+            }
+            self.records.insert(offset, record);
+        }
+        self.end = self.end.max(log.high_watermark());
         Ok(())
     }
 
-    fn has_acknowledged(&self, process: &Process) -> Checked {
-        let reader = process.reader();
-        let found = read_all(reader, reader.log_start(), ReadBound::LogEnd).map_err(Violation)?;
-        let found: BTreeMap<Offset, String> = found
-            .into_iter()
-            .map(|one| (one.offset, String::from_utf8_lossy(&one.value.unwrap_or_default()).into_owned()))
-            .collect();
-        for (offset, number) in &self.acknowledged {
-            let there = found.get(offset);
+    pub(super) fn check_acknowledged(&self, offset: Offset, key: &Option<Bytes>, value: &Option<Bytes>) -> Checked {
+        let known = self.records.get(&offset);
+        promise!(
+            known.is_some_and(|known| (&known.key, &known.value) == (key, value)),
+            "{:?}: {value:?} was acknowledged at {offset}, where {known:?} is committed",
+            self.partition
+        );
+        Ok(())
+    }
+
+    /// Checks a replica that has caught up.
+    pub(super) fn check_replica(&self, node: NodeId, log: &LogReader) -> Checked {
+        let records = read(log, log.log_start(), ReadBound::LogEnd)?;
+        let common_end = self.common_end(log, &records);
+        promise!(common_end == self.end, "{:?}: the log of broker {node} differs at {common_end}", self.partition);
+        self.check_content(node, log, &records)
+    }
+
+    /// The offset at which a log ends or departs from the history.
+    fn common_end(&self, log: &LogReader, records: &[(Offset, Record)]) -> Offset {
+        let differs =
+            |(offset, record): &&(Offset, Record)| self.records.get(offset).is_some_and(|known| known != record);
+        let end = records.iter().find(differs).map_or(log.log_end(), |(offset, _)| *offset).min(self.end);
+        // The epochs also cover what compaction has removed.
+        let mut known = self.records.range(log.log_start().min(end)..end);
+        known
+            .find(|(offset, record)| log.epoch_of(**offset).unwrap_or(LeaderEpoch(0)) != record.epoch)
+            .map_or(end, |(offset, _)| *offset)
+    }
+
+    /// Checks that a log which reaches the end of the history lacks the right records.
+    fn check_content(&self, node: NodeId, log: &LogReader, records: &[(Offset, Record)]) -> Checked {
+        let (partition, start) = (self.partition, log.log_start());
+        promise!(start <= self.start_max, "{partition:?}: broker {node} starts at {start} without a deletion");
+        promise!(
+            start >= self.start_min,
+            "{partition:?}: broker {node} has the deleted records {start}..{}",
+            self.start_min
+        );
+        if !partition.is_compacted() {
             promise!(
-                there == Some(&number.to_string()),
-                "record {number} was acknowledged at offset {offset}, where broker {} has {there:?}",
-                process.id
+                start.plus(records.len() as i64) == log.log_end(),
+                "{partition:?}: the log of broker {node} has a gap"
+            );
+            return Ok(());
+        }
+        let committed = records.iter().filter(|(offset, _)| *offset < self.end);
+        let latest: BTreeMap<_, _> = committed.filter_map(|(_, record)| Some((record.key.as_ref()?, record))).collect();
+        for (key, offset) in &self.latest {
+            let (expected, found) =
+                (self.records[offset].value.as_ref(), latest.get(key).and_then(|record| record.value.as_ref()));
+            promise!(
+                found == expected,
+                "{partition:?}: broker {node} has {found:?} for key {key:?}, not {expected:?} from {offset}"
             );
         }
         Ok(())
     }
+}
 
-    /// At the end, when everybody is in sync.
-    pub(super) fn audit(&self, brokers: &[Broker]) -> Checked {
-        let mut logs = Vec::new();
-        for process in brokers.iter().filter_map(|broker| broker.process.as_ref()) {
-            self.has_acknowledged(process)?;
-            let reader = process.reader();
-            logs.push((process.id, read_all(reader, reader.log_start(), ReadBound::LogEnd).map_err(Violation)?));
+fn read(log: &LogReader, from: Offset, bound: ReadBound) -> Result<Vec<(Offset, Record)>, Violation> {
+    let mut records = Vec::new();
+    let result = read_batches(log, from, bound, |batch| {
+        let header = batch.header();
+        let sequence = header.has_producer_id().then_some((header.producer_id, header.base_sequence.0));
+        for record in batch.records(1 << 24).map_err(|error| error.to_string())? {
+            let record = record.map_err(|error| error.to_string())?;
+            let (offset, epoch) = (batch.offset_of(&record), header.partition_leader_epoch);
+            if offset >= from {
+                records.push((offset, Record { epoch, key: record.key, value: record.value, sequence }));
+            }
         }
-        for pair in logs.windows(2) {
-            promise!(pair[0].1 == pair[1].1, "brokers {} and {} have different records", pair[0].0, pair[1].0);
-        }
-        let found = logs.iter().take(1).flat_map(|(_, found)| found);
-        let number = |one: &Found| String::from_utf8_lossy(one.value.as_deref()?).parse().ok();
-        let sequences: Vec<i32> = found.filter_map(number).filter_map(sequence_of).collect();
-        promise!(
-            sequences.iter().copied().eq(0..sequences.len() as i32),
-            "an idempotent producer's records: {sequences:?}"
-        );
-        promise!(!sequences.is_empty(), "the idempotent producer stored nothing");
         Ok(())
-    }
+    });
+    result.map(|()| records).map_err(|error| Violation(format!("{} cannot be read: {error}", log.dir().display())))
 }

@@ -1,0 +1,103 @@
+//! The topics of the scenario, and the settings that a seed chooses.
+
+use stream_log::LogConfig;
+use stream_metadata::{MetadataImage, PartitionImage};
+use stream_replica::FlushPolicy;
+use stream_types::{NodeId, PartitionIndex, TopicPartition, Uuid};
+
+use crate::broker::partition::{OFFSETS_TOPIC, log_config};
+use crate::random::Random;
+
+pub(super) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+/// `retention.bytes` of [`Partition::Events`].
+pub(super) const RETENTION_BYTES: u64 = 4_000;
+
+/// The settings of one run.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Config {
+    pub(super) flush_policy: FlushPolicy,
+    pub(super) min_insync_replicas: usize,
+    pub(super) log_dir_count: usize,
+    /// Whether faults may destroy every copy of a record. Otherwise no committed record may be lost at all.
+    pub(super) has_disasters: bool,
+}
+
+impl Config {
+    pub(super) fn choose(random: &mut Random) -> Config {
+        Config {
+            flush_policy: *random.pick(&[
+                FlushPolicy::Auto,
+                FlushPolicy::Auto,
+                FlushPolicy::Always,
+                FlushPolicy::Never,
+            ]),
+            min_insync_replicas: *random.pick(&[1, 2, 2]),
+            log_dir_count: *random.pick(&[1, 2, 2]),
+            has_disasters: random.chance(500),
+        }
+    }
+}
+
+/// A partition of the scenario.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Partition {
+    /// Keeps every record; written by idempotent producers.
+    Orders,
+    /// Shortened by retention and DeleteRecords.
+    Events,
+    /// Compacted, with tombstones that expire quickly.
+    State,
+    Offsets0,
+    Offsets1,
+}
+
+impl Partition {
+    pub(super) const ALL: [Partition; 5] =
+        [Partition::Orders, Partition::Events, Partition::State, Partition::Offsets0, Partition::Offsets1];
+    /// By coordinator shard.
+    pub(super) const OFFSETS: [Partition; 2] = [Partition::Offsets0, Partition::Offsets1];
+
+    pub(super) fn topic(self) -> &'static str {
+        match self {
+            Partition::Orders => "orders",
+            Partition::Events => "events",
+            Partition::State => "state",
+            Partition::Offsets0 | Partition::Offsets1 => OFFSETS_TOPIC,
+        }
+    }
+
+    pub(super) fn index(self) -> PartitionIndex {
+        PartitionIndex(i32::from(self == Partition::Offsets1))
+    }
+
+    pub(super) fn id(self) -> TopicPartition {
+        TopicPartition::new(self.topic(), self.index())
+    }
+
+    pub(super) fn is_compacted(self) -> bool {
+        !matches!(self, Partition::Orders | Partition::Events)
+    }
+
+    pub(super) fn topic_id(self, image: &MetadataImage) -> Uuid {
+        image.topic(self.topic()).expect("no topic is deleted").id
+    }
+
+    pub(super) fn state(self, image: &MetadataImage) -> &PartitionImage {
+        image.topic(self.topic()).and_then(|topic| topic.partition(self.index())).expect("no topic is deleted")
+    }
+
+    pub(super) fn log_config(self) -> LogConfig {
+        LogConfig {
+            segment_bytes_max: match self {
+                Partition::State => 800,
+                Partition::Events => 1_500,
+                _ => 3_000,
+            },
+            delete: !self.is_compacted(),
+            compact: self.is_compacted(),
+            retention_bytes: (self == Partition::Events).then_some(RETENTION_BYTES),
+            delete_retention_ms: 100,
+            ..log_config(&self.id())
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! Consumer groups, one on each offsets partition, and the I/O of their coordinators.
+
+use std::ops::Range;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+
+use stream_coordinator::{
+    Effects, GroupCommand, GroupReply, Groups, Leadership, Load, LoadId, LogState, Notice, OpenLog, Shards,
+};
+use stream_log::{AppendOrigin, CheckedBatch, ReadBound};
+use stream_partition::{Acks, Append};
+use stream_types::{ErrorCode, LeaderEpoch};
+
+use super::config::Partition;
+use super::process::{Process, ProcessEvent, Token};
+use super::{Event, Replication};
+use crate::broker::groups::config;
+use crate::broker::judge::judge_group;
+use crate::broker::member::Member;
+use crate::broker::oracle::Oracle;
+use crate::random::{Random, Stream};
+use crate::violation::{Checked, Violation, promise};
+
+pub(super) const MEMBERS: usize = 2;
+/// Small, so that a load takes several reads.
+const LOAD_CHUNK_BYTES: usize = 1_500;
+
+/// A member's request. When the network or the coordinator drops it, the member retries.
+#[derive(Debug)]
+pub(super) struct GroupRequest {
+    shard: usize,
+    member: usize,
+    command: GroupCommand,
+}
+
+/// The members of one group with their requests in flight, and what they were told.
+#[derive(Debug)]
+pub(super) struct Group {
+    members: [(Member, Weak<GroupRequest>); MEMBERS],
+    oracle: Oracle,
+    /// The members send nothing during this time.
+    pub(super) pause: Range<u64>,
+}
+
+impl Group {
+    pub(super) fn new() -> Group {
+        let members = std::array::from_fn(|number| (Member::new(format!("member-{number}")), Weak::new()));
+        Group { members, oracle: Oracle::default(), pause: 0..0 }
+    }
+}
+
+pub(super) fn shards(seed: u64) -> Shards<Groups<Rc<GroupRequest>>> {
+    let mut random = Random::new(seed, Stream::Machines);
+    Shards::new(move || Groups::new(Arc::new(config()), random.draw()))
+}
+
+impl Replication<'_> {
+    pub(super) fn wake_member(&mut self, shard: usize, number: usize) {
+        self.schedule.at(self.millis + self.workload_random.between(10, 120), Event::WakeMember { shard, number });
+        if self.groups[shard].pause.contains(&self.millis) {
+            return;
+        }
+        let Some(coordinator) = self.find_leader(Partition::OFFSETS[shard]) else { return };
+        let (member, in_flight) = &mut self.groups[shard].members[number];
+        if in_flight.strong_count() == 0 {
+            member.ask_again();
+        }
+        let Some(command) = member.wake(&mut self.workload_random, self.millis) else { return };
+        let request = Rc::new(GroupRequest { shard, member: number, command });
+        *in_flight = Rc::downgrade(&request);
+        self.send(coordinator, &[], ProcessEvent::Group(request));
+    }
+
+    pub(super) fn handle_group_request(&mut self, process: &mut Process, request: Rc<GroupRequest>) {
+        process.shards.handle(self.now(process), request.shard as i32, request.command.clone(), request);
+    }
+
+    pub(super) fn elect_coordinators(&self, process: &mut Process) {
+        for (shard, partition) in (0..).zip(Partition::OFFSETS) {
+            let (state, topic_id) = (partition.state(&process.image), partition.topic_id(&process.image));
+            if state.leader == Some(process.node) {
+                let leadership =
+                    Leadership { topic_id, epoch: state.leader_epoch, is_sole_replica: state.replicas.len() == 1 };
+                process.shards.elected(self.now(process), shard, leadership);
+            } else {
+                process.shards.resigned(shard);
+            }
+        }
+    }
+
+    pub(super) fn poll_coordinator(&mut self, process: &mut Process) -> Checked {
+        let now = self.now(process);
+        let Effects { reads, appends, replies, notices } = process.shards.poll(now, |shard| {
+            let Some(hosted) = process.replicas.get(&Partition::OFFSETS[shard as usize]) else {
+                return LogState::Opening;
+            };
+            let reader = hosted.reader();
+            LogState::Open(OpenLog {
+                leader_epoch: hosted.replica.leader_epoch(),
+                log_start: reader.log_start(),
+                high_watermark: reader.high_watermark(),
+                log_end: reader.log_end(),
+                batch_bytes_max: 1 << 20,
+            })
+        });
+        for (shard, notice) in notices {
+            promise!(
+                matches!(notice, Notice::Loaded { .. }),
+                "coordinator {shard} on broker {}: {notice:?}",
+                process.node
+            );
+            self.trace.outcome("replication/coordinator-loaded");
+        }
+        self.audit_loads(process, !reads.is_empty())?;
+        for load in reads {
+            let delay = self.schedule.random().between(1, 30);
+            self.after(delay, process, ProcessEvent::CoordinatorRead(Box::new(load)));
+        }
+        for (id, append) in appends {
+            let delay = self.schedule.random().below(8);
+            self.after(delay, process, ProcessEvent::CoordinatorAppend(id, append));
+        }
+        for (request, reply) in replies {
+            let hosted = process.replicas.get(&Partition::OFFSETS[request.shard]);
+            if let (Ok(reply), Some(hosted)) = (reply, hosted) {
+                self.deliver_group_reply(&request, &reply, hosted.replica.leader_epoch())?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn read_for_coordinator(&self, process: &mut Process, mut load: Load<Groups<Rc<GroupRequest>>>) {
+        let Some(hosted) = process.replicas.get(&Partition::OFFSETS[load.id().shard as usize]) else { return };
+        load.read(|offset| hosted.reader().read_batches(offset, LOAD_CHUNK_BYTES, ReadBound::LogEnd));
+        process.shards.read_finished(self.now(process), load);
+    }
+
+    pub(super) fn append_for_coordinator(
+        &mut self,
+        process: &mut Process,
+        id: LoadId,
+        append: stream_coordinator::Append,
+    ) -> Checked {
+        let (partition, now) = (Partition::OFFSETS[id.shard as usize], self.now(process));
+        let Some(hosted) = process.replicas.get(&partition) else { return Ok(()) };
+        let base_offset = Rc::default();
+        let token = Token::Coordinator { id, end: append.end, base_offset: Rc::clone(&base_offset) };
+        let batch = CheckedBatch::trusted(append.batch).expect("the coordinator builds valid batches");
+        let append = Append { batch, acks: Acks::All, leader_epoch: Some(append.leader_epoch), token };
+        let effects = hosted.replica.writer().append(now, AppendOrigin::Coordinator, vec![append]);
+        self.carry_out(process, partition, effects);
+        let is_expected = base_offset.get().is_none_or(|offset| process.shards.appended(now, id, offset));
+        promise!(
+            is_expected,
+            "{partition:?}: the log on broker {} has records that its coordinator does not know",
+            process.node
+        );
+        Ok(())
+    }
+
+    fn deliver_group_reply(&mut self, request: &Rc<GroupRequest>, reply: &GroupReply, epoch: LeaderEpoch) -> Checked {
+        let partition = Partition::OFFSETS[request.shard];
+        // As in Kafka, a replaced coordinator serves stale reads until it learns of its successor. Its commits do count.
+        let history = self.history(partition);
+        let counts = history.epoch() == epoch || history.counts(epoch) && matches!(reply, GroupReply::CommitOffsets(_));
+        let Group { members, oracle, .. } = &mut self.groups[request.shard];
+        let (member, in_flight) = &mut members[request.member];
+        if !counts || !in_flight.ptr_eq(&Rc::downgrade(request)) {
+            return Ok(());
+        }
+        judge_group(oracle, member.generation, &member.member_id, &request.command, reply)
+            .map_err(|violation| Violation(format!("{partition:?}: {violation}")))?;
+        member.answered(reply);
+        if let GroupReply::CommitOffsets(reply) = reply
+            && reply.topics.iter().flat_map(|topic| &topic.partitions).any(|result| result.error == ErrorCode::None)
+        {
+            self.trace.outcome("replication/offsets-committed");
+            self.unserved.remove(&partition);
+        }
+        Ok(())
+    }
+}

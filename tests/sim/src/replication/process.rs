@@ -1,0 +1,233 @@
+//! A running broker: the state machines that `server` runs, and the effects that they return.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use stream_coordinator::{Groups, Load, LoadId, Shards};
+use stream_log::{Appended, LogReader, SyncWork};
+use stream_metadata::recovery::LogReporter;
+use stream_metadata::{MetadataImage, Reply};
+use stream_partition::{Answered, Appender, EarlyRejections, Effects, LogDirs, Outcome, Replica, RunFacts, Shared};
+use stream_replica::{IsrProposer, PartitionKey, Repair};
+use stream_types::{LeaderEpoch, NodeId, Offset};
+
+use super::Replication;
+use super::config::Partition;
+use super::fetch::{FetchRequest, Fetcher};
+use super::groups::GroupRequest;
+use super::machine::Trash;
+use super::maintenance::Compaction;
+use super::membership::Purpose;
+use super::producer::ProduceRequest;
+use crate::violation::Checked;
+
+/// The delay of a sync that no acknowledgement waits for.
+const SYNC_SOON_MILLIS: u64 = 150;
+
+/// What happens to one process. It is dropped if that process has ended.
+#[derive(Debug)]
+pub(super) enum ProcessEvent {
+    Tick,
+    Image {
+        version: usize,
+    },
+    /// `None` is a timeout.
+    ControllerResponse {
+        purpose: Purpose,
+        response: Option<Box<(Reply, usize)>>,
+    },
+    Produce(ProduceRequest),
+    DeleteRecords,
+    Group(Rc<GroupRequest>),
+    CoordinatorRead(Box<Load<Groups<Rc<GroupRequest>>>>),
+    CoordinatorAppend(LoadId, stream_coordinator::Append),
+    SendFetch {
+        leader: NodeId,
+    },
+    Fetch(FetchRequest),
+    FetchResponse {
+        leader: NodeId,
+        number: u64,
+        partitions: Vec<(Partition, Answered)>,
+    },
+    BeginSync(Partition),
+    FinishSync(Partition),
+    Maintain,
+    Checkpoint,
+    ShutDown,
+}
+
+/// The origin of an append.
+#[derive(Debug)]
+pub(super) enum Token {
+    Producer(ProduceRequest),
+    Coordinator { id: LoadId, end: Offset, base_offset: Rc<Cell<Option<Offset>>> },
+}
+
+impl Appender for Token {
+    fn placed(&self, appended: &Appended) {
+        if let Token::Coordinator { base_offset, .. } = self {
+            base_offset.set(Some(appended.first_offset));
+        }
+    }
+}
+
+/// A replica, and the work in progress on it.
+#[derive(Debug)]
+pub(super) struct Hosted {
+    pub(super) replica: Replica<Token>,
+    pub(super) sync: Option<SyncWork>,
+    is_sync_scheduled: bool,
+    pub(super) compaction: Option<Compaction>,
+    /// The log start of a DeleteRecords request that waits for followers.
+    pub(super) deletion: Option<Offset>,
+    pub(super) is_damaged: bool,
+    pub(super) repair: Option<Repair>,
+    /// Since when its coordinator could read the log, and has not.
+    pub(super) loadable_since: Option<u64>,
+    /// The leader epoch and the high watermark that the oracle saw last.
+    pub(super) observed: (LeaderEpoch, Offset),
+}
+
+impl Hosted {
+    pub(super) fn new(replica: Replica<Token>) -> Hosted {
+        let observed = (LeaderEpoch::NONE, Offset::ZERO);
+        Hosted {
+            replica,
+            sync: None,
+            is_sync_scheduled: false,
+            compaction: None,
+            deletion: None,
+            is_damaged: false,
+            repair: None,
+            loadable_since: None,
+            observed,
+        }
+    }
+
+    pub(super) fn reader(&self) -> &Arc<LogReader> {
+        self.replica.reader().expect("the log is open")
+    }
+
+    pub(super) fn key(&self) -> PartitionKey {
+        (self.replica.topic_id, self.replica.id.partition)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Process {
+    pub(super) node: NodeId,
+    pub(super) life: u64,
+    /// -1 until it has registered.
+    pub(super) broker_epoch: i64,
+    pub(super) shared: Shared,
+    pub(super) run: RunFacts,
+    pub(super) dirs: LogDirs,
+    pub(super) trash: Arc<Trash>,
+    pub(super) image: Arc<MetadataImage>,
+    pub(super) image_version: Option<usize>,
+    pub(super) replicas: BTreeMap<Partition, Hosted>,
+    pub(super) early_rejections: EarlyRejections,
+    pub(super) proposer: IsrProposer,
+    pub(super) reporter: LogReporter,
+    pub(super) shards: Shards<Groups<Rc<GroupRequest>>>,
+    pub(super) fetchers: BTreeMap<NodeId, Fetcher>,
+    /// Appends whose outcome has not been delivered yet.
+    pub(super) completed: Vec<(Token, Outcome)>,
+    /// The controlled shutdown has got its response, or has timed out.
+    pub(super) may_stop: bool,
+}
+
+impl Process {
+    pub(super) fn is_registered(&self) -> bool {
+        self.broker_epoch >= 0
+    }
+}
+
+impl Replication<'_> {
+    pub(super) fn handle(&mut self, process: &mut Process, event: ProcessEvent) -> Checked {
+        match event {
+            ProcessEvent::Tick => self.tick(process)?,
+            ProcessEvent::Image { version } => self.apply_image(process, version)?,
+            ProcessEvent::ControllerResponse { purpose, response } => {
+                self.handle_response(process, purpose, response.map(|response| *response))?;
+            }
+            ProcessEvent::Produce(request) => self.handle_produce(process, request),
+            ProcessEvent::DeleteRecords => self.handle_delete_records(process)?,
+            ProcessEvent::Group(request) => self.handle_group_request(process, request),
+            ProcessEvent::CoordinatorRead(load) => self.read_for_coordinator(process, *load),
+            ProcessEvent::CoordinatorAppend(id, append) => self.append_for_coordinator(process, id, append)?,
+            ProcessEvent::SendFetch { leader } => {
+                self.send_fetch(process, leader);
+                return Ok(());
+            }
+            ProcessEvent::Fetch(request) => self.handle_fetch(process, request)?,
+            ProcessEvent::FetchResponse { leader, number, partitions } => {
+                self.handle_fetch_response(process, leader, number, partitions)?;
+            }
+            ProcessEvent::BeginSync(partition) => self.begin_sync(process, partition),
+            ProcessEvent::FinishSync(partition) => self.finish_sync(process, partition),
+            ProcessEvent::Maintain => self.maintain(process)?,
+            ProcessEvent::Checkpoint => self.checkpoint(process)?,
+            ProcessEvent::ShutDown => self.request_shutdown(process),
+        }
+        if process.is_registered() && self.machine(process.node).disk.has_power() { self.poll(process) } else { Ok(()) }
+    }
+
+    /// Shows the oracle what an event has committed, then sends the responses and requests that are due.
+    fn poll(&mut self, process: &mut Process) -> Checked {
+        self.observe_leaders(process)?;
+        for (token, outcome) in std::mem::take(&mut process.completed) {
+            match (token, outcome) {
+                (Token::Producer(request), outcome) => self.complete_produce(process, request, &outcome)?,
+                (Token::Coordinator { id, end, .. }, Ok(_)) => process.shards.committed(id, end),
+                (Token::Coordinator { id, .. }, Err(_)) => _ = process.shards.append_failed(self.now(process), id),
+            }
+        }
+        self.poll_deletion(process);
+        self.poll_proposer(process);
+        self.poll_coordinator(process)
+    }
+
+    pub(super) fn carry_out(&mut self, process: &mut Process, partition: Partition, effects: Effects<Token>) {
+        assert!(effects.synced_meanwhile.is_none(), "there is one thread");
+        process.completed.extend(effects.replies);
+        let Some(hosted) = process.replicas.get_mut(&partition) else { return };
+        let syncs_soon = effects.syncs_soon && !std::mem::replace(&mut hosted.is_sync_scheduled, true);
+        if let Some(work) = effects.sync {
+            assert!(hosted.sync.replace(work).is_none(), "a log has one sync in progress");
+            let delay = self.schedule.random().between(1, 40);
+            self.after(delay, process, ProcessEvent::FinishSync(partition));
+        }
+        if syncs_soon {
+            self.after(SYNC_SOON_MILLIS, process, ProcessEvent::BeginSync(partition));
+        }
+    }
+
+    pub(super) fn begin_sync(&mut self, process: &mut Process, partition: Partition) {
+        let Some(hosted) = process.replicas.get_mut(&partition) else { return };
+        hosted.is_sync_scheduled = false;
+        let sync = hosted.replica.writer().sync_now();
+        self.carry_out(process, partition, Effects { sync, ..Effects::default() });
+    }
+
+    pub(super) fn finish_sync(&mut self, process: &mut Process, partition: Partition) {
+        let Some(hosted) = process.replicas.get_mut(&partition) else { return };
+        let Some(work) = hosted.sync.take() else { return };
+        let effects = hosted.replica.sync_ended(&work, work.run());
+        self.carry_out(process, partition, effects);
+    }
+
+    /// The last step of a controlled shutdown.
+    pub(super) fn close_logs(&mut self, process: &mut Process) -> Checked {
+        while let Some((partition, _)) = process.replicas.iter().find(|(_, hosted)| hosted.sync.is_some()) {
+            self.finish_sync(process, *partition);
+        }
+        self.observe_leaders(process)?;
+        let replicas: Vec<_> = process.replicas.values().map(|hosted| &hosted.replica).collect();
+        process.dirs.close(&replicas, process.broker_epoch)?;
+        Ok(())
+    }
+}
