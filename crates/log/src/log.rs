@@ -45,6 +45,8 @@ pub struct Log {
     pub(crate) is_changed: bool,
     /// A compaction was planned and its result has not been applied.
     pub(crate) is_compacting: bool,
+    /// A truncation has removed that compaction's files.
+    pub(crate) is_compaction_cancelled: bool,
     /// When expiry was looked at last.
     pub(crate) last_expiry: Option<Now>,
     /// What the tail cache's memory is part of.
@@ -206,6 +208,7 @@ impl Log {
             sync_before_write: false,
             is_changed: false,
             is_compacting: false,
+            is_compaction_cancelled: false,
             last_expiry: None,
             memory: None,
             cut: None,

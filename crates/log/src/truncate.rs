@@ -218,6 +218,7 @@ impl Log {
 
     /// Removes what a compaction has written of batches that may be gone.
     fn remove_swaps(&mut self) -> Result<(), LogError> {
+        self.is_compaction_cancelled = true;
         let dir = self.dir();
         for entry in self.disk().list(dir).context("list", dir)? {
             if entry.name.ends_with(name::SWAP) {

@@ -347,3 +347,25 @@ fn a_key_that_a_transaction_wrote_stays_deleted() {
         assert_eq!(last.expect("is there").value, None, "round {round}");
     }
 }
+
+#[test]
+fn a_copy_of_a_compacted_log_has_the_same_leader_epochs() {
+    let disk: Arc<dyn Disk> = Arc::new(stream_log::disk::memory::MemoryDisk::new(1));
+    let mut log = create(&disk, "/t-0".as_ref(), compacted(2000));
+    let epochs = [1, 2, 5, 6].map(stream_types::LeaderEpoch);
+    for epoch in epochs.into_iter().flat_map(|epoch| [epoch; 10]) {
+        let mut builder = BatchBuilder::new();
+        builder.push(1000, Some(b"key"), Some(b"value"), &[]);
+        let batch = checked(builder.build().expect("builds"));
+        log.append_one(now(0), epoch, batch, stream_log::AppendOrigin::Client).expect("appends");
+    }
+    commit(&mut log);
+    compact(&mut log, 0, 0).expect("compacts");
+    let mut copy = create(&disk, "/copy-0".as_ref(), compacted(2000));
+    for batch in read_all(&log.reader(), Offset(0), 1 << 20, ReadBound::LogEnd) {
+        copy.append_as_follower(now(0), batch.bytes()).expect("appends");
+    }
+    for epoch in (0..7).map(stream_types::LeaderEpoch) {
+        assert_eq!(copy.reader().epoch_end_offset(epoch), log.reader().epoch_end_offset(epoch), "epoch {epoch}");
+    }
+}

@@ -34,6 +34,23 @@ fn a_result_that_comes_too_late_changes_nothing() {
 }
 
 #[test]
+fn truncating_the_tail_during_a_compaction_loses_nothing() {
+    let disk: Arc<dyn Disk> = Arc::new(MemoryDisk::new(1));
+    let mut log = create(&disk, Path::new("/t-0"), compacted(2000));
+    fill(&mut log, 1, 100, 50);
+    commit(&mut log);
+    let (expected, end) = (latest(&log.reader()), log.reader().log_end());
+    fill(&mut log, 2, 1, 50);
+    let plan = log.plan_compaction(Offset(0)).expect("plans");
+    let replacement = plan.run(WallMillis(0), KEY_BYTES, &mut |_| ()).expect("runs");
+    log.truncate_to(end, WallMillis(0)).expect("truncates");
+    assert_eq!(log.apply_compaction(replacement).expect("applies"), None);
+    assert!(compact(&mut log, 0, 0).is_some(), "the next compaction succeeds");
+    log.close().expect("closes");
+    assert_eq!(latest(&open(&disk, Path::new("/t-0"), compacted(2000), recovery(false, 0)).reader()), expected);
+}
+
+#[test]
 fn readers_go_on_while_segments_are_replaced() {
     let scratch = Scratch::new();
     let disk: Arc<dyn Disk> = Arc::new(FileDisk);

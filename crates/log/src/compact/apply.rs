@@ -27,13 +27,13 @@ pub struct Compacted {
 }
 
 impl Log {
-    /// Puts the segments of a finished compaction in place. `None` if the old ones are no longer there, because
-    /// retention or a truncation was faster: then all stays as it is.
+    /// Puts the segments of a finished compaction in place. `None` if the log was truncated meanwhile, or the old
+    /// segments are no longer there: then all stays as it is.
     pub fn apply_compaction(&mut self, replacement: Replacement) -> Result<Option<Compacted>, LogError> {
         self.check_online()?;
         self.is_compacting = false;
         let Replacement { groups, first_dirty, bytes_before, bytes_after } = replacement;
-        if !groups.iter().all(|group| self.has_segments(group)) {
+        if self.is_compaction_cancelled || !groups.iter().all(|group| self.has_segments(group)) {
             for group in &groups {
                 group.files.remove()?;
             }

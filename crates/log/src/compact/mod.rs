@@ -7,6 +7,8 @@
 //! - Offsets stay. A batch that loses records keeps its offsets and sequence numbers; one that loses all goes,
 //!   but for the last of its producer, and the last of a new segment: that one stays, empty if need be, so
 //!   that a segment always reaches to the one after it.
+//! - The first batch of a leader epoch stays in the same way. A replica that copies the log learns the epochs from the batches, and as
+//!   leader it needs their exact starts to tell where a follower's log diverges.
 //! - A tombstone stays until `delete.retention.ms` after it was first seen here; the batch remembers when
 //!   that is (KIP-534). Removing it raises the log's tombstone horizon.
 //! - Records without a key go. Control batches stay. Records of transactions stay and supersede nothing. A segment

@@ -121,7 +121,7 @@ impl Log {
         drop(view);
         // Too many open files: the next look at the log may find fewer.
         let dir = HeldDir::open(&**self.disk(), self.dir()).ok()?;
-        self.is_compacting = true;
+        (self.is_compacting, self.is_compaction_cancelled) = (true, false);
         let size = |wants_dirty: bool| -> u64 {
             let pairs = segments.iter().zip(&ends);
             pairs.filter(|(_, end)| (**end > first_dirty) == wants_dirty).map(|(segment, _)| segment.size()).sum()

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchError, BatchHeader};
-use stream_types::{Offset, WallMillis};
+use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use super::filter::{Filter, Kept, each_record, emptied};
 use super::key_map::KeyMap;
@@ -87,6 +87,7 @@ impl CompactionPlan {
         let mut replacement = Replacement { groups: Vec::new(), first_dirty, bytes_before: 0, bytes_after: 0 };
         let keeps_tombstones = Cell::new(self.segments.iter().any(|segment| self.stays_whole(segment)));
         let removed_end = Cell::new(Offset::ZERO);
+        let mut epoch = LeaderEpoch(0);
         for mut old in self.groups() {
             old.retain(|segment| segment.base_offset < first_dirty);
             if old.is_empty() {
@@ -101,7 +102,7 @@ impl CompactionPlan {
                 delete_retention_ms: self.delete_retention_ms,
                 keeps_tombstones: &keeps_tombstones,
             };
-            let files = self.write_group(&old, filter)?;
+            let files = self.write_group(&old, filter, &mut epoch)?;
             replacement.bytes_before += old.iter().map(|segment| segment.size()).sum::<u64>();
             replacement.bytes_after += files.size;
             replacement.groups.push(Group { old, files });
@@ -188,7 +189,13 @@ impl CompactionPlan {
         groups
     }
 
-    fn write_group(&self, old: &[Arc<Segment>], filter: Filter<'_>) -> Result<Files, CompactionError> {
+    /// `epoch` is the highest leader epoch of the batches read so far.
+    fn write_group(
+        &self,
+        old: &[Arc<Segment>],
+        filter: Filter<'_>,
+        epoch: &mut LeaderEpoch,
+    ) -> Result<Files, CompactionError> {
         let base_offset = old.first().map_or(Offset::ZERO, |segment| segment.base_offset);
         let mut writer = Writer::create(self, base_offset)?;
         let last_segment = old.iter().rev().find(|segment| segment.size() > 0);
@@ -202,10 +209,12 @@ impl CompactionPlan {
                 let is_last = is_last_segment && position == size;
                 let is_producers_last =
                     header.has_producer_id() && self.producers.is_last_batch(header.producer_id, header.last_offset());
+                let begins_epoch = header.partition_leader_epoch > *epoch;
+                *epoch = header.partition_leader_epoch.max(*epoch);
                 match filter.apply(batch)? {
                     Kept::Whole => writer.push(batch.bytes()),
                     Kept::Part(bytes) => writer.push(&bytes),
-                    Kept::Nothing if is_last || is_producers_last => writer.push(&emptied(batch)?),
+                    Kept::Nothing if is_last || is_producers_last || begins_epoch => writer.push(&emptied(batch)?),
                     Kept::Nothing => {}
                 }
                 if writer.is_due() {
