@@ -113,6 +113,8 @@ struct Places {
     copies: HashMap<TopicPartition, Vec<usize>>,
     /// Copies that are not the partition.
     left_over: Vec<LeftOver>,
+    /// Logs that were removed since the checkpoints were last written, with their topic ids.
+    removed: HashSet<(TopicPartition, Uuid)>,
     /// Partitions in each directory.
     counts: Vec<usize>,
     /// How many logs have moved to another directory.
@@ -238,6 +240,12 @@ impl LogDirs {
     /// # Errors
     /// Why it is neither: its log may be in a directory that is missing.
     pub fn place(&self, id: &TopicPartition, topic_id: Uuid) -> Result<Place, Arc<str>> {
+        let is_back = self.places.lock().removed.contains(&(id.clone(), topic_id));
+        if is_back {
+            // After a crash the new log would be held to the old one's offsets. An error takes the directory offline, or leaves no
+            // room for the log either.
+            let _ = self.note([]);
+        }
         let mut places = self.places.lock();
         self.choose_copy(&mut places, id, topic_id);
         let known = places.found.get_mut(id).map(|found| {
@@ -359,6 +367,7 @@ impl LogDirs {
         let mut places = self.places.lock();
         if let Some(found) = places.found.get(id).copied().filter(|found| found.topic_id == Some(topic_id)) {
             places.found.remove(id);
+            places.removed.insert((id.clone(), topic_id));
             places.counts[found.dir] -= 1;
         }
     }
@@ -411,6 +420,7 @@ impl LogDirs {
             let dir = self.partition_dir(dir, &id);
             // One that cannot be read is kept for whoever can.
             let topic_id = read_topic_id(&*self.disk, &dir).ok().flatten();
+            self.places.lock().removed.extend(topic_id.map(|topic_id| (id, topic_id)));
             let is_deleted = is_old || topic_id.is_some_and(|id| deleted_topics.contains(&id));
             let (mark, marked) = if is_deleted { (Mark::Deleted, &mut deleted) } else { (Mark::Stray, &mut stray) };
             marked.push(log_dir::mark(&*self.disk, &dir, topic_id.unwrap_or(Uuid::ZERO), mark)?);
@@ -494,7 +504,10 @@ impl LogDirs {
     ) -> Result<(), LogError> {
         let mut notes = self.notes.lock();
         let mut changed = notes.clone();
-        let found = self.places.lock().found.clone();
+        let (found, removed) = {
+            let places = self.places.lock();
+            (places.found.clone(), places.removed.clone())
+        };
         // An iterator that asks logs does it here, while the lock is held: it says nothing older than what another has written.
         for (id, topic_id, noted, offset) in offsets {
             if let Some(here) = found.get(id).filter(|found| found.topic_id == Some(topic_id)) {
@@ -508,6 +521,9 @@ impl LogDirs {
             if let Err(error) = self.write_notes(dir, before, after) {
                 result = Err(error);
             }
+        }
+        if !result.as_ref().is_err_and(LogError::is_no_space) {
+            self.places.lock().removed.retain(|log| !removed.contains(log));
         }
         result
     }

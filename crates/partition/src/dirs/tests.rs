@@ -337,3 +337,15 @@ fn what_may_be_in_a_missing_directory_waits_until_that_is_given_up() {
     dirs.give_up("/c/".as_ref(), false).expect("it is missing");
     assert!(dirs.missing().is_empty() && dirs.give_up("/c".as_ref(), false).is_err());
 }
+
+#[test]
+fn a_replica_that_is_removed_and_added_again_inherits_no_checkpoints() {
+    let (_, disk) = new_disk();
+    let dirs = load(&disk).expect("loads");
+    let old = dirs.place(&id("t"), OLD).expect("nothing is missing");
+    dirs.note([(&id("t"), OLD, Noted::RecoveryPoint, Offset(50))]).expect("writes");
+    dirs.forget(&id("t"), OLD);
+    assert_eq!(dirs.place(&id("t"), OLD).expect("nothing is missing").dir, old.dir);
+    let after_crash = load(&disk).expect("loads").place(&id("t"), OLD).expect("nothing is missing");
+    assert_eq!(after_crash.recovery.recovery_point, Offset::ZERO);
+}
