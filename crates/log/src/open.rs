@@ -156,6 +156,7 @@ impl Log {
         for path in reader.segment_paths() {
             reader.disk.remove(&path).context("remove", &path)?;
         }
+        reader.disk.sync_dir(&reader.dir()).context("sync", &reader.dir())?;
         let log =
             Log::create_at(Arc::clone(&reader.disk), &reader.dir(), reader.topic_id, self.config, log_start, now)?;
         Ok(Log { set_aside: self.set_aside, ..log })
@@ -176,7 +177,8 @@ impl Opening<'_> {
                 (end, Some(active))
             }
         };
-        if log_end < self.recovery.recovery_point {
+        // No record is missing if all below the recovery point were deleted.
+        if log_end.max(self.recovery.log_start) < self.recovery.recovery_point {
             return Err(LogError::EndsBelowRecoveryPoint {
                 dir: self.dir.to_path_buf(),
                 log_end,
@@ -190,7 +192,7 @@ impl Opening<'_> {
         aborted.extend(self.producers.given_up());
         aborted.sort_by_key(|transaction| transaction.last_offset);
         self.producers.forget_before(restored_at);
-        let synced = if active.is_some() { self.recovery.recovery_point } else { log_end };
+        let synced = if active.is_some() { self.recovery.recovery_point.min(log_end) } else { log_end };
         let log_start = self.recovery.log_start.max(first).min(log_end);
         // The epoch checkpoint may be older than the log start.
         self.epochs.truncate_start(log_start);
