@@ -57,7 +57,7 @@ pub fn compare_logs(image: &MetadataImage, partition: &PartitionImage) -> Compar
     for (replica, evidence) in unavailable {
         let is_retired = image.broker(replica).is_none() && comparison.has_survivor;
         let holds_no_more = match evidence.position {
-            Some(position) => is_reached(position),
+            Some(position) => best.is_some_and(|(_, best)| !is_better(position, best)),
             None => is_corroborated || evidence.bound.is_some_and(is_reached),
         };
         if !holds_no_more && !is_retired {

@@ -221,3 +221,13 @@ fn below_the_feature_level_no_partition_waits_for_reports() {
         assert_eq!(brokers.partition().last_known_elr, []);
     }
 }
+
+#[test]
+fn an_offline_replica_that_reported_a_later_log_start_is_awaited() {
+    let mut brokers = Brokers::all_down(&[]);
+    brokers.come_back(3, Lossy, LogPosition { start_offset: Offset(40), ..log(0, 100) });
+    brokers.fence(3);
+    brokers.come_back(1, Lossy, log(0, 100));
+    brokers.come_back(2, Lossy, log(0, 100));
+    assert_eq!(brokers.awaited(), [3]);
+}
