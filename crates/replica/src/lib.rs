@@ -20,4 +20,4 @@ pub use follower::{FetchAnswer, FetchPosition, Follower, FollowerAction};
 pub use isr::{FollowerStatus, IsrDecision, IsrProposal, NotAReplica};
 pub use isr_proposer::{IsrEffects, IsrProposer, PartitionKey};
 pub use leader::{FlushPolicy, Leader, SyncNeed};
-pub use repair::{RepairStep, repair_step};
+pub use repair::{Repair, RepairStep};

@@ -1,6 +1,6 @@
 //! When a damaged replica may be discarded: only when the controller cannot elect it, and another replica leads.
 
-use stream_types::NodeId;
+use stream_types::{LeaderEpoch, NodeId, planted};
 
 /// The next step for a damaged replica.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -16,13 +16,34 @@ pub enum RepairStep {
     },
 }
 
-/// Decides about the damaged replica on `node`, from the partition's leader, ISR and eligible leader replicas.
-pub fn repair_step(node: NodeId, leader: Option<NodeId>, isr: &[NodeId], eligible: &[NodeId]) -> RepairStep {
-    if leader == Some(node) || isr.contains(&node) || eligible.contains(&node) {
-        let has_successor = isr.iter().any(|replica| *replica != node);
-        return if has_successor { RepairStep::StepAside } else { RepairStep::Wait };
+/// The repair of one damaged replica, which has stopped fetching.
+#[derive(Clone, Copy, Debug)]
+pub struct Repair {
+    node: NodeId,
+    /// Until this leader epoch ends, a delayed Fetch or AlterPartition can put the replica back into the ISR.
+    last_fetch_epoch: Option<LeaderEpoch>,
+}
+
+impl Repair {
+    /// Begins in `leader_epoch`. Only with `is_recovery_enabled` (`hanzo.version` 1) does stepping aside end that epoch.
+    pub fn new(node: NodeId, leader_epoch: LeaderEpoch, is_recovery_enabled: bool) -> Repair {
+        let awaits_epoch = is_recovery_enabled && !planted::is("a-discarded-replica-rejoins-the-isr");
+        Repair { node, last_fetch_epoch: awaits_epoch.then_some(leader_epoch) }
     }
-    leader.map_or(RepairStep::Wait, |leader| RepairStep::Discard { leader })
+
+    /// Decides from the partition's leader, its epoch, the ISR and the eligible leader replicas.
+    pub fn step(&self, leader: Option<NodeId>, epoch: LeaderEpoch, isr: &[NodeId], eligible: &[NodeId]) -> RepairStep {
+        let node = self.node;
+        if leader == Some(node) || isr.contains(&node) || eligible.contains(&node) {
+            let has_successor = isr.iter().any(|replica| *replica != node);
+            return if has_successor { RepairStep::StepAside } else { RepairStep::Wait };
+        }
+        match leader {
+            None => RepairStep::Wait,
+            Some(_) if Some(epoch) <= self.last_fetch_epoch => RepairStep::StepAside,
+            Some(leader) => RepairStep::Discard { leader },
+        }
+    }
 }
 
 #[cfg(test)]
@@ -31,11 +52,20 @@ mod tests {
 
     #[test]
     fn a_replica_is_discarded_only_when_it_is_not_electable_and_another_leads() {
-        let (me, other) = (NodeId(1), NodeId(2));
-        assert_eq!(repair_step(me, Some(me), &[me], &[other]), RepairStep::Wait);
-        assert_eq!(repair_step(me, None, &[], &[other]), RepairStep::Wait);
-        assert_eq!(repair_step(me, Some(me), &[me, other], &[]), RepairStep::StepAside);
-        assert_eq!(repair_step(me, Some(other), &[other], &[me]), RepairStep::StepAside);
-        assert_eq!(repair_step(me, Some(other), &[other], &[]), RepairStep::Discard { leader: other });
+        let (me, other, epoch) = (NodeId(1), NodeId(2), LeaderEpoch(5));
+        let repair = Repair::new(me, LeaderEpoch(4), true);
+        assert_eq!(repair.step(Some(me), epoch, &[me], &[other]), RepairStep::Wait);
+        assert_eq!(repair.step(None, epoch, &[], &[other]), RepairStep::Wait);
+        assert_eq!(repair.step(Some(me), epoch, &[me, other], &[]), RepairStep::StepAside);
+        assert_eq!(repair.step(Some(other), epoch, &[other], &[me]), RepairStep::StepAside);
+        assert_eq!(repair.step(Some(other), epoch, &[other], &[]), RepairStep::Discard { leader: other });
+    }
+
+    #[test]
+    fn a_replica_is_kept_while_its_last_fetch_counts() {
+        let (me, other, epoch) = (NodeId(1), NodeId(2), LeaderEpoch(4));
+        let step = |is_enabled| Repair::new(me, epoch, is_enabled).step(Some(other), epoch, &[other], &[]);
+        assert_eq!(step(true), RepairStep::StepAside);
+        assert_eq!(step(false), RepairStep::Discard { leader: other });
     }
 }

@@ -1,11 +1,12 @@
 //! A broker has no room for some partitions, or their records are damaged: others take over, as long as there are any.
 
 use serde::{Deserialize, Serialize};
-use stream_types::{NodeId, PartitionIndex, Uuid};
+use stream_types::{NodeId, PartitionIndex, Uuid, planted};
 
 use super::leadership::change_of;
 use super::register_broker::BrokerReply;
 use super::{Controller, Decision};
+use crate::features::is_recovery_enabled;
 
 /// A broker can do nothing more for these partitions.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -40,7 +41,17 @@ impl Controller {
                 continue;
             }
             let mut record = change_of(*topic_id, *index);
-            if self.step_down(before.id, command.has_records, topic, partition, &mut record) {
+            let mut is_changed = self.step_down(before.id, command.has_records, topic, partition, &mut record);
+            if let Some(leader) = partition.leader.filter(|leader| *leader != before.id)
+                && !command.has_records
+                && is_recovery_enabled(&self.image)
+                && !planted::is("a-discarded-replica-rejoins-the-isr")
+            {
+                // A new leader epoch voids the follower's earlier fetches, which could put it back into the ISR with an empty log.
+                record.leader = leader.get();
+                is_changed = true;
+            }
+            if is_changed {
                 records.push(record.into());
             }
         }

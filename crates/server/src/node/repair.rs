@@ -1,9 +1,11 @@
-//! Replicates damaged logs again, in the steps that [`repair_step`] decides.
+//! Replicates damaged logs again, in the steps that [`Repair`] decides.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_replica::{RepairStep, repair_step};
+use stream_metadata::features::is_recovery_enabled;
+use stream_replica::{PartitionKey, Repair, RepairStep};
 use tokio::sync::oneshot;
 
 use super::membership::step_aside;
@@ -15,31 +17,35 @@ const LOOK: Duration = Duration::from_millis(500);
 
 /// Repairs what is found, until the broker stops.
 pub(super) async fn watch(broker: Arc<Broker>) {
-    let mut has_damaged = false;
+    let mut repairs: HashMap<PartitionKey, Option<Repair>> = HashMap::new();
     while broker.stopping.goes_on_after(LOOK).await {
-        if !broker.workers.unopened().take_damaged() && !has_damaged {
+        if !broker.workers.unopened().take_damaged() && repairs.is_empty() {
             continue;
         }
-        has_damaged = false;
+        let mut earlier = std::mem::take(&mut repairs);
         for partition in broker.partitions.all().iter().filter(|partition| partition.is_damaged()) {
-            has_damaged = true;
-            repair(&broker, partition).await;
+            let key = (partition.topic_id, partition.id.partition);
+            let mut state = earlier.remove(&key).flatten();
+            repair(&broker, partition, &mut state).await;
+            repairs.insert(key, state);
         }
     }
 }
 
 /// Does the next step; what does not succeed is tried again.
-async fn repair(broker: &Arc<Broker>, partition: &Arc<Partition>) {
+async fn repair(broker: &Arc<Broker>, partition: &Arc<Partition>, state: &mut Option<Repair>) {
     let (image, me) = (broker.image(), broker.node_id());
     let topic = image.topics().by_id(partition.topic_id);
     let Some(assigned) = topic.and_then(|topic| topic.partition(partition.id.partition)) else { return };
-    match repair_step(me, assigned.leader, &assigned.isr, &assigned.eligible_leader_replicas) {
+    let repair = *state.get_or_insert(Repair::new(me, assigned.leader_epoch, is_recovery_enabled(&image)));
+    match repair.step(assigned.leader, assigned.leader_epoch, &assigned.isr, &assigned.eligible_leader_replicas) {
         RepairStep::Wait => {}
         RepairStep::StepAside => step_aside(broker, false, vec![(partition.topic_id, partition.id.partition)]).await,
         RepairStep::Discard { leader } => {
             if begin_anew(broker, partition).await {
                 tracing::info!(partition = %partition.id, "the damaged log is given up, and broker {leader} is copied");
                 broker.replication.begin_anew();
+                *state = None;
             }
         }
     }
