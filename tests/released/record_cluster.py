@@ -11,6 +11,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import ScramCredentialInfo, ScramMechanism, UserScramCredentialUpsertion
 
 from lib import released, seen, workload
+from lib.broker import wait_for
 from lib.cluster import Cluster
 from lib.rest import Rest
 
@@ -38,7 +39,8 @@ def wait_until_in_sync(cluster: Cluster) -> None:
 
 
 def client_view(cluster: Cluster) -> dict:
-    schemas = Rest(next(iter(cluster.brokers.values())).registry).get("/schemas")
+    registry = Rest(next(iter(cluster.brokers.values())).registry)
+    schemas = wait_for(lambda: registry.get("/schemas"), 30, "the broker has replayed _schemas")
     # librdkafka's admin client does not retry while a coordinator loads or a new leader learns its high watermark; these commands do.
     cluster.command("groups", "list")
     for topic in ("orders", "state", "_schemas"):
