@@ -150,10 +150,15 @@ impl Node {
                 progress.recent_active && progress.state != ProgressState::Snapshot && progress.matched >= committed
             })
         };
+        // A voter that an operator added is not listed, and replaces its wiped disk all the same.
+        let is_to_vote = |node: NodeId| {
+            self.config.voters.contains(&node)
+                || members.replicas_of(node).any(|(id, _)| members.standing(id) == Standing::Voter)
+        };
         let learners = members.conf_state.learners.iter().filter(|id| !members.barred.contains(id) && is_ready(id));
         let ready: Vec<Replica> = learners
             .filter_map(|id| members.replicas.get(id).copied())
-            .filter(|replica| self.config.voters.contains(&replica.node) && !self.has_live_twin(*replica))
+            .filter(|replica| is_to_vote(replica.node) && !self.has_live_twin(*replica))
             .collect();
         let nodes = |ids: &[u64]| -> BTreeSet<NodeId> {
             ids.iter().filter_map(|id| members.replicas.get(id)).map(|replica| replica.node).collect()

@@ -179,3 +179,17 @@ fn the_leader_knows_the_feature_level_of_nodes_that_respond() {
     cluster.run(3_000);
     assert_eq!(cluster.node(NodeId(1)).supported_level(NodeId(2)), None);
 }
+
+#[test]
+fn an_unlisted_voter_gets_its_vote_back_after_a_wipe() {
+    let mut cluster = started(1, &[1, 2, 3, 4], &ALL);
+    cluster.until("an observer", |cluster| cluster.status(NodeId(1)).observers.len() == 1);
+    let added = cluster.node(NodeId(4)).replica();
+    cluster.node(NodeId(1)).promote(&[added]).unwrap();
+    cluster.until("four voters", |cluster| cluster.is_settled(&[1, 2, 3, 4]));
+    cluster.start(4, &[1, 2, 3, 4]);
+    let wiped = cluster.node(NodeId(4)).replica();
+    cluster.until("the new disk votes", |cluster| {
+        cluster.status(NodeId(1)).voters.iter().any(|voter| voter.replica == wiped)
+    });
+}
