@@ -110,9 +110,13 @@ impl CompactionPlan {
         if !self.is_obsolete() {
             // Before the renames: from then on recovery completes the compaction.
             self.tombstone_horizon.raise_to(&self.dir, removed_end.get())?;
+            for group in &replacement.groups {
+                group.files.rename_to_swap()?;
+            }
         }
-        for group in &replacement.groups {
-            group.files.rename_to_swap()?;
+        // Checked again, because a truncation runs on another thread. After a crash these files would replace newer segments.
+        if self.is_obsolete() {
+            self.remove_leftovers();
         }
         self.dir.sync()?;
         Ok(replacement)
