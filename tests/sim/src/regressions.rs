@@ -44,4 +44,39 @@ pub const REGRESSIONS: &[Regression] = &[
         seed: 334,
         found: "of two directories with a topic's name both were another's: the new log began among the files of the second one",
     },
+    Regression {
+        scenario: "replication",
+        seed: 4,
+        found: "a truncation removed the files of a finished compaction, which then deleted the old segments",
+    },
+    Regression {
+        scenario: "replication",
+        seed: 61,
+        found: "a replica that was removed and added again kept its old recovery point",
+    },
+    Regression {
+        scenario: "replication",
+        seed: 226,
+        found: "a leader that had copied a compacted log lacked leader epochs, and a follower truncated committed records",
+    },
+    Regression {
+        scenario: "replication",
+        seed: 30,
+        found: "a delayed fetch put a damaged replica back into the ISR after its log was discarded",
+    },
+    Regression {
+        scenario: "replication",
+        seed: 147,
+        found: "segments that recovery had removed came back with a power loss",
+    },
+    Regression {
+        scenario: "replication",
+        seed: 417,
+        found: "an election did not await an offline replica that had reported a later log start",
+    },
+    Regression {
+        scenario: "replication",
+        seed: 833,
+        found: "a compaction that was planned before a log was emptied replaced newer segments after a crash",
+    },
 ];

@@ -1,6 +1,7 @@
-//! The three cases in which an election by log comparison is known to pass over committed records
+//! The cases in which an election by log comparison is known to pass over committed records, or over their deletion
 //! (docs/adr/2026-12-25-election-by-log-comparison.md). The oracle permits a loss in these and in no others.
 
+use stream_log::LogReader;
 use stream_metadata::image::{DiskState, PartitionImage};
 use stream_types::{LeaderEpoch, NodeId, Offset};
 
@@ -36,4 +37,9 @@ impl Replication<'_> {
 /// Whether an uncommitted tail wins against the committed records, because its last epoch is later than theirs.
 pub(super) fn tail_outranks(tail: Option<LeaderEpoch>, committed: Option<LeaderEpoch>) -> bool {
     tail.zip(committed).is_some_and(|(tail, committed)| tail > committed)
+}
+
+/// Whether a replica that missed a deletion wins against those that have it, because of an uncommitted tail.
+pub(super) fn tail_undoes_deletion(log: &LogReader, common_end: Offset, deleted_below: Offset) -> bool {
+    log.log_start() < deleted_below && log.log_end() > common_end
 }

@@ -16,7 +16,7 @@ use stream_log::{LogReader, ReadBound};
 use stream_types::{LeaderEpoch, NodeId, Offset, ProducerId};
 
 use super::config::Partition;
-use super::limits::tail_outranks;
+use super::limits::{tail_outranks, tail_undoes_deletion};
 use crate::broker::partition::read_batches;
 use crate::violation::{Checked, Violation, promise};
 
@@ -159,7 +159,13 @@ impl History {
         self.unclean_epochs.retain(|unclean| *unclean > epoch);
         let required = self.destroyed_from.take().unwrap_or(self.end);
         let committed_epoch = self.records.range(..required).next_back().map(|(_, record)| record.epoch);
-        let is_outranked = std::mem::take(&mut self.was_compared) && tail_outranks(log.latest_epoch(), committed_epoch);
+        let was_compared = std::mem::take(&mut self.was_compared);
+        let mut is_outranked = was_compared && tail_outranks(log.latest_epoch(), committed_epoch);
+        if was_compared && tail_undoes_deletion(log, common_end, self.start_max) {
+            self.start_min = self.start_min.min(log.log_start());
+            // An emptied log has no epoch to compare, so the tail may even take the offsets of deleted records.
+            is_outranked |= required <= self.start_max;
+        }
         promise!(
             common_end >= required || is_unclean || is_outranked,
             "{partition:?}: broker {node} leads without the committed records {common_end}..{required}; its log is {}",
