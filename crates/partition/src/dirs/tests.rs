@@ -6,10 +6,11 @@ use bytes::Bytes;
 use stream_codec::batch::BatchBuilder;
 use stream_log::checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
 use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
-use stream_log::{AppendOrigin, CheckedBatch, LogConfig};
+use stream_log::{AppendOrigin, CheckedBatch, Log, LogConfig};
 use stream_types::{LeaderEpoch, Now, PartitionIndex, WallMillis};
 
 use super::*;
+use crate::close_all;
 
 const OLD: Uuid = Uuid([1; 16]);
 const NEW: Uuid = Uuid([2; 16]);
