@@ -121,7 +121,8 @@ impl<Token> Replica<Token> {
         if let Some(diverging) = diverging(last_epoch, asked.fetch_offset, Some(known)) {
             return Ok((Some(diverging), Effects::default()));
         }
-        if broker_epoch > registered {
+        // A fetch beyond the end gets OFFSET_OUT_OF_RANGE. It does not show that the follower has this log's records.
+        if broker_epoch > registered || asked.fetch_offset > reader.log_end() {
             return Ok((None, Effects::default()));
         }
         let effects = self.fetched(now, node, broker_epoch, asked, reader.log_start());

@@ -79,4 +79,9 @@ pub const REGRESSIONS: &[Regression] = &[
         seed: 833,
         found: "a compaction that was planned before a log was emptied replaced newer segments after a crash",
     },
+    Regression {
+        scenario: "replication",
+        seed: 1135,
+        found: "an empty follower that fetched beyond the leader's log end counted as caught up",
+    },
 ];
