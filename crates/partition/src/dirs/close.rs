@@ -58,7 +58,7 @@ impl LogDirs {
 }
 
 /// Closes the logs of one directory durably.
-fn close_all(dir: &OneDir, logs: Vec<Log>) -> Result<(), LogError> {
+pub(super) fn close_all(dir: &OneDir, logs: Vec<Log>) -> Result<(), LogError> {
     if logs.len() < LOGS_WORTH_A_VOLUME_SYNC || !dir.volume.tells_errors() {
         for log in logs {
             log.close()?;

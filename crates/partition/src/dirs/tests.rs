@@ -9,8 +9,8 @@ use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{AppendOrigin, CheckedBatch, Log, LogConfig};
 use stream_types::{LeaderEpoch, Now, PartitionIndex, WallMillis};
 
+use super::close::close_all;
 use super::*;
-use crate::close_all;
 
 const OLD: Uuid = Uuid([1; 16]);
 const NEW: Uuid = Uuid([2; 16]);
