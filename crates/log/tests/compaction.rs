@@ -140,7 +140,7 @@ fn sequence_numbers_survive_the_loss_of_all_records() {
         .iter()
         .map(|batch| (batch.header().base_offset.0, batch.header().record_count))
         .collect();
-    assert_eq!(counts, [(2, 0), (5, 0), (6, 1)]);
+    assert_eq!(counts, [(0, 0), (2, 0), (5, 0), (6, 1)], "the first batch marks its leader epoch");
     log.close().expect("closes");
     std::fs::read_dir(&dir).expect("lists").map(|entry| entry.expect("entry").path()).for_each(|path| {
         if path.extension().is_some_and(|extension| extension == "snapshot") {
