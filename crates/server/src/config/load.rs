@@ -294,11 +294,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         authorizer: authorizer::resolve(reader)?,
         allow_unsecured: reader.bool("hanzo.allow.unsecured")?,
         start_wait: millis(reader, "hanzo.start.wait.ms")?,
-        flush_policy: match reader.text_or_default("hanzo.flush.policy") {
-            "always" => FlushPolicy::Always,
-            "never" => FlushPolicy::Never,
-            _ => FlushPolicy::Auto,
-        },
+        flush_policy: flush_policy(reader),
         memory_bytes: reader.long("hanzo.memory.bytes")? as u64,
         set_aside_bytes_max: reader.long("hanzo.set.aside.max.bytes")? as u64,
         disk_timeout: millis(reader, "hanzo.disk.timeout.ms")?,
@@ -315,6 +311,14 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         log_level: log_level(reader)?,
         settings,
     })
+}
+
+fn flush_policy(reader: Reader<'_>) -> FlushPolicy {
+    match reader.text_or_default("hanzo.flush.policy") {
+        "always" => FlushPolicy::Always,
+        "never" => FlushPolicy::Never,
+        _ => FlushPolicy::Auto,
+    }
 }
 
 fn sasl_settings(settings: &Settings, network: &network::Network) -> Result<SaslSettings, ConfigError> {
