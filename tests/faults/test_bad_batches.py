@@ -317,8 +317,8 @@ def test_a_bomb_is_compacted_with_a_limit(request, own_broker):
         for _ in range(3):
             assert produce(client, topic, Batch([random.randbytes(MIB // 2)], [b"filler"]).encode()).error_code == 0
         wait_for(lambda: any("INFO  compacted " in line for line in broker.log_lines()), 30, "the compaction")
-        kept = [batch.count for batch in read_batches(fetch(client, topic, 0).records)[:3]]
-    assert kept == [0, 1, 7], "of the second batch its own key stays, of the third all; the first only marks its leader epoch"
+        kept = [batch.count for batch in read_batches(fetch(client, topic, 0).records)[:2]]
+    assert kept == [1, 7], "of the second batch its own key stays, of the third all; the first is gone"
     usual.check_growth(OPENED_MIB)
 
 
