@@ -125,7 +125,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has set records aside in {{ $labels.directory }}/hanzo-set-aside"
-          action: "They may be the only copy of acknowledged records; the broker's log says why. Read them with `hanzo-stream dump --records`, produce again what is missing, then remove them."
+          action: "They may be the only copy of acknowledged records; the broker's log says why. Read them with `hanzo-stream dump --records SEGMENT`, produce again what is missing, then remove them."
 
       - alert: KafkaDiskFull
         expr: hanzo_log_directory_full > 0

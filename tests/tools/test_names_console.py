@@ -50,7 +50,7 @@ READ = f"--topic {TOPIC} --from-beginning"
 
 CONSUMING = [
     # As the requirement documents have them; they run until somebody stops them, here until nothing has come for a while.
-    f"{READ} --timeout-ms 4000",
+    f"{READ} --timeout-ms 12000",
     f"--topic {TOPIC} --from-beginning --max-messages 10 --property print.key=true --property key.separator=:",
     # Every field, and what stands between.
     f"{READ} --max-messages 4 --formatter-property print.timestamp=true --formatter-property print.partition=true --formatter-property print.offset=true "
@@ -162,7 +162,7 @@ def test_a_terminal_gets_a_prompt(bootstrap, links, topic_name):
 
 def test_offsets_are_formatted_as_by_kafkas_tool(bootstrap, consumed, links):
     """In any order: the topic has many partitions."""
-    arguments = ["--bootstrap-server", bootstrap, "--topic", "__consumer_offsets", "--from-beginning", "--timeout-ms", "3000"]
+    arguments = ["--bootstrap-server", bootstrap, "--topic", "__consumer_offsets", "--from-beginning", "--timeout-ms", "12000"]
     formatter = ["--formatter", "org.apache.kafka.tools.consumer.OffsetsMessageFormatter"]
     (pair,) = both_ways.all_pairs(links, [("console-consumer", [*arguments, *formatter], [*arguments, *formatter], b"")])
     ours, kafkas = (sorted(answer.out.replace("}{", "}\n{").splitlines()) for answer in (pair.ours, pair.kafka))

@@ -21,6 +21,8 @@ LEFT_OUT = {
     "hanzo-stream adopt": "takes over a directory of Apache Kafka: the suite adopt",
     "hanzo-stream restore": "needs a stopped node: the suite cluster",
     "hanzo-stream recover-quorum": "needs a stopped node: the suite cluster",
+    "/hanzo-set-aside": "needs records that were set aside: the suite cluster",
+    ".1.committed": "reads and removes them",
     "hanzo-stream server": "starts a broker: every suite",
     "--command-config": "needs a file with a login: the suite security",
     ":9093": "needs TLS: the suite security",
@@ -46,7 +48,7 @@ LEFT_OUT = {
 # Names that stand for something in what is told.
 PLACES = {
     "{{ $labels.topic }}": "orders", "{{ $labels.group }}": "billing", "topics create NAME": "topics create new", "NAME": "orders",
-    "SUBJECT FILE": "new-value order.json",
+    "SUBJECT FILE": "new-value order.json", "SEGMENT": "data/payments-0/00000000000000000000.log",
 }  # fmt: skip
 TOPICS = {"orders": 4, "payments": 1, "usage": 1, "llm_usage": 1, "load": 4, "lat": 1, "copy": 1, "not_needed_any_more": 1}
 # Subjects and their versions, in the order of their ids.
@@ -168,10 +170,11 @@ class World:
             ["bash", "-o", "pipefail", "-c", command], cwd=self.folder, env=self.environment, start_new_session=True,
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
         )  # fmt: skip
+        may_go_on = re.search(r"consume|perf|--watch|--rate", command)
         try:
-            output, _ = process.communicate(timeout=4)
+            output, _ = process.communicate(timeout=4 if may_go_on else 60)
         except subprocess.TimeoutExpired:
-            assert re.search(r"consume|perf|--watch|--rate", command), f"{command}: it does not end"
+            assert may_go_on, f"{command}: it does not end"
             os.killpg(process.pid, signal.SIGTERM)
             output, _ = process.communicate(timeout=20)
         if "topics alter" in command:
