@@ -107,7 +107,8 @@ async function member(bootstrap, topic, groupId) {
     await consumer.commitOffsets([...next].map(([partition, offset]) => ({ topic, partition, offset: String(offset) })))
     say({ committed: true })
   }
-  await consumer.disconnect()
+  // Leaves the group. The exit closes the connections, without the unbounded wait of disconnect() for its request queue.
+  await consumer.stop()
 }
 
 async function seek(bootstrap, topic, partitionText, time, countText) {
