@@ -117,6 +117,15 @@ def test_refusals_and_dry_runs_change_nothing(cluster, tmp_path):
     assert {path.stat().st_uid for path in first.rglob("*")} == {owner}
 
 
+def test_an_incomplete_backup_is_named(cluster):
+    broker = cluster.brokers[1]
+    cluster.create_topic("orders", 2, replicas=1)
+    broker.stop()
+    assert "warning" not in offline(broker.data, *RESTORE, "--dry-run")
+    shutil.rmtree(broker.data / "orders-1")
+    assert "the backup has no log of orders-1;" in offline(broker.data, *RESTORE, "--dry-run")
+
+
 def test_backup_and_restore_under_load(cluster, tmp_path, topic_name, seed):
     """Nothing is written between the backup and the restore, so every promise has to hold."""
     broker = cluster.brokers[1]

@@ -6,12 +6,9 @@ use stream_metadata::restore::{incomplete_without, skip_ahead, without_brokers};
 use stream_types::WallMillis;
 
 use super::error::OfflineError;
-use super::stopped_node::{StoppedNode, list, print_line};
+use super::stopped_node::{StoppedNode, list, print_line, short_list};
 use crate::clock;
 use crate::config::ServerConfig;
-
-/// Partitions that are named in the report.
-const NAMES_MAX: usize = 20;
 
 /// Whether the operator has agreed to the change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -44,17 +41,14 @@ pub fn recover_quorum(config: &ServerConfig, confirmation: Confirmation) -> Resu
     let image = skip_ahead(&image, WallMillis(clock::wall_millis()), clock::random_u64())?;
     let incomplete = incomplete_without(&node.image, &lost);
     let at_risk = match incomplete.len() {
-        0 => "none: every partition has an in-sync replica on a remaining node".to_owned(),
-        count => format!(
-            "{count} without an in-sync replica on a remaining node: {}{}",
-            list(&incomplete[..count.min(NAMES_MAX)]),
-            if count > NAMES_MAX { ", ..." } else { "" }
-        ),
+        0 => "none known: each had an in-sync replica on a remaining node".to_owned(),
+        count => format!("{count} without an in-sync replica on a remaining node: {}", short_list(&incomplete)),
     };
     node.report(&[
         ("metadata log end", node.log.end_offset().to_string()),
         ("voters to remove", format!("{}; they can rejoin only with empty data directories", list(&lost))),
         ("partitions at risk", at_risk),
+        ("warning", format!("if node {id} failed or was cut off before the others, what they accepted since is lost")),
     ]);
     match confirmation {
         Confirmation::DryRun => {

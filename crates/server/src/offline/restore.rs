@@ -9,7 +9,7 @@ use stream_types::{NodeId, TopicPartition, WallMillis};
 
 use super::committed_offsets;
 use super::error::OfflineError;
-use super::stopped_node::{StoppedNode, list, print_line};
+use super::stopped_node::{StoppedNode, list, print_line, short_list};
 use crate::config::ServerConfig;
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::{clock, data_dir};
@@ -40,8 +40,22 @@ pub fn restore_in_place(config: &ServerConfig, dry_run: bool) -> Result<(), Offl
         ("partitions", format!("{partitions}: producer sequences forgotten, leader epochs raised by {SKIPPED_EPOCHS}")),
         ("committed offsets", lowered),
     ]);
+    let missing = missing_logs(&node);
+    if !missing.is_empty() {
+        print_line(&format!(
+            "warning: the backup has no log of {}; check that the copy is complete",
+            short_list(&missing)
+        ));
+    }
     print_line(if dry_run { "this was a dry run; nothing was changed" } else { "restored; start the broker" });
     Ok(())
+}
+
+/// No reason to refuse: a snapshot also lacks the logs of a topic that was just being created.
+fn missing_logs(node: &StoppedNode) -> Vec<TopicPartition> {
+    let topics = node.image.topics().iter();
+    let all = topics.flat_map(|topic| topic.partitions.keys().map(|index| TopicPartition::new(&*topic.name, *index)));
+    all.filter(|partition| !node.dirs.iter().any(|dir| log_dir::partition_dir(dir, partition).is_dir())).collect()
 }
 
 fn check_alone(node: &StoppedNode) -> Result<(), OfflineError> {

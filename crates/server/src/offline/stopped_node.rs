@@ -121,3 +121,9 @@ fn give_to(owner: &fs::Metadata, dir: &Path) -> io::Result<()> {
     }
     Ok(())
 }
+
+/// As [`list`], with only the first items of a long list.
+pub(super) fn short_list<T: std::fmt::Display>(items: &[T]) -> String {
+    const ITEMS_MAX: usize = 20;
+    list(&items[..items.len().min(ITEMS_MAX)]) + if items.len() > ITEMS_MAX { ", ..." } else { "" }
+}
