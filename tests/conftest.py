@@ -7,6 +7,7 @@
 
 import itertools
 import time
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ import pytest
 from lib import probe
 from lib.apache_kafka import ApacheKafka
 from lib.broker import Broker, HanzoStream
+from lib.production import Deployment, OneNode, ProductionCluster
 
 _topic_numbers = itertools.count(1)
 
@@ -86,6 +88,79 @@ def own_broker(request, tmp_path):
         broker.check_secrets()
     complaints = [line for broker in brokers for line in broker.unexpected_complaints()]
     assert not complaints, "the broker complained:\n" + "\n".join(complaints)
+
+
+@contextmanager
+def _deployed(request, kind: type[Deployment], directory: Path, settings: dict[str, str] | None):
+    if request.config.getoption("--bootstrap") or request.config.getoption("--kafka"):
+        pytest.skip("needs brokers of its own")
+    deployment = kind(directory, settings)
+    try:
+        yield deployment
+    finally:
+        deployment.kill()
+    for node in deployment.brokers.values():
+        node.check_secrets()
+        assert not [line for line in node.log_lines() if "panicked at" in line], node.log_tail()
+
+
+def _shared(request, kind: type[Deployment], tmp_path_factory):
+    return _deployed(request, kind, tmp_path_factory.mktemp(kind.__name__), getattr(request.module, "BROKER_SETTINGS", None))
+
+
+def _without_complaints(deployment: Deployment):
+    """Starts the brokers that do not run, and fails the test if a broker logs an unexpected warning during it."""
+    if stopped := set(deployment.brokers) - set(deployment.running()):
+        deployment.start(*stopped)
+    before = set(deployment.unexpected_complaints())
+    yield deployment
+    complaints = [line for line in deployment.unexpected_complaints() if line not in before]
+    assert not complaints, "a broker complained:\n" + "\n".join(complaints)
+
+
+@pytest.fixture(scope="module")
+def shared_production(request, tmp_path_factory):
+    with _shared(request, ProductionCluster, tmp_path_factory) as cluster:
+        cluster.start()
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def shared_one_node(request, tmp_path_factory):
+    with _shared(request, OneNode, tmp_path_factory) as node:
+        node.start()
+        yield node
+        node.stop()
+
+
+@pytest.fixture
+def production(shared_production):
+    """The file's production cluster. The file's `BROKER_SETTINGS`, if any, apply to every broker."""
+    yield from _without_complaints(shared_production)
+
+
+@pytest.fixture(params=["one_node", "production"])
+def deployment(request):
+    """Runs the test twice: on the file's single node and on its production cluster."""
+    yield from _without_complaints(request.getfixturevalue(f"shared_{request.param}"))
+
+
+def _own(request, kind: type[Deployment], directory: Path):
+    numbers = itertools.count()
+    with ExitStack() as stack:
+        yield lambda settings=None: stack.enter_context(_deployed(request, kind, directory / f"deployment-{next(numbers)}", settings))
+
+
+@pytest.fixture
+def own_production(request, tmp_path):
+    """Makes production clusters for one test, not yet started: `own_production(settings)`."""
+    yield from _own(request, ProductionCluster, tmp_path)
+
+
+@pytest.fixture(params=[OneNode, ProductionCluster], ids=["one_node", "production"])
+def own_deployment(request, tmp_path):
+    """Like `own_production`, and runs the test on one node too."""
+    yield from _own(request, request.param, tmp_path)
 
 
 @pytest.fixture

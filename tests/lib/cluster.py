@@ -93,6 +93,9 @@ class Cluster:
         command = [release_binary(), *arguments, "--bootstrap-server", bootstrap]
         return subprocess.run(command, check=False, capture_output=True, text=True, timeout=120)
 
+    def connect(self, broker: int) -> Connection:
+        return Connection(self.brokers[broker].bootstrap, timeout=30)
+
     def admin(self) -> AdminClient:
         return AdminClient({"bootstrap.servers": self.bootstrap, "log_level": 0})
 
@@ -111,7 +114,7 @@ class Cluster:
 
     def lead(self, topic: str, number: int) -> None:
         """Has this replica lead the only partition of a topic. No other broker is asked."""
-        with Connection(self.brokers[number].bootstrap, timeout=30) as connection:
+        with self.connect(number) as connection:
             partitions = wait_for(lambda: connection.ask("Metadata", 12, topics=[{"name": topic}]).topics[0].partitions, 30, "the topic is known")
             replicas = sorted(partitions[0].replica_nodes, key=lambda replica: replica != number)
             wanted = [{"name": topic, "partitions": [{"partition_index": 0, "replicas": replicas}]}]

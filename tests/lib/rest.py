@@ -1,6 +1,7 @@
 """Requests to a schema registry, as curl sends them."""
 
 import json
+import ssl
 import urllib.error
 import urllib.request
 
@@ -8,7 +9,8 @@ JSON = "application/vnd.schemaregistry.v1+json"
 
 
 class Rest:
-    def __init__(self, url: str, headers: dict[str, str] | None = None):
+    def __init__(self, url: str, headers: dict[str, str] | None = None, tls: ssl.SSLContext | None = None):
+        self.tls = tls
         self.url = url
         self.headers = headers or {}
 
@@ -17,7 +19,7 @@ class Rest:
         data = body if isinstance(body, bytes) or body is None else json.dumps(body).encode()
         request = urllib.request.Request(self.url + path, data, {"Content-Type": JSON, **self.headers, **(headers or {})}, method=method)
         try:
-            with urllib.request.urlopen(request, timeout=60) as response:
+            with urllib.request.urlopen(request, timeout=60, context=self.tls) as response:
                 return response.status, json.load(response)
         except urllib.error.HTTPError as error:
             with error:
