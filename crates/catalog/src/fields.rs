@@ -1,5 +1,7 @@
 //! Reads the keys of one mapping: every key must be known, every value of the kind that is asked for.
 
+use std::collections::BTreeSet;
+
 use stream_metadata::config_def::nearest_name;
 
 use crate::error::CatalogError;
@@ -67,9 +69,10 @@ impl<'a> Fields<'a> {
             return Err(CatalogError::new(node.at, problem));
         };
         let mut texts: Vec<(Position, &str)> = Vec::with_capacity(items.len());
+        let mut seen = BTreeSet::new();
         for item in items {
             let text = text(item, &format!("an entry of {key}"))?;
-            if texts.iter().any(|(_, other)| *other == text) {
+            if !seen.insert(text) {
                 return Err(CatalogError::new(item.at, format!("{text:?} is in {key} twice")));
             }
             texts.push((item.at, text));

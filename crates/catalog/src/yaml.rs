@@ -1,13 +1,13 @@
 //! YAML as a tree whose nodes know their places.
 //!
 //! A catalog is data, so much of YAML is refused: anchors, aliases and merge keys (a few lines of which can stand for
-//! gigabytes), tags, several documents, keys that are not texts, keys given twice. Size, depth and the number of nodes
-//! are bounded before anything is kept.
+//! gigabytes), tags, several documents, keys that are not texts, keys given twice. Size and depth are bounded.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle};
-use stream_types::limits::{CATALOG_BYTES_MAX, CATALOG_DEPTH_MAX, CATALOG_NODES_MAX};
+use stream_types::limits::{CATALOG_BYTES_MAX, CATALOG_DEPTH_MAX};
 
 use crate::error::CatalogError;
 
@@ -75,7 +75,7 @@ impl Value {
 /// A collection that is not closed yet.
 enum Open {
     List { at: Position, items: Vec<Node> },
-    Map { at: Position, entries: Vec<Entry>, key: Option<(Position, String)> },
+    Map { at: Position, entries: Vec<Entry>, key: Option<(Position, String)>, key_lines: BTreeMap<String, usize> },
 }
 
 /// Reads the one document of `text`. An empty text is [`Value::Null`].
@@ -84,7 +84,7 @@ pub(crate) fn parse(text: &str) -> Result<Node, CatalogError> {
         let problem = format!("the file has {} bytes, at most {CATALOG_BYTES_MAX} are read", text.len());
         return Err(CatalogError::new(Position::START, problem));
     }
-    let mut tree = Tree { open: Vec::new(), root: None, nodes: 0 };
+    let mut tree = Tree { open: Vec::new(), root: None };
     for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
         let (event, span) = event.map_err(|error| {
             CatalogError::new(Position::of(*error.marker()), format!("this is not YAML: {}", error.info()))
@@ -97,7 +97,6 @@ pub(crate) fn parse(text: &str) -> Result<Node, CatalogError> {
 struct Tree {
     open: Vec<Open>,
     root: Option<Node>,
-    nodes: usize,
 }
 
 impl Tree {
@@ -121,7 +120,7 @@ impl Tree {
             }
             Event::MappingStart(anchor, tag) => {
                 plain_node(at, anchor, tag.is_some())?;
-                self.open(at, Open::Map { at, entries: Vec::new(), key: None })
+                self.open(at, Open::Map { at, entries: Vec::new(), key: None, key_lines: BTreeMap::new() })
             }
             Event::SequenceEnd | Event::MappingEnd => match self.open.pop() {
                 Some(Open::List { at, items }) => self.add(Node { at, value: Value::List(items) }),
@@ -146,21 +145,17 @@ impl Tree {
     }
 
     fn add(&mut self, node: Node) -> Result<(), CatalogError> {
-        self.nodes += 1;
-        if self.nodes > CATALOG_NODES_MAX {
-            return Err(CatalogError::new(node.at, format!("more than {CATALOG_NODES_MAX} values")));
-        }
         match self.open.last_mut() {
             None => self.root = Some(node),
             Some(Open::List { items, .. }) => items.push(node),
-            Some(Open::Map { entries, key, .. }) => match key.take() {
+            Some(Open::Map { entries, key, key_lines, .. }) => match key.take() {
                 Some((at, key)) => entries.push(Entry { at, key, node }),
                 None => {
                     let Value::Text(text) = node.value else {
                         return Err(CatalogError::new(node.at, "a key must be a text"));
                     };
-                    if let Some(first) = entries.iter().find(|entry| entry.key == text) {
-                        let problem = format!("{text:?} was given on line {} already", first.at.line);
+                    if let Some(line) = key_lines.insert(text.clone(), node.at.line) {
+                        let problem = format!("{text:?} was given on line {line} already");
                         return Err(CatalogError::new(node.at, problem));
                     }
                     *key = Some((node.at, text));
@@ -231,6 +226,6 @@ mod tests {
         assert!(refused(&("[".repeat(20) + &"]".repeat(20))).contains("lists and mappings in each other"));
         assert!(parse(&"[".repeat(100_000)).is_err());
         assert!(refused(&"a".repeat(CATALOG_BYTES_MAX + 1)).contains("bytes, at most"));
-        assert!(refused(&"- 1\n".repeat(CATALOG_NODES_MAX + 1)).contains("values"));
+        assert!(parse(&"- 1\n".repeat(30_000)).is_ok());
     }
 }

@@ -82,11 +82,9 @@ pub const CONNECTION_IDLE_MILLIS: u64 = 600_000;
 /// Deleted topics whose ids are remembered, so that what a crash leaves of their files is known as theirs.
 pub const DELETED_TOPICS_MAX: usize = 10_000;
 /// Largest file of topics as code (bytes).
-pub const CATALOG_BYTES_MAX: usize = 1024 * 1024;
+pub const CATALOG_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Lists and mappings in each other in a file of topics as code.
 pub const CATALOG_DEPTH_MAX: usize = 16;
-/// Values in a file of topics as code.
-pub const CATALOG_NODES_MAX: usize = 20_000;
 /// Largest schema, and largest sum of a schema and what it refers to (bytes).
 pub const SCHEMA_BYTES_MAX: usize = 1024 * 1024;
 /// Parts of a schema in each other.
