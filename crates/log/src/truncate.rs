@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use stream_types::{Offset, WallMillis};
+use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use crate::error::{Context, LogError};
 use crate::log::{Active, Log};
@@ -49,6 +49,18 @@ impl Log {
         now: WallMillis,
         lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<(), LogError> {
+        self.truncate_after_election(offset, leader_start, LeaderEpoch::NONE, now, lower_checkpoints)
+    }
+
+    /// As [`Log::truncate_diverged`], and sets aside records from before `election_epoch`, whose leader was not known to be complete.
+    pub fn truncate_after_election(
+        &mut self,
+        offset: Offset,
+        leader_start: Offset,
+        election_epoch: LeaderEpoch,
+        now: WallMillis,
+        lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
         self.check_online()?;
         if offset >= self.log_end() {
             // An epoch without records can differ from the leader's too.
@@ -60,7 +72,7 @@ impl Log {
             };
         }
         let boundary = self.boundary(offset).map_err(|error| self.fail(error))?;
-        let reason = self.reason_to_keep(&boundary, leader_start);
+        let reason = self.reason_to_keep(&boundary, leader_start, election_epoch);
         if boundary.index == 0 && boundary.position == 0 {
             return self.reset(boundary.end.min(offset), reason, now, lower_checkpoints);
         }
@@ -120,11 +132,19 @@ impl Log {
         Ok(Boundary { index, segment, position: scanner.position(), end, first_removed })
     }
 
-    fn reason_to_keep(&self, boundary: &Boundary, leader_start: Offset) -> Option<SetAsideReason> {
+    fn reason_to_keep(
+        &self,
+        boundary: &Boundary,
+        leader_start: Offset,
+        election_epoch: LeaderEpoch,
+    ) -> Option<SetAsideReason> {
         let view = self.reader.view.read();
         let first = boundary.first_removed.max(leader_start).max(view.log_start);
         if first < view.high_watermark.offset() {
             return Some(SetAsideReason::Committed);
+        }
+        if first < view.end.offset && view.epochs.epoch_of(first).unwrap_or(LeaderEpoch::NONE) < election_epoch {
+            return Some(SetAsideReason::Diverged);
         }
         let unknown_end = self.reader.opened_at.min(view.end.offset);
         let first_whole = view.segments.get(boundary.index + usize::from(boundary.position > 0))?;

@@ -113,6 +113,10 @@ impl<Token> Replica<Token> {
         }
         let reader = self.reader().ok_or(ErrorCode::NotLeaderOrFollower)?;
         let last_epoch = asked.last_fetched_epoch;
+        let log_start = reader.log_start();
+        if self.standing.lock().must_restart(node, asked, log_start) {
+            return Ok((Some(EpochEnd { epoch: last_epoch, end_offset: log_start }), Effects::default()));
+        }
         // An epoch that is newer than all of this log ends where this leader began.
         let known = reader
             .epoch_end_offset(last_epoch)
@@ -125,7 +129,7 @@ impl<Token> Replica<Token> {
         if broker_epoch > registered || asked.fetch_offset > reader.log_end() {
             return Ok((None, Effects::default()));
         }
-        let effects = self.fetched(now, node, broker_epoch, asked, reader.log_start());
+        let effects = self.fetched(now, node, broker_epoch, asked, log_start);
         Ok((None, effects.map_err(|_| ErrorCode::NotLeaderOrFollower)?))
     }
 
@@ -287,7 +291,16 @@ impl<Token> Writer<'_, Token> {
         let is_stale = action == FollowerAction::Append
             && log.has_missed_tombstones(horizon, leader_start)
             && !planted::is("missed-tombstones-go-unnoticed");
-        let action = if is_stale { FollowerAction::RestartAt(leader_start.max(Offset::ZERO)) } else { action };
+        // An empty log may have no epoch by which to find the leader's start.
+        let starts_too_late = matches!(action, FollowerAction::TruncateTo(_))
+            && matches!(answered.answer, FetchAnswer::Diverging { end, .. } if end.end_offset <= leader_start)
+            && reader.log_start() == reader.log_end()
+            && leader_start < reader.log_start();
+        let action = if is_stale || starts_too_late {
+            FollowerAction::RestartAt(leader_start.max(Offset::ZERO))
+        } else {
+            action
+        };
         match action {
             FollowerAction::Append => {
                 let records = whole_batches(&answered.records);
@@ -305,7 +318,8 @@ impl<Token> Writer<'_, Token> {
             FollowerAction::TruncateTo(_) if planted::is("a-follower-keeps-what-its-leader-lacks") => return idle(),
             FollowerAction::TruncateTo(offset) => {
                 let before = end_of(&reader);
-                log.truncate_diverged(offset, leader_start, now.wall, note_end)?;
+                let election_epoch = self.replica.standing.lock().election_epoch();
+                log.truncate_after_election(offset, leader_start, election_epoch, now.wall, note_end)?;
                 if end_of(&reader) == before {
                     return idle();
                 }

@@ -13,6 +13,7 @@ pub mod dirs;
 
 mod append;
 mod delete_records;
+mod election;
 mod follow;
 mod gap;
 mod open;

@@ -157,8 +157,8 @@ impl<Token> Replica<Token> {
     pub(crate) fn take_part(&self, now: Monotonic, log: Log, terms: Terms, synced: Offset) {
         let reader = log.reader();
         let mut place = self.log.lock();
-        *place = Some(log);
         let mut standing = self.standing.lock();
+        standing.apply_missed_deletion(terms.node, place.insert(log));
         standing.open(now, terms, &reader, synced);
         self.note_role(&standing);
         assert!(self.reader.set(reader).is_ok(), "a replica is opened once");

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering as Memory;
 
 use stream_log::LogReader;
 use stream_replica::{EpochEnd, FlushPolicy, Follower, Leader, SyncNeed};
+use stream_types::recovery::Election;
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch};
 
 use crate::append::{Refusal, Waiting};
@@ -26,8 +27,10 @@ pub struct Assignment {
     pub replicas: Vec<NodeId>,
     /// Those of them that are in sync.
     pub isr: Vec<NodeId>,
-    /// Whether others have everything too that is committed (KIP-966): then nothing more is.
-    pub has_eligible: bool,
+    /// The ELR and the last known ELR (KIP-966). Nothing more is committed while there are any.
+    pub eligible: Vec<NodeId>,
+    /// The last election by log comparison.
+    pub election: Option<Election>,
 }
 
 impl Assignment {
@@ -40,7 +43,8 @@ impl Assignment {
             partition_epoch,
             replicas: vec![node],
             isr: vec![node],
-            has_eligible: false,
+            eligible: Vec::new(),
+            election: None,
         }
     }
 }
@@ -66,7 +70,7 @@ pub(crate) struct Terms {
 /// What a replica is assigned, and what it makes of it.
 #[derive(Debug)]
 pub(crate) struct Standing<Token> {
-    assignment: Assignment,
+    pub(crate) assignment: Assignment,
     /// `min.insync.replicas`.
     replicas_min: usize,
     terms: Option<Terms>,
@@ -142,7 +146,7 @@ impl<Token> Standing<Token> {
     /// Takes up the role that is assigned. `gaps` learns what may be cut off now.
     fn play(&mut self, now: Monotonic, reader: &LogReader, synced: Offset, gaps: &mut Gaps) -> Effects<Token> {
         let Some(Terms { node, flush_policy, flush_messages }) = self.terms else { return Effects::default() };
-        let Assignment { leader, leader_epoch, partition_epoch, replicas, isr, has_eligible } = &self.assignment;
+        let Assignment { leader, leader_epoch, partition_epoch, replicas, isr, eligible, .. } = &self.assignment;
         let (epoch, partition_epoch) = (*leader_epoch, *partition_epoch);
         let mut committed = Vec::new();
         let mut sent_away = Vec::new();
@@ -152,7 +156,7 @@ impl<Token> Standing<Token> {
                 if epoch > leading.epoch() {
                     leading.begin_epoch(epoch);
                 }
-                leading.set_eligible(*has_eligible);
+                leading.set_eligible(!eligible.is_empty());
                 committed = leading.assigned(now, replicas, isr, partition_epoch);
                 if !leading.has_enough_replicas() {
                     // It may take long until there are. Whoever sends it again then is told of the first time.
@@ -166,7 +170,7 @@ impl<Token> Standing<Token> {
                 let leading = leading.with_high_watermark(reader.high_watermark());
                 let mut leading = leading.with_flush_messages(flush_messages);
                 leading.set_replicas_min(self.replicas_min);
-                leading.set_eligible(*has_eligible);
+                leading.set_eligible(!eligible.is_empty());
                 // Nobody waits yet.
                 leading.assigned(now, replicas, isr, partition_epoch);
                 *role = Role::Leading(leading);
@@ -221,7 +225,10 @@ impl<Token> Writer<'_, Token> {
             return Effects::default();
         }
         standing.assignment = assignment;
-        let Some(log) = self.log.as_ref() else { return Effects::default() };
+        let Some(log) = self.log.as_mut() else { return Effects::default() };
+        if let Some(terms) = standing.terms {
+            standing.apply_missed_deletion(terms.node, log);
+        }
         let reader = log.reader();
         let synced = reader.synced_offset();
         let effects = standing.play(now, &reader, synced, &mut self.replica.gaps.lock());

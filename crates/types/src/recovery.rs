@@ -17,6 +17,18 @@ pub struct LogPosition {
     pub end_offset: Offset,
     /// The log start offset.
     pub start_offset: Offset,
+    /// The offset of the log's first record of `last_epoch`, if known.
+    #[serde(default)]
+    pub last_epoch_start: Option<Offset>,
+}
+
+/// A partition's last election by log comparison.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Election {
+    /// The epoch that began with it. Records of earlier epochs that the leader lacks may have been committed.
+    pub leader_epoch: LeaderEpoch,
+    /// The log start offset of a deletion that an elected replica had missed, or zero.
+    pub log_start: Offset,
 }
 
 impl LogPosition {

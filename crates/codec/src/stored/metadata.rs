@@ -250,6 +250,8 @@ messages! {
         loss_leader_epoch: i32;
         loss_end_offset: i64;
         loss_timestamp: i64;
+        @0 election_leader_epoch: i32 = -1;
+        @1 election_log_start: i64 = -1;
     }
     RecoveryReplica {
         broker_id: i32;
@@ -260,6 +262,7 @@ messages! {
         last_epoch: i32;
         start_offset: i64;
         end_offset: i64;
+        @0 last_epoch_start: i64 = -1;
     }
 }
 

@@ -29,7 +29,7 @@ pub const DIR: &str = "hanzo-set-aside";
 pub enum SetAsideReason {
     /// The leader lacks records below this replica's high watermark.
     Committed,
-    /// The leader lacks whole segments from before this replica's restart; the checkpointed high watermark may be too low.
+    /// The leader lacks records from before an election by log comparison, or whole segments from before this replica's restart.
     Diverged,
     /// Recovery ended the log below the high watermark, or before later segments.
     Recovery,
@@ -86,9 +86,7 @@ impl fmt::Display for SetAside {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let cause = match self.reason {
             SetAsideReason::Committed => "the leader lacks committed records of this replica",
-            SetAsideReason::Diverged => {
-                "the leader lacks whole segments of this replica, which may have been committed"
-            }
+            SetAsideReason::Diverged => "the leader lacks records of this replica, which may have been committed",
             SetAsideReason::Recovery => {
                 "recovery found an incomplete segment before records that may have been committed"
             }

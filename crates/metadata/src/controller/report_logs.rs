@@ -9,7 +9,7 @@
 use std::collections::HashSet;
 
 use serde::{Deserialize, Serialize};
-use stream_types::recovery::LogPosition;
+use stream_types::recovery::{Election, LogPosition};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Now, Offset, PartitionEpoch, PartitionIndex, Uuid};
 
 use super::leadership::change_of;
@@ -192,6 +192,11 @@ impl Controller {
             let (leader_epoch, end_offset) = (after.leader_epoch, position.end_offset);
             after.recovery.loss = Some(RecordLoss { leader_epoch, end_offset, timestamp: now.wall });
         }
+        let missed_start = Some(comparison.deleted_below).filter(|start| *start > position.start_offset);
+        let earlier_start = partition.recovery.election.map(|election| election.log_start);
+        let log_start = missed_start.max(earlier_start).unwrap_or(Offset::ZERO).min(position.end_offset);
+        after.recovery.election =
+            (partition.replicas.len() > 1).then_some(Election { leader_epoch: after.leader_epoch, log_start });
         for replica in &partition.replicas {
             after.recovery.update(*replica, |evidence| evidence.disk = DiskState::Unverified);
         }

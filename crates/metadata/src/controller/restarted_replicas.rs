@@ -59,17 +59,17 @@ impl Controller {
         records
     }
 
-    /// An unfenced broker replicates again, so its logs outgrow their bounds.
+    /// An unfenced broker replicates again, so its logs outgrow their bounds. An empty change drops the bound, and its new partition
+    /// epoch invalidates a report of one that is still in flight.
     pub(super) fn expire_bounds(&self, broker: NodeId) -> Vec<MetadataRecord> {
-        let mut records = Vec::new();
-        for (topic, index, partition) in self.partitions() {
-            if partition.leader.is_some() && partition.recovery.of(broker).bound.is_some() {
-                let mut recovery = partition.recovery.clone();
-                recovery.update(broker, |evidence| evidence.bound = None);
-                records.push(recovery.to_record(topic.id, index).into());
-            }
+        if !self.compares_logs() {
+            return Vec::new();
         }
-        records
+        let catches_up = |partition: &PartitionImage| {
+            partition.leader.is_some() && partition.replicas.contains(&broker) && !partition.isr.contains(&broker)
+        };
+        let partitions = self.partitions().filter(|(_, _, partition)| catches_up(partition));
+        partitions.map(|(topic, index, _)| change_of(topic.id, index).into()).collect()
     }
 
     fn check_replica(

@@ -4,19 +4,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_codec::stored::metadata::{PartitionRecoveryRecord, RecoveryReplica};
-use stream_types::recovery::LogPosition;
-use stream_types::{LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid, WallMillis};
+use stream_types::recovery::{Election, LogPosition};
+use stream_types::{LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid, WallMillis, planted};
 
 use super::{MetadataImage, PartitionImage};
 use crate::error::MetadataError;
+use crate::features::is_recovery_enabled;
 
-/// The recovery state of one partition. It is empty while all replicas are in sync and no records were ever lost.
+/// The recovery state of one partition. It is empty while all replicas are in sync and their logs were never compared.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PartitionRecovery {
     /// Holds no default values.
     replicas: BTreeMap<NodeId, ReplicaEvidence>,
     /// The last election that may have lost committed records.
     pub loss: Option<RecordLoss>,
+    /// The last election by comparison of several logs.
+    pub election: Option<Election>,
 }
 
 /// What is known about the log of one replica.
@@ -83,6 +86,7 @@ impl PartitionRecovery {
             last_epoch: evidence.position.map_or(-1, |position| position.last_epoch.get()),
             start_offset: evidence.position.map_or(-1, |position| position.start_offset.get()),
             end_offset: evidence.position.map_or(-1, |position| position.end_offset.get()),
+            last_epoch_start: evidence.position.and_then(|position| position.last_epoch_start).map_or(-1, Offset::get),
         });
         PartitionRecoveryRecord {
             topic_id,
@@ -91,13 +95,16 @@ impl PartitionRecovery {
             loss_leader_epoch: self.loss.map_or(-1, |loss| loss.leader_epoch.get()),
             loss_end_offset: self.loss.map_or(-1, |loss| loss.end_offset.get()),
             loss_timestamp: self.loss.map_or(-1, |loss| loss.timestamp.0),
+            election_leader_epoch: self.election.map_or(-1, |election| election.leader_epoch.get()),
+            election_log_start: self.election.map_or(-1, |election| election.log_start.get()),
         }
     }
 
     fn from_record(record: &PartitionRecoveryRecord) -> Result<PartitionRecovery, MetadataError> {
-        let position = |epoch: i32, start: i64, end: i64| {
+        let position = |epoch: i32, start: i64, end: i64, epoch_start: i64| {
+            let last_epoch_start = (epoch_start >= 0).then_some(Offset(epoch_start));
             let (last_epoch, start_offset, end_offset) = (LeaderEpoch(epoch), Offset(start), Offset(end));
-            (end >= 0).then_some(LogPosition { last_epoch, end_offset, start_offset })
+            (end >= 0).then_some(LogPosition { last_epoch, end_offset, start_offset, last_epoch_start })
         };
         let mut recovery = PartitionRecovery::default();
         for replica in &record.replicas {
@@ -112,9 +119,14 @@ impl PartitionRecovery {
             };
             let stored = ReplicaEvidence {
                 disk,
-                bound: position(replica.bound_epoch, 0, replica.bound_offset),
+                bound: position(replica.bound_epoch, 0, replica.bound_offset, -1),
                 has_reported: replica.has_reported,
-                position: position(replica.last_epoch, replica.start_offset, replica.end_offset),
+                position: position(
+                    replica.last_epoch,
+                    replica.start_offset,
+                    replica.end_offset,
+                    replica.last_epoch_start,
+                ),
             };
             recovery.update(NodeId(replica.broker_id), |evidence| *evidence = stored);
         }
@@ -122,6 +134,10 @@ impl PartitionRecovery {
             leader_epoch: LeaderEpoch(record.loss_leader_epoch),
             end_offset: Offset(record.loss_end_offset),
             timestamp: WallMillis(record.loss_timestamp),
+        });
+        recovery.election = (record.election_log_start >= 0).then_some(Election {
+            leader_epoch: LeaderEpoch(record.election_leader_epoch),
+            log_start: Offset(record.election_log_start),
         });
         Ok(recovery)
     }
@@ -138,9 +154,22 @@ impl PartitionImage {
     pub fn blocks_commits(&self) -> bool {
         !self.eligible_leader_replicas.is_empty() || !self.last_known_elr.is_empty()
     }
+
+    /// The ELR and the last known ELR.
+    pub fn eligible_or_last_known(&self) -> Vec<NodeId> {
+        [&self.eligible_leader_replicas[..], &self.last_known_elr].concat()
+    }
 }
 
 impl MetadataImage {
+    /// Whether the leader may send records that it has read to this follower. An offline replica must not outgrow its bound.
+    pub fn may_replicate_to(&self, partition: &PartitionImage, follower: NodeId) -> bool {
+        partition.isr.contains(&follower)
+            || self.offline_replicas(partition).all(|offline| offline != follower)
+            || !is_recovery_enabled(self)
+            || planted::is("a-fenced-follower-gets-records")
+    }
+
     pub(super) fn replay_partition_recovery(&mut self, record: &PartitionRecoveryRecord) -> Result<(), MetadataError> {
         let (topic_id, index) = (record.topic_id, PartitionIndex(record.partition_id));
         let topic = self.topics.by_id(topic_id).ok_or(MetadataError::UnknownTopicId { topic_id })?;

@@ -5,9 +5,12 @@
 //! - two former ISR members are back with intact disks, and nothing was committed without one of them. A single one is not enough,
 //!   because a snapshot of a running broker looks intact too;
 //! - its broker was unregistered, and a member of the last ISR is back with its own disk.
+//!
+//! A *survivor* is a member of the last ISR whose disk is neither empty nor a backup. Its log is a prefix of one that had every committed
+//! record, so a log that diverges from it has nothing to add.
 
-use stream_types::NodeId;
 use stream_types::recovery::LogPosition;
+use stream_types::{LeaderEpoch, NodeId, Offset, planted};
 
 use crate::image::{DiskState, MetadataImage, PartitionImage};
 
@@ -22,6 +25,8 @@ pub struct Comparison {
     pub awaited: Vec<NodeId>,
     /// Whether a member of the last ISR has reported from a disk that is neither empty nor a backup.
     pub has_survivor: bool,
+    /// The highest log start offset among those members. It covers every acknowledged DeleteRecords.
+    pub deleted_below: Offset,
 }
 
 /// Compares what the replicas of a partition without a leader have reported.
@@ -29,25 +34,29 @@ pub fn compare_logs(image: &MetadataImage, partition: &PartitionImage) -> Compar
     let mut comparison = Comparison::default();
     let mut unavailable = Vec::new();
     let (mut intact_count, mut has_intact_survivor) = (0, false);
+    let is_active = |replica| image.broker(replica).is_some_and(|broker| broker.is_active());
+    let can_lead = |replica| is_active(replica) && image.offline_replicas(partition).all(|offline| offline != replica);
+    let is_superseded =
+        |replica| partition.replicas.iter().any(|other| supersedes(partition, *other, replica) && can_lead(*other));
     for replica in partition.replicas.iter().copied() {
         let evidence = partition.recovery.of(replica);
-        let is_active = image.broker(replica).is_some_and(|broker| broker.is_active());
-        let can_lead = is_active && image.offline_replicas(partition).all(|offline| offline != replica);
-        if is_active && !evidence.has_reported {
+        if is_active(replica) && !evidence.has_reported {
             comparison.unreported.push(replica);
             continue;
         }
-        let was_complete = partition.last_known_elr.contains(&replica) || partition.has_all(replica);
-        comparison.has_survivor |= was_complete && evidence.position.is_some() && evidence.disk > DiskState::Stale;
-        let Some(position) = evidence.position.filter(|_| can_lead) else {
+        if let Some(position) = evidence.position.filter(|_| is_survivor(partition, replica)) {
+            comparison.has_survivor = true;
+            comparison.deleted_below = comparison.deleted_below.max(position.start_offset);
+        }
+        let Some(position) = evidence.position.filter(|_| can_lead(replica)) else {
             unavailable.push((replica, evidence));
             continue;
         };
         if evidence.disk >= DiskState::Intact {
             intact_count += 1;
-            has_intact_survivor |= was_complete;
+            has_intact_survivor |= is_survivor(partition, replica);
         }
-        if comparison.best.is_none_or(|(_, best)| is_better(position, best)) {
+        if !is_superseded(replica) && comparison.best.is_none_or(|(_, best)| is_better(position, best)) {
             comparison.best = Some((replica, position));
         }
     }
@@ -57,7 +66,9 @@ pub fn compare_logs(image: &MetadataImage, partition: &PartitionImage) -> Compar
     for (replica, evidence) in unavailable {
         let is_retired = image.broker(replica).is_none() && comparison.has_survivor;
         let holds_no_more = match evidence.position {
-            Some(position) => best.is_some_and(|(_, best)| !is_better(position, best)),
+            Some(position) => best.is_some_and(|(leader, best)| {
+                is_superseded(replica) || !(is_better(position, best) || supersedes(partition, replica, leader))
+            }),
             None => is_corroborated || evidence.bound.is_some_and(is_reached),
         };
         if !holds_no_more && !is_retired {
@@ -65,6 +76,30 @@ pub fn compare_logs(image: &MetadataImage, partition: &PartitionImage) -> Compar
         }
     }
     comparison
+}
+
+fn is_survivor(partition: &PartitionImage, replica: NodeId) -> bool {
+    (partition.last_known_elr.contains(&replica) || partition.has_all(replica))
+        && partition.recovery.of(replica).disk > DiskState::Stale
+}
+
+/// Whether the log of `replica` shows that the log of `other` ends in records which later leaders have abandoned.
+fn supersedes(partition: &PartitionImage, replica: NodeId, other: NodeId) -> bool {
+    let recovery = &partition.recovery;
+    let (Some(log), Some(tail)) = (recovery.of(replica).position, recovery.of(other).position) else { return false };
+    if !is_survivor(partition, replica) || is_survivor(partition, other) || planted::is("an-abandoned-tail-wins") {
+        return false;
+    }
+    // Offsets were assigned again after a loss, so not even the start of an older log means anything.
+    let predates_loss =
+        recovery.loss.is_some_and(|loss| tail.last_epoch < loss.leader_epoch && loss.leader_epoch <= log.last_epoch);
+    // An emptied log may have an outdated epoch, and restored metadata does not know the last ISR of newer logs.
+    let are_comparable = log.start_offset < log.end_offset
+        && log.last_epoch != LeaderEpoch::NONE
+        && tail.last_epoch < partition.leader_epoch;
+    let diverges =
+        log.last_epoch < tail.last_epoch && tail.last_epoch_start.is_some_and(|start| start < log.end_offset);
+    predates_loss || (are_comparable && diverges)
 }
 
 /// Of two equally complete logs, the one with the higher start offset wins: the other missed a deletion.

@@ -121,7 +121,12 @@ impl Brokers {
 }
 
 fn log(last_epoch: i32, end_offset: i64) -> LogPosition {
-    LogPosition { last_epoch: LeaderEpoch(last_epoch), end_offset: Offset(end_offset), start_offset: Offset::ZERO }
+    LogPosition {
+        last_epoch: LeaderEpoch(last_epoch),
+        end_offset: Offset(end_offset),
+        start_offset: Offset::ZERO,
+        last_epoch_start: None,
+    }
 }
 
 #[test]

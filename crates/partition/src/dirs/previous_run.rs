@@ -134,7 +134,14 @@ impl LogDirs {
                 .epoch_of(Offset(end_offset.get() - 1))
                 .or(reader.latest_epoch())
                 .filter(|_| end_offset > Offset::ZERO);
-            LogPosition { last_epoch: last_epoch.unwrap_or(LeaderEpoch::NONE), end_offset, start_offset }
+            let previous_end = last_epoch.and_then(|epoch| reader.epoch_end_offset(LeaderEpoch(epoch.get() - 1)));
+            let last_epoch_start = previous_end.map(|(_, end)| end);
+            LogPosition {
+                last_epoch: last_epoch.unwrap_or(LeaderEpoch::NONE),
+                end_offset,
+                start_offset,
+                last_epoch_start,
+            }
         });
         LocalLog { directory: position.and(self.directory_of(replica)), position, leading_epoch, is_following }
     }

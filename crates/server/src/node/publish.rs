@@ -311,7 +311,8 @@ fn assignment(broker: &Broker, image: &PartitionImage) -> Assignment {
         partition_epoch: image.partition_epoch,
         replicas: image.replicas.clone(),
         isr: image.isr.clone(),
-        has_eligible: image.blocks_commits(),
+        eligible: image.eligible_or_last_known(),
+        election: image.recovery.election,
     }
 }
 

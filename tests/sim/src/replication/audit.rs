@@ -133,7 +133,7 @@ impl Replication<'_> {
                     (None, Entry::Occupied(entry)) => entry.get().get(&partition).map(Log::reader),
                 };
                 let Some(log) = log else { continue };
-                let held = self.known_to_controller(partition, node, history.held_by(&log)?);
+                let held = history.held_by(&log)?;
                 (start, end) = (start.min(log.log_start()), end.max(held));
             }
             self.note(format_args!("{partition:?}: the disks hold the committed records up to {end}"));

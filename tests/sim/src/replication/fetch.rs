@@ -69,6 +69,9 @@ impl Replication<'_> {
                 Some(end) => (FetchAnswer::Diverging { end, log_start: hosted.reader().log_start() }, Bytes::new()),
                 None => read(hosted.reader(), position.fetch_offset)?,
             };
+            let is_sent =
+                records.is_empty() || process.image.may_replicate_to(partition.state(&process.image), follower);
+            let (answer, records) = if is_sent { (answer, records) } else { (FetchAnswer::NotLeader, Bytes::new()) };
             if diverging.is_none() && hosted.replica.is_under_replicated() {
                 process.proposer.review(hosted.key());
             }
@@ -93,8 +96,6 @@ impl Replication<'_> {
             return Ok(());
         };
         fetcher.waits_until = 0;
-        let is_active = self.control.image().broker(process.node).is_some_and(|broker| broker.is_active());
-        self.machine_mut(process.node).has_fetched_while_fenced = !is_active;
         partitions.iter().try_for_each(|(partition, response)| self.follow(process, *partition, response))
     }
 
@@ -107,6 +108,12 @@ impl Replication<'_> {
                 Some(history.held_by(reader)?).filter(|held| *held > log_start)
             }
             _ => None,
+        };
+        let mut passed_over = match answer {
+            FetchAnswer::Diverging { log_start, .. } | FetchAnswer::OutOfRange { log_start, .. } => {
+                history.passed_over_in(reader, log_start)?
+            }
+            _ => Vec::new(),
         };
         let before = Extent::of(reader);
         let mut writer = replica.writer();
@@ -128,6 +135,8 @@ impl Replication<'_> {
             Some(after.end) >= held,
             "{partition:?}: broker {node} truncated committed records: {before} to {after}"
         );
+        passed_over.retain(|(offset, _)| *offset >= after.end);
+        self.audit_set_aside(partition, node, passed_over, &set_aside)?;
         for reason in set_aside.into_iter().map(|set_aside| set_aside.reason) {
             promise!(
                 reason != SetAsideReason::Committed || self.history(partition).has_lost_records(),

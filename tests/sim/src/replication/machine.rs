@@ -91,8 +91,6 @@ pub(super) struct Machine {
     pub(super) has_lost_records: bool,
     /// Whether a snapshot of a volume was ever restored.
     pub(super) has_restored_volume: bool,
-    /// Whether it was fenced when its last Fetch response arrived.
-    pub(super) has_fetched_while_fenced: bool,
     /// Log recovery has to find everything below these offsets.
     pub(super) durable_ends: BTreeMap<Partition, Offset>,
 }
@@ -114,7 +112,6 @@ impl Machine {
             is_power_failing: false,
             has_lost_records: false,
             has_restored_volume: false,
-            has_fetched_while_fenced: false,
             durable_ends: BTreeMap::new(),
         }
     }

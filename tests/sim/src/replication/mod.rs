@@ -3,7 +3,7 @@
 //! Brokers and controller are the production state machines. This module gives them what `server` does: disks, clocks, a network and
 //! a scheduler. The controller is a separate quorum of one that fails over; the scenario `cluster` covers Raft.
 //!
-//! `oracle` and `audit` list the invariants, `limits` the exceptions.
+//! `oracle`, `audit` and `passed_over` list the invariants.
 
 mod audit;
 mod config;
@@ -11,12 +11,12 @@ mod control;
 mod faults;
 mod fetch;
 mod groups;
-mod limits;
 mod machine;
 mod maintenance;
 mod membership;
 mod operator;
 mod oracle;
+mod passed_over;
 mod process;
 mod producer;
 mod publish;
@@ -65,6 +65,7 @@ pub const OUTCOMES: &[&str] = &[
     "replication/reassignment-pending",
     "replication/records-deleted",
     "replication/records-lost",
+    "replication/records-set-aside",
     "replication/rejected-before-append",
     "replication/relocation",
     "replication/repaired",

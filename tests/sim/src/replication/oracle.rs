@@ -1,7 +1,7 @@
 //! The committed history of one partition. A record enters it when a leader's high watermark passes it, which is when clients see it.
 //!
 //! - One broker leads in an epoch, and every leader has the whole history, apart from what retention, DeleteRecords and compaction
-//!   remove. A record may be missing only if no replica's disk held it after a disaster, or after an unclean election by the operator.
+//!   remove. A record may be missing only if no replica's disk held it after a disaster, or if it is set aside (`passed_over`).
 //! - An acknowledged record is in the history, at its offset.
 //! - An idempotent producer's records are committed once and in order.
 //! - Deleted records and keys do not come back.
@@ -16,7 +16,6 @@ use stream_log::{LogReader, ReadBound};
 use stream_types::{LeaderEpoch, NodeId, Offset, ProducerId};
 
 use super::config::Partition;
-use super::limits::{tail_outranks, tail_undoes_deletion};
 use crate::broker::partition::read_batches;
 use crate::violation::{Checked, Violation, promise};
 
@@ -71,8 +70,10 @@ pub(super) struct History {
     destroyed_from: Option<Offset>,
     /// Epochs of unclean elections whose effect has not been seen yet.
     unclean_epochs: BTreeSet<LeaderEpoch>,
+    /// Committed records that a later leader lacked.
+    passed_over: BTreeSet<(Offset, LeaderEpoch)>,
     /// Whether the controller has elected by log comparison since the last leader was seen.
-    pub(super) was_compared: bool,
+    pub(super) was_compared_after_disaster: bool,
 }
 
 impl History {
@@ -90,7 +91,8 @@ impl History {
             start_min: Offset::ZERO,
             destroyed_from: None,
             unclean_epochs: BTreeSet::new(),
-            was_compared: false,
+            was_compared_after_disaster: false,
+            passed_over: BTreeSet::new(),
         }
     }
 
@@ -145,6 +147,20 @@ impl History {
         Ok(held.last().map_or(Offset::ZERO, |(offset, _)| offset.plus(1)))
     }
 
+    /// The passed-over records that this log holds at or after `from`.
+    pub(super) fn passed_over_in(
+        &self,
+        log: &LogReader,
+        from: Offset,
+    ) -> Result<Vec<(Offset, LeaderEpoch)>, Violation> {
+        if self.passed_over.is_empty() {
+            return Ok(Vec::new());
+        }
+        let records =
+            read(log, log.log_start(), ReadBound::LogEnd)?.into_iter().map(|(offset, record)| (offset, record.epoch));
+        Ok(records.filter(|record| record.0 >= from && self.passed_over.contains(record)).collect())
+    }
+
     /// Checks a broker that begins to lead. Returns whether the election may have lost records, as it was permitted to.
     pub(super) fn elected(&mut self, node: NodeId, epoch: LeaderEpoch, log: &LogReader) -> Result<bool, Violation> {
         let (partition, is_newest) = (self.partition, epoch > self.epoch());
@@ -159,13 +175,9 @@ impl History {
         self.unclean_epochs.retain(|unclean| *unclean > epoch);
         let required = self.destroyed_from.take().unwrap_or(self.end);
         let committed_epoch = self.records.range(..required).next_back().map(|(_, record)| record.epoch);
-        let was_compared = std::mem::take(&mut self.was_compared);
-        let mut is_outranked = was_compared && tail_outranks(log.latest_epoch(), committed_epoch);
-        if was_compared && tail_undoes_deletion(log, common_end, self.start_max) {
-            self.start_min = self.start_min.min(log.log_start());
-            // An emptied log has no epoch to compare, so the tail may even take the offsets of deleted records.
-            is_outranked |= required <= self.start_max;
-        }
+        let is_outranked = std::mem::take(&mut self.was_compared_after_disaster)
+            && committed_epoch.is_some()
+            && log.latest_epoch() > committed_epoch;
         promise!(
             common_end >= required || is_unclean || is_outranked,
             "{partition:?}: broker {node} leads without the committed records {common_end}..{required}; its log is {}",
@@ -173,6 +185,9 @@ impl History {
         );
         let is_lossy = is_unclean || common_end.min(required) < self.end;
         if is_lossy {
+            self.passed_over.extend(self.records.range(common_end..).map(|(offset, record)| (*offset, record.epoch)));
+            // No deletion covers the offsets that are assigned again.
+            self.start_max = self.start_max.min(common_end.max(log.log_start()));
             self.records.retain(|offset, _| (log.log_start()..common_end).contains(offset));
             // Compaction may have removed values in favour of records that are now lost.
             self.latest.clear();

@@ -29,7 +29,8 @@ impl Replication<'_> {
                 partition_epoch: state.partition_epoch,
                 replicas: state.replicas.clone(),
                 isr: state.isr.clone(),
-                has_eligible: state.blocks_commits(),
+                eligible: state.eligible_or_last_known(),
+                election: state.recovery.election,
             };
             match process.replicas.get(&partition) {
                 Some(hosted) if !hosted.replica.is_assigned(&assignment) => {

@@ -7,7 +7,7 @@ use stream_replica::{EpochEnd, FetchPosition};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset};
 use stream_wire::fetch::FetchPartition;
 
-use super::{Plan, Wanted};
+use super::{Pass, Plan, Wanted, failed_data};
 use crate::broker::Broker;
 use crate::fetch_sessions::SessionContext;
 use crate::partitions::Partition;
@@ -31,6 +31,24 @@ impl Follower {
 }
 
 impl Plan {
+    /// Takes the records out of the response to an offline replica. Called after the read, so that any bound which this leader reports
+    /// for the replica covers all that was sent.
+    pub(super) fn withhold_from_offline(&self, broker: &Broker, pass: &mut Pass) {
+        let Some(follower) = self.follower.filter(|_| pass.bytes > 0) else { return };
+        let image = broker.image();
+        for (wanted, data) in self.wanted.iter().zip(&mut pass.results) {
+            let Ok(partition) = &wanted.partition else { continue };
+            if data.records.as_ref().is_none_or(|records| records.is_empty()) {
+                continue;
+            }
+            let state =
+                image.topics().by_id(partition.topic_id).and_then(|topic| topic.partition(partition.id.partition));
+            if state.is_some_and(|state| !image.may_replicate_to(state, follower)) {
+                *data = failed_data(wanted, ErrorCode::ReplicaNotAvailable, Some(partition));
+            }
+        }
+    }
+
     /// Whether a follower needs a response even without records.
     pub(super) fn has_news_for_follower(&self) -> bool {
         self.follower.is_some() && (self.wanted.iter().any(Wanted::has_old_log_start) || self.has_committed_more())

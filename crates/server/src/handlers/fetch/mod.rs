@@ -425,7 +425,8 @@ impl Plan {
         Err(self.responder.respond(&response))
     }
 
-    fn answer(&self, broker: &Broker, pass: Pass) -> Answer {
+    fn answer(&self, broker: &Broker, mut pass: Pass) -> Answer {
+        self.withhold_from_offline(broker, &mut pass);
         let throttle_time_ms = match self.charge(broker, pass.bytes) {
             Ok(throttle_time_ms) => throttle_time_ms,
             Err(empty) => return empty,
