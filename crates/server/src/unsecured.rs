@@ -2,8 +2,9 @@
 //! is said at every start.
 
 use stream_metadata::MetadataImage;
+use stream_metadata::controller::are_users_staged;
 
-use crate::config::{ClientAuth, Listener, ServerConfig};
+use crate::config::{Listener, ServerConfig};
 
 /// The key that accepts it.
 const ALLOW: &str = "hanzo.allow.unsecured";
@@ -21,10 +22,7 @@ pub(crate) fn refusal(config: &ServerConfig, image: &MetadataImage) -> Option<St
             security.acls.len(),
         ));
     }
-    if !security.scram.is_empty()
-        && config.roles.broker
-        && !config.listeners.iter().any(|listener| authenticates(config, &listener.name))
-    {
+    if ignores_users(config, image) && !are_users_staged(image) {
         return Some(format!(
             "the cluster has SCRAM users, and no listener asks who a client is; map one to SASL_SSL or SASL_PLAINTEXT in \
              listener.security.protocol.map, or set {ALLOW}=true to start it open",
@@ -46,7 +44,7 @@ pub(crate) fn warnings(config: &ServerConfig) -> Vec<String> {
             names(passwords)
         ));
     }
-    let is_open = |listener: &&Listener| !listener.endpoint.is_loopback() && !authenticates(config, &listener.name);
+    let is_open = |listener: &&Listener| !listener.endpoint.is_loopback() && !config.authenticates(listener);
     let controllers: Vec<_> = config.controller_listeners.iter().filter(is_open).collect();
     if !controllers.is_empty() {
         lines.push(format!(
@@ -58,11 +56,19 @@ pub(crate) fn warnings(config: &ServerConfig) -> Vec<String> {
     lines
 }
 
-/// Whether clients of this listener say who they are.
-fn authenticates(config: &ServerConfig, name: &str) -> bool {
-    let certificates = config
-        .tls
-        .iter()
-        .any(|tls| tls.listener == name && tls.names_clients && tls.client_auth == ClientAuth::Required);
-    certificates || config.sasl.listeners.contains_key(name)
+/// Whether the metadata has any bearing on [`refusal`] and [`staged_users_warning`].
+pub(crate) fn depends_on_metadata(config: &ServerConfig) -> bool {
+    !config.allow_unsecured && (config.authorizer.is_none() || !config.authenticates_clients())
+}
+
+/// The warning for users that were created ahead of a move to SASL.
+pub(crate) fn staged_users_warning(config: &ServerConfig, image: &MetadataImage) -> Option<&'static str> {
+    (!config.allow_unsecured && ignores_users(config, image) && are_users_staged(image)).then_some(
+        "the cluster has SCRAM users, but no listener has SASL enabled yet, so clients connect without a login; add a SASL_SSL or \
+         SASL_PLAINTEXT listener (docs/security.md, \"Move a running cluster to SASL\")",
+    )
+}
+
+fn ignores_users(config: &ServerConfig, image: &MetadataImage) -> bool {
+    !image.security().scram.is_empty() && config.roles.broker && !config.authenticates_clients()
 }

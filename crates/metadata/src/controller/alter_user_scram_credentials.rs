@@ -12,7 +12,7 @@ use stream_codec::Str;
 use stream_codec::stored::metadata::{RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 use stream_types::ErrorCode;
 
-use super::{ApiError, Controller, Decision};
+use super::{ApiError, Controller, Decision, staged_users};
 use crate::record::MetadataRecord;
 
 /// Fewest and most iterations of PBKDF2, as in Kafka.
@@ -27,6 +27,9 @@ pub struct AlterUserScramCredentials {
     pub deletions: Vec<(String, i8)>,
     /// Those that are to be there.
     pub upsertions: Vec<ScramUpsertion>,
+    /// The client listeners of the node that received the request, if none of them authenticates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anonymous_listeners: Option<Vec<String>>,
 }
 
 /// A credential that is to be there. Its keys are not shown.
@@ -101,6 +104,9 @@ impl Controller {
             (user.to_owned(), outcome)
         });
         let users = users.collect();
+        if !records.is_empty() {
+            records.extend(staged_users::on_credentials_changed(&self.image, command.anonymous_listeners.as_deref()));
+        }
         Decision { records, reply: AlterUserScramCredentialsReply { users } }
     }
 
@@ -172,7 +178,7 @@ mod tests {
     fn alter(image: &mut MetadataImage, deletions: &[(&str, i8)], upsertions: Vec<ScramUpsertion>) -> Vec<String> {
         let config = Arc::new(StaticConfig::new(NodeId(1), BTreeMap::new()));
         let deletions = deletions.iter().map(|(user, mechanism)| ((*user).to_owned(), *mechanism)).collect();
-        let command = AlterUserScramCredentials { deletions, upsertions };
+        let command = AlterUserScramCredentials { deletions, upsertions, anonymous_listeners: None };
         let decision = Controller::new(Arc::new(image.clone()), config).alter_user_scram_credentials(&command);
         image.replay_all(&decision.records).unwrap();
         let text = |(user, outcome): &(String, Result<(), ApiError>)| match outcome {

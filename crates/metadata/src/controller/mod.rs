@@ -33,6 +33,7 @@ mod register_controllers;
 mod report_logs;
 mod restarted_replicas;
 mod sent;
+mod staged_users;
 mod step_aside;
 mod topic_name;
 mod unregister_controller;
@@ -71,6 +72,7 @@ pub use grow_internal_topics::{GrowInternalTopics, InternalTopicGrowth, SCHEMAS_
 pub use offline_log_dirs::OfflineLogDirs;
 pub use register_broker::{BrokerReply, FenceBroker, RegisterBroker, ShutDownBroker, UnfenceBroker, UnregisterBroker};
 pub use report_logs::{LogReport, ReportLogs};
+pub use staged_users::are_users_staged;
 pub use step_aside::StepAside;
 pub use topic_name::check_topic_name;
 pub use unregister_controller::UnregisterController;

@@ -36,6 +36,9 @@ pub struct RegisterBroker {
     /// What it found on its disks. Release 2ddb31d neither sends nor reads this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disks: Option<DiskClaim>,
+    /// Whether one of its client listeners requires SASL or a certificate.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub authenticates_clients: bool,
 }
 
 /// A broker stopped answering, or has to catch up.
@@ -114,6 +117,7 @@ impl Controller {
             return Decision::nothing(Ok(epoch));
         }
         let mut records = vec![MetadataRecord::from(register_broker(&registration))];
+        records.extend(super::staged_users::on_registration(&self.image, command));
         match same_start {
             None => records.extend(self.restart_replicas(command)),
             Some(before) if before.is_active() || registration.fenced => {}

@@ -28,6 +28,7 @@ fn placed(seed: u64, racks: &[Option<&str>], partitions: i32, replicas: i16) -> 
             fenced: false,
             is_whole: true,
             disks: None,
+            authenticates_clients: false,
         }));
     }
     let topics = vec![NewTopic::new("placed", partitions, replicas)];

@@ -121,6 +121,7 @@ fn register(random: &mut Seeded, broker_id: NodeId) -> RegisterBroker {
         fenced: random.below(4) == 0,
         is_whole: random.below(2) == 0,
         disks: None,
+        authenticates_clients: false,
     }
 }
 

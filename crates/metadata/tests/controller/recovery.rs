@@ -74,6 +74,7 @@ impl Brokers {
             fenced: true,
             is_whole: shutdown != Lossy,
             disks: Some(DiskClaim { directories: vec![directory], ..DiskClaim::default() }),
+            authenticates_clients: false,
         }));
         self.run(&Command::UnfenceBroker(UnfenceBroker { broker_id: NodeId(id), broker_epoch: self.epoch(id) }));
     }

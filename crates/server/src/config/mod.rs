@@ -332,6 +332,18 @@ impl ServerConfig {
         waits.then(|| self.source_of("zookeeper.connect"))
     }
 
+    /// Whether this listener requires SASL or a client certificate.
+    pub(crate) fn authenticates(&self, listener: &Listener) -> bool {
+        let requires_certificate =
+            |tls: &TlsSettings| tls.listener == listener.name && tls.client_auth == ClientAuth::Required;
+        listener.protocol.speaks_sasl() || self.tls.iter().any(requires_certificate)
+    }
+
+    /// Whether any client listener does.
+    pub(crate) fn authenticates_clients(&self) -> bool {
+        self.listeners.iter().any(|listener| self.authenticates(listener))
+    }
+
     /// Whether this node is the only voter of its cluster.
     pub fn is_sole_voter(&self) -> bool {
         self.quorum_voters.len() == 1 && self.quorum_voters[0].node_id == self.node_id

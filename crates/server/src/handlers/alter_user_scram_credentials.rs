@@ -39,6 +39,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let command = AlterUserScramCredentials {
         deletions: body.deletions.iter().map(|deletion| (deletion.name.to_string(), deletion.mechanism)).collect(),
         upsertions: body.upsertions.into_iter().map(upsertion).collect(),
+        anonymous_listeners: (!broker.config.authenticates_clients())
+            .then(|| broker.config.listeners.iter().map(|listener| listener.name.clone()).collect()),
     };
     let (broker, session, responder) = (Arc::clone(broker), request.session.clone(), request.responder);
     Pending::later(async move {

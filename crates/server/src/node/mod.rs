@@ -1,6 +1,7 @@
 //! One node: how it starts and stops, and what it does with committed metadata. It alone knows everybody.
 
 mod audit_topic;
+mod check;
 mod dir_failures;
 mod expired_tokens;
 mod full_dirs;
@@ -19,4 +20,5 @@ mod report_logs;
 mod start;
 mod stop;
 
-pub use start::{check_data, missing_log_dirs, run};
+pub use check::check_data;
+pub use start::{missing_log_dirs, run};

@@ -54,6 +54,7 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
         fenced: !broker.controller.started_alone(),
         is_whole: claim.is_whole,
         disks: Some(claim),
+        authenticates_clients: config.authenticates_clients(),
     };
     match submit_registration(broker, &command).await {
         Ok(Reply::RegisterBroker(Err(refusal))) => {

@@ -81,14 +81,6 @@ fn cannot(what: &'static str) -> impl Fn(std::io::Error) -> StartError {
     move |error| storage(format!("cannot {what}: {error}"))
 }
 
-/// Says in one line why a start would be refused for what is in the data directories, as far as that can be known without a lock.
-///
-/// # Errors
-/// That line.
-pub fn check_data(config: &ServerConfig) -> Result<(), String> {
-    data_dir::look_for_metadata(config).map_err(|error| error.to_string())
-}
-
 /// Log directories that are missing, which does not keep the broker from starting: one line each.
 pub fn missing_log_dirs(config: &ServerConfig) -> Vec<String> {
     let missing = data_dir::missing(config).into_iter();
@@ -382,6 +374,9 @@ fn announce(broker: &Broker, data_dir: &DataDir) {
         );
     }
     unsecured::warnings(config).iter().for_each(|line| tracing::warn!("{line}"));
+    if let Some(warning) = unsecured::staged_users_warning(config, &broker.image()) {
+        tracing::warn!("{warning}");
+    }
     let list = |listeners: &[crate::config::Listener]| {
         listeners.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
     };

@@ -66,5 +66,6 @@ fn registration() -> Command {
         fenced: false,
         is_whole: true,
         disks: None,
+        authenticates_clients: false,
     })
 }

@@ -210,6 +210,7 @@ pub(super) fn registration(machine: &Machine) -> RegisterBroker {
         fenced: true,
         is_whole: false,
         disks: None,
+        authenticates_clients: false,
     }
 }
 

@@ -6,7 +6,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     boolean("hanzo.allow.unsecured", "false")
         .honoured()
         .doc("Whether a cluster with ACLs or SCRAM users may start without an authorizer or logins.")
-        .note("Without it such a start is refused (docs/moving-from-kafka.md)."),
+        .note("Without it such a start is refused, except for users created ahead of a move to SASL (docs/security.md)."),
     unset("hanzo.audit.topic", ConfigType::String)
         .honoured()
         .doc("The topic of the audit trail: failed authentications, denials, administrative changes; beside the log.")

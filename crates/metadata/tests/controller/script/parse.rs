@@ -186,6 +186,7 @@ fn register(words: &[&str]) -> RegisterBroker {
         fenced: options.contains_key("fenced"),
         is_whole: !options.contains_key("lost"),
         disks: None,
+        authenticates_clients: false,
     }
 }
 

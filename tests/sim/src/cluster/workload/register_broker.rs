@@ -48,5 +48,6 @@ fn register(random: &mut Random, image: &MetadataImage) -> RegisterBroker {
         fenced: random.chance(150),
         is_whole: random.chance(500),
         disks: None,
+        authenticates_clients: false,
     }
 }
