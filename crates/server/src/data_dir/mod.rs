@@ -180,19 +180,21 @@ pub(crate) fn missing(config: &ServerConfig) -> Vec<PathBuf> {
     known.into_iter().filter(|known| !here.contains(&known.id)).map(|known| known.path).collect()
 }
 
+/// Whether the directories belong to no cluster yet; needs no lock.
+pub(crate) fn is_new(config: &ServerConfig) -> bool {
+    matches!(metadata_log::find(&FileDisk, &config.log_dirs), Ok(None))
+}
+
 fn refuse_zookeeper_cluster(config: &ServerConfig) -> Result<(), DataDirError> {
     match config.waits_for_zookeeper() {
-        Some(given) if matches!(metadata_log::find(&FileDisk, &config.log_dirs), Ok(None)) => {
-            Err(DataDirError::ZooKeeperCluster { given })
-        }
+        Some(given) if is_new(config) => Err(DataDirError::ZooKeeperCluster { given }),
         _ => Ok(()),
     }
 }
 
 /// Each node would make an id of its own, and then not know the others.
 fn refuse_unnamed_cluster(config: &ServerConfig) -> Result<(), DataDirError> {
-    let is_new = || matches!(metadata_log::find(&FileDisk, &config.log_dirs), Ok(None));
-    if config.is_sole_voter() || config.cluster_id.is_some() || !is_new() {
+    if config.is_sole_voter() || config.cluster_id.is_some() || !is_new(config) {
         return Ok(());
     }
     Err(DataDirError::UnnamedCluster { example: Uuid::from_random(clock::random_16()) })

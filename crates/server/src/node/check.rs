@@ -18,6 +18,7 @@ use crate::{clock, unsecured};
 /// Why a start would be refused, in one line.
 pub fn check_data(config: &ServerConfig) -> Result<(), String> {
     data_dir::look_for_metadata(config).map_err(|error| error.to_string())?;
+    super::founding::check_name(config)?;
     let dir = config.log_dirs.iter().map(|dir| dir.join(METADATA_DIR)).find(|dir| dir.is_dir());
     let Some(dir) = dir.filter(|_| unsecured::depends_on_metadata(config)) else { return Ok(()) };
     // A running broker may replace a snapshot during the first read.

@@ -4,6 +4,7 @@ mod audit_topic;
 mod check;
 mod dir_failures;
 mod expired_tokens;
+mod founding;
 mod full_dirs;
 mod hung_disk;
 mod in_sync;

@@ -25,7 +25,7 @@ use tokio::task::JoinHandle;
 use super::patience::Patience;
 use super::publish::Publisher;
 use super::stop::{self, StopSignals};
-use super::{audit_topic, expired_tokens, others, register};
+use super::{audit_topic, expired_tokens, founding, others, register};
 use crate::adopt::{AdoptError, adopt_at_start};
 use crate::audit::AuditTrail;
 use crate::bearer_keys::BearerKeys;
@@ -298,6 +298,8 @@ async fn bind_all(
     patience: &Patience,
 ) -> Result<(Vec<BoundListener>, Vec<Arc<ListenerTls>>), StartError> {
     let certificates = open_certificates(config)?;
+    // Reported after binding: a port that is in use is the more exact error.
+    let may_found = founding::check(config).await;
     let clients = config.listeners.iter().map(|listener| (listener, false));
     let controllers = config.controller_listeners.iter().map(|listener| (listener, true));
     let mut bound = Vec::new();
@@ -318,6 +320,7 @@ async fn bind_all(
         };
         bound.push(patience.keep_trying(ListenError::may_pass, bind).await.map_err(surroundings)?);
     }
+    may_found.map_err(surroundings)?;
     for listener in &bound {
         config.learn_port(listener.name(), listener.port().map_err(surroundings)?);
     }
