@@ -8,13 +8,16 @@ use std::time::Duration;
 use stream_client::{Security, SecurityError, TLS_KEYS};
 use stream_metadata::SecurityProtocol;
 
+use super::declared::DeclaredUser;
 use super::error::ConfigError;
 use super::listener::Listener;
+use super::node_login::NodeLogin;
 use super::reader::{Reader, invalid};
 use super::settings::Settings;
 
 /// How long another node's machine may leave unconfirmed what it was sent, before there is a new connection.
 const UNCONFIRMED_MAX: Duration = Duration::from_secs(3);
+const NAME_CHECK: &str = "ssl.endpoint.identification.algorithm";
 
 /// Keys of brokers that replicate each other's partitions.
 #[derive(Clone, Debug)]
@@ -98,6 +101,7 @@ impl PartialEq for ClusterSettings {
 /// Reads the keys. `may_be_alone`: this is the only voter, so missing credentials are an error only once it connects to another node.
 pub(super) fn resolve(
     settings: &Settings,
+    users: &[DeclaredUser],
     may_be_alone: bool,
     broker_listener: Option<&Listener>,
     controller_listener: Option<&Listener>,
@@ -109,9 +113,9 @@ pub(super) fn resolve(
     let rebalances = reader.bool("auto.leader.rebalance.enable")?;
     let interval = u64::try_from(reader.long("leader.imbalance.check.interval.seconds")?).unwrap_or(0);
     let mut outgoing_tls = Vec::new();
-    let mut security = |listener: Option<&Listener>, mechanism: &str| {
+    let mut security = |listener: Option<&Listener>, login: NodeLogin<'_>| {
         let Some(listener) = listener else { return Ok(Security::default()) };
-        match login_at(settings, listener, mechanism, &mut outgoing_tls) {
+        match login_at(settings, listener, login, &mut outgoing_tls) {
             Ok(security) => Ok(security.with_unconfirmed_max(UNCONFIRMED_MAX)),
             Err(error) if may_be_alone => Ok(Security::unusable(error.to_string())),
             Err(error) => Err(error),
@@ -126,8 +130,8 @@ pub(super) fn resolve(
         reads_closest: reads_closest(reader)?,
         partition_bytes_max: reader.int("replica.fetch.max.bytes")?,
         response_bytes_max: reader.int("replica.fetch.response.max.bytes")?,
-        broker_security: security(broker_listener, "sasl.mechanism.inter.broker.protocol")?,
-        controller_security: security(controller_listener, "sasl.mechanism.controller.protocol")?,
+        broker_security: security(broker_listener, NodeLogin::at_brokers(users))?,
+        controller_security: security(controller_listener, NodeLogin::at_controllers(users))?,
         outgoing_tls,
     })
 }
@@ -145,12 +149,11 @@ fn reads_closest(reader: Reader<'_>) -> Result<bool, ConfigError> {
     }
 }
 
-/// How a node connects to a listener that is like its own of the same name: with the same key store, and as the user whom the listener's
-/// login configuration names.
+/// How a node connects to a listener that is like its own of the same name: with the same key store, and with `login`.
 fn login_at(
     settings: &Settings,
     listener: &Listener,
-    mechanism_key: &str,
+    login: NodeLogin<'_>,
     outgoing_tls: &mut Vec<OutgoingTls>,
 ) -> Result<Security, ConfigError> {
     let prefix = format!("listener.name.{}.", listener.name.to_ascii_lowercase());
@@ -161,13 +164,16 @@ fn login_at(
     let is_tls = matches!(listener.protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl);
     if is_tls {
         TLS_KEYS.iter().filter_map(|key| Some((key, find(key)?))).for_each(|(key, text)| put(key, text));
+        // Only for this key does an empty value differ from none: it turns host name verification off.
+        if let Some(setting) = settings.get(&format!("{prefix}{NAME_CHECK}")).or_else(|| settings.get(NAME_CHECK)) {
+            put(NAME_CHECK, &setting.text);
+        }
     }
     if listener.protocol.speaks_sasl() {
-        let mechanism = settings.text(mechanism_key).filter(|name| *name != "GSSAPI").unwrap_or("PLAIN");
+        let (mechanism, jaas) = login.resolve(settings, &prefix);
         put("sasl.mechanism", mechanism);
-        let of_mechanism = format!("{}.sasl.jaas.config", mechanism.to_ascii_lowercase());
-        if let Some(text) = settings.text(&format!("{prefix}{of_mechanism}")).or_else(|| find("sasl.jaas.config")) {
-            put("sasl.jaas.config", text);
+        if let Some(text) = jaas {
+            put("sasl.jaas.config", &text);
         }
     }
     let security = Security::from_properties(&properties).map_err(|error| {

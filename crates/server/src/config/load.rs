@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, fmt, fs, io};
 
-use stream_metadata::SecurityProtocol;
 use stream_metadata::controller::check_topic_name;
 use stream_metadata::image::is_internal_topic;
 use stream_security::quota::QuotaWindow;
@@ -247,8 +246,7 @@ fn layer(
 fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Result<ServerConfig, ConfigError> {
     let reader = Reader { settings: &settings };
     let network = network::resolve(&settings, machine)?;
-    let protocols = network.listeners.iter().chain(&network.controller_listeners).map(|listener| listener.protocol);
-    declared.check_listeners(protocols.into_iter().any(SecurityProtocol::speaks_sasl))?;
+    declared.check_listeners(network.uses_sasl())?;
     let sasl = sasl_settings(&settings, &network)?;
     declared.check_logins(&sasl)?;
     if declared.users.is_empty() {
@@ -259,7 +257,8 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
     let mut tls = ssl::resolve(&settings, &all_listeners)?;
     let may_be_alone = network.quorum_voters.len() <= 1 && network.roles.controller;
     let for_brokers = network.listeners.iter().find(|listener| listener.name == network.inter_broker_listener_name);
-    let cluster = cluster::resolve(&settings, may_be_alone, for_brokers, network.controllers.as_ref())?;
+    let cluster =
+        cluster::resolve(&settings, &declared.users, may_be_alone, for_brokers, network.controllers.as_ref())?;
     let (http_listener, http_tls) = http::resolve(&settings, &network.listeners, &tls)?.unzip();
     let (registry_listener, registry_tls) = registry::resolve(reader, &network.listeners)?.unzip();
     tls.extend([http_tls, registry_tls].into_iter().flatten().flatten());

@@ -24,6 +24,7 @@ mod load;
 mod login_file;
 mod machine;
 mod network;
+mod node_login;
 mod placeholders;
 mod reader;
 mod registry;

@@ -31,6 +31,14 @@ pub(crate) struct Network {
     pub(crate) quorum_voters: Vec<Voter>,
 }
 
+impl Network {
+    /// Whether this node accepts SASL logins, or needs one at the controllers.
+    pub(super) fn uses_sasl(&self) -> bool {
+        let mut all = self.listeners.iter().chain(&self.controller_listeners).chain(&self.controllers);
+        all.any(|listener| listener.protocol.speaks_sasl())
+    }
+}
+
 /// Writes into `settings` what follows from other values, so that `--check` and DescribeConfigs show it.
 pub(crate) fn infer(settings: &mut Settings) -> Result<(), ConfigError> {
     settings.infer("process.roles", "broker,controller", "its being left out");
