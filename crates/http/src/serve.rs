@@ -56,6 +56,7 @@ pub async fn serve(
         Site::Broker(backend, door) => (router(Arc::clone(&backend)), Some((door, backend))),
         Site::Registry(registry) => (registry::router(registry), None),
     };
+    let hosts: Arc<[String]> = pages.iter().flat_map(|(door, _)| door.hosts()).cloned().collect();
     let (stop, stopped) = watch::channel(());
     let places = Arc::new(Places::default());
     let mut servers = JoinSet::new();
@@ -68,7 +69,8 @@ pub async fn serve(
             Some((door, backend)) => router.clone().merge(console::router(door, backend, address)),
             None => router.clone(),
         };
-        let router = if is_loopback { router.layer(middleware::from_fn(only_loopback)) } else { router };
+        let check_host = middleware::from_fn_with_state(Arc::clone(&hosts), only_loopback);
+        let router = if is_loopback { router.layer(check_host) } else { router };
         let router = router.layer(middleware::map_response(harden));
         let service = router.into_make_service_with_connect_info::<Peer>();
         let server = axum::serve(listener, service).with_graceful_shutdown(async move {

@@ -8,6 +8,7 @@ use zeroize::Zeroizing;
 
 use super::{ClientAddress, Console};
 use crate::Caller;
+use crate::host::Route;
 
 /// What takes its time.
 pub type Later<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -30,8 +31,8 @@ pub struct Visitor {
     pub caller: Caller,
     /// The session that it names.
     pub session: Option<Zeroizing<String>>,
-    /// Whether somebody who shows nothing may come in: nobody on another machine can ask here.
-    pub may_be_anybody: bool,
+    /// How it arrived, which decides whether it may be anonymous.
+    pub route: Route,
 }
 
 /// Somebody who came in.
@@ -63,6 +64,11 @@ pub enum Refusal {
 pub trait Door: Send + Sync + 'static {
     /// What it is for.
     fn mode(&self) -> Mode;
+
+    /// The host names that it is served under, beside those of loopback.
+    fn hosts(&self) -> &[String] {
+        &[]
+    }
 
     /// How clients reach the broker.
     fn address(&self) -> ClientAddress;

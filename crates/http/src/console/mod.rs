@@ -58,6 +58,7 @@ use address::Address;
 use fields::Fields;
 use frame::{Page, frame, note};
 
+pub use crate::host::Route;
 pub use access::{Access, Acl, Question, Quota, Rights, User, Verdict};
 pub use change::{Change, Effect, Moved, Place, Refused};
 pub use clients::{ApiUse, Client, Clients, RefusalKind, TurnedAway};
@@ -223,7 +224,8 @@ impl Site {
         let Peer { address, encrypted, certificate, .. } = peer.clone();
         let caller = Caller { peer: address, encrypted, certificate, credentials: credentials(headers) };
         let session = login::session_of(headers, self.port);
-        self.door.enter(Visitor { caller, session, may_be_anybody: self.is_loopback }).await
+        let route = Route::of(headers, address.ip(), self.is_loopback, self.door.hosts());
+        self.door.enter(Visitor { caller, session, route }).await
     }
 
     async fn look(&self, peer: &Peer, head: &Parts) -> Response {
@@ -248,7 +250,7 @@ impl Site {
     async fn login_page(&self, peer: &Peer, address: &Address) -> Response {
         let Peer { address: from, encrypted, .. } = peer.clone();
         let caller = Caller { peer: from, encrypted, certificate: None, credentials: None };
-        match self.door.enter(Visitor { caller, session: None, may_be_anybody: false }).await {
+        match self.door.enter(Visitor { caller, session: None, route: Route::Remote }).await {
             Err(Refusal::Login { bearer }) => login::empty(bearer),
             Err(Refusal::Closed(why)) => closed::answer(address, &why),
             Ok(_) => Redirect::to("/").into_response(),
@@ -326,7 +328,7 @@ impl Site {
         let Some(login::Typed { path, fields, session }) = typed else { return answer };
         let Peer { address, encrypted, .. } = peer.clone();
         let caller = Caller { peer: address, encrypted, certificate: None, credentials: None };
-        let visitor = Visitor { caller, session: Some(session), may_be_anybody: false };
+        let visitor = Visitor { caller, session: Some(session), route: Route::Remote };
         let Ok(visit) = self.door.enter(visitor).await else { return answer };
         let cookie = answer.headers().get(header::SET_COOKIE).cloned();
         let address = Address::parse(&path, "");

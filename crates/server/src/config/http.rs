@@ -1,9 +1,11 @@
 //! `hanzo.http.*`: where metrics and health are served, how, and who has to say who they are.
 
+use std::net::IpAddr;
+
 use stream_metadata::SecurityProtocol;
 
 use super::error::ConfigError;
-use super::listener::{Endpoint, Listener, parse_endpoint};
+use super::listener::{Endpoint, Listener, list, parse_endpoint};
 use super::reader::Reader;
 use super::settings::Settings;
 use super::ssl::{self, ClientAuth, TlsSettings};
@@ -16,6 +18,7 @@ const METRICS_USERS: &str = "hanzo.http.metrics.users";
 const HEALTH: &str = "hanzo.http.health.auth";
 
 const CONSOLE: &str = "hanzo.console";
+const CONSOLE_HOSTS: &str = "hanzo.console.hosts";
 
 /// `hanzo.console`
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,6 +55,8 @@ pub struct HttpListener {
     pub metrics_users: Vec<String>,
     /// Whether `/healthz` and `/readyz` ask who comes.
     pub health_closed: bool,
+    /// `hanzo.console.hosts`, without brackets and final dots.
+    pub console_hosts: Vec<String>,
 }
 
 impl HttpListener {
@@ -92,8 +97,33 @@ pub(super) fn resolve(
     let (metrics_closed, health_closed) = (closed(METRICS)?, closed(HEALTH)?);
     let users = reader.text_or_default(METRICS_USERS).split(',').map(str::trim).filter(|user| !user.is_empty());
     let metrics_users = users.map(str::to_owned).collect();
-    let listener = HttpListener { endpoint, explicit, tls: speaks_tls, metrics_closed, metrics_users, health_closed };
+    let console_hosts = console_hosts(reader)?;
+    let listener = HttpListener {
+        endpoint,
+        explicit,
+        tls: speaks_tls,
+        metrics_closed,
+        metrics_users,
+        health_closed,
+        console_hosts,
+    };
     Ok(Some((listener, own_tls)))
+}
+
+fn console_hosts(reader: Reader<'_>) -> Result<Vec<String>, ConfigError> {
+    let mut hosts = Vec::new();
+    for entry in list(reader.text_or_default(CONSOLE_HOSTS)) {
+        let host = entry.trim_matches(['[', ']']).trim_end_matches('.');
+        let is_name =
+            !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
+        if !is_name && host.parse::<IpAddr>().is_err() {
+            let problem =
+                format!("'{}' is not a host name; write it without scheme, port or wildcard", entry.escape_debug());
+            return Err(reader.invalid(CONSOLE_HOSTS, problem));
+        }
+        hosts.push(host.to_owned());
+    }
+    Ok(hosts)
 }
 
 /// Where one of our own listeners is.

@@ -39,6 +39,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.catalog.file",
     "hanzo.cluster.id",
     "hanzo.console",
+    "hanzo.console.hosts",
     "hanzo.disk.reserve.bytes",
     "hanzo.disk.timeout.ms",
     "hanzo.drained.brokers",

@@ -1,12 +1,12 @@
-//! Who comes into the console: anybody on this machine where clients need no login, else the users of the broker, with what they may do as
-//! its clients.
+//! Who comes into the console: where clients need no login, anonymous visitors on this machine or under `hanzo.console.hosts`; else the
+//! users of the broker, with what they may do as its clients.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stream_http::Caller;
-use stream_http::console::{ClientAddress, Console, Door, Later, Mode, Refusal, Visit, Visitor};
+use stream_http::console::{ClientAddress, Console, Door, Later, Mode, Refusal, Route, Visit, Visitor};
 use stream_metadata::SecurityProtocol;
 use stream_security::Secret;
 use stream_types::WallMillis;
@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use super::Pages;
 use crate::broker::Broker;
 use crate::clock;
-use crate::config::{ClientAuth, ConsoleMode, HTTP_LISTENER, Listener, ServerConfig};
+use crate::config::{ConsoleMode, HTTP_LISTENER, ServerConfig};
 use crate::http_access::{self, HttpAccess};
 use crate::net::{ListenerTls, Session};
 
@@ -48,14 +48,16 @@ struct Login {
     secrets: Vec<Option<Secret>>,
 }
 
-/// Whether somebody on this machine needs no login: it is so for clients, and for metrics.
-fn takes_anybody(config: &ServerConfig) -> bool {
-    let is_open = |listener: &Listener| {
-        let mut certificates = config.tls.iter().filter(|tls| tls.listener == listener.name);
-        !listener.protocol.speaks_sasl() && !certificates.any(|tls| tls.client_auth == ClientAuth::Required)
-    };
+/// Whether a visitor needs no login: neither Kafka clients that come this way nor metrics do.
+fn admits_anonymous(config: &ServerConfig, route: Route) -> bool {
     let is_closed = config.http_listener.as_ref().is_some_and(|http| http.metrics_closed);
-    !is_closed && config.listeners.iter().any(is_open)
+    let is_open = !is_closed && config.listeners.iter().any(|listener| !config.authenticates(listener));
+    match route {
+        Route::Local => is_open,
+        // The visitor behind a proxy may be able to reach only the listener that authenticates.
+        Route::ListedHost => is_open && !config.authenticates_clients(),
+        Route::Remote => false,
+    }
 }
 
 /// 256 random bits.
@@ -108,14 +110,16 @@ impl Entrance {
     fn closed_elsewhere(&self) -> Refusal {
         let why = if self.access.has_users() {
             "Passwords are not taken here from other machines without TLS: hanzo.http.listener=https://HOST:PORT."
+        } else if self.broker.config.authenticates_clients() {
+            "The broker has no users with passwords: connect with a client certificate, over hanzo.http.listener=https://HOST:PORT."
         } else {
-            "This listener can be reached from other machines, and the broker has no users who could log in: the console is shown on localhost alone."
+            "The broker has no users who could log in. Open the console as localhost on its machine or through a port-forward, or list this host name in hanzo.console.hosts."
         };
         Refusal::Closed(why.to_owned())
     }
 
     async fn let_in(&self, visitor: Visitor) -> Result<Visit, Refusal> {
-        let Visitor { caller, session, may_be_anybody } = visitor;
+        let Visitor { caller, session, route } = visitor;
         if self.mode() == Mode::Off {
             return Err(Refusal::Closed("It is turned off: hanzo.console is off.".to_owned()));
         }
@@ -123,7 +127,7 @@ impl Entrance {
             return Ok(visit);
         }
         let shows_something = caller.credentials.is_some() || caller.certificate.is_some();
-        if !shows_something && may_be_anybody && takes_anybody(&self.broker.config) {
+        if !shows_something && admits_anonymous(&self.broker.config, route) {
             return Ok(self.visit(self.access.anybody(caller.peer), self.form_key.clone(), false));
         }
         if !Entrance::is_safe(&caller) || (!self.access.has_users() && !shows_something) {
@@ -171,6 +175,10 @@ impl Door for Entrance {
             ConsoleMode::ReadOnly => Mode::ReadOnly,
             ConsoleMode::Off => Mode::Off,
         }
+    }
+
+    fn hosts(&self) -> &[String] {
+        self.broker.config.http_listener.as_ref().map(|http| http.console_hosts.as_slice()).unwrap_or_default()
     }
 
     fn address(&self) -> ClientAddress {

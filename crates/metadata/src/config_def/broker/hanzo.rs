@@ -32,6 +32,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("Whether the web console shows the broker, and whether people can change something there.")
         .note("What each of them may see and change is what they may as a client (docs/console.md)."),
+    list("hanzo.console.hosts", "")
+        .honoured()
+        .doc("Host names under which the console is served through a proxy or a published container port.")
+        .note("Visitors are anonymous only if no client listener requires a login, and ACLs apply (docs/console.md)."),
     long("hanzo.disk.reserve.bytes", "67108864")
         .from(0)
         .honoured()
