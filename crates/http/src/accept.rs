@@ -1,7 +1,7 @@
 //! Connections as the HTTP server gets them: each with its place, and with its handshake behind it where TLS is spoken.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -102,6 +102,8 @@ impl axum::serve::Listener for Acceptor {
 #[derive(Clone, Debug)]
 pub(crate) struct Peer {
     pub(crate) address: SocketAddr,
+    /// The address of this machine that the client connected to.
+    pub(crate) local_ip: Option<IpAddr>,
     pub(crate) encrypted: bool,
     pub(crate) certificate: Option<CertificateDer<'static>>,
     /// The connection's place.
@@ -119,6 +121,11 @@ impl Connected<IncomingStream<'_, Acceptor>> for Peer {
         // An IPv4 client of a socket for both is itself.
         let address = SocketAddr::new(address.ip().to_canonical(), address.port());
         let ticket = stream.io().ticket().clone();
-        Peer { address, encrypted: matches!(layer, Layer::Tls(_)), certificate, ticket }
+        let socket = match layer {
+            Layer::Tls(session) => session.get_ref().0,
+            Layer::Plain(socket) => socket,
+        };
+        let local_ip = socket.local_addr().ok().map(|local| local.ip().to_canonical());
+        Peer { address, local_ip, encrypted: matches!(layer, Layer::Tls(_)), certificate, ticket }
     }
 }

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use rustls_pki_types::CertificateDer;
 use zeroize::Zeroizing;
 
+use crate::BodyCharge;
+
 /// Whether clients can be served.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Readiness {
@@ -94,6 +96,9 @@ pub trait Backend: Send + Sync + 'static {
 
     /// The text of `/metrics`, in Prometheus' format.
     fn metrics(&self) -> String;
+
+    /// An empty charge for one request body.
+    fn body_charge(&self) -> Box<dyn BodyCharge>;
 
     /// Whether anybody may ask for this.
     fn is_open(&self, resource: Resource) -> bool;

@@ -18,6 +18,8 @@ use crate::places::{Place, Ticket};
 const QUIET_MAX: Duration = Duration::from_secs(90);
 /// How often that is looked at.
 const LOOK: Duration = Duration::from_secs(1);
+/// The size of one read. The HTTP library grows a connection's buffer with its reads, outside of the memory budget.
+const READ_BYTES_MAX: usize = 15 * 1024;
 const LOST: &str = "others needed its place";
 
 /// What is between the socket and HTTP.
@@ -105,7 +107,11 @@ impl AsyncRead for Connection {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if let Poll::Ready(read) = self.stream().poll_read(context, buffer) {
+        let size = buffer.remaining().min(READ_BYTES_MAX);
+        let mut limited = ReadBuf::new(buffer.initialize_unfilled_to(size));
+        if let Poll::Ready(read) = self.stream().poll_read(context, &mut limited) {
+            let filled = limited.filled().len();
+            buffer.advance(filled);
             return Poll::Ready(read);
         }
         self.poll_over(context).map(Err)

@@ -4,6 +4,7 @@
 
 mod accept;
 mod backend;
+mod body;
 mod connection;
 pub mod console;
 mod guard;
@@ -15,6 +16,7 @@ mod registry;
 mod serve;
 
 pub use backend::{Access, Backend, Caller, Credentials, Readiness, Resource, Tls};
+pub use body::BodyCharge;
 pub use listen::{BindError, Sockets, is_not_there_yet, listen, unresolved};
-pub use registry::{RegistryRefusal, SchemaRegistry};
+pub use registry::{RegistryRefusal, RegistrySession, SchemaRegistry};
 pub use serve::{Site, serve};

@@ -12,7 +12,7 @@ use stream_http::console::{
     History, Later, LetterTopic, Letters, Messages, Mode, Overview, Past, PastOf, Question, Refusal, Refused, Right,
     Rights, Schema, Subject, Topic, TopicRow, TurnedAway, Visit, Visitor, Wanted,
 };
-use stream_http::{Access, Backend, Caller, Credentials, Readiness, Resource, Site, Sockets, serve};
+use stream_http::{Access, Backend, BodyCharge, Caller, Credentials, Readiness, Resource, Site, Sockets, serve};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
@@ -24,7 +24,19 @@ struct Fake {
     closed: bool,
 }
 
+struct Unlimited;
+
+impl BodyCharge for Unlimited {
+    fn grow_to(&mut self, _: usize) -> Later<'_, ()> {
+        Box::pin(async {})
+    }
+}
+
 impl Backend for Fake {
+    fn body_charge(&self) -> Box<dyn BodyCharge> {
+        Box::new(Unlimited)
+    }
+
     fn readiness(&self) -> Readiness {
         if self.ready.load(Ordering::SeqCst) {
             Readiness::Ready

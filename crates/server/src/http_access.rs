@@ -22,7 +22,6 @@ use tokio::task::spawn_blocking;
 
 use crate::broker::Broker;
 use crate::clients::Visit;
-use crate::config::Listener;
 use crate::net::{Closer, ListenerInfo, ListenerTls, Muter, Session};
 
 /// Passwords that are checked at the same time, for metrics and for health each: a probe waits for no scrape.
@@ -111,32 +110,19 @@ impl HttpAccess {
         }
     }
 
-    /// Who comes: a user, or anybody where clients of the broker do not log in. On the broker's own machine that is so as soon as one
-    /// listener takes clients without a login: they could use that one.
-    pub(crate) async fn session(&self, broker: &Arc<Broker>, caller: Caller) -> Result<Session, Refusal> {
-        let Caller { peer, encrypted, .. } = caller;
-        let takes_anybody = |listener: &Listener| listener.protocol == SecurityProtocol::Plaintext;
-        let shows_nothing = caller.certificate.is_none() && caller.credentials.is_none();
-        let is_local = peer.ip().is_loopback() && broker.config.listeners.iter().any(takes_anybody);
-        if (self.listener.sasl.is_none() && caller.certificate.is_none()) || (shows_nothing && is_local) {
-            return Ok(self.session_of(peer, Principal::anonymous()));
-        }
-        if !encrypted && !peer.ip().is_loopback() {
+    /// Authenticates a caller that has to be a user; the second value is when its credentials expire.
+    pub(crate) async fn user(
+        &self,
+        broker: &Arc<Broker>,
+        caller: Caller,
+    ) -> Result<(Session, Option<WallMillis>), Refusal> {
+        if !caller.encrypted && !caller.peer.ip().is_loopback() {
             let key = self.listener.name.to_ascii_lowercase();
             let line = format!(
                 "passwords and tokens are not taken here from other machines without TLS: hanzo.{key}.listener=https://HOST:PORT"
             );
             return Err(Refusal::NeedsTls(line));
         }
-        self.user(broker, caller).await.map(|(session, _)| session)
-    }
-
-    /// Who somebody is who has to be a user, and until when.
-    pub(crate) async fn user(
-        &self,
-        broker: &Arc<Broker>,
-        caller: Caller,
-    ) -> Result<(Session, Option<WallMillis>), Refusal> {
         let known = self.log_in(broker, caller, &self.metrics_checks).await;
         known.ok_or_else(|| Refusal::Unknown { bearer: self.takes_tokens() })
     }

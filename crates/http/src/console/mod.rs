@@ -37,9 +37,10 @@ mod wrong;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
-use axum::body::{Body, to_bytes};
+use axum::body::Body;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
@@ -51,6 +52,7 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use crate::accept::Peer;
+use crate::body::BodyLimits;
 use crate::guard::credentials;
 use crate::places::Ticket;
 use crate::{Backend, Caller, Readiness, Resource};
@@ -80,6 +82,8 @@ const CHANGES_MAX: usize = 4;
 /// Bytes of a form, and of the one for logins.
 const FORM_BYTES_MAX: usize = 4 * 1024 * 1024;
 const LOGIN_BYTES_MAX: usize = 64 * 1024;
+/// How long a client may take to send a form.
+const FORM_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// What a browser may do with a page: load what is beside it, and nothing else.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; form-action 'self'; \
@@ -284,8 +288,10 @@ impl Site {
         let visit = self.enter(peer, &head.headers).await;
         // Who is nobody sends no megabytes; what people had typed is kept for their login.
         let bytes_max = if visit.is_ok() { FORM_BYTES_MAX } else { LOGIN_BYTES_MAX };
-        let Ok(body) = to_bytes(body, bytes_max).await else {
-            return (StatusCode::PAYLOAD_TOO_LARGE, "this is more than a form may have\n").into_response();
+        let (limits, mut charge) = (BodyLimits { bytes_max, wait_max: FORM_WAIT_MAX }, self.backend.body_charge());
+        let body = match limits.read(body, &mut *charge).await {
+            Ok(body) => body,
+            Err(error) => return error.into_response(),
         };
         let visit = match visit {
             Ok(visit) => visit,
@@ -320,8 +326,11 @@ impl Site {
     }
 
     async fn log_in(&self, peer: &Peer, body: Body) -> Response {
-        let Ok(body) = to_bytes(body, 2 * LOGIN_BYTES_MAX).await else {
-            return StatusCode::PAYLOAD_TOO_LARGE.into_response();
+        let (limits, mut charge) =
+            (BodyLimits { bytes_max: 2 * LOGIN_BYTES_MAX, wait_max: FORM_WAIT_MAX }, self.backend.body_charge());
+        let body = match limits.read(body, &mut *charge).await {
+            Ok(body) => body,
+            Err(error) => return error.into_response(),
         };
         let fields = Fields::of_form(&String::from_utf8_lossy(&body));
         let (answer, typed) = login::log_in(&self.door, peer, self.port, &fields).await;

@@ -2,26 +2,27 @@
 //!
 //! - Every answer is JSON, whatever `Accept` says: Java's clients ask for pages first. Errors are `{"error_code", "message"}`.
 //! - A body may have any type but those that a page of somebody else can have a browser send.
+//! - The caller is authenticated before its body is read. Only constants and the cluster id, which probes use, need no login.
 
 mod answer;
 pub(crate) mod query;
 mod routes;
 
 use std::future::Future;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::to_bytes;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{HeaderMap, Method, header};
 use axum::response::Response;
 use stream_schema::registry::{RegistryError, Request as Question};
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
 
 use crate::accept::Peer;
+use crate::body::{BodyCharge, BodyLimits};
 use crate::guard::credentials;
 use crate::{Caller, Resource};
 use answer::{fail, refuse, text, value};
@@ -29,11 +30,11 @@ use query::Query;
 use routes::Route;
 
 /// A body: a schema of a megabyte, written as a text in JSON.
-const BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Bodies that are held at the same time.
-const BODIES_MAX: usize = 16;
-/// How long a client may take to send one.
-const BODY_WAIT_MAX: Duration = Duration::from_secs(10);
+const BODY: BodyLimits = BodyLimits { bytes_max: 4 * 1024 * 1024, wait_max: Duration::from_secs(10) };
+/// Complete requests other than GET that are processed at the same time.
+const TURNS_MAX: usize = 16;
+
+type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, RegistryRefusal>> + Send + 'a>>;
 
 /// Why a question is not answered.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,26 +53,31 @@ pub trait SchemaRegistry: Send + Sync + 'static {
     /// The cluster whose schemas these are.
     fn cluster_id(&self) -> String;
 
+    /// An empty charge for one request body.
+    fn body_charge(&self) -> Box<dyn BodyCharge>;
+
+    /// Authenticates a caller that connected to `local_ip`.
+    fn authenticate(&self, caller: Caller, local_ip: Option<IpAddr>) -> Pending<'_, Box<dyn RegistrySession>>;
+}
+
+/// The registry with the permissions of one caller.
+pub trait RegistrySession: Send + Sync {
     /// The subject that the configuration of a topic names for its values.
     fn subject_of(&self, topic: &str) -> Option<String>;
 
-    /// Answers a question of a caller; a change is stored by then.
-    fn ask(
-        self: Arc<Self>,
-        caller: Caller,
-        question: Question,
-    ) -> Pin<Box<dyn Future<Output = Result<serde_json::Value, RegistryRefusal>> + Send>>;
+    /// Executes a request; a change is committed when this returns.
+    fn execute(&self, request: Question) -> Pending<'_, serde_json::Value>;
 }
 
 #[derive(Clone)]
 struct Site {
     registry: Arc<dyn SchemaRegistry>,
-    bodies: Arc<Semaphore>,
+    turns: Arc<Semaphore>,
 }
 
 /// Every path of the registry.
 pub(crate) fn router(registry: Arc<dyn SchemaRegistry>) -> Router {
-    let site = Site { registry, bodies: Arc::new(Semaphore::new(BODIES_MAX)) };
+    let site = Site { registry, turns: Arc::new(Semaphore::new(TURNS_MAX)) };
     Router::new().fallback(handle).with_state(site)
 }
 
@@ -81,14 +87,28 @@ async fn handle(State(site): State<Site>, ConnectInfo(peer): ConnectInfo<Peer>, 
     if let Err(error) = check_sender(&parts.method, &parts.headers) {
         return fail(&error);
     }
-    // The semaphore is never closed.
-    let _turn = if parts.method == Method::GET { None } else { site.bodies.acquire().await.ok() };
-    let body = match timeout(BODY_WAIT_MAX, to_bytes(body, BODY_BYTES_MAX)).await {
-        Ok(Ok(body)) => body,
-        Ok(Err(_)) => return fail(&RegistryError::new(413, format!("the body has more than {BODY_BYTES_MAX} bytes"))),
-        Err(_) => return fail(&RegistryError::new(408, "the body did not arrive in time")),
-    };
     let query = Query::parse(parts.uri.query().unwrap_or_default());
+    match routes::find(&parts.method, parts.uri.path(), &query, &[]) {
+        Ok(Route::Fixed(answer)) => return value(&answer),
+        Ok(Route::ClusterId) => return value(&routes::cluster(&site.registry.cluster_id())),
+        _ => {}
+    }
+    let Peer { address, local_ip, encrypted, certificate, .. } = peer;
+    let caller = Caller { peer: address, encrypted, certificate, credentials: credentials(&parts.headers) };
+    let session = match site.registry.authenticate(caller, local_ip).await {
+        Ok(session) => session,
+        Err(refusal) => {
+            BODY.discard(body);
+            return refuse(refusal);
+        }
+    };
+    let mut charge = site.registry.body_charge();
+    let body = match BODY.read(body, &mut *charge).await {
+        Ok(body) => body,
+        Err(error) => return fail(&RegistryError::new(error.status().as_u16().into(), error.to_string())),
+    };
+    // The semaphore is never closed.
+    let _turn = if parts.method == Method::GET { None } else { site.turns.acquire().await.ok() };
     let route = match routes::find(&parts.method, parts.uri.path(), &query, &body) {
         Ok(route) => route,
         Err(error) => return fail(&error),
@@ -97,15 +117,12 @@ async fn handle(State(site): State<Site>, ConnectInfo(peer): ConnectInfo<Peer>, 
         Route::Fixed(answer) => return value(&answer),
         Route::ClusterId => return value(&routes::cluster(&site.registry.cluster_id())),
         Route::SubjectOf(topic) => {
-            let (cluster, subject) = (site.registry.cluster_id(), site.registry.subject_of(&topic));
+            let (cluster, subject) = (site.registry.cluster_id(), session.subject_of(&topic));
             return value(&routes::association(&cluster, &topic, subject));
         }
         Route::Ask(question, shape) => (question, shape),
     };
-    let credentials = credentials(&parts.headers);
-    let Peer { address, encrypted, certificate, .. } = peer;
-    let caller = Caller { peer: address, encrypted, certificate, credentials };
-    match (Arc::clone(&site.registry).ask(caller, question).await, shape) {
+    match (session.execute(question).await, shape) {
         (Ok(answer), routes::Shape::Whole) => value(&answer),
         (Ok(answer), routes::Shape::SchemaAlone) => text(answer["schema"].as_str().unwrap_or_default()),
         (Err(refusal), _) => refuse(refusal),

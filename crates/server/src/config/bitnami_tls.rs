@@ -11,11 +11,11 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::HTTP_LISTENER;
 use super::classify::Warning;
 use super::environment::EnvironmentSetting;
 use super::settings::{Settings, Source};
 use super::ssl::{ClientAuth, TlsSettings};
+use super::{HTTP_LISTENER, REGISTRY_LISTENER};
 
 pub(crate) const TYPE: &str = "KAFKA_TLS_TYPE";
 pub(crate) const CLIENT_AUTH: &str = "KAFKA_TLS_CLIENT_AUTH";
@@ -170,7 +170,10 @@ impl ImageTls {
         };
         let with = |is_meant: fn(&TlsSettings) -> bool| -> Vec<String> {
             let meant = listeners.iter().filter(|tls| !has_own(tls) && tls.names_clients && is_meant(tls));
-            meant.map(|tls| tls.listener.clone()).filter(|name| name != HTTP_LISTENER).collect()
+            meant
+                .map(|tls| tls.listener.clone())
+                .filter(|name| name != HTTP_LISTENER && name != REGISTRY_LISTENER)
+                .collect()
         };
         let warning = match settings.source(CLIENT_AUTH_KEY) {
             Source::Inferred(IMAGE_DEFAULT) => {

@@ -9,6 +9,7 @@ use super::ssl::TlsSettings;
 /// What the listener is called in logs and metrics, and in `listener.name.registry.ssl.*`.
 pub(crate) const NAME: &str = "REGISTRY";
 const LISTENER: &str = "hanzo.registry.listener";
+const CLIENT_AUTH: &str = "listener.name.registry.ssl.client.auth";
 
 /// Where the schema registry is served.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -25,6 +26,12 @@ pub(super) fn resolve(
     listeners: &[Listener],
 ) -> Result<Option<(RegistryListener, Option<TlsSettings>)>, ConfigError> {
     let Some(Place { endpoint, explicit, tls }) = place(reader, LISTENER)? else { return Ok(None) };
+    if !tls && reader.settings.text(CLIENT_AUTH) == Some("required") && listeners.iter().all(|kafka| kafka.name != NAME)
+    {
+        return Err(
+            reader.invalid(CLIENT_AUTH, format!("client certificates need TLS: set {LISTENER}=https://HOST:PORT"))
+        );
+    }
     let own_tls = tls.then(|| own_tls(reader, LISTENER, NAME, &endpoint, listeners)).transpose()?;
     Ok(Some((RegistryListener { endpoint, explicit }, own_tls)))
 }

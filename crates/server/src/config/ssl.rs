@@ -28,8 +28,8 @@ pub(crate) const CIPHER_SUITES: &[&str] = &[
     "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
 ];
 
-/// `hanzo.http.listener`, which has no entry in `listeners`.
-const HTTP: &str = "http";
+/// `hanzo.http.listener` and `hanzo.registry.listener`, which have no entries in `listeners`.
+const HTTP_LISTENERS: [&str; 2] = ["http", "registry"];
 const TLS_1_2: &str = "TLSv1.2";
 const TLS_1_3: &str = "TLSv1.3";
 /// What the table calls the default is Kafka's; this broker's is the newest alone.
@@ -122,7 +122,9 @@ pub(crate) fn infer(settings: &mut Settings, is_unused: bool) {
 pub(crate) fn resolve(settings: &Settings, listeners: &[&Listener]) -> Result<Vec<TlsSettings>, ConfigError> {
     for (key, setting) in settings.iter() {
         let Some((name, _)) = of_listener(key) else { continue };
-        if name != HTTP && !listeners.iter().any(|listener| listener.name.to_ascii_lowercase() == name) {
+        if !HTTP_LISTENERS.contains(&name)
+            && !listeners.iter().any(|listener| listener.name.to_ascii_lowercase() == name)
+        {
             return Err(invalid(key, Some(setting), "there is no listener of this name, in lower case, in listeners"));
         }
     }

@@ -7,7 +7,7 @@ use stream_http::console::{Certificate, GroupRow, History, Past, PastOf, Signs, 
 
 use super::{Pages, clients};
 use crate::broker::Broker;
-use crate::config::HTTP_LISTENER;
+use crate::config::{HTTP_LISTENER, REGISTRY_LISTENER};
 use crate::history::Range;
 
 /// Refusals are a sign of something for so long (milliseconds).
@@ -66,6 +66,9 @@ fn certificates(broker: &Broker) -> Vec<Certificate> {
     let address = |listener: &str| {
         if listener == HTTP_LISTENER {
             return broker.config.http_listener.as_ref().map(|http| http.endpoint.to_string());
+        }
+        if listener == REGISTRY_LISTENER {
+            return broker.config.registry_listener.as_ref().map(|registry| registry.endpoint.to_string());
         }
         let mut known = broker.config.advertised_listeners.iter().chain(&broker.config.listeners);
         known.find(|known| known.name == listener).map(|known| known.endpoint.to_string())

@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use prometheus::core::Collector;
-use stream_http::{Access, Backend, BindError, Caller, Readiness, Resource, Site, Sockets, Tls};
+use stream_http::{Access, Backend, BindError, BodyCharge, Caller, Readiness, Resource, Site, Sockets, Tls};
 
 use super::collector::BrokerCollector;
 use super::families::to_text;
@@ -18,7 +18,7 @@ use crate::config::{HTTP_LISTENER, HttpListener, ServerConfig};
 use crate::console::Entrance;
 use crate::health::readiness::StartProgress;
 use crate::http_access::HttpAccess;
-use crate::net::ListenerTls;
+use crate::net::{HttpBodies, ListenerTls};
 
 /// Binds `hanzo.http.listener`, if it is on and free.
 ///
@@ -43,6 +43,7 @@ pub(crate) struct Health {
     progress: Arc<StartProgress>,
     collector: BrokerCollector,
     access: HttpAccess,
+    bodies: HttpBodies,
 }
 
 impl Health {
@@ -65,7 +66,8 @@ pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, registry: Op
     let tls = broker.certificates.iter().find(|tls| tls.listener() == HTTP_LISTENER).cloned();
     let access = HttpAccess::new(broker, HTTP_LISTENER, tls.clone());
     let (progress, collector) = (StartProgress::watch(broker), BrokerCollector::new(Arc::clone(broker)));
-    let health = Arc::new(Health { broker: Arc::clone(broker), progress, collector, access });
+    let bodies = HttpBodies::new(&broker.memory);
+    let health = Arc::new(Health { broker: Arc::clone(broker), progress, collector, access, bodies });
     let ticking = Arc::clone(broker);
     tokio::spawn(async move {
         tokio::select! {
@@ -124,6 +126,10 @@ impl Backend for Health {
         to_text(&self.collector.collect())
     }
 
+    fn body_charge(&self) -> Box<dyn BodyCharge> {
+        self.bodies.charge()
+    }
+
     fn is_open(&self, resource: Resource) -> bool {
         let Some(listener) = &self.broker.config.http_listener else { return true };
         match resource {
@@ -143,6 +149,6 @@ impl Tls for ListenerTls {
     }
 
     fn handshake_failed(&self, peer: SocketAddr, reason: &str) {
-        tracing::info!(%peer, listener = HTTP_LISTENER, "TLS handshake failed: {reason}");
+        tracing::info!(%peer, listener = self.listener(), "TLS handshake failed: {reason}");
     }
 }

@@ -1,7 +1,7 @@
 //! Binding listeners and accepting connections.
 
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -75,6 +75,11 @@ impl BoundListener {
     /// The port that it has.
     pub(crate) fn port(&self) -> io::Result<u16> {
         self.sockets[0].local_addr().map(|address| address.port())
+    }
+
+    /// The addresses that it is bound to.
+    pub(crate) fn ips(&self) -> impl Iterator<Item = IpAddr> {
+        self.sockets.iter().filter_map(|socket| Some(socket.local_addr().ok()?.ip()))
     }
 
     /// Starts accepting; runs until the broker stops.

@@ -177,8 +177,8 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     broker.credentials.start(&broker.config, &broker.stopping);
     others::join(&broker, &data_dir, registration, to_review).await;
     health.set_serving();
+    registry::start(registry_sockets, &broker, &listeners);
     listeners.into_iter().for_each(|listener| listener.start(&broker));
-    registry::start(registry_sockets, &broker);
     announce(&broker, &data_dir);
     signals.wait(orphaned, broker.config.is_ephemeral).await;
     stop::stop(&broker, publishing, maintenance).await.map_err(storage)

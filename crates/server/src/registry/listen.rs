@@ -1,20 +1,30 @@
 //! The registry's own HTTP listener. Clients log in as on the listeners for Kafka's clients.
 
 use std::future::Future;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use serde_json::Value;
-use stream_http::{BindError, Caller, RegistryRefusal, SchemaRegistry, Site, Sockets, Tls};
+use stream_http::{
+    BindError, BodyCharge, Caller, RegistryRefusal, RegistrySession, SchemaRegistry, Site, Sockets, Tls,
+};
 use stream_metadata::{ConfigResource, ConfigResourceType};
 use stream_schema::registry::{RegistryError, Request};
+use stream_security::acl::{Operation, ResourceType};
 use stream_security::quota::QuotaType;
 
+use super::anonymous::AnonymousAccess;
 use super::{access, ask};
 use crate::broker::Broker;
-use crate::config::{Endpoint, REGISTRY_LISTENER, ServerConfig};
+use crate::config::{ClientAuth, Endpoint, REGISTRY_LISTENER, ServerConfig};
 use crate::http_access::{HttpAccess, Refusal};
-use crate::net::Session;
+use crate::net::{BoundListener, HttpBodies, Session};
+
+const NEEDS_CERTIFICATE: &str = "a client certificate is required";
+const NO_LOGIN: &str = "no Kafka listener for clients admits anonymous callers on this address, so the registry does not either; \
+                        for client certificates set hanzo.registry.listener=https://HOST:PORT and \
+                        listener.name.registry.ssl.client.auth=required";
 
 /// Binds `hanzo.registry.listener`, if it is on and free.
 ///
@@ -42,7 +52,7 @@ pub(crate) fn url(sockets: Option<&Sockets>, config: &ServerConfig) -> Option<St
 }
 
 /// Serves `sockets`, if there are any, until the broker stops.
-pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>) {
+pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, kafka_listeners: &[BoundListener]) {
     let Some(sockets) = sockets else { return };
     let tls = broker.certificates.iter().find(|tls| tls.listener() == REGISTRY_LISTENER).cloned();
     let access = HttpAccess::new(broker, REGISTRY_LISTENER, tls.clone());
@@ -50,7 +60,8 @@ pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>) {
     for address in sockets.addresses() {
         tracing::info!("schema registry on {scheme}://{address}");
     }
-    let site = Site::Registry(Arc::new(Door { broker: Arc::clone(broker), access }));
+    let (anonymous, bodies) = (AnonymousAccess::new(&broker.config, kafka_listeners), HttpBodies::new(&broker.memory));
+    let site = Site::Registry(Arc::new(Authenticator { broker: Arc::clone(broker), access, anonymous, bodies }));
     let (stopping, tls) = (Arc::clone(broker), tls.map(|tls| tls as Arc<dyn Tls>));
     tokio::spawn(async move {
         let shutdown = async move { stopping.stopping.asked().await };
@@ -60,40 +71,81 @@ pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>) {
     });
 }
 
-struct Door {
+struct Authenticator {
     broker: Arc<Broker>,
     access: HttpAccess,
+    anonymous: AnonymousAccess,
+    bodies: HttpBodies,
 }
 
-impl SchemaRegistry for Door {
+struct Authenticated {
+    broker: Arc<Broker>,
+    session: Session,
+}
+
+impl SchemaRegistry for Authenticator {
     fn cluster_id(&self) -> String {
         self.broker.image().cluster_id().to_owned()
     }
 
+    fn body_charge(&self) -> Box<dyn BodyCharge> {
+        self.bodies.charge()
+    }
+
+    fn authenticate(
+        &self,
+        caller: Caller,
+        local_ip: Option<IpAddr>,
+    ) -> Pin<Box<dyn Future<Output = Result<Box<dyn RegistrySession>, RegistryRefusal>> + Send + '_>> {
+        Box::pin(async move {
+            let session = self.session(caller, local_ip).await?;
+            Ok(Box::new(Authenticated { broker: Arc::clone(&self.broker), session }) as Box<dyn RegistrySession>)
+        })
+    }
+}
+
+impl Authenticator {
+    async fn session(&self, mut caller: Caller, local_ip: Option<IpAddr>) -> Result<Session, RegistryRefusal> {
+        let refused = |code: i32, message: &str| RegistryRefusal::Refused(RegistryError::new(code, message));
+        if !self.access.has_users() {
+            // Clients may be configured with a password before the broker has SASL.
+            caller.credentials = None;
+        }
+        if caller.credentials.is_none() && caller.certificate.is_none() {
+            if self.anonymous.admits(caller.peer.ip(), local_ip) {
+                return Ok(self.access.anybody(caller.peer));
+            }
+            if !self.access.has_users() {
+                let tls = self.broker.config.tls.iter().find(|tls| tls.listener == REGISTRY_LISTENER);
+                let takes_certificates = tls.is_some_and(|tls| tls.client_auth != ClientAuth::None);
+                return Err(if takes_certificates {
+                    refused(401, NEEDS_CERTIFICATE)
+                } else {
+                    refused(40301, NO_LOGIN)
+                });
+            }
+        }
+        match self.access.user(&self.broker, caller).await {
+            Ok((session, _)) => Ok(session),
+            Err(Refusal::Unknown { bearer }) => Err(RegistryRefusal::Unknown { bearer }),
+            Err(Refusal::NeedsTls(line)) => Err(refused(40301, &line)),
+        }
+    }
+}
+
+impl RegistrySession for Authenticated {
     fn subject_of(&self, topic: &str) -> Option<String> {
+        if !self.broker.would_let(&self.session, Operation::Describe, ResourceType::Topic, topic) {
+            return None;
+        }
         let resource = ConfigResource { kind: ConfigResourceType::Topic, name: topic.to_owned() };
         let image = self.broker.image();
         let configured = image.configs().value(&resource, "hanzo.validation.subject");
         configured.map(|subject| subject.replace("{topic}", topic))
     }
 
-    fn ask(
-        self: Arc<Self>,
-        caller: Caller,
-        question: Request,
-    ) -> Pin<Box<dyn Future<Output = Result<Value, RegistryRefusal>> + Send>> {
-        Box::pin(async move { self.answer(caller, question).await })
-    }
-}
-
-impl Door {
-    async fn answer(&self, caller: Caller, request: Request) -> Result<Value, RegistryRefusal> {
-        let broker = &self.broker;
-        let session = self.access.session(broker, caller).await.map_err(|refusal| match refusal {
-            Refusal::Unknown { bearer } => RegistryRefusal::Unknown { bearer },
-            Refusal::NeedsTls(line) => RegistryRefusal::Refused(RegistryError::new(40301, line)),
-        })?;
-        answer(broker, &session, request).await.map_err(RegistryRefusal::Refused)
+    fn execute(&self, request: Request) -> Pin<Box<dyn Future<Output = Result<Value, RegistryRefusal>> + Send + '_>> {
+        Box::pin(async move { answer(&self.broker, &self.session, request).await.map_err(RegistryRefusal::Refused) })
     }
 }
 

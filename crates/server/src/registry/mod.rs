@@ -4,6 +4,7 @@
 //! partition (`change`), to whom the others pass them on (`forward`). `access` says who may ask what.
 
 mod access;
+mod anonymous;
 mod change;
 mod copy;
 mod follow;
