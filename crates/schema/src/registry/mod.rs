@@ -13,6 +13,7 @@ mod error;
 mod identity;
 mod judge;
 mod mode;
+mod reachable;
 mod read;
 mod record;
 mod references;

@@ -15,7 +15,11 @@ impl Registry {
     }
 
     /// What a reference means now, with the number of its version.
-    fn referred(&self, from: &Subject, reference: &Reference) -> Result<(Subject, i32, &Version), RegistryError> {
+    pub(super) fn referred(
+        &self,
+        from: &Subject,
+        reference: &Reference,
+    ) -> Result<(Subject, i32, &Version), RegistryError> {
         let missing = || {
             let Reference { name, subject, version } = reference;
             RegistryError::invalid(format!(

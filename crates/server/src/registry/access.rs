@@ -1,5 +1,6 @@
 //! Who may ask what. Rights follow topics: the subjects `t-key` and `t-value` are for those who may reach the topic `t`, any other
 //! subject counts as a topic of its name. A schema by its id is for everybody who has logged in: whoever has a record may read it.
+//! A client that may read a schema may also read the versions that it refers to.
 
 use serde_json::Value;
 use stream_schema::registry::{RegistryError, Request, Subject};
@@ -25,7 +26,12 @@ pub(super) fn check(broker: &Broker, session: &Session, request: &Request) -> Re
         let message = format!("{} may not {operation} {what}", session.principal);
         RegistryError::new(40301, message)
     };
+    let is_readable =
+        |subject: &Subject| broker.would_let(session, Operation::Describe, ResourceType::Topic, subject.topic());
     match request.subject().filter(|subject| !subject.name().is_empty()) {
+        Some(subject) if !is_readable(subject) && broker.schemas.registry().reads_reference(request, is_readable) => {
+            Ok(())
+        }
         Some(subject) if !broker.may(session, operation, ResourceType::Topic, subject.topic()) => {
             Err(refused(format!("the topic {}, to which the subject {subject} belongs", subject.topic())))
         }
