@@ -2,6 +2,7 @@
 
 mod authorization;
 mod change;
+mod dead_letter_target;
 mod give_up;
 mod names;
 mod new_topic;

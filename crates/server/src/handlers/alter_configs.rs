@@ -4,6 +4,7 @@
 //!   topic name says whose; an empty broker name means every broker. Kafka's own tools use
 //!   IncrementalAlterConfigs since 2.3.
 //! - Needs AlterConfigs on the topic or group, on the cluster for everything else.
+//! - A new `hanzo.dead.letter.topic` needs Write on that topic, and Create if it does not exist.
 //! - Each resource has its own outcome; `validate_only` decides and changes nothing.
 //! - The answer leaves when this broker works with the change.
 
@@ -20,7 +21,7 @@ use stream_wire::alter_configs::{
 
 use super::request::Request;
 use crate::broker::Broker;
-use crate::net::Pending;
+use crate::net::{Pending, Session};
 
 /// Replaces configurations.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -38,6 +39,10 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         });
         if let Err(error) = allowed {
             responses.push(outcome(kind, name, error, None));
+            continue;
+        }
+        if let Err(message) = authorize_values(broker, &request.session, &resource) {
+            responses.push(outcome(kind, name, ErrorCode::TopicAuthorizationFailed, Some(message)));
             continue;
         }
         match wanted(resource) {
@@ -63,6 +68,14 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         }
         responder.respond(&AlterConfigsResponse { throttle_time_ms: 0, responses })
     })
+}
+
+fn authorize_values(broker: &Broker, session: &Session, resource: &AlterConfigsResource) -> Result<(), String> {
+    if resource.resource_type != ConfigResourceType::Topic.code() {
+        return Ok(());
+    }
+    let configs = resource.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
+    broker.authorize_dead_letter_target(session, &resource.resource_name, configs)
 }
 
 fn wanted(resource: AlterConfigsResource) -> Option<(ConfigResource, Vec<ConfigValue>)> {

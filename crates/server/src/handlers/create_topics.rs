@@ -1,6 +1,7 @@
 //! CreateTopics (key 19), versions 2–7.
 //!
 //! - Needs Create on the cluster or on each topic; DescribeConfigs to be told its configuration.
+//! - A new `hanzo.dead.letter.topic` needs Write on that topic, and Create if it does not exist.
 //! - Each topic has its own outcome; a bad one does not stop the others.
 //! - -1 partitions or replicas take the broker's default (KIP-464); a manual assignment needs both.
 //! - POLICY_VIOLATION for a name that `hanzo.catalog.enforce` does not allow.
@@ -35,8 +36,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let (asked, denied) = sort_out(broker, &request.session, body.topics);
     let mut denied: Vec<_> =
         denied.iter().map(|topic| refused(&topic.name, ErrorCode::TopicAuthorizationFailed)).collect();
-    let (asked, misnamed) = check_names(broker, asked);
-    denied.extend(misnamed);
+    let (asked, rejected) = check_topics(broker, &request.session, asked);
+    denied.extend(rejected);
     let client = (&request.session, request.client_id.as_deref());
     let default_count = broker.config.topics.num_partitions;
     let sorted =
@@ -105,19 +106,26 @@ fn sort_out(
     topics.into_iter().partition(may_create)
 }
 
-/// Parts off the topics that nobody may create under their names.
-fn check_names(broker: &Broker, topics: Vec<CreatableTopic>) -> (Vec<CreatableTopic>, Vec<CreatableTopicResult>) {
-    let mut misnamed = Vec::new();
-    let mut check = |topic: &CreatableTopic| match broker.check_new_topic(&topic.name) {
-        Ok(()) => true,
-        Err(problem) => {
-            let refusal = refused(&topic.name, ErrorCode::PolicyViolation);
-            misnamed.push(CreatableTopicResult { error_message: Some(problem.into()), ..refusal });
-            false
-        }
-    };
-    let fitting = topics.into_iter().filter(&mut check).collect();
-    (fitting, misnamed)
+/// Separates the topics with a forbidden name or dead-letter target.
+fn check_topics(
+    broker: &Broker,
+    session: &Session,
+    mut topics: Vec<CreatableTopic>,
+) -> (Vec<CreatableTopic>, Vec<CreatableTopicResult>) {
+    let mut rejected = Vec::new();
+    topics.retain(|topic| {
+        let configs = topic.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
+        let (error, message) = if let Err(message) = broker.check_new_topic(&topic.name) {
+            (ErrorCode::PolicyViolation, message)
+        } else if let Err(message) = broker.authorize_dead_letter_target(session, &topic.name, configs) {
+            (ErrorCode::TopicAuthorizationFailed, message)
+        } else {
+            return true;
+        };
+        rejected.push(CreatableTopicResult { error_message: Some(message.into()), ..refused(&topic.name, error) });
+        false
+    });
+    (topics, rejected)
 }
 
 /// How many partitions the topic will have.

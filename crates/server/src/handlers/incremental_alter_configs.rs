@@ -3,6 +3,7 @@
 //! - SET (0) and DELETE (1) single keys; APPEND (2) to and SUBTRACT (3) from lists, which start from the key's default
 //!   (KIP-339).
 //! - Needs AlterConfigs on the topic or group, on the cluster for everything else.
+//! - A new `hanzo.dead.letter.topic` needs Write on that topic, and Create if it does not exist.
 //! - Each resource has its own outcome; `validate_only` decides and changes nothing.
 //! - Keys that this broker cannot change while it runs are refused, as Kafka refuses its read-only ones; DescribeConfigs
 //!   calls the same keys read-only.
@@ -50,6 +51,10 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         }
         if resource.configs.iter().any(|config| &*config.name == FORGET_LOG_DIR) {
             given_up.push((kind, name, missing_dir(broker, &resource)));
+            continue;
+        }
+        if let Err(message) = authorize_values(broker, &request.session, &resource) {
+            responses.push(outcome(kind, name, ErrorCode::TopicAuthorizationFailed, Some(message)));
             continue;
         }
         match wanted(resource) {
@@ -121,6 +126,18 @@ async fn give_up(
         Err(error @ GiveUpError::Groups(_)) => (ErrorCode::CoordinatorNotAvailable, Some(error.to_string())),
         Err(error) => (ErrorCode::InvalidConfig, Some(error.to_string())),
     }
+}
+
+fn authorize_values(broker: &Broker, session: &Session, resource: &AlterConfigsResource) -> Result<(), String> {
+    if resource.resource_type != ConfigResourceType::Topic.code() {
+        return Ok(());
+    }
+    let configs = resource
+        .configs
+        .iter()
+        .filter(|config| ConfigOperation::from_code(config.config_operation) != Some(ConfigOperation::Delete))
+        .map(|config| (&*config.name, config.value.as_deref()));
+    broker.authorize_dead_letter_target(session, &resource.resource_name, configs)
 }
 
 fn wanted(resource: AlterConfigsResource) -> Result<(ConfigResource, Vec<ConfigChange>), String> {
