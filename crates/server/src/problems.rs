@@ -10,6 +10,9 @@ use serde::Serialize;
 const PROBLEMS_PER_TOPIC_MAX: usize = 20;
 const TOPICS_MAX: usize = 1_000;
 
+/// Replaces the reason for a client without Read. Reasons quote a record's values, and paths contain its keys.
+pub(crate) const REDACTED: &str = "(hidden: needs Read on the topic)";
+
 /// Who sent a record.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Sender {

@@ -290,7 +290,10 @@ fn send(
     let first = written.record_errors.first().and_then(|error| error.batch_index_error_message.as_ref());
     outcome(written.error_code, first.or(written.error_message.as_ref()), &format!("write to the topic {topic}"))?;
     if moved() > moved_before {
-        let why = broker.problems.of(topic).and_then(|problems| problems.last.into_iter().next_back());
+        // The reasons of other users quote their records.
+        let user = pages.session.principal.to_string();
+        let why =
+            broker.problems.of(topic).unwrap_or_default().last.into_iter().find(|problem| problem.sender.user == user);
         let why = why.map(|problem| format!(" {}: {}.", problem.path, problem.message)).unwrap_or_default();
         return Err(Refused::from(format!("It does not fit the topic's schema, and is a dead letter now.{why}")));
     }

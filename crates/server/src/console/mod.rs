@@ -25,6 +25,7 @@ use stream_security::acl::{Operation, ResourceType};
 use crate::broker::Broker;
 use crate::config::ConsoleMode;
 use crate::net::Session;
+use crate::problems::REDACTED;
 
 pub(crate) use door::Entrance;
 
@@ -137,6 +138,11 @@ impl Console for Pages {
         topic.readers.retain(|reader| self.sees_group(&reader.group));
         if !self.broker.would_let(&self.session, Operation::DescribeConfigs, ResourceType::Topic, name) {
             topic.configuration.clear();
+        }
+        if !self.broker.would_let(&self.session, Operation::Read, ResourceType::Topic, name) {
+            for misfit in &mut topic.last_misfits {
+                (misfit.path, misfit.message) = (String::new(), REDACTED.to_owned());
+            }
         }
         Some(topic)
     }

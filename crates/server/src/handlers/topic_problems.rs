@@ -2,7 +2,7 @@
 //!
 //! - The last records of a topic that did not fit their schema, as this broker saw them: each leader knows its own partitions'.
 //! - An API of our own, for `hanzo-stream topics problems`; not advertised.
-//! - Needs Describe on the topic.
+//! - Needs Describe on the topic, and Read for paths and reasons.
 
 use std::sync::Arc;
 
@@ -14,6 +14,7 @@ use stream_wire::topic_problems::{TopicProblemsRequest, TopicProblemsResponse};
 use super::request::Request;
 use crate::broker::Broker;
 use crate::net::Pending;
+use crate::problems::REDACTED;
 
 /// Tells what was wrong with a topic's records.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -28,7 +29,12 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     if broker.image().topic(&body.topic).is_none() {
         return request.ready(&refused(ErrorCode::UnknownTopicOrPartition));
     }
-    let problems = broker.problems.of(&body.topic).unwrap_or_default();
+    let mut problems = broker.problems.of(&body.topic).unwrap_or_default();
+    if !broker.would_let(&request.session, Operation::Read, ResourceType::Topic, &body.topic) {
+        for problem in &mut problems.last {
+            (problem.path, problem.message) = (String::new(), REDACTED.to_owned());
+        }
+    }
     match serde_json::to_vec(&problems) {
         Ok(content) => request.ready(&TopicProblemsResponse { content: Bytes::from(content), ..Default::default() }),
         Err(_) => request.ready(&refused(ErrorCode::UnknownServerError)),
