@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, HashMap};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use stream_metadata::MetadataImage;
 use stream_security::Secret;
 use stream_security::sasl::scram::{ITERATIONS_MIN, ScramCredential, ScramMechanism};
@@ -25,8 +24,8 @@ use crate::stopping::Stopping;
 #[derive(Debug)]
 pub(crate) struct Credentials {
     declared: BTreeMap<String, Secret>,
-    /// What SCRAM needs of declared users, made when it is first asked for.
-    derived: Mutex<HashMap<(ScramMechanism, String), ScramCredential>>,
+    /// What SCRAM needs of declared users, for the mechanisms that are enabled.
+    derived: HashMap<(ScramMechanism, String), ScramCredential>,
     salt_key: Secret,
     bearer_keys: BearerKeys,
     tokens: Arc<DelegationTokens>,
@@ -49,33 +48,19 @@ impl Credentials {
         tokens: &Arc<DelegationTokens>,
     ) -> Credentials {
         let declared = config.declared.users.iter();
+        let salt_key = Secret::new(directory_id.0.as_slice());
         Credentials {
             declared: declared.map(|user| (user.name.clone(), user.password.clone())).collect(),
-            derived: Mutex::default(),
-            salt_key: Secret::new(directory_id.0.as_slice()),
+            derived: derive(config, &salt_key),
+            salt_key,
             bearer_keys,
             tokens: Arc::clone(tokens),
         }
     }
 
-    /// Keeps the keys of identity providers fresh, until the broker stops, and makes what SCRAM needs of declared users: the first login
-    /// of each would take so much longer than that of nobody that their names could be guessed.
-    pub(crate) fn start(self: &Arc<Self>, config: &ServerConfig, stopping: &Stopping) {
+    /// Refreshes the keys of identity providers until the broker stops.
+    pub(crate) fn start(&self, stopping: &Stopping) {
         self.bearer_keys.start(stopping);
-        let offers = |mechanism: ScramMechanism| {
-            let mut listeners = config.sasl.listeners.values();
-            listeners.any(|sasl| sasl.mechanism(Mechanism::Scram(mechanism)).is_some())
-        };
-        let offered: Vec<_> = ScramMechanism::ALL.iter().copied().filter(|mechanism| offers(*mechanism)).collect();
-        if self.declared.is_empty() || offered.is_empty() {
-            return;
-        }
-        let credentials = Arc::clone(self);
-        tokio::task::spawn_blocking(move || {
-            for user in credentials.declared.keys() {
-                offered.iter().for_each(|mechanism| drop(credentials.derived(*mechanism, user)));
-            }
-        });
     }
 
     /// What the salts of users that do not exist are made from.
@@ -87,20 +72,24 @@ impl Credentials {
     pub(crate) fn users<'a>(&'a self, listener: &'a ListenerSasl, image: &'a MetadataImage) -> ListenerUsers<'a> {
         ListenerUsers { credentials: self, listener, image }
     }
+}
 
-    fn derived(&self, mechanism: ScramMechanism, user: &str) -> Option<ScramCredential> {
-        let password = self.declared.get(user)?;
-        let key = (mechanism, user.to_owned());
-        if let Some(credential) = self.derived.lock().get(&key) {
-            return Some(credential.clone());
+/// Derives the credentials of declared users before any listener accepts. Deriving one during a login would take milliseconds,
+/// and so reveal that the user exists.
+fn derive(config: &ServerConfig, salt_key: &Secret) -> HashMap<(ScramMechanism, String), ScramCredential> {
+    let iterations = NonZeroU32::new(ITERATIONS_MIN).expect("the minimum is positive");
+    let mut derived = HashMap::new();
+    for &mechanism in ScramMechanism::ALL.iter() {
+        if config.sasl.listeners.values().all(|sasl| sasl.mechanism(Mechanism::Scram(mechanism)).is_none()) {
+            continue;
         }
-        let iterations = NonZeroU32::new(ITERATIONS_MIN)?;
-        let salt = made_up_salt(mechanism, user, &self.salt_key);
-        let salted = mechanism.salted_password(password.as_bytes(), &salt, iterations);
-        let credential = mechanism.credential(&salted, &salt, ITERATIONS_MIN);
-        self.derived.lock().insert(key, credential.clone());
-        Some(credential)
+        for user in &config.declared.users {
+            let salt = made_up_salt(mechanism, &user.name, salt_key);
+            let salted = mechanism.salted_password(user.password.as_bytes(), &salt, iterations);
+            derived.insert((mechanism, user.name.clone()), mechanism.credential(&salted, &salt, ITERATIONS_MIN));
+        }
     }
+    derived
 }
 
 impl Users for ListenerUsers<'_> {
@@ -115,7 +104,7 @@ impl Users for ListenerUsers<'_> {
 
     fn scram(&self, mechanism: ScramMechanism, user: &str) -> Option<ScramCredential> {
         let Some(record) = self.image.security().scram.get(&(user.to_owned(), mechanism.code())) else {
-            return self.credentials.derived(mechanism, user);
+            return self.credentials.derived.get(&(mechanism, user.to_owned())).cloned();
         };
         Some(ScramCredential {
             salt: record.salt.to_vec(),

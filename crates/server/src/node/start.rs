@@ -174,7 +174,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     start_writing(&broker).await?;
     // From here on somebody may see that it serves and is ready, and stop it.
     let signals = StopSignals::catch().map_err(cannot("catch SIGTERM"))?;
-    broker.credentials.start(&broker.config, &broker.stopping);
+    broker.credentials.start(&broker.stopping);
     others::join(&broker, &data_dir, registration, to_review).await;
     health.set_serving();
     registry::start(registry_sockets, &broker, &listeners);

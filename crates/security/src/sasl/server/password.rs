@@ -3,36 +3,30 @@
 use std::num::NonZeroU32;
 
 use super::plain::is_password;
-use super::{Login, Refusal, Users, made_up_salt};
+use super::scram::decoy;
+use super::{Login, Refusal, Users};
 use crate::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential, ScramMechanism};
 use crate::secret::{Secret, same_secret};
 
-/// Whether this is the user's password. It takes the milliseconds of one SCRAM login, whether the user exists or not.
+/// Whether this is the user's password. A wrong one costs one key derivation for each SCRAM mechanism, whichever
+/// credentials the user has, so that the time does not reveal which users exist.
 ///
 /// # Errors
 /// Why it is not, for the log; the caller says no more than that.
 pub fn check_password(user: &str, password: &[u8], users: &dyn Users, salt_key: &Secret) -> Result<Login, Refusal> {
-    let is_plain = is_password(users, user, password);
-    let known =
-        ScramMechanism::ALL.iter().rev().find_map(|mechanism| Some((*mechanism, users.scram(*mechanism, user)?)));
-    let is_scram = match known {
-        Some((mechanism, credential)) => fits(mechanism, &credential, password),
-        None => {
-            // Whether there is such a user is not to be seen by the time it takes.
-            let mechanism = ScramMechanism::Sha512;
-            let salt = made_up_salt(mechanism, user, salt_key);
-            let nobodys = ScramCredential {
-                stored_key: mechanism.stored_key(&salt),
-                server_key: Secret::new(Vec::new()),
-                iterations: ITERATIONS_MIN,
-                salt,
-            };
-            let _ = fits(mechanism, &nobodys, password);
-            false
+    let login = Login { user: user.to_owned(), expires: None, by_delegation_token: false };
+    if is_password(users, user, password) {
+        return Ok(login);
+    }
+    let mut has_stronger = false;
+    for &mechanism in ScramMechanism::ALL.iter().rev() {
+        let (stored, decoy) = (users.scram(mechanism, user), decoy(mechanism, user, users, salt_key));
+        let is_match = fits(mechanism, stored.as_ref().unwrap_or(&decoy), password);
+        // Only the user's strongest credential counts.
+        if is_match && stored.is_some() && !has_stronger && !password.is_empty() {
+            return Ok(login);
         }
-    };
-    if !password.is_empty() && (is_plain | is_scram) {
-        return Ok(Login { user: user.to_owned(), expires: None, by_delegation_token: false });
+        has_stronger |= stored.is_some();
     }
     Err(Refusal::credentials(user, "wrong password, or no such user"))
 }

@@ -15,7 +15,7 @@ use base64::engine::general_purpose::STANDARD;
 use ring::hmac;
 use stream_types::WallMillis;
 
-use super::{Context, Login, OTHER_AUTHORIZATION_ID, Refusal, ScramShape, Step};
+use super::{Context, Login, OTHER_AUTHORIZATION_ID, Refusal, ScramShape, Step, Users};
 use crate::sasl::scram::{ITERATIONS_MIN, ScramCredential, ScramMechanism, auth_message, unescape_name, xor};
 use crate::secret::{Secret, same_secret};
 
@@ -93,7 +93,7 @@ impl Scram {
             credential.iterations >= ITERATIONS_MIN && !is_over
         });
         // Made for everybody: by the time that the answer takes nobody is to see who exists.
-        let made_up = (self.made_up(&first.user, context), first.user.clone(), None);
+        let made_up = (decoy(self.mechanism, &first.user, context.users, context.salt_key), first.user.clone(), None);
         let (credential, owner, expires) = known.filter(|_| exists).unwrap_or(made_up);
         let nonce = format!("{}{}", first.nonce, STANDARD.encode(context.nonce));
         let salt = STANDARD.encode(&credential.salt);
@@ -111,27 +111,27 @@ impl Scram {
         self.waiting = Some(Box::new(waiting));
         Ok(Step::Continue(server_first.into_bytes()))
     }
+}
 
-    /// What a user that does not exist would have: always the same for the same name.
-    fn made_up(&self, user: &str, context: &Context<'_>) -> ScramCredential {
-        let made = |what: &str| made_up(self.mechanism, what, user, context.salt_key);
-        // Users differ in the length of their salts and in their iterations; a made-up user looks like one of them, always the same.
-        let neighbour: String = made("neighbour").iter().map(|byte| char::from(b'a' + byte % 26)).collect();
-        let shape = context.users.scram_shape(self.mechanism, &neighbour);
-        let mut salt = made("salt");
-        for block in 1.. {
-            if salt.len() >= shape.salt_bytes {
-                break;
-            }
-            salt.extend(made(&format!("salt {block}")));
+/// What a user that does not exist would have: always the same for the same name.
+pub(super) fn decoy(mechanism: ScramMechanism, user: &str, users: &dyn Users, salt_key: &Secret) -> ScramCredential {
+    let made = |what: &str| made_up(mechanism, what, user, salt_key);
+    // Users differ in the length of their salts and in their iterations; a made-up user looks like one of them, always the same.
+    let neighbour: String = made("neighbour").iter().map(|byte| char::from(b'a' + byte % 26)).collect();
+    let shape = users.scram_shape(mechanism, &neighbour);
+    let mut salt = made("salt");
+    for block in 1.. {
+        if salt.len() >= shape.salt_bytes {
+            break;
         }
-        salt.truncate(shape.salt_bytes);
-        ScramCredential {
-            salt,
-            stored_key: self.mechanism.stored_key(&made("stored key")),
-            server_key: Secret::new(made("server key")),
-            iterations: shape.iterations,
-        }
+        salt.extend(made(&format!("salt {block}")));
+    }
+    salt.truncate(shape.salt_bytes);
+    ScramCredential {
+        salt,
+        stored_key: mechanism.stored_key(&made("stored key")),
+        server_key: Secret::new(made("server key")),
+        iterations: shape.iterations,
     }
 }
 
