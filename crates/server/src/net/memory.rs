@@ -101,10 +101,12 @@ impl Memory {
         whole >= self.requests_max || whole + self.others().min(bytes_max / 4 * 3) >= bytes_max
     }
 
-    /// Whether so much of large frames is half received that only those with a slot may go on.
+    /// Whether half-received large frames have to take turns, and stalled ones lose their connection: when they hold half of the
+    /// budget, or much of a budget that is exhausted.
     pub(crate) fn is_crowded(&self) -> bool {
-        let unfinished_max = limits::UNFINISHED_FRAME_BYTES_MAX.min(self.budget.bytes_max() / 2);
-        self.unfinished.load(Ordering::Relaxed) >= unfinished_max
+        let unfinished = self.unfinished.load(Ordering::Relaxed);
+        unfinished >= self.budget.bytes_max() / 2
+            || (unfinished >= limits::UNFINISHED_FRAME_BYTES_MAX && self.is_short())
     }
 
     /// Whether more is lent than there is: who does not take his answers gets no others.
@@ -349,6 +351,17 @@ mod tests {
         assert_eq!(memory.requests(), BYTES_MAX / 2);
         drop(share);
         assert_eq!(memory.budget().lent(), 0);
+    }
+
+    #[test]
+    fn unfinished_frames_take_no_turns_while_the_budget_has_room() {
+        let memory = Memory::new(MemoryBudget::new(16 * BYTES_MAX), limits::IN_FLIGHT_REQUEST_BYTES_MAX);
+        let mut share = Share::new(&memory);
+        share.arrived(4 * BYTES_MAX);
+        share.set_unfinished(4 * BYTES_MAX);
+        assert!(!memory.is_crowded());
+        share.set_answers(12 * BYTES_MAX);
+        assert!(memory.is_crowded());
     }
 
     #[test]
