@@ -84,6 +84,8 @@ fn check(acl: &AclBinding<'_>) -> Result<(), ApiError> {
             "Could not parse principal from `{}` (no colon is present separating the principal type from the principal name)",
             acl.principal
         )
+    } else if acl.host.is_empty() {
+        "Invalid empty host: give an IP address, or * for all hosts".to_owned()
     } else {
         return Ok(());
     };

@@ -463,7 +463,7 @@ fn log_settings(reader: Reader<'_>) -> Result<LogSettings, ConfigError> {
     Ok(LogSettings {
         retention_check_interval: millis(reader, "log.retention.check.interval.ms")?,
         checkpoint_interval: millis(reader, "log.flush.offset.checkpoint.interval.ms")?,
-        cleaner_enable: reader.bool("log.cleaner.enable")? && reader.int("log.cleaner.threads")? > 0,
+        cleaner_enable: reader.bool("log.cleaner.enable")?,
         cleaner_backoff: millis(reader, "log.cleaner.backoff.ms")?,
         producer_id_expiration: millis(reader, "producer.id.expiration.ms")?,
     })

@@ -101,6 +101,9 @@ impl Work {
 
     fn clean_all(&mut self) {
         for partition in self.broker.partitions.all() {
+            if self.number("log.cleaner.threads", 1) == 0 {
+                return;
+            }
             let key = (partition.topic_id, partition.id.partition);
             if self.uncleanable.contains(&key) {
                 continue;

@@ -98,7 +98,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("log.cleaner.threads", "1")
         .from(0)
         .cluster_wide()
-        .honoured()
+        .live()
         .doc("How many threads compact.")
         .note("0 is the same as `log.cleaner.enable=false`; any other number means one thread."),
     list("log.cleanup.policy", "delete")
