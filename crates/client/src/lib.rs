@@ -51,7 +51,7 @@ pub use config::{ClientConfig, parse_bootstrap};
 pub use connection::Connection;
 pub use consumer::{Consumer, ConsumerOptions, FetchedBatch, StartAt};
 pub use error::ClientError;
-pub use group::{GroupConsumer, GroupEvent, GroupOptions};
+pub use group::{GroupConsumer, GroupEvent, GroupLock, GroupOptions};
 pub use metadata::{Broker, Partition, Topic};
 pub use partitioner::{murmur2, partition_for_key};
 pub use producer::{Acks, Delivery, Producer, ProducerOptions, ProducerRecord};

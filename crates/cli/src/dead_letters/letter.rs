@@ -31,6 +31,10 @@ pub(super) struct Letter {
     pub(super) user: String,
     pub(super) client_id: String,
     pub(super) replays: u32,
+    /// Set for idempotent producers.
+    pub(super) producer_id: Option<i64>,
+    pub(super) producer_epoch: Option<i16>,
+    pub(super) sequence: Option<i32>,
     /// The record as it was.
     pub(super) record_timestamp: Option<i64>,
     pub(super) key: Option<Bytes>,
@@ -68,6 +72,9 @@ impl Letter {
                 b"schema_id" => letter.schema_id = text().parse().ok(),
                 b"user" => letter.user = text(),
                 b"client_id" => letter.client_id = text(),
+                b"producer_id" => letter.producer_id = text().parse().ok(),
+                b"producer_epoch" => letter.producer_epoch = text().parse().ok(),
+                b"sequence" => letter.sequence = text().parse().ok(),
                 b"replays" => letter.replays = text().parse().unwrap_or(0),
                 _ => {}
             }

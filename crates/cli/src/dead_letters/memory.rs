@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use stream_client::{Client, ClientError, CommittedOffset};
+use stream_client::{Client, ClientError, CommittedOffset, GroupLock};
 use stream_types::ErrorCode;
 
 use super::letter::Letter;
@@ -135,13 +135,13 @@ impl Memory {
         self.0.values().all(|replays| text(replays).len() <= TEXT_BYTES_MAX)
     }
 
-    pub(super) async fn write(&self, client: &Client, group: &str, topic: &str) -> Result<(), CliError> {
+    pub(super) async fn write(&self, lock: &GroupLock, group: &str, topic: &str) -> Result<(), CliError> {
         let offset = |replays: &[Replay]| replays.iter().map(|replay| replay.to).max().unwrap_or(0);
         let committed = self.0.iter().map(|(partition, replays)| {
             let committed = CommittedOffset { offset: offset(replays), metadata: text(replays), leader_epoch: None };
             ((topic.to_owned(), *partition), committed)
         });
-        let written = client.set_committed_offsets_with_metadata(group, &committed.collect(), LIFE).await;
+        let written = lock.commit(&committed.collect(), LIFE).await;
         written.tried(|| format!("noting in group '{group}' what was sent"))
     }
 }

@@ -1,6 +1,7 @@
 //! `dead-letters`: one file a command. Letters are read a batch at a time; what is remembered of them has a limit.
 
 mod count;
+mod duplicates;
 mod letter;
 mod list;
 mod memory;

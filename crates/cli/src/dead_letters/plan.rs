@@ -7,10 +7,15 @@ use stream_client::{Client, ConfigResource, OffsetSpec};
 use stream_types::ErrorCode;
 
 use super::count::{Counts, letters};
+use super::duplicates::Duplicates;
 use super::letter::Letter;
 use super::memory::{Choice, Memory, REPLAYS_MAX};
 use super::read::{Chosen, Range, Reader};
 use crate::error::{CliError, Tried};
+
+/// Never replay targets: any writer of the dead-letter topic can name one in a header.
+const INTERNAL_TOPICS: [&str; 5] =
+    ["__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata", "_schemas"];
 
 /// What will be sent.
 #[derive(Debug, Default)]
@@ -23,6 +28,10 @@ pub(super) struct Plan {
     worn: u64,
     /// Left out, because an earlier replay has sent them.
     pub(super) sent_before: u64,
+    /// Left out as second copies.
+    duplicates: u64,
+    /// Left out, because they name an internal topic.
+    internal: u64,
 }
 
 /// Which letters are due.
@@ -35,12 +44,14 @@ pub(super) struct Due {
     pub(super) forgotten: Option<String>,
     /// Whether that is sent again.
     pub(super) is_again: bool,
+    /// The dead letters before the range.
+    pub(super) earlier: Duplicates,
 }
 
 impl Due {
     /// Whether a letter is sent.
     pub(super) fn has(&self, letter: &Letter) -> bool {
-        !self.choice.is_worn(letter) && !self.was_sent(letter)
+        !INTERNAL_TOPICS.contains(&letter.topic.as_str()) && !self.choice.is_worn(letter) && !self.was_sent(letter)
     }
 
     fn was_sent(&self, letter: &Letter) -> bool {
@@ -51,16 +62,27 @@ impl Due {
 impl Plan {
     pub(super) async fn make(client: &Client, chosen: &Chosen, range: &Range, due: &Due) -> Result<Plan, CliError> {
         let mut plan = Plan::default();
+        let mut duplicates = due.earlier.clone();
         let bar = chosen.bar(range.len());
         let mut reader = Reader::new(client, chosen, range, bar.clone()).await?;
         while let Some(letters) = reader.next().await? {
-            letters.iter().for_each(|letter| plan.add(letter, due));
+            for letter in &letters {
+                if duplicates.insert(letter) {
+                    plan.add(letter, due);
+                } else {
+                    plan.duplicates += 1;
+                }
+            }
         }
         bar.finish_and_clear();
         Ok(plan)
     }
 
     fn add(&mut self, letter: &Letter, due: &Due) {
+        if INTERNAL_TOPICS.contains(&letter.topic.as_str()) {
+            self.internal += 1;
+            return;
+        }
         if due.was_sent(letter) {
             self.sent_before += 1;
             return;
@@ -71,7 +93,6 @@ impl Plan {
         }
         self.returned += u64::from(letter.replays > 0);
         self.counts.add(letter);
-        // There are only those that were asked for.
         self.topics.insert(letter.topic.clone());
     }
 
@@ -91,7 +112,19 @@ impl Plan {
             let flag = flag("; --force sends them again");
             notes += &format!("{worn} left out: sent back {REPLAYS_MAX} times already{flag}\n");
         }
+        if self.duplicates > 0 {
+            notes += &format!("{} left out: written twice\n", letters(self.duplicates));
+        }
+        if self.internal > 0 {
+            notes += &format!("{} left out: replay never writes to internal topics\n", letters(self.internal));
+        }
         notes
+    }
+
+    /// Every topic that the replay writes to. `counts` may omit some, because its rows are limited.
+    pub(super) fn targets(&self) -> String {
+        let names: Vec<&str> = self.topics.iter().map(String::as_str).collect();
+        names.join(", ")
     }
 
     pub(super) fn as_json(&self) -> Value {
@@ -100,6 +133,9 @@ impl Plan {
             "returned": self.returned,
             "left_out": self.worn,
             "sent_before": self.sent_before,
+            "duplicates": self.duplicates,
+            "internal": self.internal,
+            "targets": self.topics,
         })
     }
 }

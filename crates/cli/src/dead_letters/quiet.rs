@@ -84,13 +84,16 @@ pub async fn replay_letters(
     let mut chosen = Chosen::of(wanted.letters, &sources);
     chosen.reason = wanted.reason.map(str::to_owned);
     let wish = Wish { chosen: chosen.quietly(), group: DEFAULT_GROUP.to_owned(), again: wanted.again, force: false };
-    let Some(replay) = Replay::prepare(client, &wish).await? else { return Ok(Replayed::default()) };
+    let Some(mut replay) = Replay::prepare(client, &wish).await? else { return Ok(Replayed::default()) };
     let notes = replay.plan.notes(false);
     let mut replayed = Replayed {
         due: replay.plan.counts.listed(),
         notes: notes.lines().map(str::to_owned).collect(),
         ..Replayed::default()
     };
+    if !replayed.due.is_empty() {
+        replayed.notes.push(format!("Target topics: {}", replay.plan.targets()));
+    }
     if executes && !replayed.due.is_empty() {
         let outcome = replay.run(client, &wish).await?;
         replayed.sent = outcome.sent;

@@ -42,7 +42,7 @@ pub(super) struct Chosen {
     of_source: Option<String>,
     /// Whether nobody watches at a terminal.
     #[arg(skip)]
-    is_quiet: bool,
+    pub(super) is_quiet: bool,
 }
 
 /// The part of a topic that is read: offsets by partition.

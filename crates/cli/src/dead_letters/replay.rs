@@ -43,7 +43,7 @@ pub(crate) async fn run(mut arguments: ReplayArguments) -> Result<(), CliError> 
     let client = arguments.connection.client()?;
     arguments.wish.chosen.look_up(&client).await?;
     let (wish, is_json) = (&arguments.wish, arguments.connection.is_json());
-    let Some(replay) = Replay::prepare(&client, wish).await? else {
+    let Some(mut replay) = Replay::prepare(&client, wish).await? else {
         return if is_json { report(&Plan::default(), None) } else { print(&format!("{}\n", none_yet(&wish.chosen))) };
     };
     let plan = &replay.plan;
@@ -64,16 +64,11 @@ pub(crate) async fn run(mut arguments: ReplayArguments) -> Result<(), CliError> 
         };
     }
     if !arguments.yes {
-        confirm(&format!("send {} back to {}", letters(plan.counts.total()), names(plan)))?;
+        confirm(&format!("send {} back to {}", letters(plan.counts.total()), plan.targets()))?;
     }
     let outcome = replay.run(&client, wish).await?;
-    if is_json { report(plan, Some(&outcome)) } else { tell(wish, &replay, &outcome) }?;
+    if is_json { report(&replay.plan, Some(&outcome)) } else { tell(wish, &replay, &outcome) }?;
     outcome.refusal.map_or(Ok(()), |refusal| Err(CliError::refused("sending dead letters back", refusal)))
-}
-
-fn names(plan: &Plan) -> String {
-    let names: Vec<&str> = plan.topics.iter().map(String::as_str).collect();
-    names.join(", ")
 }
 
 fn show(chosen: &Chosen, plan: &Plan, destinations: &BTreeMap<String, Destination>) -> Result<(), CliError> {
@@ -83,6 +78,9 @@ fn show(chosen: &Chosen, plan: &Plan, destinations: &BTreeMap<String, Destinatio
             plan.counts.as_rows().print_or(&none_such(chosen))?;
             print(&notes)?;
         }
+    }
+    if !plan.topics.is_empty() {
+        print(&format!("target topics: {}\n", plan.targets()))?;
     }
     for (topic, destination) in destinations {
         if destination.validates == Some(false) {
@@ -95,8 +93,11 @@ fn show(chosen: &Chosen, plan: &Plan, destinations: &BTreeMap<String, Destinatio
 }
 
 fn tell(wish: &Wish, replay: &Replay, outcome: &Outcome) -> Result<(), CliError> {
+    if replay.plan.topics.is_empty() {
+        return print("nothing was sent: another replay has sent these dead letters meanwhile\n");
+    }
     let again = outcome.again.total();
-    print(&format!("{} sent back to {}\n", letters(outcome.sent), names(&replay.plan)))?;
+    print(&format!("{} sent back to {}\n", letters(outcome.sent), replay.plan.targets()))?;
     if again > 0 {
         let was = if again == 1 { "was" } else { "were" };
         print(&format!("{again} still did not fit, and {was} moved away again:\n"))?;

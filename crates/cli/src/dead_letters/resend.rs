@@ -1,19 +1,25 @@
 //! Sending dead letters back. They are read twice: once for the plan, and once to be sent. They stay where they are, and a group
-//! remembers which were sent.
+//! remembers which were sent. A replay is the only member of that group while it sends, so replays run one at a time.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use clap::Args;
 use clap_complete::ArgValueCandidates;
-use stream_client::Client;
+use stream_client::{Client, GroupLock};
 
 use super::count::Counts;
+use super::duplicates::Duplicates;
 use super::memory::{Choice, DEFAULT_GROUP, Memory, is_closed};
 use super::plan::{Destination, Due, Plan, Watch, destinations};
 use super::read::{Chosen, Range, Reader};
 use super::send::Sender;
 use crate::completions;
 use crate::error::{CliError, Tried};
+
+/// How long a replay waits for another one. Both are longer than the session timeout of a replay that was killed.
+const LOCK_WAIT_MAX: Duration = Duration::from_secs(60);
+const CONSOLE_LOCK_WAIT_MAX: Duration = Duration::from_secs(12);
 
 /// Which letters go back, and who remembers it.
 #[derive(Debug, Args)]
@@ -61,11 +67,39 @@ impl Replay {
         Ok(Some(Replay { range, due, plan, destinations }))
     }
 
-    /// Sends what was planned.
-    pub(super) async fn run(&self, client: &Client, wish: &Wish) -> Result<Outcome, CliError> {
+    /// Sends what was planned, except what another replay has sent since.
+    pub(super) async fn run(&mut self, client: &Client, wish: &Wish) -> Result<Outcome, CliError> {
+        if self.due.forgotten.is_some() {
+            return self.execute(client, wish, None).await;
+        }
+        let lock = lock(client, wish).await?;
+        let outcome = match self.refresh(client, wish).await {
+            Ok(()) => self.execute(client, wish, Some(&lock)).await,
+            Err(error) => Err(error),
+        };
+        lock.release().await;
+        outcome
+    }
+
+    /// Plans again if the group's offsets changed after the preview.
+    async fn refresh(&mut self, client: &Client, wish: &Wish) -> Result<(), CliError> {
+        let due = due(client, wish, &self.range).await?;
+        if due.memory == self.due.memory {
+            return Ok(());
+        }
+        let plan = Plan::make(client, &wish.chosen, &self.range, &due).await?;
+        if !plan.topics.is_subset(&self.plan.topics) {
+            let reason = format!("group '{}' was reset after the preview; run the replay again", wish.group);
+            return Err(CliError::refused("replaying dead letters", reason));
+        }
+        (self.due, self.plan) = (due, plan);
+        Ok(())
+    }
+
+    async fn execute(&self, client: &Client, wish: &Wish, lock: Option<&GroupLock>) -> Result<Outcome, CliError> {
         let Replay { range, due, plan, destinations } = self;
         let (chosen, total) = (&wish.chosen, plan.counts.total());
-        let notes = Notes { client, group: &wish.group, topic: chosen.topic(), range, due };
+        let notes = Notes { client, lock, group: &wish.group, topic: chosen.topic(), range, due };
         // Whoever may not commit hears of it before anything is sent.
         notes.write(&BTreeMap::new(), &[]).await?;
         let watch = Watch::begin(client, chosen.topic(), destinations).await?;
@@ -88,6 +122,21 @@ impl Replay {
     }
 }
 
+async fn lock(client: &Client, wish: &Wish) -> Result<GroupLock, CliError> {
+    let (group, is_quiet) = (&wish.group, wish.chosen.is_quiet);
+    let on_wait = || {
+        if !is_quiet {
+            eprintln!("hanzo-stream: waiting for another replay to leave group '{group}'");
+        }
+    };
+    let wait_max = if is_quiet { CONSOLE_LOCK_WAIT_MAX } else { LOCK_WAIT_MAX };
+    let tried = || format!("joining group '{group}'");
+    let lock = GroupLock::acquire(client, group, wait_max, on_wait).await.tried(tried)?;
+    lock.ok_or_else(|| {
+        CliError::refused(tried(), "another replay or a consumer is using it; nothing was sent, retry later")
+    })
+}
+
 /// Which letters are due, by what the group remembers.
 async fn due(client: &Client, wish: &Wish, range: &Range) -> Result<Due, CliError> {
     let (chosen, group) = (&wish.chosen, &wish.group);
@@ -108,12 +157,15 @@ async fn due(client: &Client, wish: &Wish, range: &Range) -> Result<Due, CliErro
         );
         return Err(CliError::refused("choosing dead letters", reason));
     }
-    Ok(Due { choice, memory, forgotten, is_again: wish.again })
+    let earlier = Duplicates::before(client, chosen, range).await?;
+    Ok(Due { choice, memory, forgotten, is_again: wish.again, earlier })
 }
 
 /// Where it is noted how far a replay has come.
 struct Notes<'a> {
     client: &'a Client,
+    /// None if the user may not use the group.
+    lock: Option<&'a GroupLock>,
     group: &'a str,
     topic: &'a str,
     range: &'a Range,
@@ -122,11 +174,9 @@ struct Notes<'a> {
 
 impl Notes<'_> {
     async fn write(&self, done: &BTreeMap<i32, i64>, refused: &[(i32, i64)]) -> Result<(), CliError> {
-        if self.due.forgotten.is_some() {
-            return Ok(());
-        }
+        let Some(lock) = self.lock else { return Ok(()) };
         let memory = self.due.memory.with(&self.due.choice, &self.range.starts, done, refused);
-        memory.write(self.client, self.group, self.topic).await
+        memory.write(lock, self.group, self.topic).await
     }
 }
 
@@ -134,9 +184,9 @@ async fn send(notes: &Notes<'_>, chosen: &Chosen, total: u64, sender: &mut Sende
     let bar = chosen.bar(total);
     let mut reader = Reader::new(notes.client, chosen, notes.range, indicatif::ProgressBar::hidden()).await?;
     let failed = |sent: u64| format!("sending dead letters back, after {sent} of {total}");
-    let mut noted = 0;
+    let (mut noted, mut duplicates) = (0, notes.due.earlier.clone());
     while let Some(letters) = reader.next().await? {
-        for letter in letters.iter().filter(|letter| notes.due.has(letter)) {
+        for letter in letters.iter().filter(|letter| duplicates.insert(letter) && notes.due.has(letter)) {
             let added = sender.add(letter).await;
             added.tried(|| failed(sender.sent))?;
         }

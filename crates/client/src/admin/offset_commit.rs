@@ -7,7 +7,6 @@ use stream_wire::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
 };
 
-use super::offset_fetch::CommittedOffset;
 use crate::client::Client;
 use crate::error::ClientError;
 
@@ -39,23 +38,6 @@ impl Client {
         self.commit_offsets(&nobody, offsets).await
     }
 
-    /// As [`Client::set_committed_offsets`], with a text beside each offset. They are kept for `life`, whatever the brokers' own
-    /// retention is. The epochs of leaders are left out.
-    ///
-    /// # Errors
-    /// As there; also where a text is longer than the brokers allow.
-    pub async fn set_committed_offsets_with_metadata(
-        &self,
-        group: &str,
-        offsets: &BTreeMap<(String, i32), CommittedOffset>,
-        life: Duration,
-    ) -> Result<(), ClientError> {
-        let nobody = Committer { group: group.to_owned(), generation: -1, member_id: String::new(), instance_id: None };
-        let offsets = offsets.iter();
-        let offsets = offsets.map(|(place, committed)| (place, committed.offset, committed.metadata.as_str()));
-        self.commit(&nobody, offsets, Some(life)).await
-    }
-
     pub(crate) async fn commit_offsets(
         &self,
         committer: &Committer,
@@ -64,7 +46,7 @@ impl Client {
         self.commit(committer, offsets.iter().map(|(place, offset)| (place, *offset, "")), None).await
     }
 
-    async fn commit(
+    pub(crate) async fn commit(
         &self,
         committer: &Committer,
         offsets: impl Iterator<Item = (&(String, i32), i64, &str)>,

@@ -18,7 +18,7 @@ use crate::consumer::StartAt;
 use crate::error::ClientError;
 
 const PROTOCOL_TYPE: &str = "consumer";
-const ASSIGNOR: &str = "range";
+pub(super) const ASSIGNOR: &str = "range";
 /// The version of subscriptions and assignments that every client reads.
 const PROTOCOL_VERSION: i16 = 1;
 
@@ -44,6 +44,14 @@ impl GroupConsumer {
         }
     }
 
+    /// Joins a group in which this member is alone and reads nothing.
+    pub(super) async fn join_without_partitions(&mut self) -> Result<(), ClientError> {
+        let joined = self.join_group().await?;
+        self.generation = joined.generation_id;
+        let assignment = encode_assignment(Partitions::default());
+        self.sync_group(vec![SyncGroupRequestAssignment { member_id: joined.member_id, assignment }]).await.map(drop)
+    }
+
     async fn join_group(&mut self) -> Result<JoinGroupResponse, ClientError> {
         let subscription = ConsumerProtocolSubscription {
             topics: self.options.topics.iter().map(|topic| topic.as_str().into()).collect(),
@@ -57,7 +65,10 @@ impl GroupConsumer {
                 rebalance_timeout_ms: self.options.rebalance_timeout.as_millis() as i32,
                 member_id: self.member_id.as_str().into(),
                 protocol_type: PROTOCOL_TYPE.into(),
-                protocols: vec![JoinGroupRequestProtocol { name: ASSIGNOR.into(), metadata: metadata.clone() }],
+                protocols: vec![JoinGroupRequestProtocol {
+                    name: self.assignor.as_str().into(),
+                    metadata: metadata.clone(),
+                }],
                 ..JoinGroupRequest::default()
             };
             let group = self.options.group.clone();
@@ -120,7 +131,7 @@ impl GroupConsumer {
             generation_id: self.generation,
             member_id: self.member_id.as_str().into(),
             protocol_type: Some(PROTOCOL_TYPE.into()),
-            protocol_name: Some(ASSIGNOR.into()),
+            protocol_name: Some(self.assignor.as_str().into()),
             assignments: assignments.clone(),
             ..SyncGroupRequest::default()
         };

@@ -5,6 +5,7 @@
 
 mod assignor;
 mod join;
+mod lock;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,6 +20,8 @@ use crate::admin::offset_commit::Committer;
 use crate::client::Client;
 use crate::consumer::{Consumer, ConsumerOptions, FetchedBatch, StartAt};
 use crate::error::ClientError;
+
+pub use lock::GroupLock;
 
 /// How a member takes part.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -72,6 +75,8 @@ pub struct GroupConsumer {
     client: Client,
     options: GroupOptions,
     consumer: Consumer,
+    /// The protocol name in JoinGroup.
+    assignor: String,
     member_id: String,
     generation: i32,
     is_joined: bool,
@@ -89,6 +94,7 @@ impl GroupConsumer {
             client,
             options,
             consumer,
+            assignor: join::ASSIGNOR.to_owned(),
             member_id: String::new(),
             generation: -1,
             is_joined: false,
