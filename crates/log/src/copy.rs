@@ -137,6 +137,9 @@ impl LogCopy {
         self.write(&name::file(end, name::SNAPSHOT), &producers)?;
         self.write(name::EPOCH_CHECKPOINT, epochs.as_bytes())?;
         self.write(name::MOVES, moves.to_string().as_bytes())?;
+        if let Some(text) = log.reader.empty_offsets.text() {
+            self.write(crate::empty_offsets::FILE_NAME, text.as_bytes())?;
+        }
         for file in [&*log.reader.tombstone_horizon, &log.compacted_end] {
             if file.get() > Offset::ZERO {
                 self.write(file.name, file.get().to_string().as_bytes())?;

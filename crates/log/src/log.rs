@@ -16,6 +16,7 @@ use crate::aborted::AbortedTransaction;
 use crate::config::LogConfig;
 use crate::dir_health::DirHealth;
 use crate::disk::{Disk, DiskFile};
+use crate::empty_offsets::EmptyOffsets;
 use crate::epoch::Epochs;
 use crate::error::{AppendError, Context, DiskError, LogError};
 use crate::memory::MemoryBudget;
@@ -195,6 +196,7 @@ impl Log {
             opened_at: parts.log_end,
             aborted: parts.aborted,
             view: RwLock::new(view),
+            empty_offsets: EmptyOffsets::default(),
             tombstone_horizon: Arc::new(OffsetFile::new(name::TOMBSTONE_HORIZON)),
             producers: Mutex::new(parts.producers),
             hints: Mutex::new(VecDeque::new()),

@@ -95,6 +95,7 @@ impl Log {
         let mut log = Log::open_contents(disk, dir, topic_id, config, recovery, contents, now)?;
         compacted_end.lower_to(&**log.disk(), log.dir(), log.log_end())?;
         log.compacted_end = compacted_end;
+        log.reader.empty_offsets.load(&**log.disk(), dir, log.log_end())?;
         log.reader.tombstone_horizon.load(&**log.disk(), dir)?;
         Ok(log)
     }

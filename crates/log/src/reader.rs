@@ -17,6 +17,7 @@ use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Uui
 use crate::aborted::AbortedTransaction;
 use crate::dir_health::DirHealth;
 use crate::disk::Disk;
+use crate::empty_offsets::EmptyOffsets;
 use crate::epoch::Epochs;
 use crate::error::ReadError;
 use crate::offset_file::OffsetFile;
@@ -110,6 +111,7 @@ pub struct LogReader {
     /// Sorted by their last offsets; the log as it was opened has them, and none come after.
     pub(crate) aborted: Vec<AbortedTransaction>,
     pub(crate) view: RwLock<View>,
+    pub(crate) empty_offsets: EmptyOffsets,
     /// See `compact/horizon.rs`.
     pub(crate) tombstone_horizon: Arc<OffsetFile>,
     /// Changed by the writer only, for as long as a batch is compared.

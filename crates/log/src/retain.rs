@@ -12,6 +12,7 @@ use std::io;
 
 use stream_types::{Now, Offset};
 
+use crate::empty_offsets::Expiry;
 use crate::error::{Context, LogError};
 use crate::held_dir::HeldDir;
 use crate::log::Log;
@@ -54,6 +55,18 @@ impl Removal {
 }
 
 impl Log {
+    /// What [`Log::expire`] would delete, if anything. Given [`Expiry::end`] as the high watermark, it deletes no more than that.
+    pub fn plan_expiry(&self, now: Now, high_watermark: Offset) -> Result<Option<Expiry>, LogError> {
+        self.check_online()?;
+        let count = if self.is_compacting { 0 } else { self.count_expired(now, high_watermark, true)? };
+        if count == 0 {
+            return Ok(None);
+        }
+        let kept = self.reader.view.read().segments.get(count).map(|segment| segment.base_offset);
+        let dir = HeldDir::open(&**self.disk(), self.dir())?;
+        Ok(Some(Expiry { end: kept.unwrap_or(self.log_end()), reader: self.reader(), dir }))
+    }
+
     /// Forgets silent producers and takes segments out of the log that need not be kept any longer. While a
     /// compaction is under way no segment goes.
     pub fn expire(&mut self, now: Now, high_watermark: Offset) -> Result<Removal, LogError> {

@@ -255,6 +255,7 @@ impl Log {
         self.remove_swaps()?;
         self.reader.tombstone_horizon.lower_to(&**self.disk(), &dir, end)?;
         self.compacted_end.lower_to(&**self.disk(), &dir, end)?;
+        self.reader.empty_offsets.truncate(&**self.disk(), &dir, end)?;
         let mut snapshots = producer::list_snapshots(&**self.disk(), &dir)?;
         while let Some(snapshot) = snapshots.pop_if(|snapshot| *snapshot > end) {
             let path = name::path(&dir, snapshot, name::SNAPSHOT);

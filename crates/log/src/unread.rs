@@ -1,13 +1,36 @@
-//! How old what a reader has not read yet is, and how long retention leaves it: from one batch's header and from what is
-//! in memory. Inside [`crate::disk::file::without_waiting`] neither waits for the disk.
+//! The oldest record that a reader has not read, and how long retention keeps it. Inside [`crate::disk::file::without_waiting`]
+//! neither waits for the disk.
 
-use std::io;
+use std::cell::RefCell;
+use std::ops::{ControlFlow, Range};
+use std::sync::{Arc, Weak};
 
-use stream_codec::batch::{BatchHeader, TimestampType};
+use bytes::Bytes;
+use stream_codec::batch::{Batch, BatchHeader, TimestampType};
 use stream_types::Offset;
+use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 
 use crate::error::{Context, ReadError};
 use crate::reader::LogReader;
+use crate::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step};
+use crate::segment::Segment;
+
+/// The result of [`LogReader::first_record`].
+#[derive(Clone, Debug)]
+pub struct FirstRecord {
+    /// Its offset.
+    pub offset: Offset,
+    /// Its timestamp (milliseconds), or that of the first record in its batch. `None` if it has none.
+    pub timestamp: Option<i64>,
+    segment: Weak<Segment>,
+}
+
+impl FirstRecord {
+    /// False once its segment was compacted or deleted.
+    pub fn is_current(&self) -> bool {
+        self.segment.upgrade().is_some_and(|segment| !segment.is_retired())
+    }
+}
 
 /// What retention goes by, of the segment that holds an offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -19,41 +42,46 @@ pub struct Kept {
 }
 
 impl LogReader {
-    /// The timestamp (milliseconds) of the batch that holds `offset`, or of the first one after it: that of its first
-    /// record, or the time of its append where that is what timestamps mean. `None` if there is none.
+    /// The first record that a consumer gets from these offsets. Dead letters, compaction and transaction markers leave offsets
+    /// without one.
     ///
     /// # Errors
     /// When the disk refuses, or would have to be waited for.
-    pub fn batch_timestamp(&self, offset: Offset) -> Result<Option<i64>, ReadError> {
-        let (head, segments) = {
-            let view = self.view.read();
-            self.check_readable(&view)?;
-            let recent = view.tail.from(offset).and_then(|mut batches| batches.next());
-            match recent {
-                Some(recent) => (Some(recent.head.clone()), Vec::new()),
-                None => (None, view.segments.iter().skip(view.segment_index(offset)).cloned().collect()),
-            }
-        };
-        if let Some(head) = head {
-            let header = BatchHeader::parse(&head).map_err(|source| self.corrupt(offset, source))?;
-            return Ok(timestamp_of(&header));
+    pub fn first_record(&self, offsets: Range<Offset>) -> Result<Option<FirstRecord>, ReadError> {
+        let segments = self.segments_of(offsets.clone())?;
+        let offset = offsets.start;
+        let recent =
+            self.view.read().tail.from(offset).and_then(|mut batches| BatchHeader::parse(&batches.next()?.head).ok());
+        if let Some((header, segment)) = recent.zip(segments.first())
+            && is_dense(&header)
+            && (header.base_offset..offsets.end).contains(&offset)
+        {
+            return Ok(Some(FirstRecord {
+                offset,
+                timestamp: timestamp_of(&header),
+                segment: Arc::downgrade(segment),
+            }));
         }
-        for segment in &segments {
-            match segment.locate(offset, segment.size()) {
-                Ok(Some(located)) => return Ok(timestamp_of(&located.header)),
-                Ok(None) => {}
-                // Retention was faster.
-                Err(error) if segment.is_retired() && error.kind() == io::ErrorKind::NotFound => return Ok(None),
-                Err(error) => return Err(ReadError::of_segment("read", &segment.log_path(), error)),
-            }
-        }
-        Ok(None)
+        let mut first = None;
+        visit_records(&segments, offsets, |segment, records, timestamp| {
+            first = Some(FirstRecord { offset: records.start, timestamp, segment: Arc::downgrade(segment) });
+            ControlFlow::Break(())
+        })?;
+        Ok(first)
+    }
+
+    /// The segments that hold these offsets, also below the log start.
+    pub(crate) fn segments_of(&self, offsets: Range<Offset>) -> Result<Vec<Arc<Segment>>, ReadError> {
+        let view = self.view.read();
+        self.check_readable(&view)?;
+        let segments = view.segments.iter().skip(view.segment_index(offsets.start));
+        Ok(segments.take_while(|segment| segment.base_offset < offsets.end).cloned().collect())
     }
 
     /// What keeps the record at `offset`.
     ///
     /// # Errors
-    /// As [`LogReader::batch_timestamp`].
+    /// As [`LogReader::first_record`].
     pub fn kept(&self, offset: Offset) -> Result<Kept, ReadError> {
         let (segment, bytes_after) = {
             let view = self.view.read();
@@ -67,6 +95,60 @@ impl LogReader {
         };
         Ok(Kept { timestamp: max.map(|max| max.timestamp), bytes_after })
     }
+}
+
+/// Visits the runs of records within `offsets` in order, each with a timestamp. Decompresses only batches that have gaps.
+pub(crate) fn visit_records(
+    segments: &[Arc<Segment>],
+    offsets: Range<Offset>,
+    visit: impl FnMut(&Arc<Segment>, Range<Offset>, Option<i64>) -> ControlFlow<()>,
+) -> Result<(), ReadError> {
+    let visit = RefCell::new(visit);
+    let first = segments.partition_point(|segment| segment.base_offset <= offsets.start).saturating_sub(1);
+    for segment in segments.iter().skip(first) {
+        let stops = |start: Offset, end: Offset, timestamp: Option<i64>| {
+            let records = start.max(offsets.start)..end.min(offsets.end);
+            !records.is_empty() && (*visit.borrow_mut())(segment, records, timestamp).is_break()
+        };
+        let (path, size) = (segment.log_path(), segment.size());
+        let located =
+            segment.locate(offsets.start, size).map_err(|error| ReadError::of_segment("read", &path, error))?;
+        let Some(located) = located else { continue };
+        let mut scanner =
+            Scanner::new(segment.file().context("open", &path)?, located.position, size, LOOKUP_CHUNK_BYTES);
+        loop {
+            let position = scanner.position();
+            let corrupt = |source| ReadError::Corrupt { segment: path.clone(), position, source };
+            let header = match scanner.step().context("read", &path)? {
+                Step::Batch(header) if header.base_offset < offsets.end => header,
+                Step::Batch(_) | Step::End => break,
+                Step::Bad(source) => return Err(corrupt(source)),
+            };
+            let is_done = if is_dense(&header) {
+                stops(header.base_offset, header.next_offset(), timestamp_of(&header))
+            } else if header.record_count > 0 && !header.attributes.is_control() {
+                let bytes = Bytes::copy_from_slice(scanner.batch(&header).context("read", &path)?);
+                let found =
+                    Batch::parse_checked(&bytes).map_err(corrupt)?.find(DECOMPRESSED_BATCH_BYTES_MAX, |record| {
+                        let timestamp = (record.timestamp >= 0).then_some(record.timestamp);
+                        stops(record.offset, Offset(record.offset.get().saturating_add(1)), timestamp)
+                    });
+                found.map_err(corrupt)?.is_some()
+            } else {
+                false
+            };
+            if is_done {
+                return Ok(());
+            }
+            scanner.skip(&header);
+        }
+    }
+    Ok(())
+}
+
+/// Whether a consumer gets a record at every offset of the batch.
+fn is_dense(header: &BatchHeader) -> bool {
+    !header.attributes.is_control() && header.record_count > header.last_offset_delta
 }
 
 fn timestamp_of(header: &BatchHeader) -> Option<i64> {

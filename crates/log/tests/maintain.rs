@@ -338,12 +338,13 @@ fn what_is_unread_has_an_age_and_a_time_to_live() {
     let mut log = filled(&scratch.path().join("t-0"), config, 100);
     let reader = log.reader();
     let exact = reader.offset_for_time(0, ReadBound::LogEnd).expect("looks").expect("some");
-    assert_eq!(reader.batch_timestamp(Offset(0)).expect("looks"), Some(exact.timestamp));
+    let timestamp = |offset| reader.first_record(Offset(offset)..reader.log_end()).expect("looks")?.timestamp;
+    assert_eq!(timestamp(0), Some(exact.timestamp));
     // Inside a batch it is the time of the batch's first record.
-    let base = reader.batch_timestamp(Offset(500)).expect("looks");
-    assert!(base.is_some() && reader.batch_timestamp(Offset(509)).expect("looks") == base);
-    assert!(reader.batch_timestamp(Offset(510)).expect("looks") > base);
-    assert_eq!(reader.batch_timestamp(Offset(1000)).expect("looks"), None, "nothing is there yet");
+    let base = timestamp(500);
+    assert!(base.is_some() && timestamp(509) == base);
+    assert!(timestamp(510) > base);
+    assert_eq!(timestamp(1000), None, "nothing is there yet");
     let (first, last) = (reader.kept(Offset(0)).expect("looks"), reader.kept(Offset(999)).expect("looks"));
     assert!(first.timestamp < last.timestamp && first.bytes_after > 0, "{first:?} {last:?}");
     assert_eq!(last.bytes_after, 0);
@@ -358,5 +359,5 @@ fn what_is_unread_has_an_age_and_a_time_to_live() {
     // Recent batches in memory say the same as the files.
     log.set_config(LogConfig { tail_cache_bytes_max: 1 << 20, ..small_segments() });
     append(&mut log, records("tail", 3, 77_000));
-    assert_eq!(reader.batch_timestamp(Offset(1001)).expect("looks"), Some(77_000));
+    assert_eq!(timestamp(1001), Some(77_000));
 }

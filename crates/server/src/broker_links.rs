@@ -17,6 +17,8 @@ const DIAL_MAX: Duration = Duration::from_secs(2);
 /// Requests that share a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Traffic {
+    /// Requests for the backlogs of groups.
+    Lag,
     /// The broker's own records, such as dead letters, which wait for their commit.
     Produce,
     /// Long polls of `_schemas`.

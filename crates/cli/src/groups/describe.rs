@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use stream_client::{Client, DescribedGroup, GroupMember};
 use tokio::time::Instant;
 
-use super::progress::{PartitionRow, partitions};
+use super::progress::{PartitionRow, confirm_losses, partitions};
 use super::speed::Speed;
 use crate::completions;
 use crate::connection::ConnectionArguments;
@@ -59,7 +59,8 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
         let tried = || format!("describing group '{group}'");
         let described = client.describe_group(group).await.tried(tried)?;
         let committed = client.committed_offsets(group).await.tried(tried)?;
-        let rows = partitions(client, &described, &committed).await.tried(tried)?;
+        let mut rows = partitions(client, &described, &committed).await.tried(tried)?;
+        confirm_losses(client, &described, &mut rows).await;
         let pace = speeds.get_mut(place).map(|speed| speed.note(Instant::now(), &rows));
         if arguments.connection.is_json() {
             let mut object = as_json(&described, &rows);
@@ -83,8 +84,10 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
     })
 }
 
-fn total_lag(rows: &[PartitionRow]) -> i64 {
-    rows.iter().filter_map(PartitionRow::lag).sum()
+/// The sum over the partitions that are online; `None` where a 0 would hide one that is offline.
+fn total_lag(rows: &[PartitionRow]) -> Option<i64> {
+    let total: i64 = rows.iter().filter_map(PartitionRow::lag).sum();
+    (total > 0 || rows.iter().all(|row| row.offline.is_none())).then_some(total)
 }
 
 fn summary(group: &DescribedGroup, rows: &[PartitionRow]) -> String {
@@ -96,7 +99,7 @@ fn summary(group: &DescribedGroup, rows: &[PartitionRow]) -> String {
         group.group_id,
         group.state,
         group.members.len(),
-        total_lag(rows),
+        total_lag(rows).map_or_else(|| "unknown".to_owned(), |lag| lag.to_string()),
         group.coordinator
     )
 }
@@ -220,6 +223,7 @@ mod tests {
             committed,
             start: end.map(|_| 0),
             end,
+            reported_lost: None,
             member,
             offline: end.is_none().then(|| "LEADER_NOT_AVAILABLE".into()),
         };
@@ -229,7 +233,7 @@ mod tests {
     #[test]
     fn lag_is_told_where_it_is_known() {
         let (group, rows) = group();
-        assert_eq!(total_lag(&rows), 7);
+        assert_eq!(total_lag(&rows), Some(7));
         let text = offset_rows(&group, &rows).render();
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[0], "TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER  HOST");

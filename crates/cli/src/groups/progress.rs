@@ -23,6 +23,8 @@ pub(crate) struct PartitionRow {
     /// The first offset that is left.
     pub(crate) start: Option<i64>,
     pub(crate) end: Option<i64>,
+    /// Lost records as the coordinator counts them: without offsets that had no record.
+    pub(crate) reported_lost: Option<i64>,
     /// Its place in the group's list of members.
     pub(crate) member: Option<usize>,
     /// Why start and end are not known, if the partition is offline.
@@ -42,7 +44,7 @@ impl PartitionRow {
 
     /// Records that were deleted before they were committed as read.
     pub(crate) fn lost(&self) -> Option<i64> {
-        Some((self.start? - self.committed?).max(0))
+        self.reported_lost.or(Some((self.start? - self.committed?).max(0)))
     }
 }
 
@@ -73,6 +75,7 @@ pub(crate) async fn partitions(
                 committed: committed.get(&key).map(|committed| committed.offset),
                 start: offset(&starts),
                 end: offset(&ends),
+                reported_lost: None,
                 member: members.get(&key).copied(),
                 offline: starts.offline.get(&partition).or(ends.offline.get(&partition)).map(short_reason),
                 topic: key.0,
@@ -81,6 +84,19 @@ pub(crate) async fn partitions(
         }
     }
     Ok(rows)
+}
+
+/// Replaces counts of deleted offsets by counts of deleted records. Apache Kafka and older releases cannot tell them apart.
+pub(crate) async fn confirm_losses(client: &Client, group: &DescribedGroup, rows: &mut [PartitionRow]) {
+    if rows.iter().all(|row| row.lost() <= Some(0)) {
+        return;
+    }
+    let reported = client.lost_records(&group.group_id, group.coordinator).await.unwrap_or_default();
+    let reported: BTreeMap<_, _> =
+        reported.into_iter().map(|(topic, partition, lost)| ((topic, partition), lost)).collect();
+    for row in rows {
+        row.reported_lost = reported.get(&(row.topic.clone(), row.partition)).copied();
+    }
 }
 
 async fn offsets(

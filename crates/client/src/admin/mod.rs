@@ -24,6 +24,7 @@ pub(crate) mod list_config_resources;
 pub(crate) mod list_groups;
 pub(crate) mod list_offsets;
 pub(crate) mod list_partition_reassignments;
+mod lost_records;
 pub(crate) mod members;
 pub(crate) mod offset_commit;
 pub(crate) mod offset_delete;

@@ -17,6 +17,8 @@ pub(crate) enum Course {
     KeepsUp,
     /// It has not been looked at for long enough.
     Unknown,
+    /// The lag is unknown in some partitions.
+    Incomplete,
     /// The lag stays what it is.
     Stands,
     /// It will have read all that there is in so many seconds.
@@ -29,6 +31,7 @@ impl Course {
     pub(crate) fn of(group: &GroupRow) -> Course {
         let lag = group.lag as f64;
         match group.growth {
+            _ if group.unknown_partitions > 0 => Course::Incomplete,
             _ if group.lag == 0 => Course::Done,
             _ if group.age_seconds.is_some_and(|age| age < KEEPS_UP_SECONDS) => Course::KeepsUp,
             None => Course::Unknown,
@@ -43,6 +46,7 @@ impl Course {
             Course::Done => "has read everything".to_owned(),
             Course::KeepsUp => "keeps up".to_owned(),
             Course::Unknown => "has not been watched for half a minute yet".to_owned(),
+            Course::Incomplete => "reads partitions whose leader does not respond".to_owned(),
             Course::Stands => "does not catch up".to_owned(),
             Course::CatchesUp(seconds) => format!("catches up in {}", duration(seconds)),
             Course::FallsBehind(records) => {

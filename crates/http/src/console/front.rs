@@ -86,7 +86,7 @@ fn figures(overview: &Overview) -> Markup {
         dl.figures {
             (figure("Records in", &format!("{}/s", per_second(overview.messages_in)), &text(format!("{}, mean of a minute", rate(overview.bytes_in)))))
             (figure("Bytes out", &rate(overview.bytes_out), &text("to consumers".to_owned())))
-            (figure("Lag", &count(overview.lag), &html! { "records, " a href="/groups?sort=-lag" { (many(overview.groups, "group", "groups")) } }))
+            (figure("Lag", &super::groups::total_lag(overview.lag, overview.unknown_partitions), &html! { "records, " a href="/groups?sort=-lag" { (many(overview.groups, "group", "groups")) } }))
             (figure("Topics", &count(overview.topics as u64), &text(many(overview.partitions, "partition", "partitions"))))
             @if let Some(free) = free { (figure("Disk free", &size(free), &text(format!("of {}", size(total))))) }
             (figure("Brokers", &format!("{up} of {}", overview.brokers), &text(format!("quorum of {}, {leader}", overview.voters))))

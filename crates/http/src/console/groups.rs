@@ -33,7 +33,7 @@ const COLUMNS: &[Column<GroupRow>] = &[
         title: "Lag",
         is_number: true,
         order: |a, b| a.lag.cmp(&b.lag),
-        cell: |row| html! { (count(row.lag)) },
+        cell: |row| html! { (total_lag(row.lag, row.unknown_partitions)) },
     },
     Column {
         key: "behind",
@@ -79,7 +79,7 @@ const POSITIONS: &[Column<Position>] = &[
         title: "Behind",
         is_number: true,
         order: |a, b| order(a.age_seconds, b.age_seconds),
-        cell: |row| age(row.lag, row.age_seconds),
+        cell: |row| age(row.lag.unwrap_or(0), row.age_seconds),
     },
     Column {
         key: "kept",
@@ -100,14 +100,14 @@ const POSITIONS: &[Column<Position>] = &[
         title: "End",
         is_number: true,
         order: |a, b| a.end.cmp(&b.end),
-        cell: |row| html! { (row.end) },
+        cell: |row| html! { @if let Some(end) = row.end { (end) } @else { "–" } },
     },
     Column {
         key: "lost",
         title: "Lost",
         is_number: true,
         order: |a, b| a.lost.cmp(&b.lost),
-        cell: |row| lost(row.lost),
+        cell: |row| row.lost.map_or_else(|| html! { "unknown" }, lost),
     },
 ];
 
@@ -169,13 +169,22 @@ fn committed(row: &Position) -> Markup {
     let Some(committed) = row.committed else { return html! { span.note { "nothing yet" } } };
     let query = format!("?partition={}&from={committed}&limit=1", row.partition);
     html! {
-        @if row.lag > 0 { a href=(path(&["topics", &row.topic, "messages"]) + &query) title="The first record that is not read" { (committed) } }
+        @if row.lag.is_some_and(|lag| lag > 0) { a href=(path(&["topics", &row.topic, "messages"]) + &query) title="The first record that is not read" { (committed) } }
         @else { (committed) }
     }
 }
 
 fn lag(row: &Position) -> Markup {
-    html! { @if row.committed.is_some() { (count(row.lag)) } @else { "–" } }
+    html! { @if row.committed.is_none() { "–" } @else if let Some(lag) = row.lag { (count(lag)) } @else { "unknown" } }
+}
+
+/// A sum of lags, which says so if partitions are missing from it.
+pub(super) fn total_lag(lag: u64, unknown_partitions: usize) -> String {
+    match (lag, unknown_partitions) {
+        (_, 0) => count(lag),
+        (0, _) => "unknown".to_owned(),
+        _ => format!("at least {}", count(lag)),
+    }
 }
 
 fn client(row: &Member) -> Markup {
@@ -224,7 +233,7 @@ pub(crate) fn one(address: &Address, clients: &model::Address, group: &Group, hi
             }
         }
         dl.figures {
-            (figure("Lag", &count(row.lag), &html! { "records to read" }))
+            (figure("Lag", &total_lag(row.lag, row.unknown_partitions), &html! { "records to read" }))
             @if row.lag > 0 { (figure("Behind", &row.age_seconds.map_or_else(|| "–".to_owned(), duration), &html! { "the age of the oldest" })) }
             (figure("Members", &count(group.members.len() as u64), &state(&row.state)))
             (figure("Reads", &many(row.topics, "topic", "topics"), &html! { @if !group.assignor.is_empty() { "shared by " (foreign(&group.assignor)) } }))
@@ -236,7 +245,7 @@ pub(crate) fn one(address: &Address, clients: &model::Address, group: &Group, hi
         @if group.members.is_empty() { p.empty { "Nobody reads for this group now. Its offsets are kept, and a consumer that comes back goes on from there." } }
         @else { (plain("Members", MEMBERS, &group.members)) }
         h2 { "How far it has come" }
-        @if group.positions.is_empty() { p.empty { "It has committed nothing in the partitions of this broker." } }
+        @if group.positions.is_empty() { p.empty { "It has committed nothing." } }
         @else { (table(address, "Topics", POSITIONS, &positions)) }
     };
     let still = html! {
@@ -266,6 +275,7 @@ mod tests {
             state: "Stable".into(),
             topics: 1,
             lag: 1200,
+            unknown_partitions: 0,
             lost: 3,
             age_seconds: Some(1380.0),
             kept_seconds: Some(9.0),
@@ -279,8 +289,8 @@ mod tests {
         let position = Position {
             topic: "orders".into(),
             committed: Some(5),
-            end: 1205,
-            lag: 1200,
+            end: Some(1205),
+            lag: Some(1200),
             age_seconds: Some(1380.0),
             kept_seconds: Some(-5.0),
             ..Position::default()

@@ -43,6 +43,8 @@ pub struct Overview {
     pub groups: usize,
     /// Records that they have not read.
     pub lag: u64,
+    /// Partitions that are missing from `lag`, because no leader responded.
+    pub unknown_partitions: usize,
     /// Brokers, and those of them that are down.
     pub brokers: usize,
     /// Their ids.
@@ -272,6 +274,8 @@ pub struct Reader {
     pub partitions: usize,
     /// Records that it has not read.
     pub lag: u64,
+    /// Partitions that are missing from `lag`, because no leader responded.
+    pub unknown_partitions: usize,
 }
 
 /// A row of the list of groups.
@@ -285,6 +289,8 @@ pub struct GroupRow {
     pub topics: usize,
     /// Records that it has not read.
     pub lag: u64,
+    /// Partitions that are missing from `lag`, because no leader responded.
+    pub unknown_partitions: usize,
     /// Records that were deleted before it had read them.
     pub lost: u64,
     /// How old the oldest record is that it has not read; 0 if there is none, none where it is not known.
@@ -337,12 +343,12 @@ pub struct Position {
     pub partition: i32,
     /// The first offset that it has not committed as read; none where a member has committed nothing yet.
     pub committed: Option<i64>,
-    /// The offset after the last record.
-    pub end: i64,
-    /// Records that are left to read.
-    pub lag: u64,
-    /// Records that were deleted before it had read them.
-    pub lost: u64,
+    /// The offset after the last record; none if no leader responded.
+    pub end: Option<i64>,
+    /// Records that are left to read; none if no leader responded.
+    pub lag: Option<u64>,
+    /// Records that were deleted before it had read them; none where it is not known.
+    pub lost: Option<u64>,
     /// How old the oldest record is that it has not read; 0 if there is none, none where it is not known.
     pub age_seconds: Option<f64>,
     /// When retention deletes it, at the earliest; none if it does not.

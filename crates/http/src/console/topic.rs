@@ -71,7 +71,7 @@ const READERS: &[Column<Reader>] = &[
         title: "Lag",
         is_number: true,
         order: |a, b| a.lag.cmp(&b.lag),
-        cell: |row| html! { (count(row.lag)) },
+        cell: |row| html! { (super::groups::total_lag(row.lag, row.unknown_partitions)) },
     },
 ];
 

@@ -36,6 +36,7 @@ use crate::replication::Replication;
 use crate::schemas::Schemas;
 use crate::stopping::Stopping;
 use crate::telemetry::metrics::Metrics;
+use crate::unread::UnreadRecords;
 
 pub(crate) use authorization::Authorization;
 pub(crate) use producer_ids::ProducerIds;
@@ -54,6 +55,7 @@ pub(crate) struct Broker {
     pub(crate) workers: Workers,
     pub(crate) controller: ControllerHandle,
     pub(crate) groups: GroupCoordinator,
+    pub(crate) unread: Arc<UnreadRecords>,
     pub(crate) schemas: Schemas,
     pub(crate) problems: Problems,
     pub(crate) links: BrokerLinks,

@@ -1,6 +1,7 @@
-//! Groups that this broker coordinates, and how far they have come in the partitions that it holds.
+//! Groups that this broker coordinates, and how far they have come.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::stored::consumer_protocol::ConsumerProtocolAssignment;
@@ -11,13 +12,14 @@ use tokio::runtime::Handle;
 use tokio::time::timeout;
 
 use crate::broker::Broker;
-use crate::coordinator::{GroupLag, PendingReply};
+use crate::coordinator::{Committed, PendingReply};
+use crate::lag::{self, GroupLag};
 
 /// Whoever looks waits so long for a coordinator.
 const REPLY_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// Every group, by name.
-pub(super) fn rows(broker: &Broker) -> Vec<GroupRow> {
+pub(super) fn rows(broker: &Arc<Broker>) -> Vec<GroupRow> {
     let mut groups = BTreeMap::<String, (GroupRow, BTreeSet<String>)>::new();
     let replies = broker.groups.submit_to_all(&GroupCommand::List(ListGroups::default()));
     for listed in replies.into_iter().filter_map(wait) {
@@ -27,7 +29,7 @@ pub(super) fn rows(broker: &Broker) -> Vec<GroupRow> {
             groups.insert(group.clone(), (GroupRow { group, state, ..begun() }, BTreeSet::new()));
         }
     }
-    for (group, position) in positions(broker) {
+    for (group, position) in positions(broker, |_| true) {
         let Some((row, topics)) = groups.get_mut(&group) else { continue };
         add(row, &position);
         topics.insert(position.topic);
@@ -48,8 +50,9 @@ fn begun() -> GroupRow {
 
 /// Adds up lags and losses; of ages the largest counts, of what is left until retention the smallest.
 fn add(row: &mut GroupRow, position: &Position) {
-    row.lag += position.lag;
-    row.lost += position.lost;
+    row.unknown_partitions += usize::from(position.lag.is_none());
+    row.lag = row.lag.saturating_add(position.lag.unwrap_or(0));
+    row.lost = row.lost.saturating_add(position.lost.unwrap_or(0));
     row.age_seconds = row.age_seconds.zip(position.age_seconds).map(|(one, other)| one.max(other));
     row.kept_seconds = [row.kept_seconds, position.kept_seconds].into_iter().flatten().reduce(f64::min);
 }
@@ -59,11 +62,10 @@ fn growth(broker: &Broker) -> HashMap<Box<str>, f64> {
     broker.history.group_trends().into_iter().collect()
 }
 
-/// What every group has committed, in no order.
-pub(super) fn positions(broker: &Broker) -> Vec<(String, Position)> {
+/// The selected committed offsets with their groups, in no order.
+pub(super) fn positions(broker: &Arc<Broker>, select: impl Fn(&Committed) -> bool) -> Vec<(String, Position)> {
     let image = broker.image();
-    let progress = broker.groups.census().progress(&image, &broker.partitions);
-    let backlog = broker.groups.backlog(progress, &image, &broker.static_config, broker.clock.wall());
+    let report = lag::report(broker, broker.groups.census().committed.into_iter().filter(select).collect());
     let rates = broker.metrics.topics();
     let rates: HashMap<&str, f64> = rates.iter().map(|(topic, _, rates)| (&**topic, rates.bytes_in)).collect();
     let position = |lag: GroupLag| {
@@ -71,30 +73,31 @@ pub(super) fn positions(broker: &Broker) -> Vec<(String, Position)> {
         // Of a topic's bytes each partition has its part, as far as anybody knows.
         let partitions = image.topic(&lag.topic)?.partition_count().max(1) as f64;
         let rate = rates.get(&*lag.topic).map_or(0.0, |rate| rate / partitions);
-        let until_full = lag.margin_bytes.filter(|_| rate > 0.0).map(|bytes| bytes as f64 / rate);
+        let backlog = lag.backlog.unwrap_or_default();
+        let until_full = backlog.margin_bytes.filter(|_| rate > 0.0).map(|bytes| bytes as f64 / rate);
         let position = Position {
             topic: lag.topic.into(),
             partition,
             committed: Some(lag.committed),
-            end: lag.end,
-            lag: lag.lag,
-            lost: lag.lost,
-            age_seconds: lag.age_seconds,
-            kept_seconds: [lag.margin_seconds, until_full].into_iter().flatten().reduce(f64::min),
+            end: lag.backlog.map(|known| known.high_watermark.get()),
+            lag: lag.backlog.map(|known| known.lag),
+            lost: backlog.lost,
+            age_seconds: backlog.age_seconds,
+            kept_seconds: [backlog.margin_seconds, until_full].into_iter().flatten().reduce(f64::min),
         };
         Some((lag.group.into(), position))
     };
-    backlog.into_iter().filter_map(position).collect()
+    report.lags.into_iter().filter_map(position).collect()
 }
 
 /// One group with its members.
-pub(super) fn one(broker: &Broker, id: &str) -> Option<Group> {
+pub(super) fn one(broker: &Arc<Broker>, id: &str) -> Option<Group> {
     let command = GroupCommand::Describe(DescribeGroup { group_id: id.into(), unknown_is_error: true });
     let GroupReply::Describe(described) = wait(broker.groups.submit(id, command))? else { return None };
     if !described.error.is_none() {
         return None;
     }
-    let own = positions(broker).into_iter().filter(|(group, _)| group == id);
+    let own = positions(broker, |committed| &*committed.group == id).into_iter();
     let mut positions: Vec<Position> = own.map(|(_, position)| position).collect();
     let topics: BTreeSet<&str> = positions.iter().map(|position| position.topic.as_str()).collect();
     let (group, state, topics) = (id.to_owned(), described.state.to_string(), topics.len());
@@ -117,7 +120,14 @@ fn not_begun(broker: &Broker, members: &[Member], positions: &[Position]) -> Vec
     let position = |(topic, index): (&str, i32)| {
         let partition = broker.partitions.get(image.topic(topic)?.id, PartitionIndex(index))?;
         let end = partition.reader()?.high_watermark().get();
-        Some(Position { topic: topic.to_owned(), partition: index, end, ..Position::default() })
+        Some(Position {
+            topic: topic.to_owned(),
+            partition: index,
+            end: Some(end),
+            lag: Some(0),
+            lost: Some(0),
+            ..Position::default()
+        })
     };
     assigned.filter(|place| !known.contains(place)).filter_map(position).collect()
 }

@@ -117,6 +117,7 @@ impl Console for Pages {
             partitions: own().map(|topic| topic.partition_count()).sum(),
             groups: groups.len(),
             lag: groups.iter().map(|group| group.lag).sum(),
+            unknown_partitions: groups.iter().map(|group| group.unknown_partitions).sum(),
             brokers: image.brokers().count(),
             brokers_down: image.brokers().filter(|broker| broker.fenced).map(|broker| broker.id.get()).collect(),
             quorum_leader: status.leader.map(stream_types::NodeId::get),

@@ -1,6 +1,7 @@
 //! Topics: what the metadata says of them, and what the logs on this broker hold.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use stream_http::console::{Log, Misfit, Partition, Reader, Setting, Topic, TopicRow};
 use stream_metadata::config_def::{self, ConfigEntry, ConfigSource};
@@ -60,7 +61,7 @@ fn log(broker: &Broker, topic: &TopicImage, index: PartitionIndex) -> Option<Log
 }
 
 /// One topic with all that is known of it.
-pub(super) fn one(broker: &Broker, name: &str) -> Option<Topic> {
+pub(super) fn one(broker: &Arc<Broker>, name: &str) -> Option<Topic> {
     let image = broker.image();
     let topic = image.topic(name)?;
     let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.get()).collect();
@@ -113,12 +114,13 @@ fn setting(entry: ConfigEntry) -> Setting {
 }
 
 /// Groups that have committed offsets in the topic, the largest lag first.
-fn readers(broker: &Broker, topic: &str) -> Vec<Reader> {
+fn readers(broker: &Arc<Broker>, topic: &str) -> Vec<Reader> {
     let mut readers = BTreeMap::<String, Reader>::new();
-    for (group, position) in groups::positions(broker).into_iter().filter(|(_, position)| position.topic == topic) {
+    for (group, position) in groups::positions(broker, |committed| &*committed.topic == topic) {
         let reader = readers.entry(group.clone()).or_insert_with(|| Reader { group, ..Reader::default() });
         reader.partitions += 1;
-        reader.lag += position.lag;
+        reader.unknown_partitions += usize::from(position.lag.is_none());
+        reader.lag = reader.lag.saturating_add(position.lag.unwrap_or(0));
     }
     let mut readers: Vec<Reader> = readers.into_values().collect();
     readers.sort_by_key(|reader| std::cmp::Reverse(reader.lag));

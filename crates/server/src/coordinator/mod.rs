@@ -6,15 +6,13 @@
 //! gathered, tells its shards, and does what they want done. It computes and never waits: reading a log is a blocking task's,
 //! one partition an owner at a time, and writing one is the partition's worker's.
 
-mod backlog;
 mod begin_anew;
-mod lag;
+mod census;
 mod mailbox;
 mod offsets_topic;
 mod owner;
 #[cfg(test)]
 mod tests;
-mod unread;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,10 +30,8 @@ use crate::config::ServerConfig;
 use crate::partitions::{Partition, PartitionTable};
 use mailbox::{Mailbox, Refusal};
 use owner::{Event, Owner};
-use unread::UnreadTimes;
 
-pub(crate) use backlog::GroupLag;
-pub(crate) use lag::Census;
+pub(crate) use census::{Census, Committed};
 pub(crate) use offsets_topic::{OFFSETS_TOPIC, ensure_offsets_topic, offsets_topic};
 
 const OWNERS_MAX: usize = 4;
@@ -48,8 +44,6 @@ pub(crate) struct GroupCoordinator {
     partition_count: AtomicI32,
     /// What was given to owners; only the metadata publisher changes it.
     led: Mutex<BTreeMap<i32, Leadership>>,
-    /// How old the records are that groups come to next.
-    unread: Arc<UnreadTimes>,
 }
 
 /// A reply that will come.
@@ -80,7 +74,6 @@ impl GroupCoordinator {
             owners: owners.collect(),
             partition_count: AtomicI32::new(0),
             led: Mutex::new(BTreeMap::new()),
-            unread: Arc::default(),
         }
     }
 

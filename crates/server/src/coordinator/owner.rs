@@ -12,7 +12,7 @@ use stream_log::{CheckedBatch, ReadBound, ReadError};
 use stream_types::{ErrorCode, LeaderEpoch, Now, Offset, Uuid, limits};
 use tokio::sync::oneshot;
 
-use super::lag::Census;
+use super::census::Census;
 use super::mailbox::Mailbox;
 use crate::clock::{self, Clock};
 use crate::partitions::{

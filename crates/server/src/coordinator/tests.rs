@@ -81,7 +81,6 @@ impl Running {
             owners: vec![mailbox],
             partition_count: 1.into(),
             led: [(0, leadership)].into_iter().collect::<std::collections::BTreeMap<_, _>>().into(),
-            unread: Arc::default(),
         };
         Running { groups, workers, partition }
     }

@@ -3,7 +3,8 @@
 //! - What the nodes of a cluster say to each other: messages of the metadata quorum, changes for the active controller, also of who
 //!   decides, and what that knows of the quorum. Not advertised.
 //! - Needs ClusterAction on the cluster; the health report for `cluster status` needs Describe.
-//! - Listeners for clients take only that, registry requests and audit events: a broker that is no controller may lead their topics.
+//! - The lost records of a group, for `groups describe`, need Describe on the group and on each topic.
+//! - Listeners for clients take only these, backlogs, registry requests and audit events: a broker that is no controller may lead their topics.
 //! - A change is answered with the entry of the metadata log that holds it: whoever asked waits until it has that entry too.
 
 use std::io::ErrorKind;
@@ -11,19 +12,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_client::Finding;
+use stream_client::{Client, Finding};
 use stream_metadata::Command;
-use stream_security::acl::Operation;
+use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, NodeId};
 use stream_wire::node_message::{NodeMessageRequest, NodeMessageResponse};
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use super::request::Request;
 use crate::audit_records;
 use crate::broker::Broker;
 use crate::health::{self, known_nodes};
+use crate::lag;
 use crate::net::Pending;
 use crate::peers::MessageKind;
 use crate::registry;
@@ -32,6 +35,10 @@ use crate::registry;
 const LOOKS: usize = 3;
 const LOOK_MAX: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(200);
+
+/// Limit the threads that compute lag. They are separate because a request for lost records waits for other brokers' backlogs.
+static BACKLOG_PERMITS: Semaphore = Semaphore::const_new(4);
+static LOST_RECORDS_PERMITS: Semaphore = Semaphore::const_new(2);
 
 /// Takes in what another node says.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -42,6 +49,9 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     if body.kind == Finding::MESSAGE_KIND {
         return report_health(broker, request, &body);
     }
+    if body.kind == Client::LOST_RECORDS_MESSAGE_KIND {
+        return report_lost_records(broker, request, &body);
+    }
     if !broker.may_on_cluster(&request.session, Operation::ClusterAction) {
         return request.ready(&refused(ErrorCode::ClusterAuthorizationFailed));
     }
@@ -49,6 +59,10 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     match body.kind {
         known_nodes::MESSAGE_KIND if listener.is_controller => {
             request.ready(&NodeMessageResponse { content: known_nodes::respond(broker, sender), ..Default::default() })
+        }
+        lag::remote::MESSAGE_KIND => {
+            let broker = Arc::clone(broker);
+            respond_blocking(request, &BACKLOG_PERMITS, move || lag::remote::respond(&broker, &body.content))
         }
         audit_records::MESSAGE_KIND => {
             let (broker, listener, responder) = (Arc::clone(broker), Arc::clone(listener), request.responder);
@@ -159,6 +173,44 @@ async fn look_for(broker: Arc<Broker>, node: NodeId) {
         // Its last sockets may be closing.
         sleep(PAUSE).await;
     }
+}
+
+/// Responds to `groups describe` with the values of `kafka_consumer_group_lost_records`.
+fn report_lost_records(broker: &Arc<Broker>, request: &Request, body: &NodeMessageRequest) -> Pending {
+    let group = std::str::from_utf8(&body.content).ok().filter(|group| i16::try_from(group.len()).is_ok());
+    let Some(group) = group.map(Box::<str>::from) else { return request.ready(&refused(ErrorCode::InvalidRequest)) };
+    if !broker.may(&request.session, Operation::Describe, ResourceType::Group, &group) {
+        return request.ready(&refused(ErrorCode::GroupAuthorizationFailed));
+    }
+    let (broker, session) = (Arc::clone(broker), request.session.clone());
+    respond_blocking(request, &LOST_RECORDS_PERMITS, move || {
+        let mut committed = broker.groups.census().committed;
+        committed.retain(|offset| {
+            offset.group == group && broker.would_let(&session, Operation::Describe, ResourceType::Topic, &offset.topic)
+        });
+        let lags = lag::report(&broker, committed).lags.into_iter();
+        let rows: Vec<_> = lags.filter_map(|lag| Some((lag.topic, lag.partition?, lag.backlog?.lost?))).collect();
+        serde_json::to_vec(&rows).map(Bytes::from).map_err(|_| ErrorCode::UnknownServerError)
+    })
+}
+
+/// Computes the response on a thread that may block. The connection begins no other request meanwhile.
+fn respond_blocking(
+    request: &Request,
+    permits: &'static Semaphore,
+    compute: impl FnOnce() -> Result<Bytes, ErrorCode> + Send + 'static,
+) -> Pending {
+    let responder = request.responder;
+    Pending::beginning(async move {
+        let permit = permits.acquire().await;
+        let content = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            compute()
+        });
+        let content = content.await.unwrap_or(Err(ErrorCode::UnknownServerError));
+        let response = content.map_or_else(refused, |content| NodeMessageResponse { content, ..Default::default() });
+        Pending::Ready(responder.respond(&response))
+    })
 }
 
 /// Responds to `cluster status` with this broker's findings.

@@ -2,7 +2,7 @@
 //!
 //! As in Kafka, a request is exempt only if its principal has ClusterAction.
 
-use stream_client::Finding;
+use stream_client::{Client, Finding};
 use stream_security::acl::Operation;
 use stream_wire::api::ApiKey;
 use stream_wire::fetch::FetchRequest;
@@ -24,7 +24,9 @@ pub(super) fn is_exempt(broker: &Broker, request: &Request) -> bool {
         }
         ApiKey::NodeMessage => {
             is_authorized()
-                && request.decode::<NodeMessageRequest>().is_ok_and(|body| body.kind != Finding::MESSAGE_KIND)
+                && request
+                    .decode::<NodeMessageRequest>()
+                    .is_ok_and(|body| !matches!(body.kind, Finding::MESSAGE_KIND | Client::LOST_RECORDS_MESSAGE_KIND))
         }
         // Every connection begins with it, and a pause would delay the request that follows.
         ApiKey::ApiVersions => {

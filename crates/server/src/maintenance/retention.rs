@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_log::{Log, LogError, Removal};
+use stream_log::{Expiry, Log, LogError, Removal};
 use stream_types::{Now, Offset};
 
-use super::rounds::on_each_log;
+use super::rounds::{on_each_log, on_log};
 use crate::broker::Broker;
 use crate::partitions::Partition;
 
@@ -25,30 +25,19 @@ pub(super) fn has_jumped(last: Now, now: Now) -> bool {
 pub(crate) fn expire(broker: &Broker, partitions: &[Arc<Partition>]) -> bool {
     let clock = broker.clock;
     let mut moved = false;
-    let work = move |partition: &Arc<Partition>, log: &mut Log| {
-        let reader = log.reader();
-        let before = reader.log_start();
-        let expired = expire_log(log, clock.now(), reader.high_watermark());
-        let after = reader.log_start();
-        if after > before {
-            // Who waits below it has to be told.
-            partition.fetch_waiters.wake_all();
+    let work = move |_: &Arc<Partition>, log: &mut Log| plan(log, clock.now());
+    on_each_log(partitions, work, |partition, planned| {
+        match planned.and_then(|expiry| expiry.map_or(Ok(false), |expiry| delete(broker, partition, &expiry))) {
+            Ok(has_moved) => moved |= has_moved,
+            // It was said when it happened.
+            Err(LogError::Offline { .. }) => {}
+            Err(error) => tracing::error!(partition = %partition.id, "retention failed: {error}"),
         }
-        expired.map(|removal| (removal, (after > before).then_some(after)))
-    };
-    on_each_log(partitions, work, |partition, expired| match expired {
-        Ok((removal, start)) => {
-            moved |= start.is_some();
-            remove(partition, &removal);
-        }
-        // It was said when it happened.
-        Err(LogError::Offline { .. }) => {}
-        Err(error) => tracing::error!(partition = %partition.id, "retention failed: {error}"),
     });
     moved
 }
 
-fn expire_log(log: &mut Log, now: Now, high_watermark: Offset) -> Result<Removal, LogError> {
+fn plan(log: &mut Log, now: Now) -> Result<Option<Expiry>, LogError> {
     match log.roll_if_due(now.wall) {
         // Without space for a new segment, old ones can go all the same.
         Err(LogError::Disk(error)) if error.is_no_space() => {}
@@ -56,7 +45,38 @@ fn expire_log(log: &mut Log, now: Now, high_watermark: Offset) -> Result<Removal
             rolled?;
         }
     }
-    log.expire(now, high_watermark)
+    let high_watermark = log.reader().high_watermark();
+    let expiry = log.plan_expiry(now, high_watermark)?;
+    if expiry.is_none() {
+        // No segment is due, but producer state may be.
+        let _empty = log.expire(now, high_watermark)?;
+    }
+    Ok(expiry)
+}
+
+/// Deletes the planned segments; whether the log start has moved.
+fn delete(broker: &Broker, partition: &Arc<Partition>, expiry: &Expiry) -> Result<bool, LogError> {
+    let saved = expiry.save_empty_offsets();
+    let (clock, end) = (broker.clock, expiry.end);
+    let expired = on_log(partition, move |log| {
+        let reader = log.reader();
+        let before = reader.log_start();
+        let removal = log.expire(clock.now(), end.min(reader.high_watermark()));
+        (removal, reader.log_start() > before)
+    });
+    let Some((removal, has_moved)) = expired else { return Ok(false) };
+    if has_moved {
+        // Fetches that wait below the new start are out of range.
+        partition.fetch_waiters.wake_all();
+    }
+    remove(partition, &removal?);
+    // A full disk has room now.
+    if let Err(error) =
+        saved.or_else(|error| if error.is_no_space() { expiry.save_empty_offsets() } else { Err(error) })
+    {
+        tracing::warn!(partition = %partition.id, "lost records may be overstated after a restart: {error}");
+    }
+    Ok(has_moved)
 }
 
 fn remove(partition: &Partition, removal: &Removal) {

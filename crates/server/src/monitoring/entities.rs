@@ -8,9 +8,9 @@ use super::families::{Families, Family, Kind};
 
 use super::scrape::{ClusterState, PartitionState};
 use super::series::Series;
-use super::state::{lags_by_topic, partitions_by_topic};
+use super::state::partitions_by_topic;
 use crate::config::MetricsSettings;
-use crate::coordinator::GroupLag;
+use crate::lag::{self, Backlog, GroupLag};
 use crate::telemetry::metrics::{Metrics, RateValues, TrafficCount};
 
 pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterState, settings: MetricsSettings) {
@@ -23,7 +23,7 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     write_partitions(&mut series, &partitions);
     let lags = match settings.partition_labels {
         true => Cow::Borrowed(&state.group_lags),
-        false => Cow::Owned(lags_by_topic(&state.group_lags)),
+        false => Cow::Owned(lag::by_topic(&state.group_lags)),
     };
     write_lags(&mut series, &lags);
     write_groups(&mut series, state);
@@ -74,16 +74,16 @@ fn write_partitions(series: &mut Series<'_>, partitions: &[PartitionState]) {
 }
 
 fn write_lags(series: &mut Series<'_>, lags: &[GroupLag]) {
-    let mut family = |name, help, value: fn(&GroupLag) -> Option<f64>| {
-        let known = lags.iter().filter_map(|lag| Some((lag, value(lag)?)));
+    let mut family = |name, help, value: fn(Backlog) -> Option<f64>| {
+        let known = lags.iter().filter_map(|lag| Some((lag, value(lag.backlog?)?)));
         series.family((name, Kind::Gauge, help), known, |family, (lag, value)| write_lag(family, lag, value));
     };
-    let help = "Records that are there and that the group has not committed as read.";
+    let help = "Offsets in the log that the group has not committed as read.";
     family("kafka_consumer_group_lag", help, |lag| Some(lag.lag as f64));
     let help = "Time since the oldest record was written that the group has not read; 0 if it has read all (seconds).";
     family("kafka_consumer_group_lag_seconds", help, |lag| lag.age_seconds);
     let help = "Records that were deleted before the group had read them.";
-    family("kafka_consumer_group_lost_records", help, |lag| Some(lag.lost as f64));
+    family("kafka_consumer_group_lost_records", help, |lag| lag.lost.map(|lost| lost as f64));
     let help = "Time until retention.ms may delete what the group has not read (seconds).";
     family("kafka_consumer_group_retention_margin_seconds", help, |lag| lag.margin_seconds);
     let help = "Bytes that may be appended until retention.bytes deletes what the group has not read.";
@@ -101,11 +101,15 @@ fn write_lag(family: &mut Family<'_>, lag: &GroupLag, value: f64) {
 }
 
 fn write_groups(series: &mut Series<'_>, state: &ClusterState) {
-    let mut by_group = BTreeMap::<&str, u64>::new();
-    for lag in &state.group_lags {
-        *by_group.entry(&lag.group).or_default() += lag.lag;
+    let mut unknown = BTreeMap::<&str, u64>::new();
+    for lag in state.group_lags.iter().filter(|lag| lag.backlog.is_none()) {
+        *unknown.entry(&lag.group).or_default() += 1;
     }
-    let mut by_group: Vec<(&str, u64)> = by_group.into_iter().collect();
+    let help = "Partitions in which the group's lag is unknown, because no leader responded.";
+    let family = ("hanzo_consumer_group_unknown_partitions", Kind::Gauge, help);
+    series.family(family, unknown.into_iter(), |family, (group, count)| family.integer(&[("group", group)], count));
+    let totals = lag::by_group(&state.group_lags).into_iter();
+    let mut by_group: Vec<(&str, u64)> = totals.filter_map(|(group, total)| Some((group, total?.lag))).collect();
     // The largest first, as above.
     by_group.sort_by_key(|(_, lag)| std::cmp::Reverse(*lag));
     let family = ("kafka_consumer_lag", Kind::Gauge, "The group's lag in all its partitions.");

@@ -1,4 +1,4 @@
-//! Notes what the broker does at each step of its history, from counters that exist; nobody else is asked but the owners of the groups.
+//! Notes what the broker does at each step of its history, from its counters and the lag of its groups.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +8,7 @@ use tokio::time::MissedTickBehavior;
 
 use crate::broker::Broker;
 use crate::history::{STEP, Sample};
+use crate::lag::{self, Backlog};
 use crate::partitions::Space;
 use crate::telemetry::metrics::{LATENCY_BOUNDS, TrafficCount};
 
@@ -57,7 +58,7 @@ pub(super) async fn keep_history(broker: &Arc<Broker>) {
 }
 
 impl Sampler {
-    fn take(&mut self, broker: &Broker) -> Sample {
+    fn take(&mut self, broker: &Arc<Broker>) -> Sample {
         let now = broker.clock.monotonic();
         let [records_in, bytes_in, bytes_out] = self.throughput(now, broker.metrics.totals());
         let [produce, fetch] = ["Produce", "Fetch"].map(|api| {
@@ -99,18 +100,23 @@ impl Sampler {
 
 impl Groups {
     /// Asks the owners of the groups, if it is time to.
-    fn ask(&mut self, broker: &Broker, now: Monotonic) {
+    fn ask(&mut self, broker: &Arc<Broker>, now: Monotonic) {
         if now < self.ask_at {
             return;
         }
-        let mut census = broker.groups.census();
-        self.generations = std::mem::take(&mut census.generations);
-        let progress = census.progress(&broker.image(), &broker.partitions);
-        let behind = broker.groups.behind(progress, broker.clock.wall());
-        self.lags = behind.iter().map(|(group, behind)| (group.clone(), behind.lag as f32)).collect();
-        let age = |age: Option<f64>| age.map_or(f32::NAN, |seconds| seconds as f32);
-        self.ages = behind.into_iter().map(|(group, behind)| (group, age(behind.age_seconds))).collect();
-        let took: Duration = broker.clock.monotonic().since(now);
+        let census = broker.groups.census();
+        self.generations = census.generations;
+        let report = lag::report(broker, census.committed);
+        let totals = lag::by_group(&report.lags);
+        let values = |value: fn(Backlog) -> Option<f64>| -> Vec<(Box<str>, f32)> {
+            totals
+                .iter()
+                .map(|(group, total)| ((*group).into(), total.and_then(value).unwrap_or(f64::NAN) as f32))
+                .collect()
+        };
+        self.lags = values(|total| Some(total.lag as f64));
+        self.ages = values(|total| total.age_seconds);
+        let took: Duration = broker.clock.monotonic().since(now).saturating_sub(report.waited);
         self.ask_at = now.plus(took.saturating_mul(GROUPS_PART));
     }
 }

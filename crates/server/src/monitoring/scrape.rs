@@ -8,7 +8,7 @@ use super::health::HealthGauges;
 use super::{entities, process};
 use crate::audit::AuditCount;
 use crate::config::MetricsSettings;
-use crate::coordinator::GroupLag;
+use crate::lag::GroupLag;
 use crate::telemetry::metrics::{LATENCY_BOUNDS, Metrics};
 
 /// What a scrape asks of the broker, apart from its counters: computed at that moment from what is in memory.
@@ -333,6 +333,7 @@ mod tests {
 
     use super::super::families::to_text;
     use super::*;
+    use crate::lag::Backlog;
 
     fn scrape() -> String {
         scrape_with(MetricsSettings { partition_labels: true, series_max: 100 })
@@ -345,17 +346,18 @@ mod tests {
         metrics.answered(ApiKey::Produce, Duration::from_millis(2));
         metrics.error(ApiKey::Produce, ErrorCode::MessageTooLarge);
         metrics.tick();
-        let lag = |group: &str, partition, lag| GroupLag {
+        let lag = |group: &str, partition, lag: u64| GroupLag {
             group: group.into(),
             topic: "llm_usage".into(),
             partition: Some(partition),
             committed: 0,
-            end: lag as i64,
-            lag,
-            lost: lag / 4,
-            age_seconds: Some(lag as f64 * 1.5),
-            margin_seconds: (lag > 0).then_some(60.0 - lag as f64),
-            margin_bytes: None,
+            backlog: Some(Backlog {
+                lag,
+                lost: Some(lag / 4),
+                age_seconds: Some(lag as f64 * 1.5),
+                margin_seconds: (lag > 0).then_some(60.0 - lag as f64),
+                ..Backlog::default()
+            }),
         };
         let state = ClusterState {
             flush_policy: "auto",

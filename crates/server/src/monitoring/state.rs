@@ -1,6 +1,7 @@
 //! What a scrape asks of the broker apart from its counters, computed at that moment from what is in memory.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use stream_metadata::MetadataImage;
 use stream_quorum::QuorumStatus;
@@ -9,10 +10,11 @@ use stream_types::{NodeId, Offset};
 use super::health::HealthGauges;
 use super::scrape::{ClusterState, LogDirState, MemoryUse, PartitionState, QuorumState};
 use crate::broker::Broker;
-use crate::coordinator::{Census, GroupLag};
+use crate::coordinator::Census;
+use crate::lag;
 
-/// What the broker knows now. Waits for the coordinators to count, and for no disk.
-pub(super) fn take(broker: &Broker) -> ClusterState {
+/// What the broker knows now. Waits for the coordinators, for the leaders of their groups' partitions, and for no disk.
+pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
     let image = broker.image();
     let status = broker.controller.status();
     let mut state = ClusterState {
@@ -42,8 +44,7 @@ pub(super) fn take(broker: &Broker) -> ClusterState {
     let mut census = broker.groups.census();
     state.groups = std::mem::take(&mut census.states).into_iter().collect();
     state.waiting = waiting(broker, &census);
-    let progress = census.progress(&image, &broker.partitions);
-    state.group_lags = broker.groups.backlog(progress, &image, &broker.static_config, broker.clock.wall());
+    state.group_lags = lag::report(broker, census.committed).lags;
     state
 }
 
@@ -122,30 +123,6 @@ fn add_partitions(state: &mut ClusterState, broker: &Broker, image: &MetadataIma
         });
     }
     state.partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-}
-
-/// The same without partitions: lags and losses of a topic added up, its oldest record, its smallest margins.
-pub(super) fn lags_by_topic(lags: &[GroupLag]) -> Vec<GroupLag> {
-    let mut topics: BTreeMap<(&str, &str), GroupLag> = BTreeMap::new();
-    for lag in lags {
-        let whole = topics.entry((&lag.group, &lag.topic)).or_insert_with(|| GroupLag {
-            partition: None,
-            lag: 0,
-            lost: 0,
-            ..lag.clone()
-        });
-        whole.lag += lag.lag;
-        whole.lost += lag.lost;
-        let seconds = [whole.age_seconds, lag.age_seconds].into_iter().flatten();
-        whole.age_seconds = seconds.reduce(f64::max);
-        let seconds = [whole.margin_seconds, lag.margin_seconds].into_iter().flatten();
-        whole.margin_seconds = seconds.reduce(f64::min);
-        let bytes = [whole.margin_bytes, lag.margin_bytes].into_iter().flatten();
-        whole.margin_bytes = bytes.min();
-    }
-    let mut topics: Vec<GroupLag> = topics.into_values().collect();
-    topics.sort_by_key(|lag| std::cmp::Reverse(lag.lag));
-    topics
 }
 
 /// The same without partitions: sizes and offsets of a topic added up.

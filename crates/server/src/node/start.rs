@@ -143,6 +143,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
         schemas: Schemas::default(),
         problems: Problems::default(),
         links: BrokerLinks::default(),
+        unread: Arc::default(),
         certificates,
         memory,
         metrics,

@@ -1,22 +1,18 @@
-//! How far groups are behind, asked when somebody scrapes.
+//! A snapshot of this coordinator's groups and committed offsets, for metrics and the console.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use stream_coordinator::Groups;
-use stream_log::LogReader;
-use stream_metadata::MetadataImage;
 use stream_types::{Offset, PartitionIndex, Uuid};
 use tokio::sync::oneshot;
 
 use super::GroupCoordinator;
 use super::owner::{Event, ReplyTo};
-use crate::partitions::{Partition, PartitionTable};
 
 /// What the groups of some shards have committed, and the states they are in.
 #[derive(Debug, Default)]
 pub(crate) struct Census {
-    committed: Vec<Committed>,
+    pub(crate) committed: Vec<Committed>,
     /// Groups by state.
     pub(crate) states: BTreeMap<Box<str>, usize>,
     /// Each group with its generation, which every rebalance moves on.
@@ -27,46 +23,15 @@ pub(crate) struct Census {
     pub(crate) syncing: usize,
 }
 
-/// How far a group has come in a partition that this broker holds.
+/// A committed offset.
 #[derive(Debug)]
-pub(crate) struct Progress {
+pub(crate) struct Committed {
     pub(crate) group: Box<str>,
-    pub(crate) partition: Arc<Partition>,
-    /// The first record that the group has not committed as read.
-    pub(crate) offset: Offset,
-}
-
-/// What is between a group and the end of a partition.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Gap {
-    /// The first record that is left to read, if there is one.
-    pub(crate) oldest: Offset,
-    /// The offset after the last committed record.
-    pub(crate) end: Offset,
-    /// Records that are there and not read.
-    pub(crate) lag: u64,
-    /// Records that were deleted before they were read.
-    pub(crate) lost: u64,
-}
-
-impl Gap {
-    /// From `offset`, the first that the group has not committed as read.
-    pub(crate) fn of(reader: &LogReader, offset: Offset) -> Gap {
-        let (log_start, end) = (reader.log_start(), reader.high_watermark());
-        let between = |from: Offset, to: Offset| u64::try_from(to.get().saturating_sub(from.get())).unwrap_or(0);
-        let oldest = offset.max(log_start);
-        Gap { oldest, end, lag: between(oldest, end), lost: between(offset, log_start.min(end)) }
-    }
-}
-
-#[derive(Debug)]
-struct Committed {
-    group: Box<str>,
-    topic: Box<str>,
+    pub(crate) topic: Box<str>,
     /// Zero where the record does not say.
-    topic_id: Uuid,
-    partition: PartitionIndex,
-    offset: Offset,
+    pub(crate) topic_id: Uuid,
+    pub(crate) partition: PartitionIndex,
+    pub(crate) offset: Offset,
 }
 
 impl Census {
@@ -87,17 +52,6 @@ impl Census {
             offset,
         });
         self.committed.extend(committed);
-    }
-
-    /// Of the partitions that this broker holds, in no order.
-    pub(crate) fn progress(self, image: &MetadataImage, partitions: &PartitionTable) -> Vec<Progress> {
-        let of_held =
-            self.committed.into_iter().filter_map(|Committed { group, topic, topic_id, partition, offset }| {
-                // Of a topic of that name which was deleted nothing is left to read.
-                let known = image.topic(&topic).filter(|known| topic_id.is_zero() || known.id == topic_id)?;
-                Some(Progress { group, partition: partitions.get(known.id, partition)?, offset })
-            });
-        of_held.collect()
     }
 }
 

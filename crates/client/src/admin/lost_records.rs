@@ -1,0 +1,22 @@
+//! How many records were deleted before a group had read them. Not an API of Apache Kafka.
+
+use bytes::Bytes;
+
+use crate::client::{Client, Target};
+use crate::error::ClientError;
+
+impl Client {
+    /// The kind of NodeMessage. Its content is the group's id, and the response is a JSON list of the rows below.
+    pub const LOST_RECORDS_MESSAGE_KIND: i8 = 71;
+
+    /// Topic, partition and lost records, where the coordinator knows them. Offsets that had no record do not count.
+    ///
+    /// # Errors
+    /// As [`Client::findings`].
+    pub async fn lost_records(&self, group: &str, coordinator: i32) -> Result<Vec<(String, i32, i64)>, ClientError> {
+        let connection = self.connection(Target::Node(coordinator), self.config().timeout).await?;
+        let (group, wait) = (Bytes::from(group.to_owned()), self.config().request_timeout);
+        let content = connection.node_message(-1, Client::LOST_RECORDS_MESSAGE_KIND, group, wait).await?;
+        Ok(serde_json::from_slice(&content).unwrap_or_default())
+    }
+}

@@ -1,0 +1,134 @@
+//! What follows a committed offset in a local log: how much it is, how old, and how long retention keeps it.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use stream_log::disk::file::without_waiting;
+use stream_log::{Kept, ReadError};
+use stream_metadata::MetadataImage;
+use stream_metadata::config_def;
+use stream_types::{Offset, PartitionIndex, Uuid, WallMillis};
+
+use crate::broker::Broker;
+use crate::unread::Unread;
+
+/// How long one call reads from the page cache. The smallest lags then wait for a later call.
+const READING_MAX: Duration = Duration::from_secs(1);
+
+/// A committed offset. Sent between nodes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+pub(crate) struct Position {
+    pub(crate) topic_id: Uuid,
+    pub(crate) partition: PartitionIndex,
+    pub(crate) offset: Offset,
+}
+
+/// What a replica has after a [`Position`]. Sent between nodes.
+#[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Backlog {
+    /// Whether the replica leads, with a high watermark that is at least that of earlier leaders (KIP-207).
+    pub(crate) is_leader: bool,
+    pub(crate) log_start: Offset,
+    pub(crate) high_watermark: Offset,
+    /// Offsets that are left to read, with or without a record.
+    pub(crate) lag: u64,
+    /// Records that were deleted unread; `None` if unknown.
+    pub(crate) lost: Option<u64>,
+    /// Age of the oldest unread record, 0 without one; `None` if unknown.
+    pub(crate) age_seconds: Option<f64>,
+    /// Time until `retention.ms` may delete that record; `None` without such a limit or record.
+    pub(crate) margin_seconds: Option<f64>,
+    /// Bytes that may be appended until `retention.bytes` deletes it; `None` likewise.
+    pub(crate) margin_bytes: Option<i64>,
+}
+
+impl Backlog {
+    /// Of two partitions together. A sum or maximum is unknown if a part is.
+    pub(crate) fn combine(self, other: Backlog) -> Backlog {
+        Backlog {
+            lag: self.lag.saturating_add(other.lag),
+            lost: self.lost.zip(other.lost).map(|(one, other)| one.saturating_add(other)),
+            age_seconds: self.age_seconds.zip(other.age_seconds).map(|(one, other)| one.max(other)),
+            margin_seconds: self.margin_seconds.into_iter().chain(other.margin_seconds).reduce(f64::min),
+            margin_bytes: self.margin_bytes.into_iter().chain(other.margin_bytes).min(),
+            ..self
+        }
+    }
+}
+
+/// The backlog at each position; `None` where this broker has no online replica. Waits for no disk.
+pub(super) fn measure(broker: &Broker, positions: &[Position]) -> Vec<Option<Backlog>> {
+    let (image, now) = (broker.image(), broker.clock.now());
+    broker.unread.expire(now.monotonic);
+    let held = positions.iter().enumerate().filter_map(|(index, position)| Some((index, offsets(broker, position)?)));
+    let mut held: Vec<(usize, (Backlog, Unread))> = held.collect();
+    held.sort_by_key(|(_, (backlog, _))| Reverse(backlog.lag));
+    let (mut backlogs, mut cold, mut retentions) = (vec![None; positions.len()], Vec::new(), HashMap::new());
+    for (index, (mut backlog, unread)) in held {
+        let retention = retentions.entry(unread.reader.topic_id());
+        let retention = *retention.or_insert_with_key(|topic_id| Retention::of(broker, &image, *topic_id));
+        let may_read = broker.clock.monotonic().since(now.monotonic) < READING_MAX;
+        let read = without_waiting(|| {
+            if may_read || unread.deleted.is_empty() {
+                backlog.lost = Some(unread.reader.deleted_records(unread.deleted.clone())?);
+            }
+            match broker.unread.first(&unread, may_read).transpose()? {
+                Some(Some(first)) => {
+                    backlog.age_seconds = first.timestamp.map(|written| seconds_between(written, now.wall.0).max(0.0));
+                    retention.set_margins(&mut backlog, unread.reader.kept(first.offset)?, now.wall);
+                }
+                Some(None) => backlog.age_seconds = Some(0.0),
+                None => {}
+            }
+            Ok::<(), ReadError>(())
+        });
+        if read.is_err_and(|error| error.would_wait()) {
+            cold.push(unread);
+        }
+        backlogs[index] = Some(backlog);
+    }
+    broker.unread.read_later(cold);
+    backlogs
+}
+
+/// The part of a backlog that is in memory, and where to read the rest.
+fn offsets(broker: &Broker, position: &Position) -> Option<(Backlog, Unread)> {
+    let partition = broker.partitions.get(position.topic_id, position.partition)?;
+    let reader = Arc::clone(partition.online_reader().ok()?);
+    let is_leader = partition.is_settled();
+    let (log_start, high_watermark) = (reader.log_start(), reader.high_watermark());
+    let left = position.offset.max(log_start)..high_watermark;
+    let deleted = position.offset.max(Offset::ZERO)..log_start.min(high_watermark);
+    let lag = u64::try_from(left.end.get().saturating_sub(left.start.get())).unwrap_or(0);
+    let backlog = Backlog { is_leader, log_start, high_watermark, lag, ..Backlog::default() };
+    Some((backlog, Unread { reader, partition: position.partition, deleted, left }))
+}
+
+/// What retention keeps of a topic; `None` for all.
+#[derive(Clone, Copy, Debug, Default)]
+struct Retention {
+    millis: Option<i64>,
+    bytes: Option<i64>,
+}
+
+impl Retention {
+    fn of(broker: &Broker, image: &MetadataImage, topic_id: Uuid) -> Retention {
+        let Some(topic) = image.topics().by_id(topic_id) else { return Retention::default() };
+        let config = config_def::effective_topic_config(image, &broker.static_config, &topic.name);
+        let limit = |value: i64| (config.cleanup_policy.delete && value >= 0).then_some(value);
+        Retention { millis: limit(config.retention_ms), bytes: limit(config.retention_bytes) }
+    }
+
+    fn set_margins(self, backlog: &mut Backlog, kept: Kept, now: WallMillis) {
+        let due = self.millis.zip(kept.timestamp).map(|(millis, timestamp)| timestamp.saturating_add(millis));
+        backlog.margin_seconds = due.map(|due| seconds_between(now.0, due));
+        backlog.margin_bytes = self.bytes.map(|bytes| bytes.saturating_sub_unsigned(kept.bytes_after));
+    }
+}
+
+fn seconds_between(from_ms: i64, to_ms: i64) -> f64 {
+    to_ms.saturating_sub(from_ms) as f64 / 1e3
+}

@@ -1,0 +1,154 @@
+//! How far the groups of this coordinator are behind.
+//!
+//! - Only its coordinator reports a group, so every committed partition has one series in the cluster.
+//! - The numbers come from the partition's leader. A follower may be behind, and would report too little.
+//! - Without a response from the leader the lag is unknown, and so is every total that would include it.
+
+mod backlog;
+pub(crate) mod remote;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use stream_metadata::MetadataImage;
+
+use crate::broker::Broker;
+use crate::coordinator::Committed;
+use backlog::Position;
+use remote::Requests;
+
+pub(crate) use backlog::Backlog;
+
+/// Together well below Prometheus' default scrape timeout of 10 seconds.
+const LEADER_WAIT_MAX: Duration = Duration::from_secs(3);
+const FOLLOWER_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// How far a group is behind in one partition.
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) struct GroupLag {
+    pub(crate) group: Box<str>,
+    pub(crate) topic: Box<str>,
+    /// `None` where a topic's partitions are taken together.
+    pub(crate) partition: Option<i32>,
+    /// The first offset that the group has not committed as read.
+    pub(crate) committed: i64,
+    /// `None` if unknown.
+    pub(crate) backlog: Option<Backlog>,
+}
+
+/// The result of [`report`].
+#[derive(Debug)]
+pub(crate) struct Report {
+    /// The largest lag first.
+    pub(crate) lags: Vec<GroupLag>,
+    /// Time spent waiting for other brokers.
+    pub(crate) waited: Duration,
+}
+
+/// The lag at each committed offset. Waits for other brokers and for no disk. Blocks: not for tasks.
+pub(crate) fn report(broker: &Arc<Broker>, committed: Vec<Committed>) -> Report {
+    let image = broker.image();
+    let (mut requests, mut rows) = (Requests::new(), Vec::new());
+    for Committed { group, topic, topic_id, partition, offset } in committed {
+        // The offset may belong to a deleted topic of the same name.
+        let Some(known) = image.topic(&topic).filter(|known| topic_id.is_zero() || known.id == topic_id) else {
+            continue;
+        };
+        let Some(assigned) = known.partition(partition) else { continue };
+        let position = Position { topic_id: known.id, partition, offset };
+        if let Some(leader) = assigned.leader {
+            requests.entry(leader).or_default().insert(position);
+        }
+        rows.push((group, topic, position));
+    }
+    let (found, mut waited) = remote::collect(broker, requests, LEADER_WAIT_MAX);
+    let mut backlogs: HashMap<Position, Backlog> = found.into_iter().filter(|(_, backlog)| backlog.is_leader).collect();
+    waited += confirm_losses(broker, &image, &mut backlogs);
+    let lags = rows.into_iter().map(|(group, topic, position)| GroupLag {
+        group,
+        topic,
+        partition: Some(position.partition.get()),
+        committed: position.offset.get(),
+        backlog: backlogs.get(&position).copied(),
+    });
+    Report { lags: largest_first(lags.collect()), waited }
+}
+
+/// A leader that got its replica after a deletion does not know which deleted offsets had no record. An older replica does.
+fn confirm_losses(broker: &Arc<Broker>, image: &MetadataImage, backlogs: &mut HashMap<Position, Backlog>) -> Duration {
+    let mut requests = Requests::new();
+    for (position, _) in backlogs.iter().filter(|(_, backlog)| backlog.lost > Some(0)) {
+        let topic = image.topics().by_id(position.topic_id);
+        let Some(partition) = topic.and_then(|topic| topic.partition(position.partition)) else { continue };
+        for follower in partition.isr.iter().filter(|replica| Some(**replica) != partition.leader) {
+            requests.entry(*follower).or_default().insert(*position);
+        }
+    }
+    let (found, waited) = remote::collect(broker, requests, FOLLOWER_WAIT_MAX);
+    for (position, follower) in found {
+        if let Some(leader) = backlogs.get_mut(&position)
+            && follower.log_start >= leader.log_start
+            && follower.lost.is_some()
+        {
+            leader.lost = leader.lost.min(follower.lost);
+        }
+    }
+    waited
+}
+
+/// The total of each group.
+pub(crate) fn by_group(lags: &[GroupLag]) -> BTreeMap<&str, Option<Backlog>> {
+    totals(lags, |lag| &*lag.group)
+}
+
+/// The total of each group in each topic, the largest lag first.
+pub(crate) fn by_topic(lags: &[GroupLag]) -> Vec<GroupLag> {
+    let topics = totals(lags, |lag| (&lag.group, &lag.topic)).into_iter().map(|((group, topic), backlog)| GroupLag {
+        group: group.clone(),
+        topic: topic.clone(),
+        partition: None,
+        committed: 0,
+        backlog,
+    });
+    largest_first(topics.collect())
+}
+
+fn totals<'a, K: Ord>(lags: &'a [GroupLag], key: impl Fn(&'a GroupLag) -> K) -> BTreeMap<K, Option<Backlog>> {
+    let mut totals = BTreeMap::new();
+    for lag in lags {
+        let add =
+            |total: &mut Option<Backlog>| *total = total.zip(lag.backlog).map(|(total, part)| total.combine(part));
+        totals.entry(key(lag)).and_modify(add).or_insert(lag.backlog);
+    }
+    totals
+}
+
+fn largest_first(mut lags: Vec<GroupLag>) -> Vec<GroupLag> {
+    let size = |lag: &GroupLag| Reverse(lag.backlog.map(|backlog| backlog.lag));
+    lags.sort_by(|a, b| (size(a), &a.group, &a.topic, a.partition).cmp(&(size(b), &b.group, &b.topic, b.partition)));
+    lags
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_total_with_an_unknown_part_is_unknown() {
+        let row = |topic: &str, backlog| GroupLag {
+            group: "g".into(),
+            topic: topic.into(),
+            partition: Some(0),
+            committed: 0,
+            backlog,
+        };
+        let known = |lag, age_seconds| Some(Backlog { lag, age_seconds, ..Backlog::default() });
+        let lags =
+            [row("a", known(0, Some(0.0))), row("a", known(5, None)), row("b", known(0, Some(0.0))), row("b", None)];
+        let topics: Vec<_> = by_topic(&lags).into_iter().map(|topic| topic.backlog).collect();
+        assert_eq!(topics, [known(5, None), None]);
+        assert_eq!(by_group(&lags)["g"], None);
+    }
+}
