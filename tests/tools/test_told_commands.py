@@ -20,6 +20,7 @@ DOCUMENTS = ["docs/catalog.md", "docs/cli.md", "docs/registry.md", "docs/operati
 LEFT_OUT = {
     "hanzo-stream adopt": "takes over a directory of Apache Kafka: the suite adopt",
     "hanzo-stream restore": "needs a stopped node: the suite cluster",
+    "hanzo-stream replay-journal": "needs a stopped node: the suite power",
     "hanzo-stream recover-quorum": "needs a stopped node: the suite cluster",
     "/hanzo-set-aside": "needs records that were set aside: the suite cluster",
     ".1.committed": "reads and removes them",

@@ -5,6 +5,7 @@
 
 pub mod checkpoint;
 pub mod disk;
+pub mod journal;
 pub mod log_dir;
 pub mod set_aside;
 
@@ -68,5 +69,5 @@ pub use reader::{LogReader, LogSize, ReadBound};
 pub use retain::Removal;
 pub use scan::check_range;
 pub use set_aside::{SetAside, SetAsideReason};
-pub use sync::SyncWork;
+pub use sync::{LOGS_WORTH_A_VOLUME_SYNC, SyncWork};
 pub use unread::{FirstRecord, Kept};

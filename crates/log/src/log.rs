@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 
 use parking_lot::{Mutex, RwLock};
-use stream_types::{Now, Offset, Uuid, WallMillis};
+use stream_types::{Now, Offset, PartitionIndex, Uuid, WallMillis};
 
 use crate::aborted::AbortedTransaction;
 use crate::config::LogConfig;
@@ -19,6 +19,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::empty_offsets::EmptyOffsets;
 use crate::epoch::Epochs;
 use crate::error::{AppendError, Context, DiskError, LogError};
+use crate::journal::Journal;
 use crate::memory::MemoryBudget;
 use crate::name;
 use crate::offset_file::OffsetFile;
@@ -57,6 +58,8 @@ pub struct Log {
     pub(crate) set_aside: Vec<SetAside>,
     /// See `gaps.rs`.
     pub(crate) compacted_end: OffsetFile,
+    /// The journal of the log directory, and this log's partition number.
+    pub(crate) journal: Option<(Arc<Journal>, PartitionIndex)>,
 }
 
 /// What the writer knows of the segment that it appends to.
@@ -216,6 +219,7 @@ impl Log {
             cut: None,
             set_aside: Vec::new(),
             compacted_end: OffsetFile::new(name::COMPACTED_END),
+            journal: None,
         }
     }
 

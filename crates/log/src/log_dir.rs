@@ -7,6 +7,7 @@ use stream_types::{NodeId, PartitionIndex, TopicPartition, Uuid};
 
 use crate::disk::{DirEntry, Disk, DiskLock};
 use crate::error::{Context, LogError};
+use crate::journal::GUARDED_VERSION;
 
 /// Held by the process that uses the directory.
 pub const LOCK: &str = ".lock";
@@ -15,7 +16,7 @@ pub const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 /// Whose directory it is.
 pub const META_PROPERTIES: &str = "meta.properties";
 
-const FILE_BYTES_MAX: usize = 64 * 1024;
+pub(crate) const FILE_BYTES_MAX: usize = 64 * 1024;
 /// Longest name of a directory (Linux: NAME_MAX).
 const FILE_NAME_BYTES_MAX: usize = 255;
 
@@ -61,7 +62,7 @@ pub fn read_meta_properties(disk: &dyn Disk, log_dir: &Path) -> Result<Option<Me
         })
     };
     match value("version").as_deref() {
-        Some("1") => {}
+        Some("1" | GUARDED_VERSION) => {}
         Some("0") => return Err(malformed("version 0 is of a ZooKeeper cluster")),
         _ => return Err(malformed("version is not 1")),
     }

@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use stream_types::Offset;
+use stream_types::{Offset, PartitionIndex};
 
 use crate::disk::{Disk, DiskFile, DiskVolume};
-use crate::error::{Context, DiskError, is_no_space};
+use crate::error::{Context, DiskError, LogError, is_no_space};
 use crate::held_dir::HeldDir;
+use crate::journal::{ENTRY_BYTES_MAX, Entry, FirstBatch, Journal, JournalWork, SegmentId};
 use crate::log::Log;
 use crate::name;
 use crate::partition_metadata;
@@ -20,6 +21,9 @@ use crate::segment::Segment;
 /// Files of one log that may be open because they are not synced.
 pub(crate) const UNSYNCED_FILES_MAX: usize = 128;
 
+/// From this many logs on, the whole volume is synced instead of each file, where that tells of write errors.
+pub const LOGS_WORTH_A_VOLUME_SYNC: usize = 64;
+
 /// What has been written and not been synced.
 #[derive(Debug, Default)]
 pub(crate) struct Dirty {
@@ -27,6 +31,8 @@ pub(crate) struct Dirty {
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
     /// The active segment's file.
     pub(crate) active: bool,
+    /// Where its unsynced part begins, if only appends have changed it.
+    pub(crate) first_unsynced: Option<FirstBatch>,
     /// `partition.metadata`.
     metadata: bool,
     /// The epoch checkpoint is to be written with the next sync.
@@ -69,7 +75,12 @@ impl Dirty {
     }
 
     fn is_clean(&self) -> bool {
-        self.files.is_empty() && !(self.active || self.metadata || self.epochs || self.dir || self.parent_dir)
+        !self.active && self.is_rest_clean()
+    }
+
+    /// Whether nothing but the active segment needs a sync.
+    fn is_rest_clean(&self) -> bool {
+        self.files.is_empty() && !(self.metadata || self.epochs || self.dir || self.parent_dir)
     }
 }
 
@@ -93,9 +104,15 @@ pub struct SyncWork {
     epochs_waiting: Arc<AtomicBool>,
     sync_parent: bool,
     needs_volume: bool,
+    pub(crate) journal: Option<JournalWork>,
 }
 
 impl SyncWork {
+    /// The journal whose [`Journal::commit`] can do this work instead of [`SyncWork::run`].
+    pub fn journal(&self) -> Option<&Arc<Journal>> {
+        self.journal.as_ref().map(|work| &work.journal)
+    }
+
     /// Syncs. May take as long as the disk wants; does not hold up the log.
     pub fn run(&self) -> io::Result<()> {
         self.try_run().map_err(io::Error::from)
@@ -110,6 +127,7 @@ impl SyncWork {
     pub(crate) fn without_files(mut self) -> SyncWork {
         self.files.clear();
         self.active = None;
+        self.journal = None;
         self.held_dir = None;
         self.needs_volume = true;
         self
@@ -204,6 +222,7 @@ impl Log {
         self.dirty.epochs |= epochs_waiting.swap(false, Ordering::Relaxed);
         let view = self.reader.view.read();
         let work = SyncWork {
+            journal: self.journal_work(),
             files: std::mem::take(&mut self.dirty.files),
             active: self.dirty.active.then(|| Arc::clone(&self.active.segment)),
             epochs: self.dirty.epochs.then(|| view.epochs.to_text()),
@@ -213,6 +232,39 @@ impl Log {
         let Dirty { is_dir_synced, epochs_changed, .. } = self.dirty;
         self.dirty = Dirty { in_flight: true, is_dir_synced, epochs_changed, epochs_waiting, ..Dirty::default() };
         Some(work)
+    }
+
+    /// Lets small appends become durable in the log directory's journal. [`Journal::release`] comes before the log is opened.
+    pub fn share_journal(&mut self, journal: Arc<Journal>, partition: PartitionIndex) {
+        self.journal = Some((journal, partition));
+    }
+
+    fn journal_work(&self) -> Option<JournalWork> {
+        let (journal, partition) = self.journal.as_ref().filter(|(journal, _)| journal.is_enabled())?;
+        let first = self.dirty.first_unsynced.filter(|_| self.dirty.active && self.dirty.is_rest_clean())?;
+        let segment = Arc::clone(&self.active.segment);
+        let length =
+            usize::try_from(segment.size() - first.position).ok().filter(|length| *length <= ENTRY_BYTES_MAX)?;
+        let id = SegmentId { topic_id: self.reader.topic_id, partition: *partition, base_offset: segment.base_offset };
+        Some(JournalWork { journal: Arc::clone(journal), segment, entry: Entry { segment: id, first, length } })
+    }
+
+    /// Adds what was appended since `work` was taken, if the journal can take both. `work` must not have started.
+    pub fn extend_sync(&mut self, work: &mut SyncWork) {
+        let (Some(taken), Some(more)) = (&mut work.journal, self.journal_work()) else { return };
+        let is_next = Arc::ptr_eq(&taken.segment, &more.segment)
+            && taken.entry.first.position + taken.entry.length as u64 == more.entry.first.position;
+        if is_next && taken.entry.length + more.entry.length <= ENTRY_BYTES_MAX {
+            taken.entry.length += more.entry.length;
+            work.up_to = self.log_end();
+            (self.dirty.active, self.dirty.first_unsynced) = (false, None);
+        }
+    }
+
+    /// Makes sure that the journal never replays into the segments up to this base offset, which are about to get other content.
+    pub(crate) fn release_journal(&self, last: Offset) -> Result<(), LogError> {
+        let Some((journal, partition)) = &self.journal else { return Ok(()) };
+        journal.release_segments(self.reader.topic_id, *partition, Offset::ZERO..=last)
     }
 
     /// Whether the next segment is near and the names of those that there are may not survive a crash: beginning one would wait for the
@@ -245,6 +297,7 @@ impl Log {
             epochs_waiting: Arc::clone(&self.dirty.epochs_waiting),
             sync_parent: self.dirty.parent_dir,
             needs_volume: false,
+            journal: None,
         }
     }
 

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use stream_types::{LeaderEpoch, Offset, WallMillis};
+use stream_types::{LeaderEpoch, Offset, WallMillis, planted};
 
 use crate::error::{Context, LogError};
 use crate::log::{Active, Log};
@@ -71,6 +71,7 @@ impl Log {
                 Ok(())
             };
         }
+        self.prepare_truncation()?;
         let boundary = self.boundary(offset).map_err(|error| self.fail(error))?;
         let reason = self.reason_to_keep(&boundary, leader_start, election_epoch);
         if boundary.index == 0 && boundary.position == 0 {
@@ -102,6 +103,7 @@ impl Log {
         lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<(), LogError> {
         self.check_online()?;
+        self.prepare_truncation()?;
         let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
         let begin = |reason| SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, self.reader.log_start());
         let mut writer = reason.map(begin).transpose()?;
@@ -111,6 +113,14 @@ impl Log {
         let result = self.restart(offset, &mut writer, now).map_err(|error| self.fail(error));
         self.set_aside.extend(writer.and_then(SetAsideWriter::finish));
         result
+    }
+
+    fn prepare_truncation(&mut self) -> Result<(), LogError> {
+        self.dirty.first_unsynced = None;
+        if planted::is("journal-replayed-across-truncation") {
+            return Ok(());
+        }
+        self.release_journal(self.active.segment.base_offset)
     }
 
     fn boundary(&self, offset: Offset) -> Result<Boundary, LogError> {
@@ -285,7 +295,7 @@ impl Log {
         self.disk().replace(&path, epochs.as_bytes()).context("replace", &path)?;
         self.is_changed = true;
         // Segments that were closed before the cut may still have to be synced.
-        self.dirty.active = true;
+        (self.dirty.active, self.dirty.first_unsynced) = (true, None);
         Ok(())
     }
 }

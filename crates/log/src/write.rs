@@ -14,6 +14,7 @@ use crate::append::{Group, Placed, Undo};
 use crate::disk::{DiskFile, read_up_to};
 use crate::error::{AppendError, Context, DiskError, is_no_space};
 use crate::index::{OffsetEntry, TimeEntry};
+use crate::journal::FirstBatch;
 use crate::log::{Active, Log};
 use crate::reader::Place;
 use crate::segment::MaxTimestamp;
@@ -171,6 +172,7 @@ impl Log {
     fn publish(&mut self, group: &Group, pieces: Vec<Piece>) {
         let segment = Arc::clone(&self.active.segment);
         let mut position = segment.size();
+        self.mark_unsynced(group, position);
         let mut recent = Vec::with_capacity(pieces.len());
         let mut pieces = pieces.into_iter();
         for placed in &group.batches {
@@ -191,7 +193,6 @@ impl Log {
         segment.set_max_timestamp(self.active.max_timestamp);
         self.is_changed = true;
         self.active.is_idle = false;
-        self.dirty.active = true;
         let is_transactional =
             group.batches.iter().any(|placed| placed.header.attributes.0 & TRANSACTIONAL_OR_CONTROL != 0);
         let first_unstable =
@@ -221,6 +222,19 @@ impl Log {
             memory.make_room();
         }
         self.flush_indexes_if_due();
+    }
+
+    fn mark_unsynced(&mut self, group: &Group, position: u64) {
+        if !std::mem::replace(&mut self.dirty.active, true) {
+            self.dirty.first_unsynced = group.batches.first().map(|Placed { header, .. }| FirstBatch {
+                leader_epoch: header.partition_leader_epoch,
+                offset: header.base_offset,
+                position,
+            });
+        }
+        if let Some((journal, _)) = &self.journal {
+            journal.count_appended(group.batches.len());
+        }
     }
 
     fn flush_indexes_if_due(&mut self) {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use stream_log::disk::Disk;
+use stream_log::journal::Journal;
 use stream_log::{Cut, DirHealth, Log, LogConfig, LogError, MemoryBudget, Recovery, SyncWork};
 use stream_replica::FlushPolicy;
 use stream_types::{Monotonic, NodeId, Now, Offset, planted};
@@ -42,6 +43,8 @@ pub struct OpenPlan {
     pub recovery: Recovery,
     /// That of the log directory.
     pub health: Arc<DirHealth>,
+    /// That of the log directory.
+    pub journal: Arc<Journal>,
     /// Many are opened at once: what there is to sync is given back, to be synced with its volume.
     pub with_many: bool,
 }
@@ -73,6 +76,8 @@ impl<Token> Replica<Token> {
         if let Some(reason) = plan.health.failure() {
             return Err(LogError::Offline { reason: reason.to_owned() });
         }
+        // The partition may have been on this broker a moment ago.
+        plan.journal.release(self.topic_id, self.id.partition)?;
         let disk = Arc::clone(&shared.disk);
         let opened = if plan.exists {
             Log::open(disk, &plan.dir, self.topic_id, plan.config, plan.recovery, now.wall)
@@ -89,6 +94,7 @@ impl<Token> Replica<Token> {
             log.truncate_fully(plan.high_watermark, now.wall)?;
         }
         log.share_health(plan.health);
+        log.share_journal(plan.journal, self.id.partition);
         log.share_memory(Arc::clone(&shared.memory));
         self.set_saved_log_start(plan.recovery.log_start);
         let cut = log.cut_off().cloned();

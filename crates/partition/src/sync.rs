@@ -9,6 +9,13 @@ use stream_types::{Offset, planted};
 use crate::replica::{Effects, Replica, Writer};
 
 impl<Token> Replica<Token> {
+    /// `work` is about to start: it takes along what was appended while it waited, unless the log is busy.
+    pub fn extend_sync(&self, work: &mut SyncWork) {
+        if let Some(log) = self.try_writer().as_mut().and_then(Writer::log) {
+            log.extend_sync(work);
+        }
+    }
+
     /// The sync of `work` has ended. What was written meanwhile is synced next, if somebody waits for it.
     pub fn sync_ended(&self, work: &SyncWork, result: io::Result<()>) -> Effects<Token> {
         match result {

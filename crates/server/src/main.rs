@@ -36,6 +36,9 @@ enum Command {
     /// Make a stopped node the sole voter after most voters have lost their disks
     #[command(after_help = RECOVER_QUORUM_EXAMPLES)]
     RecoverQuorum(RecoverQuorumCommand),
+    /// Complete the segments of a crashed node, before a rollback
+    #[command(after_help = REPLAY_JOURNAL_EXAMPLES)]
+    ReplayJournal(StoppedNodeArguments),
     #[command(flatten)]
     Client(stream_cli::Command),
 }
@@ -87,6 +90,13 @@ Examples:
       the removed voters can rejoin only with empty data directories
 
 Exit status: 0 done, 2 refused or not confirmed, 4 the storage failed.";
+
+const REPLAY_JOURNAL_EXAMPLES: &str = "\
+Examples:
+  hanzo-stream replay-journal --config server.properties
+      only needed before another program uses the directories: a broker replays at startup
+
+Exit status: 0 done, 2 refused (such as a running node), 4 the journal is damaged or the storage failed.";
 
 #[derive(Args)]
 struct RestoreCommand {
@@ -213,6 +223,7 @@ fn main() -> ExitCode {
             };
             offline::recover_quorum(config, confirmation)
         }),
+        Command::ReplayJournal(node) => repair(node, offline::replay_journal),
         Command::Client(command) => stream_cli::run(command, CommandLine::command()),
     }
 }

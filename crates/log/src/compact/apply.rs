@@ -33,12 +33,14 @@ impl Log {
         self.check_online()?;
         self.is_compacting = false;
         let Replacement { groups, first_dirty, bytes_before, bytes_after } = replacement;
-        if self.is_compaction_cancelled || !groups.iter().all(|group| self.has_segments(group)) {
+        let last_replaced = groups.last().and_then(|group| group.old.last());
+        let released = last_replaced.map_or(Ok(()), |segment| self.release_journal(segment.base_offset));
+        if released.is_err() || self.is_compaction_cancelled || !groups.iter().all(|group| self.has_segments(group)) {
             for group in &groups {
                 group.files.remove()?;
             }
             self.dirty.name_changed();
-            return Ok(None);
+            return released.map(|()| None);
         }
         let compacted = Compacted {
             first_dirty,

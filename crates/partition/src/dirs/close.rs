@@ -26,7 +26,11 @@ impl LogDirs {
             }
         }
         for (index, logs) in logs.into_iter().enumerate() {
-            match close_all(&self.dirs[index], logs) {
+            let closed = close_all(&self.dirs[index], logs);
+            let is_usable = closed.as_ref().err().is_none_or(LogError::is_no_space);
+            let are_logs_closed = closed.is_ok() && !unclean.contains(&index);
+            let removed = if is_usable { self.dirs[index].journal.close(are_logs_closed) } else { Ok(()) };
+            match closed.and(removed) {
                 Err(error) if error.is_no_space() || self.dirs[index].health.failure().is_some() => {
                     reasons.push(error);
                     unclean.push(index);

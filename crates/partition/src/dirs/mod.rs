@@ -7,6 +7,7 @@
 pub mod known;
 
 mod close;
+mod journals;
 mod log_start;
 mod missing;
 mod notes;
@@ -24,8 +25,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stream_log::disk::{Disk, DiskVolume};
+use stream_log::journal::{Journal, Replayed};
 use stream_log::log_dir::{self, Mark};
-use stream_log::{DirHealth, DiskError, LogError, Recovery, SyncWork, read_topic_id};
+use stream_log::{DirHealth, DiskError, LOGS_WORTH_A_VOLUME_SYNC, LogError, Recovery, SyncWork, read_topic_id};
 use stream_types::{Monotonic, Offset, TopicPartition, Uuid, planted};
 
 use crate::{Replica, Unsynced};
@@ -33,6 +35,7 @@ use missing::MissingDirs;
 use notes::{Noted, Notes, load_notes};
 use previous_run::PreviousRun;
 
+pub use journals::replay_journal;
 pub use known::KnownDir;
 pub use missing::GiveUpError;
 pub use notes::TOPIC_IDS;
@@ -53,6 +56,8 @@ pub struct Place {
     pub high_watermark: Offset,
     /// That of the log directory.
     pub health: Arc<DirHealth>,
+    /// That of the log directory.
+    pub journal: Arc<Journal>,
 }
 
 /// Whoever has threads: what log directories want done, and cannot wait for.
@@ -74,9 +79,6 @@ pub struct HeldDir {
     pub is_known: bool,
 }
 
-/// From this many logs on, the whole volume is synced instead of each file, where that tells of write errors.
-const LOGS_WORTH_A_VOLUME_SYNC: usize = 64;
-
 #[derive(Debug)]
 struct OneDir {
     held: HeldDir,
@@ -87,6 +89,8 @@ struct OneDir {
     volume: Arc<dyn DiskVolume>,
     /// Shared with its logs.
     health: Arc<DirHealth>,
+    journal: Arc<Journal>,
+    replayed: Replayed,
 }
 
 /// A directory that has a partition's name.
@@ -148,7 +152,7 @@ pub struct FailedDir {
 }
 
 impl LogDirs {
-    /// Looks into every log directory, and takes away the mark of a clean shutdown: from now on a crash is known as one.
+    /// Replays the journal of every log directory, and takes away the mark of a clean shutdown: from now on a crash is known as one.
     /// `metadata_index` is the directory that also holds the metadata log, `missing` those that this node had and does not find.
     ///
     /// # Errors
@@ -167,6 +171,7 @@ impl LogDirs {
         let mut all_notes = Vec::new();
         for (index, held) in held.into_iter().enumerate() {
             let path = &held.path;
+            let replayed = replay_journal(&**disk, path)?;
             caretaker.remove(log_dir::deleted(&**disk, path)?);
             let partitions = log_dir::partitions(&**disk, path)?;
             let (notes, removed_logs) = load_notes(&**disk, path, &partitions)?;
@@ -186,7 +191,8 @@ impl LogDirs {
             let told = Arc::clone(&caretaker);
             let health = Arc::new(DirHealth::new(move || told.dir_failed()));
             let clean = log_dir::take_clean_shutdown(&**disk, path)?;
-            dirs.push(OneDir { held, clean, previous, volume, health });
+            let journal = Arc::new(Journal::new(disk, path, &health));
+            dirs.push(OneDir { held, clean, previous, volume, health, journal, replayed });
         }
         Ok(LogDirs {
             disk: Arc::clone(disk),
@@ -286,6 +292,7 @@ impl LogDirs {
             },
             high_watermark: noted(Noted::HighWatermark),
             health: Arc::clone(&dir.health),
+            journal: Arc::clone(&dir.journal),
         })
     }
 

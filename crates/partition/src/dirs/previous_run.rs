@@ -4,11 +4,14 @@
 //! one line with a version (0), the broker epoch, whether every write was synced, and the directory's file id.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use stream_log::disk::Disk;
 use stream_log::log_dir::CLEAN_SHUTDOWN;
+use stream_log::{DiskError, LogError};
 use stream_types::recovery::{DirectoryClaim, DiskClaim, LocalLog, LogPosition, Shutdown};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition, Uuid};
 
@@ -115,7 +118,7 @@ impl LogDirs {
     pub(super) fn remove_old_marker(&self, dir: &OneDir) {
         if dir.previous.has_old_marker.swap(false, Ordering::AcqRel) {
             // A disk that fails here fails to create the log too.
-            let _ = self.disk.remove(&dir.held.path.join(RUN_MARKER)).and_then(|()| self.disk.sync_dir(&dir.held.path));
+            let _ = remove_run_marker(&*self.disk, &dir.held.path);
         }
     }
 
@@ -144,6 +147,17 @@ impl LogDirs {
             }
         });
         LocalLog { directory: position.and(self.directory_of(replica)), position, leading_epoch, is_following }
+    }
+}
+
+/// Without the marker, the next claim says that the directory may have lost writes.
+pub(super) fn remove_run_marker(disk: &dyn Disk, dir: &Path) -> Result<(), LogError> {
+    let path = dir.join(RUN_MARKER);
+    match disk.remove(&path).and_then(|()| disk.sync_dir(dir)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(DiskError { operation: "remove", path, source: Arc::new(error) }.into())
+        }
+        _ => Ok(()),
     }
 }
 

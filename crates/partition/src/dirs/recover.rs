@@ -4,9 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_log::disk::Disk;
+use stream_log::journal::Replayed;
 use stream_log::{Log, LogConfig, LogError, Recovery, log_dir};
 use stream_types::{Offset, TopicPartition, Uuid, WallMillis};
 
+use super::journals::replay_journal;
 use super::notes::{Noted, Notes};
 
 /// Kafka's defaults where they decide what is written: the indexes. Nothing is appended, and nothing is too old.
@@ -26,7 +28,7 @@ const CONFIG: LogConfig = LogConfig {
     disk_reserve_bytes: 0,
 };
 
-/// Reads every log in `dir` again, cuts off what a crash tore, and marks the directory as one that was stopped cleanly.
+/// Replays the journal of `dir`, reads every log again, cuts off what a crash tore, and marks the directory as one that was stopped cleanly.
 /// `topic_id` knows the partitions that there are; other directories are left alone.
 ///
 /// # Errors
@@ -37,7 +39,7 @@ pub fn recover(
     topic_id: impl Fn(&TopicPartition) -> Option<Uuid>,
     broker_epoch: i64,
     now: WallMillis,
-) -> Result<(), LogError> {
+) -> Result<Replayed, LogError> {
     recover_with(disk, dir, topic_id, broker_epoch, now, |_, _| Ok(()))
 }
 
@@ -52,7 +54,8 @@ pub fn recover_with<E: From<LogError>>(
     broker_epoch: i64,
     now: WallMillis,
     mut visit: impl FnMut(&TopicPartition, &mut Log) -> Result<(), E>,
-) -> Result<(), E> {
+) -> Result<Replayed, E> {
+    let replayed = replay_journal(&**disk, dir)?;
     let mut notes = Notes::load(&**disk, dir)?;
     let mut after = notes.clone();
     for (id, path) in log_dir::partitions(&**disk, dir)? {
@@ -74,5 +77,6 @@ pub fn recover_with<E: From<LogError>>(
         }
     }
     notes.write(&**disk, dir, after)?;
-    Ok(log_dir::write_clean_shutdown(&**disk, dir, broker_epoch)?)
+    log_dir::write_clean_shutdown(&**disk, dir, broker_epoch)?;
+    Ok(replayed)
 }

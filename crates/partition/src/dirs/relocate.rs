@@ -65,6 +65,8 @@ impl LogDirs {
         let mut writer = replica.writer();
         let Some(log) = writer.log().filter(|log| !log.is_compacting()) else { return Ok(None) };
         let Some(from) = self.index_of(&replica.id, replica.topic_id) else { return Ok(None) };
+        // The partition may have been in that directory a moment ago.
+        self.dirs[*to].journal.release(replica.topic_id, replica.id.partition)?;
         copy.complete(log)?;
         // Until the partition has its new place, nobody may forget what is noted of it there.
         let mut notes = self.notes.lock();
@@ -86,6 +88,7 @@ impl LogDirs {
         let old = reader.dir();
         let new = self.partition_dir(*to, &replica.id);
         let is_durable = log.go_on_in(copy, &new, &target.health)?;
+        log.share_journal(Arc::clone(&target.journal), replica.id.partition);
         {
             let mut places = self.places.lock();
             places.found.insert(replica.id.clone(), Found { dir: *to, topic_id: Some(replica.topic_id) });

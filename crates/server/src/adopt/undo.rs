@@ -140,7 +140,9 @@ impl Undo {
         };
         let broker_epoch = self.image.broker(self.node_id).map_or(-1, |broker| broker.epoch);
         for dir in self.dirs.iter().filter(|dir| !dir.clean) {
-            recover(disk, &dir.path, topic_id, broker_epoch, now)?;
+            if let Some(damage) = recover(disk, &dir.path, topic_id, broker_epoch, now)?.damage_message(&dir.path) {
+                eprintln!("warning: {damage}");
+            }
         }
         for dir in self.dirs.iter().map(|dir| &dir.path).filter(|dir| disk.list(&dir.join(set_aside::DIR)).is_ok()) {
             // Kafka refuses to start with a directory that is not named like a partition.

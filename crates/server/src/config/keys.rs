@@ -48,6 +48,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.http.listener",
     "hanzo.http.metrics.auth",
     "hanzo.http.metrics.users",
+    "hanzo.journal.bytes",
     "hanzo.log.format",
     "hanzo.log.level",
     "hanzo.memory.bytes",

@@ -297,6 +297,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         memory_bytes: reader.long("hanzo.memory.bytes")? as u64,
         set_aside_bytes_max: reader.long("hanzo.set.aside.max.bytes")? as u64,
         disk_timeout: millis(reader, "hanzo.disk.timeout.ms")?,
+        journal_bytes_max: reader.long("hanzo.journal.bytes")? as u64,
         disk_reserve_bytes: reader.long("hanzo.disk.reserve.bytes")? as u64,
         // A node that is only a controller has no credentials for the brokers: its events are in its log.
         audit_topic: audit_topic(reader)?.filter(|_| network.roles.broker),

@@ -274,6 +274,8 @@ pub struct ServerConfig {
     pub memory_bytes: u64,
     /// `hanzo.disk.reserve.bytes`
     pub disk_reserve_bytes: u64,
+    /// `hanzo.journal.bytes`
+    pub journal_bytes_max: u64,
     /// `hanzo.set.aside.max.bytes`
     pub set_aside_bytes_max: u64,
     /// `hanzo.disk.timeout.ms`

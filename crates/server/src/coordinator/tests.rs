@@ -58,8 +58,14 @@ impl Running {
             traffic,
             Assignment::alone(NodeId(1), LeaderEpoch(0)),
         ));
+        let health = Arc::new(stream_log::DirHealth::new(|| {}));
         let plan = OpenPlan {
-            health: Arc::new(stream_log::DirHealth::new(|| {})),
+            journal: Arc::new(stream_log::journal::Journal::new(
+                &(Arc::new(disk.clone()) as _),
+                "/logs".as_ref(),
+                &health,
+            )),
+            health,
             dir: PathBuf::from("/logs/__consumer_offsets-0"),
             exists,
             config: settings().log,

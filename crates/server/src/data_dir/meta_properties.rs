@@ -1,5 +1,6 @@
 //! `meta.properties`, version 1, as Kafka's KRaft mode writes it (KIP-631, KIP-858).
 
+use stream_log::journal::GUARDED_VERSION;
 use stream_types::{NodeId, Uuid};
 
 use crate::config::parse_properties;
@@ -24,7 +25,7 @@ impl MetaProperties {
             last.map(|property| property.value.trim()).filter(|value| !value.is_empty())
         };
         match get("version") {
-            Some("1") => {}
+            Some("1" | GUARDED_VERSION) => {}
             Some("0") => return Err("its meta.properties is of a Kafka with ZooKeeper (version 0)".to_owned()),
             _ => return Err("its meta.properties does not say version=1".to_owned()),
         }

@@ -99,6 +99,10 @@ impl Service for Broker {
         self.clock
     }
 
+    fn pipeline(&self) -> impl Sized + use<> {
+        self.workers.arriving()
+    }
+
     fn metrics(&self) -> &Metrics {
         &self.metrics
     }

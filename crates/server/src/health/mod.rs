@@ -4,6 +4,7 @@ pub(crate) mod coordinators;
 mod feature_level;
 mod hung_disk;
 pub(crate) mod inter_broker;
+mod journal;
 pub(crate) mod known_nodes;
 pub(crate) mod min_isr;
 pub(crate) mod readiness;
@@ -24,6 +25,7 @@ const SOURCES: &[Source] = &[
     hung_disk::findings,
     min_isr::findings,
     set_aside::findings,
+    journal::findings,
     coordinators::findings,
     feature_level::findings,
 ];

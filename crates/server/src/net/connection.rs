@@ -286,6 +286,7 @@ impl<S: Service> Connection<S> {
     }
 
     fn dispatch_frames(&mut self) -> Result<(), String> {
+        let mut pipeline = None;
         while self.may_dispatch() {
             let mut frame_bytes_max = self.session.listener.frame_bytes_max;
             if self.authentication.is_closed() {
@@ -296,6 +297,9 @@ impl<S: Service> Connection<S> {
                 Ok(None) => return Ok(()),
                 Err(error) => return Err(error.to_string()),
             };
+            if self.input.has_frame() {
+                pipeline.get_or_insert_with(|| self.service.pipeline());
+            }
             self.large_slot = None;
             let now = self.service.clock().monotonic();
             let received = if self.authentication.takes_raw_tokens() {

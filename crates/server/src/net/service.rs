@@ -46,6 +46,9 @@ pub(crate) trait Service: Send + Sync + 'static {
     /// Somebody did not get in, and had not come so far as to say who it is.
     fn connection_refused(&self, listener: &str, from: IpAddr, reason: &str);
 
+    /// Several requests of one connection are begun while the result lives: one fsync can cover them all.
+    fn pipeline(&self) -> impl Sized + use<Self>;
+
     /// Begins the request in `frame`.
     fn begin(self: &Arc<Self>, session: &mut Session, authentication: &mut Authentication, frame: Frame) -> Pending;
 }

@@ -73,6 +73,7 @@ impl Publisher {
             high_watermark: place.high_watermark,
             recovery: place.recovery,
             health: place.health,
+            journal: place.journal,
             with_many,
         };
         let (reply, opened) = oneshot::channel();

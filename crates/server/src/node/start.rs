@@ -279,6 +279,7 @@ fn load_log_dirs(
     data_dir: &DataDir,
 ) -> Result<(Arc<LogDirs>, Arc<DiskSpace>), StartError> {
     let log_dirs = LogDirs::load(disk, data_dir).map_err(storage)?;
+    log_dirs.start_journals(config.journal_bytes_max, config.disk_reserve_bytes);
     Ok((Arc::new(log_dirs), Arc::new(DiskSpace::new(&data_dir.paths(), config.disk_reserve_bytes))))
 }
 

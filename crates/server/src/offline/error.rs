@@ -23,6 +23,9 @@ pub enum OfflineError {
     /// A partition's log cannot be read or written.
     #[error(transparent)]
     Log(#[from] LogError),
+    /// A journal could not be replayed completely.
+    #[error("{0}")]
+    Journal(String),
     /// `__consumer_offsets` cannot be read or written.
     #[error("cannot lower committed offsets: {0}")]
     Offsets(String),

@@ -1,13 +1,15 @@
-//! Commands that repair the data directories of a stopped node: `restore --in-place` and `recover-quorum`.
+//! Commands that repair the data directories of a stopped node: `restore --in-place`, `recover-quorum` and `replay-journal`.
 //!
 //! Each checks everything before it writes, replaces the metadata last and in one atomic step, and can be repeated after a crash.
 
 mod committed_offsets;
 mod error;
 mod recover_quorum;
+mod replay_journal;
 mod restore;
 mod stopped_node;
 
 pub use error::OfflineError;
 pub use recover_quorum::{Confirmation, recover_quorum};
+pub use replay_journal::replay_journal;
 pub use restore::restore_in_place;

@@ -112,7 +112,9 @@ fn visit_logs(
             matches!(stored, Ok(Some(stored)) if stored != id)
         };
         let held = |place: &TopicPartition| topic_id(place).filter(|id| !is_stray(place, *id));
-        recover_with(&node.disk, dir, held, broker_epoch, now, &mut visit)?;
+        if let Some(damage) = recover_with(&node.disk, dir, held, broker_epoch, now, &mut visit)?.damage_message(dir) {
+            print_line(&format!("warning: {damage}"));
+        }
     }
     Ok(())
 }

@@ -40,15 +40,7 @@ impl StoppedNode {
             )));
         };
         data_dir::look_for_metadata(config).map_err(|error| OfflineError::Refused(error.to_string()))?;
-        let refused = |dir: &Path, why: &str| OfflineError::Refused(format!("data directory {} {why}", dir.display()));
-        let mut locks = Vec::new();
-        // Without a lock file no process runs there, and a dry run creates none.
-        for dir in config.log_dirs.iter().filter(|dir| dir.join(".lock").exists()) {
-            locks.push(log_dir::lock(&*disk, dir).map_err(|error| match error {
-                LogError::Locked { .. } => refused(dir, "is in use: stop the node first"),
-                other => other.into(),
-            })?);
-        }
+        let locks = lock_all(&*disk, &config.log_dirs)?;
         let log = OfflineLog::read(Arc::clone(&disk), &holder.join(METADATA_DIR), clock::random_u64())?;
         let log = log.ok_or_else(|| refused(holder, "has an empty or incomplete metadata log"))?;
         let mut dirs = Vec::new();
@@ -84,16 +76,32 @@ impl StoppedNode {
     /// Makes `image` the metadata, with this node as the sole voter.
     pub(super) fn replace_metadata(&self, image: &MetadataImage) -> Result<(), OfflineError> {
         self.log.replace_as_sole_voter(encode_entry(&image.to_records())?)?;
-        if !rustix::process::geteuid().is_root() {
-            return Ok(());
-        }
-        for dir in &self.dirs {
-            let given =
-                fs::metadata(dir).and_then(|owner| if owner.uid() == 0 { Ok(()) } else { give_to(&owner, dir) });
-            given.map_err(|error| OfflineError::Owner { dir: dir.clone(), error })?;
-        }
-        Ok(())
+        self.dirs.iter().try_for_each(|dir| restore_owner(dir))
     }
+}
+
+fn refused(dir: &Path, why: &str) -> OfflineError {
+    OfflineError::Refused(format!("data directory {} {why}", dir.display()))
+}
+
+pub(super) fn lock_all(disk: &dyn Disk, dirs: &[PathBuf]) -> Result<Vec<Box<dyn DiskLock>>, OfflineError> {
+    let lock = |dir: &PathBuf| {
+        log_dir::lock(disk, dir).map_err(|error| match error {
+            LogError::Locked { .. } => refused(dir, "is in use: stop the node first"),
+            other => other.into(),
+        })
+    };
+    // Without a lock file no process runs there, and a dry run creates none.
+    dirs.iter().filter(|dir| dir.join(log_dir::LOCK).exists()).map(lock).collect()
+}
+
+/// Gives what root has created in a log directory to the directory's owner.
+pub(super) fn restore_owner(dir: &Path) -> Result<(), OfflineError> {
+    if !rustix::process::geteuid().is_root() {
+        return Ok(());
+    }
+    let given = fs::metadata(dir).and_then(|owner| if owner.uid() == 0 { Ok(()) } else { give_to(&owner, dir) });
+    given.map_err(|error| OfflineError::Owner { dir: dir.to_owned(), error })
 }
 
 /// Prints a line. A closed pipe must not interrupt a repair.

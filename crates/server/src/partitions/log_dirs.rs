@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use stream_log::LogError;
 use stream_log::disk::Disk;
+use stream_log::journal::JournalConfig;
 use stream_metadata::MetadataImage;
 use stream_partition::{Caretaker, GiveUpError, HeldDir, Unsynced};
 use stream_types::{Monotonic, Offset, TopicPartition, Uuid};
@@ -16,6 +17,7 @@ use super::partition::Partition;
 use super::relocations::Relocations;
 use super::remover::Remover;
 use super::table::PartitionTable;
+use crate::clock;
 use crate::data_dir::DataDir;
 
 /// The log directories of this broker.
@@ -74,6 +76,24 @@ impl LogDirs {
             all_given_up: Notify::new(),
             turn: Semaphore::new(1),
         })
+    }
+
+    /// Reports what was replayed, and lets the logs use the journals.
+    pub(crate) fn start_journals(&self, bytes_max: u64, disk_reserve_bytes: u64) {
+        for (dir, replayed) in self.replayed() {
+            if replayed.bytes > 0 {
+                tracing::info!(
+                    "replayed the journal of {}: {} bytes into {} segments",
+                    dir.display(),
+                    replayed.bytes,
+                    replayed.segments
+                );
+            }
+            if let Some(damage) = replayed.damage_message(dir) {
+                tracing::error!("{damage}");
+            }
+        }
+        self.enable_journals(JournalConfig { bytes_max, disk_reserve_bytes, id: clock::random_u64() });
     }
 
     /// Waits until a directory fails that had not failed when this was called last.

@@ -195,7 +195,8 @@ impl Partition {
         // Nothing is missing: the log was here.
         let Ok(place) = log_dirs.place(&self.id, self.topic_id) else { return Ok(()) };
         let recovery = Recovery::default();
-        let place = OpenPlan { dir: place.dir, exists: place.exists, health: place.health, ..*plan };
+        let place =
+            OpenPlan { dir: place.dir, exists: place.exists, health: place.health, journal: place.journal, ..*plan };
         let plan = Box::new(OpenPlan { recovery, high_watermark: Offset::ZERO, ..place });
         self.is_repaired();
         let (reply, _) = oneshot::channel();

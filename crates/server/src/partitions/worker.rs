@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 
 use super::append::{Gathered, append_all, gather, refuse};
 use super::direct::DirectPath;
-use super::flusher::Flusher;
+use super::flusher::{Arriving, Flusher};
 use super::log_dirs::LogDirs;
 use super::partition::Partition;
 use super::produce_job::{AppendOutcome, AppendReply};
@@ -109,8 +109,9 @@ impl std::fmt::Debug for LogWork {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Mailbox {
+    flusher: Flusher,
     state: Mutex<MailboxState>,
     arrived: Condvar,
 }
@@ -118,6 +119,8 @@ struct Mailbox {
 #[derive(Debug, Default)]
 struct MailboxState {
     events: Vec<WorkerEvent>,
+    /// There while events wait.
+    arriving: Option<Arriving>,
     stopping: bool,
 }
 
@@ -151,6 +154,8 @@ impl WorkerHandle {
         event.note_queued();
         state.events.push(event);
         if state.events.len() == 1 {
+            state.arriving = Some(self.mailbox.flusher.arriving());
+            drop(state);
             self.mailbox.arrived.notify_one();
         }
         Ok(())
@@ -180,7 +185,11 @@ impl Workers {
         let mut handles = Vec::new();
         let mut threads = Vec::new();
         for index in 0..count {
-            let mailbox = Arc::new(Mailbox::default());
+            let mailbox = Arc::new(Mailbox {
+                flusher: context.flusher.clone(),
+                state: Mutex::default(),
+                arrived: Condvar::new(),
+            });
             let in_thread = Arc::clone(&mailbox);
             let context = Arc::clone(&context);
             let thread =
@@ -194,6 +203,11 @@ impl Workers {
     /// The partitions whose logs are not open though they should be.
     pub(crate) fn unopened(&self) -> &UnopenedLogs {
         &self.unopened
+    }
+
+    /// Announces appends that belong into one round of the journal.
+    pub(crate) fn arriving(&self) -> Arriving {
+        self.context.flusher.arriving()
     }
 
     /// The handle of worker `index`, counted round.
@@ -217,6 +231,7 @@ impl Workers {
             }
             by_worker[worker].push(request);
         }
+        let _arriving = (by_worker.len() > 1).then(|| self.arriving());
         for (worker, requests) in by_worker.into_iter().enumerate().filter(|(_, requests)| !requests.is_empty()) {
             if let Err(WorkerEvent::Append(refused)) = self.handle(worker).send(WorkerEvent::Append(requests)) {
                 for request in refused {
@@ -251,7 +266,7 @@ fn run(mailbox: &Mailbox, context: &WorkerContext) {
     // While the disk is slow this thread leaves syncs to the flusher.
     let mut busy_until = Monotonic::default();
     loop {
-        {
+        let arriving = {
             let mut state = mailbox.state.lock();
             while state.events.is_empty() {
                 if state.stopping {
@@ -264,7 +279,8 @@ fn run(mailbox: &Mailbox, context: &WorkerContext) {
                 }
             }
             std::mem::swap(&mut state.events, &mut events);
-        }
+            state.arriving.take()
+        };
         if round.wait(context.clock.monotonic()) == Some(Duration::ZERO) {
             context.flusher.submit(round.end());
         }
@@ -282,8 +298,10 @@ fn run(mailbox: &Mailbox, context: &WorkerContext) {
         }
         let mut works = append_all(context, appends);
         let start = context.clock.monotonic();
-        if works.len() == 1 && start >= busy_until && mailbox.state.lock().events.is_empty() {
+        let is_one_direct_sync = matches!(&works[..], [(_, work)] if work.journal().is_none());
+        if is_one_direct_sync && start >= busy_until && mailbox.state.lock().events.is_empty() {
             // Nothing else to do: a hop to the flusher would cost more than it brings.
+            drop(arriving);
             works.drain(..).for_each(|(partition, work)| context.flusher.sync_here(partition, work));
             if context.clock.monotonic().since(start) > SLOW_SYNC {
                 busy_until = start.plus(PAUSE_AFTER_SLOW_SYNC);

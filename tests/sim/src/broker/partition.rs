@@ -77,6 +77,7 @@ impl Partition {
             high_watermark: place.high_watermark,
             recovery: place.recovery,
             health: place.health,
+            journal: place.journal,
             with_many: false,
         };
         let replica = Replica::new(id, topic_id, Assignment::alone(shared.node_id, epoch));

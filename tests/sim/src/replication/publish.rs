@@ -63,6 +63,7 @@ impl Replication<'_> {
             high_watermark: place.high_watermark,
             recovery: place.recovery,
             health: place.health,
+            journal: place.journal,
             with_many: false,
         };
         let replica = Replica::new(id, topic_id, assignment);

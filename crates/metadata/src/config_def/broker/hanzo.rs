@@ -80,6 +80,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("Users who may read /metrics without an ACL, separated by commas: Prometheus, for example.")
         .note("Others need Describe on the cluster."),
+    long("hanzo.journal.bytes", "67108864")
+        .from(0)
+        .honoured()
+        .doc("The largest size of each log directory's journal, with which one fsync covers many partitions.")
+        .note("It takes at most a sixteenth of the free space. 0, or less than 16 KiB, turns it off: each partition then syncs its own segment."),
     string("hanzo.log.format", "text")
         .one_of(&["text", "json"])
         .honoured()

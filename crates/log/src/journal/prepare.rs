@@ -1,0 +1,61 @@
+//! Creates the journal file when it is first needed, and fills it with zeros just ahead of its use.
+
+use std::io::{self, IoSlice};
+
+use super::format::{BLOCK_BYTES, Header, RING_START};
+use super::{Journal, JournalConfig, Ring, guard};
+use crate::error::{Context, LogError};
+
+pub(super) const CAPACITY_MIN: u64 = 4 * BLOCK_BYTES;
+/// The journal takes at most this fraction of the space that is free above the reserve.
+const FREE_SPACE_DIVISOR: u64 = 16;
+/// A round may wait for this much to be written.
+const GROWTH_BYTES: u64 = 512 * 1024;
+const AHEAD_BYTES_MAX: u64 = 4 * 1024 * 1024;
+
+impl Journal {
+    pub(super) fn prepare(&self) -> Result<(), LogError> {
+        let Some(config) = self.config.get() else { return Ok(()) };
+        let mut volume = self.volume.lock();
+        if self.ring.lock().is_none() {
+            *volume = Some(self.disk.volume(&self.dir).context("open the volume of", &self.dir)?);
+            let ring = self.create(config)?;
+            *self.ring.lock() = Some(ring);
+        }
+        let mut ring = self.ring.lock();
+        let Some(ring) = ring.as_mut().filter(|ring| ring.needs_growth()) else { return Ok(()) };
+        let bytes = GROWTH_BYTES.min(ring.header.capacity - ring.prepared);
+        self.usable_bytes(config, bytes)?;
+        let zeros = [0; BLOCK_BYTES as usize];
+        let blocks = vec![IoSlice::new(&zeros); (bytes / BLOCK_BYTES) as usize];
+        ring.file.write_vectored_at(&blocks, RING_START + ring.prepared).context("write", &self.path)?;
+        self.sync(ring)?;
+        ring.prepared += bytes;
+        Ok(())
+    }
+
+    fn create(&self, config: &JournalConfig) -> Result<Ring, LogError> {
+        let usable = self.usable_bytes(config, GROWTH_BYTES.min(config.bytes_max) * FREE_SPACE_DIVISOR)?;
+        let capacity = config.bytes_max.min(usable / FREE_SPACE_DIVISOR) / BLOCK_BYTES * BLOCK_BYTES;
+        let header = Header { id: config.id, capacity, tail: 0 };
+        guard::set(&*self.disk, &self.dir)?;
+        self.disk.replace(&self.path, &header.to_block().repeat(2)).context("create", &self.path)?;
+        let file = self.disk.open(&self.path).context("open", &self.path)?;
+        Ok(Ring { file, header, head: 0, prepared: 0, gap_end: 0, frame: Vec::new() })
+    }
+
+    /// The free space above the reserve; an error if it is less than `needed`.
+    fn usable_bytes(&self, config: &JournalConfig, needed: u64) -> Result<u64, LogError> {
+        let usable =
+            self.disk.free_bytes(&self.dir).map_or(u64::MAX, |free| free.saturating_sub(config.disk_reserve_bytes));
+        let enough = if usable < needed { Err(io::ErrorKind::StorageFull.into()) } else { Ok(usable) };
+        Ok(enough.context("extend", &self.path)?)
+    }
+}
+
+impl Ring {
+    pub(super) fn needs_growth(&self) -> bool {
+        let ahead = self.head.clamp(GROWTH_BYTES * 3 / 4, AHEAD_BYTES_MAX);
+        self.prepared < self.header.capacity.min(self.head + ahead)
+    }
+}

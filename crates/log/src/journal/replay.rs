@@ -1,0 +1,187 @@
+//! Replay after a crash: writes the journal's entries to their segments again, before any log is opened.
+//!
+//! Replay creates no file or directory. It also rewrites bytes that look right: after a failed fsync they are in the page cache only.
+//!
+//! An invalid frame is damage if a later round follows it, because a round starts only after the previous one is synced.
+//! Otherwise it is the torn or stale end of the journal.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use stream_types::{PartitionIndex, Uuid};
+
+use super::checkpoint::sync_segments;
+use super::format::{BLOCK_BYTES, Entry, FRAME_HEADER_BYTES, Header, padded};
+use super::{DAMAGED_FILE, FILE, guard};
+use crate::disk::{Disk, DiskFile};
+use crate::error::{Context, LogError};
+use crate::log_dir;
+use crate::name;
+use crate::open::remove_if_there;
+use crate::partition_metadata::read_topic_id;
+
+/// The result of a replay.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Replayed {
+    /// Bytes of batches that were written.
+    pub bytes: u64,
+    /// The segments that they were written to.
+    pub segments: usize,
+    /// The first reason why acknowledged records may be missing. The journal is then kept as [`DAMAGED_FILE`].
+    pub damage: Option<String>,
+}
+
+impl Replayed {
+    /// What to tell the operator, if the journal of `dir` was damaged.
+    pub fn damage_message(&self, dir: &Path) -> Option<String> {
+        let (reason, kept) = (self.damage.as_ref()?, dir.join(DAMAGED_FILE));
+        Some(format!(
+            "the journal could not be replayed completely: {reason}; after a power loss, records of the last seconds may be missing \
+             on this broker; the journal is kept as {}",
+            kept.display()
+        ))
+    }
+}
+
+/// Whether [`replay`] would change the directory.
+///
+/// # Errors
+/// When the directory cannot be read.
+pub fn needs_replay(disk: &dyn Disk, dir: &Path) -> Result<bool, LogError> {
+    Ok(open(disk, &dir.join(FILE))?.is_some() || guard::is_set(disk, dir)? == Some(true))
+}
+
+/// Replays and removes the journal of a log directory, if it has one. `on_damage` is called before a damaged journal is set aside.
+///
+/// # Errors
+/// When the disk fails. Replay can be repeated.
+pub fn replay(
+    disk: &dyn Disk,
+    dir: &Path,
+    on_damage: impl FnOnce() -> Result<(), LogError>,
+) -> Result<Replayed, LogError> {
+    let path = dir.join(FILE);
+    let damaged = |reason: &str| Replayed { damage: Some(reason.to_owned()), ..Replayed::default() };
+    let replayed = match open(disk, &path)? {
+        None => Replayed::default(),
+        // A backup was copied over the directory, or another program may have changed the segments.
+        Some(_) if guard::is_set(disk, dir)? == Some(false) => damaged("meta.properties is from a time without it"),
+        Some(file) => match Header::read(&*file).context("read", &path)? {
+            Some(header) => Replay::new(disk, dir)?.run(&*file, header)?,
+            None => damaged("both copies of its header are damaged"),
+        },
+    };
+    if replayed.damage.is_some() {
+        on_damage()?;
+        disk.rename(&path, &dir.join(DAMAGED_FILE)).context("rename", &path)?;
+    }
+    match remove(disk, dir) {
+        // A broker starts on a full disk. Only the guard stays.
+        Err(error) if error.is_no_space() && open(disk, &path)?.is_none() => Ok(replayed),
+        removed => removed.map(|()| replayed),
+    }
+}
+
+/// Removes a journal whose segments are synced, and lifts the guard.
+pub(super) fn remove(disk: &dyn Disk, dir: &Path) -> Result<(), LogError> {
+    if !needs_replay(disk, dir)? {
+        return Ok(());
+    }
+    // Deleted partitions were not synced, and must not come back without the journal.
+    disk.sync_dir(dir).context("sync", dir)?;
+    remove_if_there(disk, &dir.join(FILE))?;
+    disk.sync_dir(dir).context("sync", dir)?;
+    guard::lift(disk, dir)
+}
+
+fn open(disk: &dyn Disk, path: &Path) -> Result<Option<Arc<dyn DiskFile>>, LogError> {
+    match disk.open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        file => Ok(Some(file.context("open", path)?)),
+    }
+}
+
+struct Replay<'a> {
+    disk: &'a dyn Disk,
+    dir: &'a Path,
+    /// An operator's copy of a partition's directory has the same ids.
+    partitions: BTreeMap<(Uuid, PartitionIndex), Vec<PathBuf>>,
+    /// Why the topic id of a directory with this partition number is unknown.
+    unidentified: BTreeMap<PartitionIndex, LogError>,
+    written: BTreeSet<PathBuf>,
+    /// Segments that retention has removed, perhaps not durably.
+    removed: BTreeSet<PathBuf>,
+    result: Replayed,
+}
+
+impl<'a> Replay<'a> {
+    fn new(disk: &'a dyn Disk, dir: &'a Path) -> Result<Replay<'a>, LogError> {
+        let (partitions, unidentified, written, removed, result) = Default::default();
+        let mut replay = Replay { disk, dir, partitions, unidentified, written, removed, result };
+        for (id, path) in log_dir::partitions(disk, dir)? {
+            match read_topic_id(disk, &path) {
+                Ok(Some(topic_id)) => replay.partitions.entry((topic_id, id.partition)).or_default().push(path),
+                // A log has no entries before this file is synced.
+                Ok(None) => {}
+                Err(error @ LogError::Malformed { .. }) => drop(replay.unidentified.insert(id.partition, error)),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(replay)
+    }
+
+    fn run(mut self, file: &dyn DiskFile, header: Header) -> Result<Replayed, LogError> {
+        let path = self.dir.join(FILE);
+        let volume = self.disk.volume(self.dir).context("open the volume of", self.dir)?;
+        let end = header.tail + header.capacity.min(file.len().context("measure", &path)?);
+        let (mut sequence, mut first_invalid, mut frame) = (header.tail, None, Vec::new());
+        while sequence < end {
+            let Some(round) = header.read_frame(file, &mut frame, sequence).context("read", &path)? else {
+                first_invalid.get_or_insert(sequence);
+                sequence += BLOCK_BYTES;
+                continue;
+            };
+            if let Some(invalid) = first_invalid.filter(|invalid| *invalid < round) {
+                self.result.damage.get_or_insert_with(|| format!("the frame at sequence number {invalid} is damaged"));
+            }
+            let mut content = &frame[FRAME_HEADER_BYTES..];
+            while let Some((entry, batches)) = Entry::take(&mut content) {
+                self.apply(&entry, batches)?;
+            }
+            sequence += padded(frame.len());
+        }
+        self.result.segments = self.written.len();
+        let paths: Vec<PathBuf> = self.written.into_iter().chain(self.removed).collect();
+        sync_segments(self.disk, &*volume, self.dir, &paths)?;
+        Ok(self.result)
+    }
+
+    fn apply(&mut self, entry: &Entry, batches: &[u8]) -> Result<(), LogError> {
+        let Entry { segment, first, .. } = entry;
+        let Some(dirs) = self.partitions.get(&(segment.topic_id, segment.partition)) else {
+            if let Some(error) = self.unidentified.get(&segment.partition) {
+                self.result.damage.get_or_insert_with(|| error.to_string());
+            }
+            return Ok(());
+        };
+        for path in dirs.iter().map(|dir| name::path(dir, segment.base_offset, name::LOG)) {
+            let Some(file) = open(self.disk, &path)? else {
+                self.removed.insert(path);
+                continue;
+            };
+            if file.len().context("measure", &path)? < first.position {
+                let (path, offset, epoch) = (path.display(), first.offset, first.leader_epoch);
+                self.result.damage.get_or_insert_with(|| {
+                    format!("{path} lacks the records before offset {offset} of leader epoch {epoch}")
+                });
+                continue;
+            }
+            file.write_at(batches, first.position).context("write", &path)?;
+            self.result.bytes += batches.len() as u64;
+            self.written.insert(path);
+        }
+        Ok(())
+    }
+}

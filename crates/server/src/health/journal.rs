@@ -1,0 +1,18 @@
+//! A journal that was damaged at startup. A note: partitions that it left offline are reported as problems.
+
+use std::path::Path;
+
+use stream_client::Finding;
+use stream_log::journal::Replayed;
+use stream_metadata::MetadataImage;
+
+use crate::broker::Broker;
+
+pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
+    let node = broker.node_id();
+    let note = |(dir, replayed): (&Path, &Replayed)| {
+        let message = format!("broker {node}: {}", replayed.damage_message(dir)?);
+        Some(Finding::note("journal-damaged", format!("{node}:{}", dir.display()), message))
+    };
+    broker.log_dirs.replayed().filter_map(note).collect()
+}

@@ -1,0 +1,155 @@
+//! The thread that runs the rounds of one log directory's journal. The flusher's other threads do its checkpoints.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
+use stream_log::journal::Journal;
+use stream_types::Monotonic;
+
+use super::flusher::{Dirty, Flusher, Job};
+use super::round_pacing::RoundPacing;
+
+/// An entry stays in the journal for about this long at most. Idle logs keep their files open for longer, so no write error is missed.
+const CHECKPOINT_WITHIN: Duration = Duration::from_secs(10);
+const RETRY_WITHOUT_SPACE: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(super) struct JournalWriter {
+    pub(super) journal: Arc<Journal>,
+    state: Mutex<State>,
+    changed: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    waiting: Vec<Dirty>,
+    first_came: Monotonic,
+    pacing: RoundPacing,
+    /// When the thread wakes by itself; `None` while it works.
+    sleeps_until: Option<Monotonic>,
+    is_maintaining: bool,
+    maintenance_paused_until: Monotonic,
+    stopping: bool,
+}
+
+impl JournalWriter {
+    pub(super) fn new(journal: Arc<Journal>) -> JournalWriter {
+        JournalWriter { journal, state: Mutex::default(), changed: Condvar::new() }
+    }
+
+    /// Adds work to the next round; call [`JournalWriter::wake`] afterwards.
+    pub(super) fn add(&self, flusher: &Flusher, dirty: Dirty) {
+        let mut state = self.state.lock();
+        if state.waiting.is_empty() {
+            state.first_came = flusher.now();
+        }
+        state.waiting.push(dirty);
+    }
+
+    /// Wakes the thread if it would oversleep the start of the next round.
+    pub(super) fn wake(&self, flusher: &Flusher) {
+        let mut state = self.state.lock();
+        if !state.waiting.is_empty() && state.sleeps_until.is_some_and(|until| self.start(flusher, &state) < until) {
+            state.sleeps_until = None;
+            drop(state);
+            self.changed.notify_one();
+        }
+    }
+
+    /// Ends the thread after the work that it has.
+    pub(super) fn stop(&self) {
+        self.state.lock().stopping = true;
+        self.changed.notify_one();
+    }
+
+    pub(super) fn run(self: &Arc<Self>, flusher: &Flusher) {
+        let mut checkpoint_at = None;
+        while let Some(round) = self.next_round(flusher, checkpoint_at) {
+            if !round.is_empty() {
+                self.commit(flusher, round);
+                checkpoint_at.get_or_insert(flusher.now().plus(CHECKPOINT_WITHIN));
+            }
+            let now = flusher.now();
+            if checkpoint_at.is_some_and(|at| at <= now) {
+                checkpoint_at = (!self.start_maintenance(flusher, true)).then(|| now.plus(CHECKPOINT_WITHIN));
+            } else if self.journal.needs_maintenance() {
+                self.start_maintenance(flusher, false);
+            }
+        }
+    }
+
+    fn start(&self, flusher: &Flusher, state: &State) -> Monotonic {
+        state.pacing.start(state.first_came, self.journal.appended_batches(), flusher.is_arriving())
+    }
+
+    /// Waits for the next round. Returns an empty one at `deadline`, and `None` to stop.
+    fn next_round(&self, flusher: &Flusher, deadline: Option<Monotonic>) -> Option<Vec<Dirty>> {
+        let mut state = self.state.lock();
+        loop {
+            let now = flusher.now();
+            let until = match state.waiting.is_empty() {
+                true if state.stopping => return None,
+                true => deadline.unwrap_or(now.plus(Duration::from_secs(3600))),
+                false => self.start(flusher, &state),
+            };
+            if until <= now {
+                return Some(std::mem::take(&mut state.waiting));
+            }
+            state.sleeps_until = Some(until);
+            self.changed.wait_for(&mut state, until.since(now));
+            state.sleeps_until = None;
+        }
+    }
+
+    fn commit(&self, flusher: &Flusher, mut round: Vec<Dirty>) {
+        let start = (flusher.now(), self.journal.appended_batches());
+        round.iter_mut().for_each(|(partition, work)| partition.extend_sync(work));
+        let taken = self.journal.commit(round.iter().map(|(_, work)| work));
+        let end = (flusher.now(), self.journal.appended_batches());
+        self.state.lock().pacing.record(start, end);
+        if taken.as_ref().is_ok_and(|taken| taken.contains(&true)) {
+            flusher.observe(end.0.since(start.0));
+        }
+        let (mut declined, mut next) = (Vec::new(), Vec::new());
+        // Responses leave in request order, so a connection is woken by its oldest request. It then sends all in one write.
+        for (index, (partition, work)) in round.into_iter().enumerate().rev() {
+            let result = match &taken {
+                Ok(taken) if !taken[index] => {
+                    declined.push(Job::Sync((partition, work)));
+                    continue;
+                }
+                Ok(_) => Ok(()),
+                Err(error) => Err(io::Error::other(error.clone())),
+            };
+            next.extend(partition.next_sync(&work, result).map(|work| (partition, work)));
+        }
+        flusher.queue(declined);
+        flusher.submit(next);
+    }
+
+    fn start_maintenance(self: &Arc<Self>, flusher: &Flusher, with_checkpoint: bool) -> bool {
+        let mut state = self.state.lock();
+        if state.is_maintaining || (!with_checkpoint && flusher.now() < state.maintenance_paused_until) {
+            return false;
+        }
+        state.is_maintaining = true;
+        drop(state);
+        flusher.queue(vec![Job::Maintain { writer: Arc::clone(self), with_checkpoint }]);
+        true
+    }
+
+    /// Errors need no report here: a failed directory reports itself, and without space the logs sync their own files.
+    pub(super) fn maintain(&self, flusher: &Flusher, with_checkpoint: bool) {
+        let mut result = if with_checkpoint { self.journal.checkpoint() } else { Ok(()) };
+        while result.is_ok() && self.journal.needs_maintenance() && !self.state.lock().stopping {
+            result = self.journal.maintain();
+        }
+        let mut state = self.state.lock();
+        state.is_maintaining = false;
+        if result.is_err() {
+            state.maintenance_paused_until = flusher.now().plus(RETRY_WITHOUT_SPACE);
+        }
+    }
+}

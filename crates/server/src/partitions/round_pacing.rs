@@ -1,0 +1,73 @@
+//! When a journal starts its next round.
+//!
+//! A producer with five requests in flight sends the next five one after another. A round that started with the first would make the
+//! other four wait for two fsyncs. So a round waits briefly for as many batches as the previous one committed, and for requests that the
+//! broker has already received. A lone request, or one after a pause, does not wait.
+
+use std::time::Duration;
+
+use stream_types::Monotonic;
+
+/// A round waits for as long as an fsync takes, and no longer than this.
+const WAIT_MAX: Duration = Duration::from_millis(2);
+
+#[derive(Debug, Default)]
+pub(super) struct RoundPacing {
+    /// A moving average of the duration of a round.
+    wait: Duration,
+    last_end: Monotonic,
+    /// Values of the journal's count of appended batches.
+    at_last_start: u64,
+    expected: u64,
+}
+
+impl RoundPacing {
+    /// Records a round, with the time and the count of appended batches at its start and at its end.
+    pub(super) fn record(&mut self, (start, at_start): (Monotonic, u64), (end, at_end): (Monotonic, u64)) {
+        self.wait = (self.wait * 7 + end.since(start).min(WAIT_MAX)) / 8;
+        self.expected = at_end + (at_start - self.at_last_start);
+        (self.last_end, self.at_last_start) = (end, at_start);
+    }
+
+    /// The earliest start of a round whose first work came at `first`. `is_arriving`: received requests are not appended yet.
+    pub(super) fn start(&self, first: Monotonic, appended: u64, is_arriving: bool) -> Monotonic {
+        if is_arriving {
+            first.max(self.last_end).plus(self.wait)
+        } else if appended < self.expected {
+            self.last_end.plus(self.wait)
+        } else {
+            first
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(millis: u64) -> Monotonic {
+        Monotonic(Duration::from_millis(millis))
+    }
+
+    /// After 20 rounds of 10 ms with this many batches each.
+    fn after_rounds(batches: u64) -> RoundPacing {
+        let mut pacing = RoundPacing::default();
+        (1..=20)
+            .for_each(|round| pacing.record((at(round * 10 - 10), round * batches), (at(round * 10), round * batches)));
+        pacing
+    }
+
+    #[test]
+    fn a_round_waits_briefly_for_the_rest_of_a_pipeline() {
+        let pacing = after_rounds(5);
+        assert!((at(201)..=at(202)).contains(&pacing.start(at(200), 104, false)));
+        assert_eq!(pacing.start(at(200), 105, false), at(200));
+        assert!((at(301)..=at(302)).contains(&pacing.start(at(300), 105, true)));
+    }
+
+    #[test]
+    fn a_lone_request_and_one_after_a_pause_do_not_wait() {
+        assert_eq!(after_rounds(1).start(at(200), 21, false), at(200));
+        assert!(after_rounds(5).start(at(300), 101, false) <= at(300));
+    }
+}
