@@ -78,7 +78,7 @@ impl Schema {
     }
 
     /// Reads a schema that a registry has accepted before, perhaps an older one that did not look at everything: the
-    /// defaults of Avro's fields may be of other types.
+    /// defaults of Avro's fields may be of other types, and its names may have any characters.
     ///
     /// # Errors
     /// As [`parse`](Schema::parse).

@@ -30,11 +30,10 @@ fn what_is_wrong_is_told_with_its_place() {
         (r#"{"type": "strin"}"#, "/type: \"strin\" is no type; there are null, boolean"),
         (r#"{"properties": {"a": {"minimum": "5"}}}"#, "/properties/a/minimum: \"5\" is not of type \"number\""),
         (r#"{"$schema": "http://example.org/x"}"#, "/$schema: \"http://example.org/x\" is no draft"),
-        (r#"{"properties": {"a": {"pattern": "^(?=a)"}}}"#, "/properties/a/pattern: \"^(?=a)\" looks around"),
-        (r#"{"patternProperties": {"(?<!a)b": {}}}"#, "looks around, which takes more than linear time"),
+        (r#"{"pattern": "(?=a"}"#, "is no regular expression"),
+        (r#"{"pattern": "(?=a)", "minimum": "5"}"#, "/minimum"),
         (r#"{"pattern": "(a"}"#, "/pattern: \"(a\" is no regular expression"),
         (r#"{"pattern": "\\w{1000}{1000}"}"#, "it is too large"),
-        (r#"{"pattern": "(a)\\1"}"#, "refers back"),
     ] {
         let found = parse(text, &[]).unwrap_err().to_string();
         assert!(found.contains(expected), "{text}: {found}");
@@ -253,4 +252,16 @@ fn old_drafts_ignore_rules_beside_a_reference() {
     });
     assert_eq!(check(&old, r#"{"a": "longer than five"}"#), "fits");
     assert_eq!(new.can_read(&old, Policy::Strict).unwrap_err()[0].path, "/properties/a");
+}
+
+#[test]
+fn patterns_that_backtrack_are_refused_only_for_validation() {
+    for (text, expected) in [
+        (r#"{"properties": {"a": {"pattern": "^(?=a)"}}}"#, "/properties/a/pattern: \"^(?=a)\" looks around"),
+        (r#"{"patternProperties": {"(?<!a)b": {}}}"#, "looks around, which takes more than linear time"),
+        (r#"{"pattern": "(a)\\1"}"#, "refers back"),
+    ] {
+        let found = parse(text, &[]).unwrap().validator().unwrap_err().to_string();
+        assert!(found.contains(expected), "{text}: {found}");
+    }
 }

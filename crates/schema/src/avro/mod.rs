@@ -1,5 +1,6 @@
 //! Avro, as its specification 1.12 and Java's library read it.
 
+mod comments;
 mod compatibility;
 mod datum;
 mod defaults;

@@ -62,9 +62,6 @@ pub(super) fn defined(document: &Document, namespace: &str, path: &str) -> Resul
     if full.len() > NAME_BYTES_MAX {
         return Err(SchemaError::Names);
     }
-    if !full.split('.').all(is_name) {
-        return Err(SchemaError::part(path, not_a_name(name)));
-    }
     if PRIMITIVES.iter().any(|(primitive, _)| *primitive == full) {
         return Err(SchemaError::part(path, format!("{full} is the name of a type of Avro's; take another one")));
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use stream_types::limits::SCHEMA_NODES_MAX;
 
+use super::comments::parse_with_comments;
 use super::names::{Names, PRIMITIVES, defined, is_name, not_a_name, qualified};
 use super::{AvroSchema, Field, Named, Type, TypeId, defaults};
 use crate::document::Document;
@@ -30,21 +31,27 @@ const KNOWN: &[&str] = &[
 ];
 
 impl AvroSchema {
-    /// With `is_new`, the defaults of fields must fit their types: registries did not always look.
+    /// With `is_new`, names must be valid and defaults must fit their types: registries did not always check that.
     pub(crate) fn parse(text: &str, dependencies: &[Dependency], is_new: bool) -> Result<AvroSchema, SchemaError> {
-        let mut parser =
-            Parser { types: Vec::new(), names: Names::default(), references: Vec::new(), defaults: Vec::new() };
+        let mut parser = Parser {
+            types: Vec::new(),
+            names: Names::default(),
+            references: Vec::new(),
+            defaults: Vec::new(),
+            checks_names: false,
+        };
         for dependency in dependencies {
-            Document::parse(&dependency.text)
+            parse_with_comments(&dependency.text)
                 .and_then(|document| parser.parse(&document, "", ""))
                 .map_err(|error| error.within(&dependency.name))?;
             parser.defaults.clear();
             parser.references.push(dependency.name.clone());
         }
+        parser.checks_names = is_new;
         let document = match text.trim() {
             // Java's library reads the name of a type without quotes.
             word if PRIMITIVES.iter().any(|(name, _)| *name == word) => Document::Text(word.to_owned()),
-            _ => Document::parse(text)?,
+            _ => parse_with_comments(text)?,
         };
         let (root, document) = parser.parse(&document, "", "")?;
         let defaults = std::mem::take(&mut parser.defaults);
@@ -63,6 +70,7 @@ struct Parser {
     references: Vec<String>,
     /// Of fields: types that are used before their end can only be checked afterwards.
     defaults: Vec<(String, TypeId, Document)>,
+    checks_names: bool,
 }
 
 impl Parser {
@@ -177,7 +185,7 @@ impl Parser {
             let field = document.get("name").and_then(Document::text).unwrap_or_default();
             let place =
                 below(path, &format!("fields/{}", if field.is_empty() { index.to_string() } else { field.to_owned() }));
-            if !is_name(field) {
+            if field.is_empty() || (self.checks_names && !is_name(field)) {
                 return Err(SchemaError::part(place, not_a_name(field)));
             }
             if !seen.insert(field.to_owned()) {
@@ -215,13 +223,16 @@ impl Parser {
         path: &str,
     ) -> Result<(TypeId, Document), SchemaError> {
         let (name, _, mut entries) = self.definition(document, "enum", namespace, path)?;
-        let Some(Document::List(_)) = document.get("symbols") else {
+        let Some(Document::List(listed)) = document.get("symbols") else {
             return Err(SchemaError::part(path, "an enum needs \"symbols\", a list of names"));
         };
         let symbols = texts(document.get("symbols"));
+        if self.checks_names && symbols.len() != listed.len() {
+            return Err(SchemaError::part(below(path, "symbols"), "every symbol must be a string"));
+        }
         let mut seen = std::collections::BTreeSet::new();
         for symbol in &symbols {
-            if !is_name(symbol) {
+            if self.checks_names && !is_name(symbol) {
                 return Err(SchemaError::part(below(path, "symbols"), not_a_name(symbol)));
             }
             if !seen.insert(symbol) {
@@ -269,6 +280,11 @@ impl Parser {
         path: &str,
     ) -> Result<(Named, String, Entries), SchemaError> {
         let (full, inner) = defined(document, namespace, path)?;
+        if self.checks_names
+            && let Some(part) = full.split('.').find(|part| !is_name(part))
+        {
+            return Err(SchemaError::part(path, not_a_name(part)));
+        }
         let aliases = texts(document.get("aliases")).iter().map(|alias| qualified(alias, &inner)).collect();
         let name = Named { full, aliases };
         let mut entries = vec![entry("type", kind), entry("name", name.simple())];

@@ -1,5 +1,6 @@
 //! JSON Schema, drafts 4 to 2020-12.
 
+mod backtracking;
 mod compatibility;
 mod extent;
 mod field;
@@ -43,11 +44,12 @@ impl JsonSchema {
         let draft = named.unwrap_or_default();
         let (whole, schemas) = references::join(&document, dependencies, draft)?;
         let extent = Extent::of(&whole)?;
+        let linear = backtracking::without_backtracking(&whole);
         let mut schema = JsonSchema { document, whole, draft, schemas, extent };
-        if let Err(error) = schema.validator() {
+        if let Err(error) = JsonValidator::new(&linear, draft, extent) {
             // Who names no draft may write as people did before the newest one.
             schema.draft = Draft::Draft7;
-            if named.is_some() || schema.validator().is_err() {
+            if named.is_some() || JsonValidator::new(&linear, schema.draft, extent).is_err() {
                 return Err(error);
             }
         }

@@ -83,11 +83,14 @@ impl Files {
     /// Reads a file: its text, or its descriptor in base64.
     fn add(&mut self, name: &str, text: &str) -> Result<FileDescriptor, SchemaError> {
         self.read(name, text)?;
-        self.pool.get_file_by_name(name).ok_or_else(|| SchemaError::part("", "the file was not read"))
+        let file = self.pool.get_file_by_name(name).ok_or_else(|| SchemaError::part("", "the file was not read"))?;
+        check_map_entries(&file)?;
+        Ok(file)
     }
 
     fn read(&mut self, name: &str, text: &str) -> Result<(), SchemaError> {
         if let Some((mut bytes, descriptor)) = descriptor_of(text) {
+            check_syntax(&descriptor)?;
             options::check(&bytes)?;
             self.import(&descriptor)?;
             // The last value of a field counts: the file is called as we call it.
@@ -141,6 +144,28 @@ impl Files {
             None => Err(SchemaError::reference("an import", name, &self.names)),
         }
     }
+}
+
+/// The library panics on a syntax that it does not know.
+fn check_syntax(descriptor: &FileDescriptorProto) -> Result<(), SchemaError> {
+    let problem = match descriptor.syntax.as_deref() {
+        None | Some("proto2" | "proto3") => return Ok(()),
+        Some("editions") => "Protobuf editions are not supported".to_owned(),
+        Some(other) => format!("the syntax {other:?} is unknown"),
+    };
+    Err(SchemaError::part("", format!("{problem}; use proto2 or proto3")))
+}
+
+/// The library panics on the use of a map entry that lacks its key or value.
+fn check_map_entries(file: &FileDescriptor) -> Result<(), SchemaError> {
+    let mut messages: Vec<_> = file.messages().collect();
+    while let Some(message) = messages.pop() {
+        if message.is_map_entry() && (message.get_field(1).is_none() || message.get_field(2).is_none()) {
+            return Err(SchemaError::part(message.full_name(), "a map entry needs the fields 1 (key) and 2 (value)"));
+        }
+        messages.extend(message.child_messages());
+    }
+    Ok(())
 }
 
 /// A descriptor in base64; a `.proto` file has characters that are none of base64's.

@@ -113,10 +113,10 @@ impl Printer {
             self.line(&format!("option {option};"));
         }
         let descriptor = message.descriptor_proto();
-        let ranges = descriptor.reserved_range.iter().map(|range| (range.start(), range.end() - 1));
+        let ranges = descriptor.reserved_range.iter().map(|range| (range.start(), range.end().saturating_sub(1)));
         self.ranges("reserved", ranges.collect(), FIELD_NUMBER_MAX);
         self.names(&descriptor.reserved_name);
-        let ranges = descriptor.extension_range.iter().map(|range| (range.start(), range.end() - 1));
+        let ranges = descriptor.extension_range.iter().map(|range| (range.start(), range.end().saturating_sub(1)));
         self.ranges("extensions", ranges.collect(), FIELD_NUMBER_MAX);
         let mut fields: Vec<FieldDescriptor> =
             descriptor.field.iter().filter_map(|field| message.get_field_by_name(field.name())).collect();
