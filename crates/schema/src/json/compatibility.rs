@@ -4,6 +4,7 @@
 //! as sets of values: whatever they look like, the new one must accept each value that the old one accepts. Two things are read as people mean them: a property with a default need not be there, and
 //! with [`Policy::Lenient`] data holds only the properties that its schema lists.
 
+use jsonschema::Draft;
 use jsonschema::canonical::{self, CanonicalSchema, Containment};
 use serde_json::Value;
 
@@ -16,13 +17,29 @@ use crate::compatibility::{Incompatibility, Policy};
 /// Sets of values are compared for schemas of this size: the time can double with each one more.
 const SMALL_SCHEMAS_MAX: usize = 300;
 const SMALL_COMBINATIONS_MAX: usize = 500;
+const ANNOTATIONS: &[&str] = &["title", "description", "$comment", "examples", "deprecated", "readOnly", "writeOnly"];
+/// The keywords that drafts 6, 7, 2019-09 and 2020-12 added.
+const KEYWORDS_BY_DRAFT: &[&[&str]] = &[
+    &["const", "contains", "propertyNames"],
+    &["if", "then", "else"],
+    &[
+        "dependentRequired",
+        "dependentSchemas",
+        "minContains",
+        "maxContains",
+        "unevaluatedItems",
+        "unevaluatedProperties",
+    ],
+    &["prefixItems"],
+];
 
 impl JsonSchema {
     pub(crate) fn can_read(&self, old: &JsonSchema, policy: Policy) -> Result<(), Vec<Incompatibility>> {
-        if self.whole == old.whole {
+        let (old_rules, new_rules) = (old.effective_rules(), self.effective_rules());
+        if old_rules == new_rules {
             return Ok(());
         }
-        let (mut reasons, may_overlap) = Narrower::find(old, self, policy);
+        let (mut reasons, may_overlap) = Narrower::find((&old_rules, old.draft), (&new_rules, self.draft), policy);
         if reasons.is_empty() && !may_overlap {
             return Ok(());
         }
@@ -36,6 +53,25 @@ impl JsonSchema {
             _ => {}
         }
         reasons.into_result()
+    }
+
+    /// The schema without annotations, and without the keywords that its draft ignores.
+    fn effective_rules(&self) -> Value {
+        let ignored = match self.draft {
+            Draft::Draft4 => KEYWORDS_BY_DRAFT,
+            Draft::Draft6 => &KEYWORDS_BY_DRAFT[1..],
+            Draft::Draft7 => &KEYWORDS_BY_DRAFT[2..],
+            Draft::Draft201909 => &KEYWORDS_BY_DRAFT[3..],
+            _ => &[],
+        };
+        let mut rules = self.whole.clone();
+        each_schema(&mut rules, &mut |keywords| {
+            keywords.retain(|keyword, value| {
+                let is_annotation = ANNOTATIONS.contains(&keyword.as_str()) && !value.is_object();
+                !is_annotation && !ignored.iter().any(|added| added.contains(&keyword.as_str()))
+            });
+        });
+        rules
     }
 
     /// Whether each value that fits the old schema fits the new one; nothing where that takes too long to tell.

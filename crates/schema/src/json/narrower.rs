@@ -4,6 +4,10 @@
 //! No reason found is a proof that nothing was lost, with one exception that is told: alternatives that exclude each
 //! other (`oneOf`). A reason need not be right: rules can follow from others in ways that are not looked for here.
 
+mod arrays;
+mod names;
+mod objects;
+
 use std::collections::{BTreeSet, HashSet};
 use std::sync::LazyLock;
 
@@ -11,7 +15,7 @@ use jsonschema::Draft;
 use serde_json::{Map, Value};
 use stream_types::limits::SCHEMA_COMPARISON_STEPS_MAX;
 
-use super::JsonSchema;
+use self::names::NameRules;
 use super::references::target_of;
 use crate::compatibility::{Policy, Reasons};
 use crate::text::{below, shortened};
@@ -42,15 +46,9 @@ const FIXED: &[&str] = &[
     "contains",
     "minContains",
     "maxContains",
-    "propertyNames",
-    "patternProperties",
     "if",
     "then",
     "else",
-    "dependentRequired",
-    "dependentSchemas",
-    "dependencies",
-    "additionalItems",
     "unevaluatedItems",
     "$dynamicRef",
     "$recursiveRef",
@@ -82,7 +80,9 @@ pub(super) struct Narrower<'a> {
     old: &'a Value,
     new: &'a Value,
     /// Whether the old schema's rules beside a reference mean nothing, as up to draft 7.
-    references_stand_alone: bool,
+    old_references_stand_alone: bool,
+    new_references_stand_alone: bool,
+    names: NameRules,
     policy: Policy,
     steps: usize,
     /// Pairs that were compared, in this order: recursive schemas fit if nothing speaks against it.
@@ -95,11 +95,18 @@ pub(super) struct Narrower<'a> {
 
 impl<'a> Narrower<'a> {
     /// Reasons, and whether alternatives may overlap.
-    pub(super) fn find(old: &'a JsonSchema, new: &'a JsonSchema, policy: Policy) -> (Reasons, bool) {
+    pub(super) fn find(
+        (old, old_draft): (&'a Value, Draft),
+        (new, new_draft): (&'a Value, Draft),
+        policy: Policy,
+    ) -> (Reasons, bool) {
+        let stand_alone = |draft| matches!(draft, Draft::Draft4 | Draft::Draft6 | Draft::Draft7);
         let mut walk = Narrower {
-            old: &old.whole,
-            new: &new.whole,
-            references_stand_alone: matches!(old.draft, Draft::Draft4 | Draft::Draft6 | Draft::Draft7),
+            old,
+            new,
+            old_references_stand_alone: stand_alone(old_draft),
+            new_references_stand_alone: stand_alone(new_draft),
+            names: NameRules::default(),
             policy,
             steps: 0,
             seen: HashSet::new(),
@@ -107,8 +114,8 @@ impl<'a> Narrower<'a> {
             reasons: Reasons::default(),
             may_overlap: false,
         };
-        walk.compare(&old.whole, &new.whole, "", 0);
-        if walk.steps > SCHEMA_COMPARISON_STEPS_MAX && walk.reasons.is_empty() {
+        walk.compare(old, new, "", 0);
+        if walk.is_exhausted() && walk.reasons.is_empty() {
             walk.reasons
                 .add("", "the schemas are too large to be compared; split them, or register under another subject");
         }
@@ -117,7 +124,7 @@ impl<'a> Narrower<'a> {
 
     fn compare(&mut self, old: &'a Value, new: &'a Value, path: &str, depth: usize) {
         self.steps += 1;
-        if self.steps > SCHEMA_COMPARISON_STEPS_MAX || is_anything(new) || *old == Value::Bool(false) {
+        if self.is_exhausted() || is_anything(new) || *old == Value::Bool(false) {
             return;
         }
         if depth > DEPTH_MAX {
@@ -130,10 +137,18 @@ impl<'a> Narrower<'a> {
             return self.reasons.add(path, "nothing is allowed here now; keep what was allowed");
         };
         if let Some(target) = target_of(self.new, now) {
-            self.compare(old, target, path, depth + 1);
+            // Where the old schema has rules beside a reference, either may imply the target.
+            let before = referred(self.old, old, self.old_references_stand_alone).as_object();
+            let old_target = before.and_then(|before| target_of(self.old, before));
+            if !old_target.is_some_and(|was| self.fits(was, target, depth)) {
+                self.compare(old, target, path, depth + 1);
+            }
+            if self.new_references_stand_alone {
+                return;
+            }
         }
-        let old =
-            if *old == Value::Bool(true) { &ANYTHING } else { referred(self.old, old, self.references_stand_alone) };
+        let old = referred(self.old, old, self.old_references_stand_alone);
+        let old = if *old == Value::Bool(true) { &ANYTHING } else { old };
         if let Value::Object(before) = old {
             self.rules(old, before, now, path, depth);
         }
@@ -164,9 +179,16 @@ impl<'a> Narrower<'a> {
         self.required(before, now, path);
         self.properties(before, now, path, depth);
         self.other_properties(before, now, path, depth);
+        self.pattern_properties(before, now, path, depth);
+        self.property_names(before, now, path, depth);
+        self.dependencies(old, before, now, path, depth);
         self.items(before, now, path, depth);
         self.alternatives(old, before, now, path, depth);
         self.rules_together(old, before, now, path, depth);
+    }
+
+    fn is_exhausted(&self) -> bool {
+        self.steps > SCHEMA_COMPARISON_STEPS_MAX
     }
 
     /// Compares without keeping what is found.
@@ -184,7 +206,7 @@ impl<'a> Narrower<'a> {
     /// Whether two parts are the same, and so is what they refer to.
     fn is_same(&mut self, old: &'a Value, new: &'a Value, depth: usize) -> bool {
         self.steps += 1;
-        if self.steps > SCHEMA_COMPARISON_STEPS_MAX || depth > DEPTH_MAX {
+        if self.is_exhausted() || depth > DEPTH_MAX {
             return false;
         }
         match (old, new) {
@@ -271,7 +293,11 @@ impl<'a> Narrower<'a> {
     fn fixed(&mut self, before: &'a Keywords, now: &'a Keywords, path: &str) {
         for keyword in FIXED {
             match (before.get(*keyword), now.get(*keyword)) {
-                (_, None | Some(Value::Bool(false))) => {}
+                (Some(had), None) if *keyword == "minContains" && *had == 0 && now.contains_key("contains") => {
+                    self.reasons.add(path, "without `minContains: 0` an item must match `contains`; keep it");
+                }
+                (_, None) => {}
+                (_, Some(Value::Bool(false))) if matches!(*keyword, "uniqueItems" | "not") => {}
                 (None, Some(rule)) => self.reasons.add(path, format!("`{keyword}` is new; remove it{}", told(rule))),
                 (Some(had), Some(rule)) => {
                     if !self.is_same(had, rule, 0) {
@@ -291,93 +317,6 @@ impl<'a> Narrower<'a> {
                 let message = format!("{name} is required now and was not; make it optional, or give it a default");
                 self.reasons.add(&below(path, "required"), message);
             }
-        }
-    }
-
-    fn properties(&mut self, before: &'a Keywords, now: &'a Keywords, path: &str, depth: usize) {
-        let had = before.get("properties").and_then(Value::as_object);
-        for (name, property) in now.get("properties").and_then(Value::as_object).into_iter().flatten() {
-            let place = below(path, &format!("properties/{name}"));
-            let others = before.get("additionalProperties").filter(|_| !before.contains_key("patternProperties"));
-            match (had.and_then(|had| had.get(name)), others) {
-                (Some(was), _) => self.compare(was, property, &place, depth + 1),
-                (None, Some(others)) if *others != Value::Bool(true) => {
-                    self.compare(others, property, &place, depth + 1)
-                }
-                _ if self.policy == Policy::Lenient || is_closed(before) => {}
-                _ if self.fits(&ANYTHING, property, depth) => {}
-                _ => {
-                    let message = "it is new in an open object, where old data may hold anything under this name; close \
-                                   the object first (`additionalProperties: false`), or set compatibilityPolicy to LENIENT";
-                    self.reasons.add(&place, message);
-                }
-            }
-        }
-    }
-
-    /// What holds for properties that are not listed.
-    fn other_properties(&mut self, before: &'a Keywords, now: &'a Keywords, path: &str, depth: usize) {
-        if let Some(rule) = now.get("additionalProperties").filter(|rule| rule.is_object()) {
-            let listed = now.get("properties").and_then(Value::as_object);
-            for (name, was) in before.get("properties").and_then(Value::as_object).into_iter().flatten() {
-                if listed.is_none_or(|listed| !listed.contains_key(name)) {
-                    self.compare(was, rule, &below(path, &format!("properties/{name}")), depth + 1);
-                }
-            }
-            let others = before.get("additionalProperties").unwrap_or(&ANYTHING);
-            if self.policy == Policy::Strict || !is_anything(others) {
-                self.compare(others, rule, &below(path, "additionalProperties"), depth + 1);
-            }
-        }
-        let refusal = ["additionalProperties", "unevaluatedProperties"].into_iter().find(|key| is_refusal(now, key));
-        if let Some(key) = refusal.filter(|_| self.policy == Policy::Strict) {
-            self.refused_properties(key, before, now, path);
-        }
-    }
-
-    /// The new schema refuses what it does not list, so it must list what the old one did.
-    fn refused_properties(&mut self, key: &str, before: &'a Keywords, now: &'a Keywords, path: &str) {
-        if !is_closed(before) && !is_refusal(before, key) {
-            self.reasons.add(path, format!("the object was open and is closed now; remove `{key}: false`"));
-            return;
-        }
-        // Other rules list properties too. Where they stayed, only the object's own list can have lost some.
-        let is_alone = key == "additionalProperties";
-        let others = if is_alone { &["patternProperties"][..] } else { LISTING };
-        let is_kept = others.iter().all(|other| match before.get(*other) {
-            None | Some(Value::Bool(false)) => true,
-            Some(was) => now.get(*other).is_some_and(|is| self.is_same(was, is, 0)),
-        });
-        let reach = if is_alone || is_kept { 0 } else { DEPTH_MAX };
-        let (mut had, mut has) = (Listed::default(), Listed::default());
-        had.collect(self.old, before, &["allOf", "anyOf", "oneOf"], reach);
-        has.collect(self.new, now, &["allOf"], reach);
-        self.steps += had.steps + has.steps;
-        if !is_kept && (is_alone || had.has_more) {
-            let message =
-                format!("names that other rules allowed may be refused by `{key}: false` now; keep these rules");
-            self.reasons.add(path, message);
-        }
-        for name in had.names.difference(&has.names) {
-            let message = "it was removed from a closed object, which refuses it now; keep it";
-            self.reasons.add(&below(path, &format!("properties/{name}")), message);
-        }
-    }
-
-    fn items(&mut self, before: &'a Keywords, now: &'a Keywords, path: &str, depth: usize) {
-        for keyword in ["items", "prefixItems"] {
-            let (had, has) = (list(before, keyword), list(now, keyword));
-            if had.len() != has.len() && (!has.is_empty() || now.contains_key("items")) {
-                self.reasons
-                    .add(path, format!("`{keyword}` had {} schemas and has {} now; keep them", had.len(), has.len()));
-            }
-            for (index, (was, is)) in had.iter().zip(has).enumerate() {
-                self.compare(was, is, &below(path, &format!("{keyword}/{index}")), depth + 1);
-            }
-        }
-        if let Some(rule) = now.get("items").filter(|rule| !rule.is_array()) {
-            let was = before.get("items").filter(|was| !was.is_array()).unwrap_or(&ANYTHING);
-            self.compare(was, rule, &below(path, "items"), depth + 1);
         }
     }
 
@@ -409,7 +348,7 @@ impl<'a> Narrower<'a> {
                     }
                 }
             }
-            if keyword == "anyOf" || are_of_different_types(self.new, branches) {
+            if keyword == "anyOf" || are_of_different_types(self.new, branches, self.new_references_stand_alone) {
                 continue;
             }
             let is_same = |(was, is)| self.is_same(was, is, 0);
@@ -459,6 +398,12 @@ fn is_rule(keyword: &str) -> bool {
         "unevaluatedProperties",
         "items",
         "prefixItems",
+        "propertyNames",
+        "patternProperties",
+        "dependentRequired",
+        "dependentSchemas",
+        "dependencies",
+        "additionalItems",
         "allOf",
         "anyOf",
         "oneOf",
@@ -469,47 +414,6 @@ fn is_rule(keyword: &str) -> bool {
 fn is_anything(schema: &Value) -> bool {
     *schema == Value::Bool(true)
         || schema.as_object().is_some_and(|keywords| !keywords.keys().any(|key| is_rule(key) || key == "$ref"))
-}
-
-fn is_refusal(keywords: &Keywords, key: &str) -> bool {
-    keywords.get(key) == Some(&Value::Bool(false))
-}
-
-/// Whether old data has no properties but those listed here.
-fn is_closed(keywords: &Keywords) -> bool {
-    !keywords.contains_key("patternProperties")
-        && (is_refusal(keywords, "additionalProperties")
-            || (is_refusal(keywords, "unevaluatedProperties")
-                && !LISTING.iter().any(|key| keywords.contains_key(*key))))
-}
-
-/// Properties that are listed in a schema and in the parts that judge the same object.
-#[derive(Default)]
-struct Listed<'a> {
-    names: BTreeSet<&'a str>,
-    /// Whether there are rules that allow names without listing them.
-    has_more: bool,
-    steps: usize,
-}
-
-impl<'a> Listed<'a> {
-    fn collect(&mut self, root: &'a Value, keywords: &'a Keywords, parts: &[&str], reach: usize) {
-        let listed = keywords.get("properties").and_then(Value::as_object);
-        self.names.extend(listed.into_iter().flat_map(|listed| listed.keys().map(String::as_str)));
-        self.steps += 1 + listed.map_or(0, Map::len) / STEP_BYTES;
-        if reach == 0 || self.steps > SCHEMA_COMPARISON_STEPS_MAX {
-            return;
-        }
-        let is_part = |key: &str| key == "$ref" || parts.contains(&key);
-        let more = LISTING.iter().filter(|key| !is_part(key)).filter_map(|key| keywords.get(*key));
-        self.has_more |= more.into_iter().any(|rule| *rule != Value::Bool(false));
-        self.has_more |= keywords.get("unevaluatedProperties").is_some_and(|rule| *rule != Value::Bool(false));
-        for part in parts.iter().flat_map(|key| list(keywords, key)).chain(target_of(root, keywords)) {
-            if let Value::Object(part) = part {
-                self.collect(root, part, parts, reach - 1);
-            }
-        }
-    }
 }
 
 fn list<'a>(keywords: &'a Keywords, keyword: &str) -> &'a [Value] {
@@ -544,10 +448,10 @@ fn types_of_values(keywords: &Keywords) -> Option<Vec<&'static str>> {
 }
 
 /// Whether no value can fit two of the schemas, because of its type.
-fn are_of_different_types(root: &Value, schemas: &[Value]) -> bool {
+fn are_of_different_types(root: &Value, schemas: &[Value], stand_alone: bool) -> bool {
     let mut seen = BTreeSet::new();
     schemas.iter().all(|schema| {
-        let keywords = referred(root, schema, false).as_object();
+        let keywords = referred(root, schema, stand_alone).as_object();
         let types = keywords.and_then(|keywords| types_of(keywords).or_else(|| types_of_values(keywords)));
         let types = types.unwrap_or_else(|| TYPES.to_vec()).into_iter();
         let types: BTreeSet<&str> = types.map(|name| if name == "integer" { "number" } else { name }).collect();

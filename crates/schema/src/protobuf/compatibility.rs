@@ -69,12 +69,15 @@ impl<'a> Comparison<'a> {
                 None => {}
             }
         }
+        // A oneof lives on under its name, or in any member that is left.
+        let survivors = before.fields.iter().filter(|was| now.field(was.number).is_some());
+        let kept: HashSet<&String> = survivors.chain(&now.fields).filter_map(|field| field.choice.as_ref()).collect();
         for was in before.fields.iter().filter(|was| now.field(was.number).is_none()) {
             let path = format!("{}.{}", before.name, was.name);
             if was.is_required {
                 self.reasons.add(&path, "a required field was removed; keep it");
             } else if let Some(choice) = &was.choice
-                && now.fields.iter().any(|field| field.choice.as_ref() == Some(choice))
+                && kept.contains(choice)
             {
                 let message =
                     format!("it was removed from the oneof {choice}, which then looks as if it was not set; keep it");
@@ -84,6 +87,16 @@ impl<'a> Comparison<'a> {
     }
 
     fn field(&mut self, now: &'a FieldShape, was: &'a FieldShape, path: &str) {
+        if now.is_required && !was.is_required {
+            self.reasons.add(path, "it is required now, and old data may not have it; keep it optional");
+        }
+        let is_number = !matches!(
+            was.value,
+            ValueShape::String | ValueShape::Bytes | ValueShape::Message(_) | ValueShape::Group(_)
+        );
+        if is_number && was.is_list && now.has_presence && now.choice.is_none() {
+            self.reasons.add(path, "it was repeated, and a single field cannot read packed numbers; keep it repeated");
+        }
         match (now.value, was.value) {
             (ValueShape::Message(new), ValueShape::Message(old)) | (ValueShape::Group(new), ValueShape::Group(old)) => {
                 let (Some(is), Some(had)) = (self.new.messages.get(new), self.old.messages.get(old)) else { return };

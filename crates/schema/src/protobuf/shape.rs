@@ -36,6 +36,8 @@ pub(super) struct FieldShape {
     pub(super) value: ValueShape,
     pub(super) is_list: bool,
     pub(super) is_required: bool,
+    /// Whether unset differs from the default value.
+    pub(super) has_presence: bool,
     /// The `oneof` that it is in.
     pub(super) choice: Option<String>,
 }
@@ -134,6 +136,7 @@ fn shape_of(field: &FieldDescriptor, place_of: &mut impl FnMut(&MessageDescripto
         value,
         is_list: field.cardinality() == Cardinality::Repeated,
         is_required: field.cardinality() == Cardinality::Required,
+        has_presence: field.supports_presence(),
         choice: choice.map(|choice| choice.name().to_owned()),
     }
 }
