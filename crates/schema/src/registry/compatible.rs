@@ -59,15 +59,17 @@ impl Registry {
         normalize: bool,
         verbose: bool,
     ) -> Result<Value, RegistryError> {
-        let (new, _) = self.prepare(subject, schema, normalize)?;
+        let candidate = self.candidate(subject, schema, normalize)?;
+        self.check_valid(subject, &candidate)?;
+        let new = candidate.schema()?;
         let messages = match version {
-            None => self.differences(subject, &new)?,
+            None => self.differences(subject, new)?,
             // A version of a subject that is not there is no obstacle; one that is not there is a mistake.
             Some(VersionChoice::Latest) if self.live_numbers(subject).is_empty() => Vec::new(),
             Some(choice) => {
                 let (number, _) = self.version(subject, choice, false)?;
                 let (_, level) = self.level_of(subject);
-                self.differences_from(subject, &new, level, &[number])?
+                self.differences_from(subject, new, level, &[number])?
             }
         };
         let mut answer = json!({"is_compatible": messages.is_empty()});

@@ -77,7 +77,7 @@ impl Registry {
     fn tombstones(&self, subject: &Subject, numbers: &[i32]) -> Vec<SchemaRecord> {
         let ids = self.contexts.iter().map(|(name, context)| (&**name, context.id_max));
         let versions = self.versions(subject).into_iter().flatten();
-        let gone = versions.filter(|(number, _)| numbers.contains(number));
+        let gone = versions.filter(|(number, _)| numbers.binary_search(number).is_ok());
         let tombstones = gone.map(|(_, version)| record::tombstone(&version.key));
         std::iter::once(record::highest_ids(ids)).chain(tombstones).collect()
     }

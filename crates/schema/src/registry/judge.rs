@@ -7,17 +7,16 @@ impl Registry {
     /// The id of the schema that a payload of this subject is judged by; none where the subject has no such schema.
     #[must_use]
     pub fn judged_by(&self, subject: &Subject, named: Named) -> Option<i32> {
-        let versions = self.versions(subject)?;
-        let mut newest = versions.values().rev();
-        let found = match named {
-            Named::No => newest.find(|version| !version.is_deleted),
-            // What was written before a version was deleted stays good.
-            Named::Id(id) => newest.find(|version| version.id == id),
-            Named::Guid(guid) => newest.find(|version| {
-                self.stored(subject.context(), version.id).is_some_and(|stored| stored.guid.bytes() == guid)
-            }),
-        };
-        found.map(|version| version.id)
+        let context = self.contexts.get(subject.context())?;
+        // What was written before a version was deleted stays good.
+        let is_used = |id: &i32| context.is_used_by(*id, subject);
+        match named {
+            Named::No => {
+                self.versions(subject)?.values().rfind(|version| !version.is_deleted).map(|version| version.id)
+            }
+            Named::Id(id) => Some(id).filter(is_used),
+            Named::Guid(guid) => context.ids_with_guid(guid).find(is_used),
+        }
     }
 
     /// The schema of an id in the subject's context.

@@ -6,12 +6,15 @@
 //!
 //! An id belongs to one schema of its context for ever, also when the schema is deleted for good: records may still name it.
 
+mod candidate;
 mod compatible;
 mod config;
+mod context;
 mod delete;
 mod error;
 mod identity;
 mod judge;
+mod metadata;
 mod mode;
 mod reachable;
 mod read;
@@ -21,20 +24,23 @@ mod register;
 mod replay;
 mod request;
 mod subject;
+mod validator_cache;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use serde_json::Value;
 
 use crate::SchemaType;
-use identity::Guid;
+use context::Context;
+use identity::{Fingerprint, Guid};
 
 pub use error::RegistryError;
 pub use record::SchemaRecord;
 pub use replay::ReplayError;
 pub use request::{Format, NewSchema, Reference, Request, Settings, VersionChoice};
 pub use subject::Subject;
+pub use validator_cache::{SchemaKey, ValidatorCache};
 
 /// Everything that is registered.
 #[derive(Clone, Debug, Default)]
@@ -59,24 +65,18 @@ struct Version {
     key: Arc<[u8]>,
 }
 
-/// Ids of one context; there is one without a name.
-#[derive(Clone, Debug, Default)]
-struct Context {
-    schemas: BTreeMap<i32, Arc<Stored>>,
-    /// The highest id that was ever given.
-    id_max: i32,
-}
-
 /// A schema as its record has it.
-#[derive(Debug, PartialEq)]
+#[derive(Debug)]
 struct Stored {
     schema_type: SchemaType,
-    /// Canonical.
+    /// Canonical for the registry that wrote it, which may be another one.
     text: String,
     references: Vec<Reference>,
     metadata: Option<Value>,
     rule_set: Option<Value>,
     guid: Guid,
+    /// Computed at the first comparison, so that replay parses no schema.
+    fingerprint: OnceLock<Fingerprint>,
 }
 
 /// What came of a change.
@@ -126,19 +126,20 @@ impl Registry {
     }
 
     fn stored(&self, context: &str, id: i32) -> Option<&Arc<Stored>> {
-        self.contexts.get(context)?.schemas.get(&id)
-    }
-
-    /// The id under which the context has the same schema.
-    fn id_of(&self, context: &str, stored: &Stored) -> Option<i32> {
-        let schemas = &self.contexts.get(context)?.schemas;
-        schemas.iter().find(|(_, known)| known.is_same(stored)).map(|(id, _)| *id)
+        self.contexts.get(context)?.schema(id)
     }
 }
 
 impl Stored {
-    fn is_same(&self, other: &Stored) -> bool {
-        self.guid == other.guid && self.schema_type == other.schema_type
+    fn new(
+        schema_type: SchemaType,
+        text: String,
+        references: Vec<Reference>,
+        metadata: Option<Value>,
+        rule_set: Option<Value>,
+    ) -> Stored {
+        let guid = Guid::of(&text, &references, metadata.as_ref(), rule_set.as_ref());
+        Stored { schema_type, text, references, metadata, rule_set, guid, fingerprint: OnceLock::new() }
     }
 }
 

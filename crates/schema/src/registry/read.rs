@@ -39,6 +39,18 @@ impl Registry {
     /// # Errors
     /// Why there is no answer.
     pub fn read(&self, request: &Request) -> Result<Value, RegistryError> {
+        self.read_visible(request, &|_| true)
+    }
+
+    /// As [`read`](Registry::read). A page of [`Request::Schemas`] holds and counts only the subjects that the client may see.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn read_visible(
+        &self,
+        request: &Request,
+        is_visible: &dyn Fn(&Subject) -> bool,
+    ) -> Result<Value, RegistryError> {
         match request {
             Request::Subjects { prefix, deleted, deleted_only } => {
                 Ok(self.subject_names(prefix.as_deref(), *deleted, *deleted_only))
@@ -78,7 +90,8 @@ impl Registry {
                 Ok(places.into_iter().map(place).collect())
             }
             Request::Schemas { prefix, deleted, latest_only, offset, limit } => {
-                Ok(self.schemas(prefix.as_deref(), *deleted, *latest_only, *offset, *limit))
+                let subjects = self.with_prefix(prefix.as_deref()).filter(|subject| is_visible(subject));
+                Ok(self.schemas(subjects, *deleted, *latest_only, *offset, *limit))
             }
             Request::Contexts => {
                 let names: BTreeSet<&str> = self.contexts.keys().map(|name| &**name).chain(["."]).collect();
@@ -145,7 +158,7 @@ impl Registry {
 
     fn by_guid(&self, guid: &str, format: Format) -> Result<Value, RegistryError> {
         for (context, known) in &self.contexts {
-            if let Some(stored) = known.schemas.values().find(|stored| stored.guid.to_string() == guid) {
+            if let Some((_, stored)) = known.schemas().find(|(_, stored)| stored.guid.to_string() == guid) {
                 return self.schema_alone(&Subject::parse(&format!(":{context}:"))?, stored, format);
             }
         }
@@ -165,16 +178,16 @@ impl Registry {
         Ok(places)
     }
 
-    fn schemas(
+    fn schemas<'a>(
         &self,
-        prefix: Option<&str>,
+        subjects: impl Iterator<Item = &'a Subject>,
         deleted: bool,
         latest_only: bool,
         offset: usize,
         limit: Option<usize>,
     ) -> Value {
         let mut all = Vec::new();
-        for subject in self.with_prefix(prefix) {
+        for subject in subjects {
             let seen = self.seen(subject, deleted, false);
             let seen: Vec<_> = if latest_only { seen.last().into_iter().collect() } else { seen.collect() };
             all.extend(seen.into_iter().map(|(number, version)| (subject, *number, version.id)));

@@ -8,10 +8,9 @@ use serde_json::Value;
 use thiserror::Error;
 
 use super::config::Config;
-use super::identity::Guid;
 use super::mode::Mode;
 use super::record::{HighestIds, Key, SchemaValue};
-use super::{Registry, RegistryError, Stored, Subject, Version};
+use super::{Context, Registry, RegistryError, Stored, Subject, Version};
 use crate::SchemaType;
 
 /// A record that says nothing to this registry. It changes nothing.
@@ -51,7 +50,9 @@ impl Registry {
             ("DELETE_SUBJECT", Some(subject)) => self.replay_delete_subject(&subject, value),
             // A whole subject is gone for good, in the words of older registries.
             ("CLEAR_SUBJECT", Some(subject)) => {
-                self.subjects.remove(&subject);
+                for version in self.subjects.remove(&subject).unwrap_or_default().values() {
+                    self.context_mut(&subject).release(version.id, &subject);
+                }
                 Ok(())
             }
             ("CONFIG", subject) => {
@@ -107,18 +108,14 @@ impl Registry {
             })?,
         };
         let references = value.references.unwrap_or_default();
-        let guid = Guid::of(&value.schema, &references, value.metadata.as_ref(), value.rule_set.as_ref());
         let SchemaValue { id, schema: text, metadata, rule_set, deleted: is_deleted, .. } = value;
-        let context = subject.shared_context();
-        self.note_id(&context, id);
-        let known = Arc::make_mut(self.contexts.entry(context).or_default());
-        let stored = Stored { schema_type, text, references, metadata, rule_set, guid };
-        // An id means one schema: should there ever be two, the newer record counts for who asks by id.
-        if known.schemas.get(&id).is_none_or(|known| **known != stored) {
-            known.schemas.insert(id, Arc::new(stored));
+        let versions = Arc::make_mut(self.subjects.entry(subject.clone()).or_default());
+        let replaced = versions.insert(version, Version { id, is_deleted, key: key.into() });
+        let context = self.context_mut(&subject);
+        context.insert(id, &subject, Stored::new(schema_type, text, references, metadata, rule_set));
+        if let Some(replaced) = replaced {
+            context.release(replaced.id, &subject);
         }
-        let versions = Arc::make_mut(self.subjects.entry(subject).or_default());
-        versions.insert(version, Version { id, is_deleted, key: key.into() });
         Ok(())
     }
 
@@ -129,12 +126,14 @@ impl Registry {
         if versions.is_empty() {
             self.subjects.remove(subject);
         }
-        let is_used = self
-            .in_context(subject.context())
-            .any(|(_, versions)| versions.values().any(|version| version.id == gone.id));
-        if !is_used && let Some(context) = self.contexts.get_mut(subject.context()) {
-            Arc::make_mut(context).schemas.remove(&gone.id);
+        let context = self.context_mut(subject);
+        if context.release(gone.id, subject) {
+            context.remove(gone.id);
         }
+    }
+
+    fn context_mut(&mut self, subject: &Subject) -> &mut Context {
+        Arc::make_mut(self.contexts.entry(subject.shared_context()).or_default())
     }
 
     fn replay_delete_subject(&mut self, subject: &Subject, value: Option<&[u8]>) -> Result<(), ReplayError> {

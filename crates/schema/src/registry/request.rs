@@ -15,13 +15,13 @@ pub struct NewSchema {
     pub schema_type: Option<String>,
     /// Other schemas that it uses.
     pub references: Option<Vec<Reference>>,
-    /// Kept as it is.
+    /// Kept as it is; if absent, that of the newest version.
     pub metadata: Option<Value>,
-    /// Kept as it is: rules are for clients.
+    /// The same: rules are for clients.
     pub rule_set: Option<Value>,
     /// In mode IMPORT only.
     pub id: Option<i32>,
-    /// In mode IMPORT, and to make sure which version this becomes.
+    /// In mode IMPORT, and to make sure which version this becomes; -1 makes it the newest.
     pub version: Option<i32>,
 }
 
