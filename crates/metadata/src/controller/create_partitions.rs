@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 use stream_types::ErrorCode;
 use stream_types::limits::PARTITIONS_PER_REQUEST_MAX;
 
-use super::create_topics::{check_partitions_left, none_live};
+use super::create_topics::{check_partitions_left, none_live, schemas_have_one_partition};
 use super::placement::place;
 use super::{ApiError, Controller, Decision, RandomSource};
-use crate::image::{TopicImage, partition_record};
+use crate::image::{SCHEMAS_TOPIC, TopicImage, partition_record};
 use crate::record::MetadataRecord;
 
 /// Topics to grow.
@@ -93,6 +93,9 @@ impl Controller {
         if added == 0 {
             let message = format!("topic {name} already has {have} partitions");
             return Err(ApiError::new(ErrorCode::InvalidPartitions, message));
+        }
+        if name == SCHEMAS_TOPIC {
+            return Err(schemas_have_one_partition());
         }
         if topic.is_internal() {
             let message = format!(

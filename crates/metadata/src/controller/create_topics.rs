@@ -181,6 +181,9 @@ impl Controller {
         topic: &NewTopic,
         partitions_left: usize,
     ) -> Result<Vec<PartitionImage>, ApiError> {
+        if topic.name == SCHEMAS_TOPIC && (topic.partition_count > 1 || topic.assignments.len() > 1) {
+            return Err(schemas_have_one_partition());
+        }
         let replicas = if topic.assignments.is_empty() {
             let partition_count = self.partition_count(topic)?;
             check_partitions_left(partition_count, partitions_left)?;
@@ -198,6 +201,7 @@ impl Controller {
 
     fn partition_count(&self, topic: &NewTopic) -> Result<usize, ApiError> {
         let count = match topic.partition_count {
+            -1 if topic.name == SCHEMAS_TOPIC => 1,
             -1 => self.config.effective_number(&self.image, "num.partitions").unwrap_or(1),
             count => count.into(),
         };
@@ -291,6 +295,11 @@ impl Controller {
             }
         }
     }
+}
+
+pub(super) fn schemas_have_one_partition() -> ApiError {
+    let message = format!("{SCHEMAS_TOPIC} must have one partition: the schema registry reads no other");
+    ApiError::new(ErrorCode::InvalidPartitions, message)
 }
 
 pub(super) fn none_live(index: usize) -> ApiError {

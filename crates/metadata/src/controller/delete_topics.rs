@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use stream_types::{ErrorCode, Uuid};
 
 use super::{ApiError, Controller, Decision};
-use crate::image::TopicImage;
+use crate::image::{SCHEMAS_TOPIC, TopicImage};
 use stream_codec::stored::metadata::RemoveTopicRecord;
 
 /// Topics to delete.
@@ -73,6 +73,12 @@ impl Controller {
                 Some(_) if !enabled => {
                     let message = "topics cannot be deleted here: delete.topic.enable is false";
                     Some(ApiError::new(ErrorCode::TopicDeletionDisabled, message))
+                }
+                Some(topic) if &*topic.name == SCHEMAS_TOPIC => {
+                    let message = format!(
+                        "{SCHEMAS_TOPIC} cannot be deleted: the schema registry would reuse ids that records still name; delete subjects instead"
+                    );
+                    Some(ApiError::new(ErrorCode::PolicyViolation, message))
                 }
                 Some(topic) if repeated.contains(&topic.id) => {
                     let message = format!("topic {} is in the request more than once", topic.name);
