@@ -226,7 +226,6 @@ class ProductionCluster(Deployment):
         for broker in self.brokers.values():
             broker.tls = self.tls
             broker.settings["controller.quorum.voters"] = ",".join(broker.settings["controller.quorum.voters"].split(",")[:3])
-        self.expect_complaint("schemas cannot be read from the leader of _schemas: .*(UNKNOWN_TOPIC|NOT_LEADER)")
         last = self.brokers[4]
         last.settings |= {"process.roles": "broker", "listeners": last.listener_settings()["advertised.listeners"]}
 

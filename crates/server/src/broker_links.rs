@@ -25,6 +25,8 @@ pub(crate) enum Traffic {
     SchemaFetch,
     /// Registry requests for the leader of `_schemas`.
     SchemaChange,
+    /// Requests for the end of `_schemas`, which must not wait behind a change.
+    SchemaCatchUp,
 }
 
 /// Connections to other brokers, opened on demand.

@@ -1,14 +1,14 @@
 //! The schemas that this broker knows: its own replay of `_schemas`, and who waits for it.
 
-use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex as SyncMutex;
-use stream_schema::registry::{Registry, Subject};
+use stream_schema::registry::{Registry, Subject, ValidatorCache};
 use stream_schema::{SchemaType, Validator};
-use stream_types::{Offset, Uuid};
+use stream_types::{Monotonic, NodeId, Offset, Uuid};
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::timeout;
 
@@ -29,14 +29,39 @@ pub(crate) struct Schemas {
     /// Held while a change is decided and stored: the next one is decided with it.
     pub(crate) changing: Mutex<()>,
     topics_changed: Notify,
-    /// Of schemas that judge records, by context and id, which never mean another one.
-    validators: SyncMutex<HashMap<(String, i32), Judge>>,
+    /// Compiled schemas, or why one cannot validate records.
+    validators: SyncMutex<ValidatorCache<Result<Judge, String>>>,
+    pub(crate) catch_up: CatchUpState,
 }
 
 type Judge = (SchemaType, Arc<Validator>);
 
-/// Validators that are kept; a broker with more makes them anew.
-const VALIDATORS_MAX: usize = 1_000;
+/// How this broker's replay compares with the leader's log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Freshness {
+    Current,
+    Behind,
+    /// The leader did not respond.
+    Unknown,
+}
+
+/// The rounds of `registry::catch_up`.
+#[derive(Debug, Default)]
+pub(crate) struct CatchUpState {
+    /// Held during a round.
+    pub(crate) turn: Mutex<()>,
+    pub(crate) begun: AtomicU64,
+    pub(crate) last: SyncMutex<Option<CatchUpRound>>,
+}
+
+/// A finished round.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CatchUpRound {
+    pub(crate) number: u64,
+    pub(crate) leader: Option<NodeId>,
+    pub(crate) freshness: Freshness,
+    pub(crate) ended: Monotonic,
+}
 
 impl Schemas {
     /// Everything that is registered, as far as it is replayed here.
@@ -63,8 +88,9 @@ impl Schemas {
     }
 
     /// What judges payloads by a schema, if that was needed before.
-    pub(crate) fn known(&self, subject: &Subject, id: i32) -> Option<Judge> {
-        self.validators.lock().get(&(subject.context().to_owned(), id)).cloned()
+    pub(crate) fn known(&self, registry: &Registry, subject: &Subject, id: i32) -> Option<Judge> {
+        let key = registry.schema_key(subject, id)?;
+        self.validators.lock().get(&key)?.as_ref().ok().cloned()
     }
 
     /// What judges payloads by a schema.
@@ -72,18 +98,17 @@ impl Schemas {
     /// # Errors
     /// When there is no such schema, or it cannot judge.
     pub(crate) fn validator(&self, registry: &Registry, subject: &Subject, id: i32) -> Result<Judge, String> {
-        if let Some(known) = self.known(subject, id) {
-            return Ok(known);
+        let key = registry.schema_key(subject, id).ok_or("Schema not found")?;
+        if let Some(known) = self.validators.lock().get(&key) {
+            return known.clone();
         }
+        // This error is not cached: a missing reference may still be replayed.
         let schema = registry.schema(subject, id).map_err(|error| error.message)?;
-        let validator = schema.validator().map_err(|error| error.to_string())?;
-        let judge = (schema.schema_type(), Arc::new(validator));
-        let mut validators = self.validators.lock();
-        if validators.len() >= VALIDATORS_MAX {
-            validators.clear();
-        }
-        validators.insert((subject.context().to_owned(), id), judge.clone());
-        Ok(judge)
+        let validator = schema.validator().map_err(|error| error.to_string());
+        let judge = validator.map(|validator| (schema.schema_type(), Arc::new(validator)));
+        let text_bytes = registry.text_bytes(subject, id);
+        self.validators.lock().insert(key, text_bytes, judge.clone());
+        judge
     }
 
     /// Topics or their partitions are others than before.

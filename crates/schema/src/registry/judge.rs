@@ -1,7 +1,7 @@
 //! What whoever judges records asks: which schema counts for a payload.
 
 use super::{Registry, RegistryError, Subject};
-use crate::{Named, Schema};
+use crate::{Named, Schema, SchemaType};
 
 impl Registry {
     /// The id of the schema that a payload of this subject is judged by; none where the subject has no such schema.
@@ -17,6 +17,12 @@ impl Registry {
             Named::Id(id) => Some(id).filter(is_used),
             Named::Guid(guid) => context.ids_with_guid(guid).find(is_used),
         }
+    }
+
+    /// The type of an id's schema in the subject's context.
+    #[must_use]
+    pub fn schema_type(&self, subject: &Subject, id: i32) -> Option<SchemaType> {
+        self.stored(subject.context(), id).map(|stored| stored.schema_type)
     }
 
     /// The schema of an id in the subject's context.

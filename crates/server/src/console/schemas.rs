@@ -29,9 +29,16 @@ fn subject_of(described: &Value) -> Subject {
 
 /// Every subject with its newest version.
 pub(super) fn subjects(pages: &Pages) -> Result<Vec<Subject>, String> {
-    let request = Request::Schemas { prefix: None, deleted: false, latest_only: true, offset: 0, limit: None };
-    let answer = ask(pages, request).map_err(|error| error.message)?;
-    Ok(answer.as_array().into_iter().flatten().map(subject_of).collect())
+    let mut subjects = Vec::new();
+    loop {
+        let offset = subjects.len();
+        let request = Request::Schemas { prefix: None, deleted: false, latest_only: true, offset, limit: None };
+        let page = ask(pages, request).map_err(|error| error.message)?;
+        subjects.extend(page.as_array().into_iter().flatten().map(subject_of));
+        if subjects.len() == offset {
+            return Ok(subjects);
+        }
+    }
 }
 
 /// JSON with a field in each line, whatever spaces its author used; others stay as they are.

@@ -44,7 +44,9 @@ use crate::net::{Answer, ListenerInfo, Muter, Pending};
 use crate::partitions::error_map;
 use crate::partitions::{Acks, AppendOutcome, AppendReply, AppendRequest, OtherReplicas, Partition, ProduceJob};
 use crate::problems::Sender;
-use crate::validation::{self, Verdict};
+use crate::registry;
+use crate::schemas::Freshness;
+use crate::validation::{self, Validated, Verdict};
 
 /// The first version that may carry zstd.
 const ZSTD_VERSION: i16 = 7;
@@ -111,6 +113,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         job: Arc::new(job),
         appends: Vec::new(),
         large: Vec::new(),
+        invalid: Vec::new(),
         letters: Vec::new(),
     };
     let places = submission.fill(request, body);
@@ -126,17 +129,16 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let sender = sender(request);
     // A task of its own: who leaves does not take back what was sent.
     let checking = tokio::spawn(async move {
-        let turn = CHECKS.acquire().await;
-        let room = submission.broker.memory.room_to_open().await;
-        let checked = tokio::task::spawn_blocking(move || {
-            let began = submission.broker.clock.monotonic();
-            submission.check_large(&sender);
-            let spent = submission.broker.clock.monotonic().since(began);
-            drop((turn, room));
-            (submission, spent)
-        })
-        .await;
-        let (mut submission, spent) = checked?;
+        let (mut submission, mut spent) = submission.off_thread(Submission::check_large).await?;
+        if !submission.invalid.is_empty() {
+            let lacks_schema = submission.invalid.iter().any(|(.., validated)| validated.lacks_schema());
+            let freshness = registry::catch_up(&submission.broker, lacks_schema).await;
+            let (concluded, more) =
+                submission.off_thread(move |submission| submission.conclude_invalid(freshness, &sender)).await?;
+            (submission, spent) = (concluded, spent + more);
+        }
+        // One partition may be named twice: its batches keep their order.
+        submission.appends.sort_by_key(|append| append.reply.slot());
         submission.deliver_letters().await;
         let is_silent = submission.is_silent();
         Ok::<_, JoinError>((is_silent, submission.append(), spent))
@@ -254,6 +256,8 @@ struct Submission {
     appends: Vec<AppendRequest>,
     /// What takes too long to check on the connection's thread.
     large: Vec<Large>,
+    /// What failed validation, perhaps only because this broker lags behind `_schemas`.
+    invalid: Vec<(usize, Arc<Partition>, Validated)>,
     /// Records that were taken out of a batch, to be stored before it.
     letters: Vec<(usize, Arc<Partition>, Vec<BatchBuilder>)>,
 }
@@ -382,28 +386,52 @@ impl Submission {
         Ok(if is_fine { Look::Checked(batch) } else { Look::Large(records) })
     }
 
-    /// Checks what was left over, and whether records fit their schema; takes its time.
-    fn check_large(&mut self, sender: &Sender) {
+    /// Runs a step that takes its time; returns how long it took.
+    async fn off_thread(
+        mut self,
+        step: impl FnOnce(&mut Submission) + Send + 'static,
+    ) -> Result<(Submission, Duration), JoinError> {
+        let turn = CHECKS.acquire().await;
+        let room = self.broker.memory.room_to_open().await;
+        tokio::task::spawn_blocking(move || {
+            let began = self.broker.clock.monotonic();
+            step(&mut self);
+            let spent = self.broker.clock.monotonic().since(began);
+            drop((turn, room));
+            (self, spent)
+        })
+        .await
+    }
+
+    /// Checks what was left over, and whether records fit their schema.
+    fn check_large(&mut self) {
         for Large { slot, partition, records } in std::mem::take(&mut self.large) {
             let header = BatchHeader::parse(&records).ok();
             let checked = CheckedBatch::check(records, &partition.rules(), self.broker.clock.wall());
-            let judged =
-                checked.map_err(|error| error_map::check_error(&error)).map(|batch| match partition.validation() {
-                    Some(rules) => validation::check(&self.broker, &partition, &rules, batch, sender),
-                    None => Verdict::Append(batch, Vec::new()),
-                });
-            match judged {
-                Ok(Verdict::Append(batch, letters)) => {
+            match (checked, partition.validation()) {
+                (Err(error), _) => self.reject(slot, &partition, header, error_map::check_error(&error)),
+                (Ok(batch), None) => self.push(slot, partition, batch),
+                (Ok(batch), Some(rules)) => match validation::check(&self.broker, rules, batch) {
+                    validated if validated.is_valid() => self.push(slot, partition, validated.batch),
+                    validated => self.invalid.push((slot, partition, validated)),
+                },
+            }
+        }
+    }
+
+    fn conclude_invalid(&mut self, freshness: Freshness, sender: &Sender) {
+        for (slot, partition, validated) in std::mem::take(&mut self.invalid) {
+            let header = *validated.batch.header();
+            match validation::conclude(&self.broker, &partition, validated, freshness, sender) {
+                Verdict::Append(batch, letters) => {
                     if !letters.is_empty() {
                         self.letters.push((slot, Arc::clone(&partition), letters));
                     }
                     self.push(slot, partition, batch);
                 }
-                Ok(Verdict::Refuse(outcome)) | Err(outcome) => self.reject(slot, &partition, header, outcome),
+                Verdict::Refuse(outcome) => self.reject(slot, &partition, Some(header), outcome),
             }
         }
-        // One partition may be named twice: its batches keep their order.
-        self.appends.sort_by_key(|append| append.reply.slot());
     }
 
     fn push(&mut self, slot: usize, partition: Arc<Partition>, batch: CheckedBatch) {

@@ -44,16 +44,17 @@ pub(super) fn check(broker: &Broker, session: &Session, request: &Request) -> Re
 
 /// Leaves out of lists what the client may not know of.
 pub(super) fn hide(broker: &Broker, session: &Session, request: &Request, answer: &mut Value) {
-    let is_list = matches!(
-        request,
-        Request::Subjects { .. } | Request::SubjectsOf { .. } | Request::VersionsOf { .. } | Request::Schemas { .. }
-    );
+    let is_list = matches!(request, Request::Subjects { .. } | Request::SubjectsOf { .. } | Request::VersionsOf { .. });
     if let Some(entries) = answer.as_array_mut().filter(|_| is_list && broker.authorization.is_on()) {
         entries.retain(|entry| {
             let name = entry.as_str().or_else(|| entry["subject"].as_str()).unwrap_or_default();
-            Subject::parse(name).is_ok_and(|subject| {
-                broker.would_let(session, Operation::Describe, ResourceType::Topic, subject.topic())
-            })
+            Subject::parse(name).is_ok_and(|subject| is_visible(broker, session, &subject))
         });
     }
+}
+
+/// Whether lists show the subject to the client.
+pub(super) fn is_visible(broker: &Broker, session: &Session, subject: &Subject) -> bool {
+    !broker.authorization.is_on()
+        || broker.would_let(session, Operation::Describe, ResourceType::Topic, subject.topic())
 }

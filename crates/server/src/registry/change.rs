@@ -7,7 +7,7 @@ use stream_metadata::controller::{CreateTopics, NewTopic, SCHEMAS_REPLICATION_FA
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{Command, Reply};
 use stream_schema::registry::{RegistryError, Request};
-use stream_types::{ErrorCode, PartitionIndex};
+use stream_types::{ErrorCode, Offset, PartitionIndex, Uuid};
 use tokio::task::spawn_blocking;
 
 use super::{Answered, Place, REPLAY_WAIT_MAX, place, timed_out};
@@ -40,8 +40,21 @@ pub(super) async fn ensure_topic(broker: &Broker) -> Result<Place, RegistryError
     place(broker).ok_or_else(|| timed_out("the topic _schemas could not be created"))
 }
 
+/// The topic and the end of all acknowledged changes; none unless this broker leads and knows what is committed.
+pub(super) fn high_watermark(broker: &Broker) -> Option<(Uuid, Offset)> {
+    let topic = place(broker)?.topic;
+    let partition = broker.partitions.get(topic, PartitionIndex(0))?;
+    let reader = partition.reader().filter(|_| partition.is_leading() && partition.is_settled())?;
+    Some((topic, reader.high_watermark()))
+}
+
 /// Decides and stores a change, or answers a question with everything that is stored; none where another broker leads.
 pub(super) async fn as_leader(broker: &Arc<Broker>, request: Request) -> Result<Option<Answered>, RegistryError> {
+    if request == Request::Contexts {
+        // Another broker is catching up, and need not wait for a change in progress.
+        let answer = broker.schemas.registry().read(&request)?;
+        return Ok(high_watermark(broker).map(|(topic, end)| Answered { answer, is_changed: false, topic, end }));
+    }
     let _turn = broker.schemas.changing.lock().await;
     let Some(Place { topic, leader, .. }) = place(broker) else { return Ok(None) };
     if leader != Some(broker.node_id()) {

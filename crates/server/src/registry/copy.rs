@@ -16,14 +16,17 @@ use crate::schemas::Replayed;
 const FETCH_VERSION: i16 = 17;
 const FETCH_BYTES_MAX: i32 = 4 * 1024 * 1024;
 const WAIT_MS: i32 = 500;
-const ANSWER_MAX: Duration = Duration::from_secs(30);
+/// Also how long a frozen leader delays the switch to its successor.
+const ANSWER_MAX: Duration = Duration::from_secs(10);
 /// Before a leader is asked again that did not answer.
 const PAUSE: Duration = Duration::from_millis(250);
+/// A few are normal while the topic is created or its leader changes.
+const FAILURES_BEFORE_WARNING: u32 = 20;
 
 /// Copies until the topic is another one, or this broker has a replica.
 pub(super) async fn replay(broker: &Broker, topic: Uuid) {
     let (mut registry, mut next) = (Registry::default(), Offset::ZERO);
-    let mut was_said = false;
+    let mut failures = 0_u32;
     while super::place(broker).is_some_and(|place| place.topic == topic && !place.is_here) {
         match fetch(broker, topic, next).await {
             Ok(Some((records, end))) => {
@@ -37,11 +40,12 @@ pub(super) async fn replay(broker: &Broker, topic: Uuid) {
                     let topic = (next >= end).then_some(topic);
                     broker.schemas.publish(registry.clone(), Replayed { topic, end: next.max(end) });
                 }
-                was_said = false;
+                failures = 0;
             }
             Ok(None) => (registry, next) = (Registry::default(), Offset::ZERO),
             Err(problem) => {
-                if !std::mem::replace(&mut was_said, true) {
+                failures = failures.saturating_add(1);
+                if failures == FAILURES_BEFORE_WARNING {
                     tracing::warn!("schemas cannot be read from the leader of {SCHEMAS_TOPIC}: {problem}");
                 }
                 tokio::time::sleep(PAUSE).await;

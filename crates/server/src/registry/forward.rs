@@ -27,7 +27,7 @@ pub(super) async fn to_leader(broker: &Arc<Broker>, request: &Request) -> Result
         let reply = match place.leader {
             None => Ok(Reply::NotLeader),
             Some(leader) if leader == broker.node_id() => Ok(super::answer_broker(broker, request.clone()).await),
-            Some(leader) => ask(broker, leader, request).await,
+            Some(leader) => ask(broker, leader, request, Traffic::SchemaChange, ANSWER_MAX).await,
         };
         match reply {
             Ok(Reply::Answered(answered)) => return Ok(answered),
@@ -40,7 +40,13 @@ pub(super) async fn to_leader(broker: &Arc<Broker>, request: &Request) -> Result
     Err(RegistryError::new(50003, format!("Error while forwarding the request to the primary: {problem}; try again")))
 }
 
-async fn ask(broker: &Broker, leader: NodeId, request: &Request) -> Result<Reply, String> {
+pub(super) async fn ask(
+    broker: &Broker,
+    leader: NodeId,
+    request: &Request,
+    traffic: Traffic,
+    wait: Duration,
+) -> Result<Reply, String> {
     let image = broker.image();
     let content = serde_json::to_vec(request).map_err(|error| error.to_string())?;
     let message = NodeMessageRequest {
@@ -50,8 +56,8 @@ async fn ask(broker: &Broker, leader: NodeId, request: &Request) -> Result<Reply
         ..NodeMessageRequest::default()
     };
     let (listener, security) = (&broker.config.inter_broker_listener_name, &broker.config.cluster.broker_security);
-    let connection = broker.links.to(&image, leader, Traffic::SchemaChange, listener, security).await?;
-    let response = connection.call(&message, 0, ANSWER_MAX).await.map_err(|error| error.to_string())?;
+    let connection = broker.links.to(&image, leader, traffic, listener, security).await?;
+    let response = connection.call(&message, 0, wait).await.map_err(|error| error.to_string())?;
     match ErrorCode::from_code(response.error_code) {
         Some(ErrorCode::None) => serde_json::from_slice(&response.content).map_err(|error| error.to_string()),
         Some(error) => Err(format!("broker {leader} answers {error}")),

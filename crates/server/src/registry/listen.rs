@@ -156,7 +156,7 @@ impl RegistrySession for Authenticated {
 pub(crate) async fn answer(broker: &Arc<Broker>, session: &Session, request: Request) -> Result<Value, RegistryError> {
     access::check(broker, session, &request)?;
     let began = broker.clock.monotonic();
-    let answered = ask(broker, request.clone()).await;
+    let answered = ask(broker, session, request.clone()).await;
     let spent = broker.clock.monotonic().since(began).as_secs_f64() * 100.0;
     let usage = broker.quotas.record(QuotaType::Request, session, None, spent);
     if !usage.throttle.is_zero() {

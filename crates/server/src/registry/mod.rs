@@ -2,9 +2,11 @@
 //!
 //! Each broker replays `_schemas` (`follow`, or `copy` where it has no replica) and answers from that. Changes are decided by the leader of its
 //! partition (`change`), to whom the others pass them on (`forward`). `access` says who may ask what.
+//! A read waits for changes that other brokers have acknowledged (`catch_up`).
 
 mod access;
 mod anonymous;
+mod catch_up;
 mod change;
 mod copy;
 mod follow;
@@ -22,7 +24,10 @@ use stream_types::{NodeId, Offset, PartitionIndex, Uuid};
 use tokio::task::spawn_blocking;
 
 use crate::broker::Broker;
+use crate::net::Session;
+use crate::schemas::Freshness;
 
+pub(crate) use catch_up::catch_up;
 pub(crate) use follow::follow;
 pub(crate) use listen::{answer, bind, start, url};
 
@@ -70,7 +75,7 @@ fn timed_out(what: &str) -> RegistryError {
 }
 
 /// Answers whoever asks this broker; whether something was changed.
-async fn ask(broker: &Arc<Broker>, request: Request) -> Result<(Value, bool), RegistryError> {
+async fn ask(broker: &Arc<Broker>, session: &Session, request: Request) -> Result<(Value, bool), RegistryError> {
     let place = place(broker);
     if !request.is_change() {
         if let Some(Place { topic, .. }) = place
@@ -78,7 +83,7 @@ async fn ask(broker: &Arc<Broker>, request: Request) -> Result<(Value, bool), Re
         {
             return Err(timed_out("the records of _schemas are still being read"));
         }
-        return Ok((read(broker, request).await?, false));
+        return Ok((read_current(broker, session, request).await?, false));
     }
     let Answered { answer, is_changed, topic, end } = forward::to_leader(broker, &request).await?;
     // Who asks this broker next is to see the change. Should it take too long, it is stored all the same.
@@ -86,12 +91,31 @@ async fn ask(broker: &Arc<Broker>, request: Request) -> Result<(Value, bool), Re
     Ok((answer, is_changed))
 }
 
-async fn read(broker: &Broker, request: Request) -> Result<Value, RegistryError> {
+/// Reads with every acknowledged change. Without the leader it reads local state, but calls no id unknown.
+async fn read_current(broker: &Arc<Broker>, session: &Session, request: Request) -> Result<Value, RegistryError> {
+    let is_by_id = matches!(request, Request::SchemaById { .. } | Request::SchemaByGuid { .. });
+    if is_by_id && let Ok(schema) = read(broker, session, request.clone()).await {
+        return Ok(schema);
+    }
+    let freshness = catch_up(broker, is_by_id).await;
+    match read(broker, session, request).await {
+        Err(error) if is_by_id && error.status() == 404 && freshness != Freshness::Current => {
+            Err(timed_out("this broker does not have the schema, and cannot catch up with the leader of _schemas"))
+        }
+        result => result,
+    }
+}
+
+async fn read(broker: &Arc<Broker>, session: &Session, request: Request) -> Result<Value, RegistryError> {
     let registry = broker.schemas.registry();
     if !request.is_long() {
         return registry.read(&request);
     }
-    let read = spawn_blocking(move || registry.read(&request)).await;
+    let (broker, session) = (Arc::clone(broker), session.clone());
+    let read = spawn_blocking(move || {
+        registry.read_visible(&request, &|subject| access::is_visible(&broker, &session, subject))
+    })
+    .await;
     read.unwrap_or_else(|_| Err(RegistryError::new(50001, "the schema could not be judged; the broker's log says why")))
 }
 

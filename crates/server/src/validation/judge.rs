@@ -17,6 +17,8 @@ pub(super) struct Fault {
     /// Its place in the batch.
     pub(super) place: i32,
     pub(super) schema_id: Option<i32>,
+    /// Whether the record names a schema that its subject does not have here.
+    pub(super) is_schema_unknown: bool,
     /// Where in the value.
     pub(super) path: String,
     pub(super) message: String,
@@ -109,7 +111,7 @@ fn find(
     };
     let judge = match pace {
         Pace::AtOnce => {
-            schemas.known(subject, id).filter(|(_, validator)| validator.is_quick()).ok_or_else(String::new)
+            schemas.known(registry, subject, id).filter(|(_, validator)| validator.is_quick()).ok_or_else(String::new)
         }
         Pace::InItsTime => schemas.validator(registry, subject, id),
     };
@@ -122,12 +124,12 @@ fn unknown_schema(record: &RecordView, validation: &TopicValidation, named: Name
     let schema_id = if let Named::Id(id) = named { Some(id) } else { None };
     let named = schema_id.map_or_else(|| "by a guid".to_owned(), |id| id.to_string());
     let message = format!("it names the schema {named}, which is not one of {}", validation.subject);
-    Fault { place: record.offset_delta, schema_id, path: String::new(), message }
+    Fault { place: record.offset_delta, schema_id, is_schema_unknown: true, path: String::new(), message }
 }
 
 fn look_at(record: &RecordView, payload: &[u8], schema: &Last, field: Option<&KeyField>) -> Option<Fault> {
     let violations = schema.validator.check_record(schema.named, payload, record.key.as_deref(), field).err()?;
     let first = violations.into_iter().next();
     let (path, message) = first.map(|first| (first.path, first.message)).unwrap_or_default();
-    Some(Fault { place: record.offset_delta, schema_id: Some(schema.id), path, message })
+    Some(Fault { place: record.offset_delta, schema_id: Some(schema.id), is_schema_unknown: false, path, message })
 }

@@ -19,6 +19,7 @@ use crate::broker::Broker;
 use crate::own_records;
 use crate::partitions::{AppendOutcome, Partition, TopicValidation};
 use crate::problems::{Problem, Sender};
+use crate::schemas::{Freshness, Replayed};
 use judge::{Fault, Pace, Unjudged, judge};
 
 /// A refusal names at most so many records.
@@ -37,19 +38,56 @@ pub(crate) fn fits_at_once(broker: &Broker, validation: &TopicValidation, batch:
     judge(&broker.schemas, validation, batch, Pace::AtOnce).is_ok_and(|faults| faults.is_empty())
 }
 
-/// Judges a batch; takes its time.
-pub(crate) fn check(
+/// A batch, validated with the schemas that this broker had at the time.
+pub(crate) struct Validated {
+    pub(crate) batch: CheckedBatch,
+    rules: Arc<TopicValidation>,
+    faults: Result<Vec<Fault>, Unjudged>,
+    replayed: Replayed,
+}
+
+impl Validated {
+    pub(crate) fn is_valid(&self) -> bool {
+        self.faults.as_ref().is_ok_and(Vec::is_empty)
+    }
+
+    pub(crate) fn lacks_schema(&self) -> bool {
+        !self.faults.as_ref().is_ok_and(|faults| faults.iter().all(|fault| !fault.is_schema_unknown))
+    }
+}
+
+/// Validates a batch; takes its time. An invalid one goes to [`conclude`] after the broker has caught up with `_schemas`.
+pub(crate) fn check(broker: &Broker, rules: Arc<TopicValidation>, batch: CheckedBatch) -> Validated {
+    // Read first: the validation knows at least as much.
+    let replayed = broker.schemas.replayed();
+    let faults = judge(&broker.schemas, &rules, &batch, Pace::InItsTime);
+    Validated { batch, rules, faults, replayed }
+}
+
+/// Decides what becomes of an invalid batch, which is validated again if the registry has changed; takes its time.
+pub(crate) fn conclude(
     broker: &Broker,
     partition: &Partition,
-    validation: &TopicValidation,
-    batch: CheckedBatch,
+    mut validated: Validated,
+    freshness: Freshness,
     sender: &Sender,
 ) -> Verdict {
-    // Looked at first: what is judged after it knows at least as much.
-    let may_lack_schemas = may_lack_schemas(broker);
-    let faults = match judge(&broker.schemas, validation, &batch, Pace::InItsTime) {
+    let is_replaying = may_lack_schemas(broker);
+    if validated.replayed != broker.schemas.replayed() {
+        validated = check(broker, validated.rules, validated.batch);
+    }
+    let must_retry = match freshness {
+        Freshness::Current => false,
+        Freshness::Behind => true,
+        // Validation by known schemas outlives the leader of `_schemas`.
+        Freshness::Unknown => is_replaying || validated.lacks_schema(),
+    };
+    let Validated { batch, rules, faults, replayed } = validated;
+    let validation = &*rules;
+    let faults = match faults {
         Ok(faults) if faults.is_empty() => return Verdict::Append(batch, Vec::new()),
-        _ if may_lack_schemas => {
+        // A replay can start over at any time.
+        _ if must_retry || (is_replaying && replayed.topic.is_none()) => {
             let message = "the schemas are still being read; send the records again".to_owned();
             return Verdict::Refuse(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
         }

@@ -21,7 +21,7 @@ pub(super) struct Read {
 #[derive(Debug)]
 struct Last {
     named: Named,
-    schema: Result<(i32, SchemaType, Arc<Validator>), String>,
+    schema: Result<(i32, SchemaType, Option<Arc<Validator>>), String>,
 }
 
 /// Reads values with the schemas that are registered now.
@@ -73,12 +73,17 @@ impl Reading<'_> {
             SchemaType::Protobuf => "Protobuf",
             SchemaType::Json => "JSON",
         };
+        let Some(validator) = validator else {
+            let json = std::str::from_utf8(payload)
+                .map_err(|_| format!("it does not fit schema {id}: this text is not UTF-8"))?;
+            return Ok(Some(Read { schema_id: u32::try_from(*id).ok(), format, json: json.to_owned() }));
+        };
         let json = validator.json(payload);
         let json = json.map_err(|fault| format!("it does not fit schema {id}: {} {}", fault.path, fault.message))?;
         Ok(Some(Read { schema_id: u32::try_from(*id).ok(), format, json }))
     }
 
-    fn find(&self, named: Named) -> Result<(i32, SchemaType, Arc<Validator>), String> {
+    fn find(&self, named: Named) -> Result<(i32, SchemaType, Option<Arc<Validator>>), String> {
         let (Some(subject), registry) = (&self.subject, &self.registry) else {
             return Err("this topic can have no schema".to_owned());
         };
@@ -87,10 +92,14 @@ impl Reading<'_> {
             _ => registry.judged_by(subject, named),
         };
         let id = id.ok_or("the schema that it names is not one of this topic")?;
+        // JSON is shown as it is, also where its schema cannot validate records.
+        if registry.schema_type(subject, id) == Some(SchemaType::Json) {
+            return Ok((id, SchemaType::Json, None));
+        }
         let (schema_type, validator) = self
             .schemas
             .validator(registry, subject, id)
             .map_err(|error| format!("it begins like a value with schema {id}, which cannot be used: {error}"))?;
-        Ok((id, schema_type, validator))
+        Ok((id, schema_type, Some(validator)))
     }
 }
