@@ -124,6 +124,7 @@ async fn handle(State(site): State<Site>, ConnectInfo(peer): ConnectInfo<Peer>, 
     };
     match (session.execute(question).await, shape) {
         (Ok(answer), routes::Shape::Whole) => value(&answer),
+        (Ok(answer), routes::Shape::Page(page)) => value(&page.of(answer)),
         (Ok(answer), routes::Shape::SchemaAlone) => text(answer["schema"].as_str().unwrap_or_default()),
         (Err(refusal), _) => refuse(refusal),
     }

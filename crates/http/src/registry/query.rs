@@ -1,10 +1,25 @@
 //! What stands behind the question mark, and in the parts of a path.
 
+use serde_json::Value;
 use stream_schema::registry::RegistryError;
 
 /// `name=value` pairs; the last one counts.
 #[derive(Debug)]
 pub(super) struct Query(Vec<(String, String)>);
+
+/// `offset` and `limit` of a list.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Page {
+    pub(super) offset: usize,
+    pub(super) limit: Option<usize>,
+}
+
+impl Page {
+    pub(super) fn of(&self, list: Value) -> Value {
+        let Value::Array(entries) = list else { return list };
+        entries.into_iter().skip(self.offset).take(self.limit.unwrap_or(usize::MAX)).collect()
+    }
+}
 
 impl Query {
     pub(super) fn parse(text: &str) -> Query {
@@ -25,7 +40,14 @@ impl Query {
         self.text(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
-    pub(super) fn number(&self, name: &str) -> Result<Option<i64>, RegistryError> {
+    /// As in Confluent's registry, a limit that is not positive counts as none.
+    pub(super) fn page(&self) -> Result<Page, RegistryError> {
+        let [offset, limit] =
+            [self.number("offset")?, self.number("limit")?].map(|number| usize::try_from(number?).ok());
+        Ok(Page { offset: offset.unwrap_or_default(), limit: limit.filter(|limit| *limit > 0) })
+    }
+
+    fn number(&self, name: &str) -> Result<Option<i64>, RegistryError> {
         let parse = |text: &str| {
             text.parse().map_err(|_| {
                 let shown: String = text.chars().take(40).collect();

@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use stream_schema::registry::{Format, RegistryError, Request, Subject, VersionChoice};
 
-use super::query::{Query, decode};
+use super::query::{Page, Query, decode};
 
 /// What a request comes to.
 #[derive(Debug, PartialEq)]
@@ -24,6 +24,8 @@ pub(super) enum Shape {
     Whole,
     /// The text of the schema as it is.
     SchemaAlone,
+    /// A part of a list.
+    Page(Page),
 }
 
 /// As `/v1/metadata/id` tells it.
@@ -62,7 +64,7 @@ pub(super) fn find(method: &Method, path: &str, query: &Query, body: &[u8]) -> R
             Ok(Route::Fixed(json!([])))
         }
         ("GET", ["associations", "resources", _, topic]) => Ok(Route::SubjectOf((*topic).to_owned())),
-        ("GET", ["contexts"]) => whole(Request::Contexts),
+        ("GET", ["contexts"]) => paged(Request::Contexts, query),
         ("GET", ["schemas", rest @ ..]) => schemas(rest, query),
         (_, ["subjects", rest @ ..]) => subjects(method, rest, query, body),
         ("POST", ["compatibility", "subjects", subject, "versions", rest @ ..]) if rest.len() < 2 => {
@@ -78,6 +80,10 @@ pub(super) fn find(method: &Method, path: &str, query: &Query, body: &[u8]) -> R
         (_, ["mode", rest @ ..]) if rest.len() < 2 => mode(method, scope(rest)?, query, body),
         _ => Err(missing()),
     }
+}
+
+fn paged(request: Request, query: &Query) -> Result<Route, RegistryError> {
+    Ok(Route::Ask(request, Shape::Page(query.page()?)))
 }
 
 fn missing() -> RegistryError {
@@ -109,18 +115,21 @@ fn schemas(rest: &[&str], query: &Query) -> Result<Route, RegistryError> {
     let (deleted, format) = (query.is_set("deleted"), format(query));
     let number =
         |text: &str| text.parse().map_err(|_| RegistryError::new(404, "HTTP 404 Not Found: an id is a number"));
-    let size = |name| Ok(query.number(name)?.and_then(|number| usize::try_from(number).ok()));
     let (request, shape) = match rest {
         [] => {
             let prefix = query.text("subjectPrefix").map(str::to_owned);
-            let (offset, limit) = (size("offset")?.unwrap_or_default(), size("limit")?);
+            let Page { offset, limit } = query.page()?;
             let latest_only = query.is_set("latestOnly");
             (Request::Schemas { prefix, deleted, latest_only, offset, limit }, Shape::Whole)
         }
         ["ids", id] => (Request::SchemaById { id: number(id)?, subject, format }, Shape::Whole),
         ["ids", id, "schema"] => (Request::SchemaById { id: number(id)?, subject, format }, Shape::SchemaAlone),
-        ["ids", id, "subjects"] => (Request::SubjectsOf { id: number(id)?, subject, deleted }, Shape::Whole),
-        ["ids", id, "versions"] => (Request::VersionsOf { id: number(id)?, subject, deleted }, Shape::Whole),
+        ["ids", id, "subjects"] => {
+            (Request::SubjectsOf { id: number(id)?, subject, deleted }, Shape::Page(query.page()?))
+        }
+        ["ids", id, "versions"] => {
+            (Request::VersionsOf { id: number(id)?, subject, deleted }, Shape::Page(query.page()?))
+        }
         ["guids", guid] => (Request::SchemaByGuid { guid: (*guid).to_owned(), format }, Shape::Whole),
         _ => return Err(missing()),
     };
@@ -133,14 +142,14 @@ fn subjects(method: &Method, rest: &[&str], query: &Query, body: &[u8]) -> Resul
     let [name, rest @ ..] = rest else {
         let prefix = query.text("subjectPrefix").map(str::to_owned);
         let request = Request::Subjects { prefix, deleted, deleted_only };
-        return if method == Method::GET { Ok(Route::Ask(request, Shape::Whole)) } else { Err(no_such_method()) };
+        return if method == Method::GET { paged(request, query) } else { Err(no_such_method()) };
     };
     let subject = Subject::parse(name)?;
     let version = |text| VersionChoice::parse(text);
     let request = match (method.as_str(), rest) {
         ("POST", []) => Request::Lookup { subject, schema: read(body)?, normalize, deleted },
         ("DELETE", []) => Request::DeleteSubject { subject, permanent },
-        ("GET", ["versions"]) => Request::Versions { subject, deleted, deleted_only },
+        ("GET", ["versions"]) => return paged(Request::Versions { subject, deleted, deleted_only }, query),
         ("POST", ["versions"]) => Request::Register { subject, schema: read(body)?, normalize },
         ("GET", ["versions", number]) => {
             Request::Version { subject, version: version(number)?, deleted, format: format(query) }
@@ -150,7 +159,9 @@ fn subjects(method: &Method, rest: &[&str], query: &Query, body: &[u8]) -> Resul
             let request = Request::Version { subject, version: version(number)?, deleted, format: format(query) };
             return Ok(Route::Ask(request, Shape::SchemaAlone));
         }
-        ("GET", ["versions", number, "referencedby"]) => Request::ReferencedBy { subject, version: version(number)? },
+        ("GET", ["versions", number, "referencedby"]) => {
+            return paged(Request::ReferencedBy { subject, version: version(number)? }, query);
+        }
         (_, [] | ["versions"] | ["versions", _]) => return Err(no_such_method()),
         _ => return Err(missing()),
     };
@@ -196,7 +207,10 @@ mod tests {
         let subject = |name| Subject::parse(name).expect("a name");
         let whole = |request| Ok(Route::Ask(request, Shape::Whole));
         let versions = Request::Versions { subject: subject("a/b"), deleted: true, deleted_only: false };
-        assert_eq!(find_text("GET", "/subjects/a%2Fb/versions?deleted=true", ""), whole(versions));
+        assert_eq!(
+            find_text("GET", "/subjects/a%2Fb/versions?deleted=true", ""),
+            Ok(Route::Ask(versions, Shape::Page(Page { offset: 0, limit: None })))
+        );
         let by_id = Request::SchemaById { id: 7, subject: None, format: Format::Canonical };
         assert_eq!(find_text("GET", "/schemas/ids/7/schema", ""), Ok(Route::Ask(by_id, Shape::SchemaAlone)));
         let deleted = Request::DeleteConfig { subject: Some(subject(":.team:")) };
