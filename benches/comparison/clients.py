@@ -1,0 +1,99 @@
+"""Builds and drives the load generators."""
+
+import json
+import random
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+SOURCES = Path(__file__).resolve().parent
+ROOT = SOURCES.parent.parent
+BUILD = ROOT / "target" / "compare"
+KAFKA = ROOT / ".tools" / "kafka"
+EVENT_BYTES, EVENTS = 1000, 4096
+
+Figures = dict[str, float]
+
+
+def output(*command: object) -> str:
+    words = [str(word) for word in command]
+    done = subprocess.run(words, capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        raise RuntimeError(f"{' '.join(words)}: {done.stderr.strip()}")
+    return done.stdout
+
+
+def python_package(pattern: str) -> Path:
+    found = next((ROOT / ".tools" / "python").glob(f"lib/*/site-packages/{pattern}"), None)
+    if found is None:
+        raise SystemExit("compare: confluent-kafka, which supplies librdkafka, is not installed: run tests/setup/python")
+    return found
+
+
+def is_stale(product: Path, source: Path) -> bool:
+    BUILD.mkdir(parents=True, exist_ok=True)
+    return not product.exists() or product.stat().st_mtime < source.stat().st_mtime
+
+
+def compiled(name: str, *flags: object) -> Path:
+    if is_stale(BUILD / name, SOURCES / f"{name}.c"):
+        output("cc", "-O2", "-Wall", "-o", BUILD / name, SOURCES / f"{name}.c", *flags)
+    return BUILD / name
+
+
+def events_file() -> Path:
+    """JSON events with repeating field names and random values, which lz4 reduces to about half."""
+    path = BUILD / "events"
+    if is_stale(path, Path(__file__)):
+        source = random.Random(0)
+        events = ({f"event_property_{field:02}": source.randbytes(8).hex() for field in range(24)} for _ in range(EVENTS))
+        path.write_text("".join(json.dumps(event).ljust(EVENT_BYTES) for event in events))
+    return path
+
+
+@dataclass(frozen=True)
+class Programs:
+    """hanzo-stream, which also creates the topics of every broker, and benches/light."""
+
+    hanzo: Path
+    light: Path
+
+
+class Generator:
+    """A process that prints "ready", then makes one run for each line of input."""
+
+    def __init__(self, *command: object) -> None:
+        self.process = subprocess.Popen([str(word) for word in command], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.is_ready = False
+
+    @staticmethod
+    def rdkafka(bootstrap: str, *clients: str) -> "Generator":
+        library = python_package("confluent_kafka.libs/librdkafka*")
+        program = compiled("rdkafka_load", library, f"-Wl,-rpath,{library.parent}", "-pthread")
+        return Generator(program, events_file(), bootstrap, *clients)
+
+    @staticmethod
+    def java() -> "Generator":
+        if is_stale(BUILD / "JavaLoad.class", SOURCES / "JavaLoad.java"):
+            output("javac", "-proc:none", "-cp", f"{KAFKA}/lib/*", "-d", BUILD, SOURCES / "JavaLoad.java")
+        flags = ["-Xms512M", "-Xmx512M", "-XX:+UseSerialGC", f"-Dlog4j2.configurationFile={KAFKA}/log4j2.properties"]
+        return Generator("java", *flags, "-cp", f"{BUILD}:{KAFKA}/lib/*", "JavaLoad", events_file())
+
+    def await_ready(self) -> None:
+        while not self.is_ready:
+            self.is_ready = self._line() == "ready\n"
+
+    def run(self, *words: object) -> Figures:
+        self.await_ready()
+        print(*words, file=self.process.stdin, flush=True)
+        return dict(json.loads(self._line()))
+
+    def close(self) -> None:
+        self.process.kill()
+        self.process.wait()
+
+    def _line(self) -> str:
+        assert self.process.stdout
+        if line := self.process.stdout.readline():
+            return str(line)
+        raise RuntimeError(f"the load generator ended with status {self.process.wait()}")

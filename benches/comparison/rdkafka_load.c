@@ -1,0 +1,231 @@
+// librdkafka clients that stay connected between runs.
+//
+//   rdkafka_load EVENTS_FILE BOOTSTRAP CLIENT...
+//     produce,TOPIC,PARTITIONS,EVENTS_PER_SECOND    rate 0 is flat out
+//     group,TOPIC,MEMBERS,FETCH_MIN_BYTES           a consumer group; latency is then end to end
+//     read,TOPIC,PARTITIONS,0                       each run reads on from where the last one stopped
+//
+// Prints "ready". Each input line "SECONDS EVENTS" starts a run that ends at either limit and prints one JSON object.
+// A failed delivery ends the process with status 1.
+
+#include <inttypes.h>
+#include <librdkafka/rdkafka.h>
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { EVENT_BYTES = 1000, EVENTS = 4096, CLIENTS_MAX = 32, SAMPLES_MAX = 1 << 22, TIMEOUT_MS = 120000, POLL_EVENTS = 1000 };
+
+typedef struct {
+    char kind[16], topic[250];
+    int count, parameter;
+    rd_kafka_t *handle;
+    rd_kafka_topic_t *topic_handle;
+    rd_kafka_topic_partition_list_t *positions;
+    pthread_t thread;
+    int64_t sent;
+    _Atomic int64_t completed;
+    _Atomic int assigned_members;
+} Client;
+
+static Client clients[CLIENTS_MAX], *clients_end = clients;
+static char events[EVENTS][EVENT_BYTES];
+static const char *bootstrap;
+static bool is_end_to_end;
+static int64_t start_us, end_us, events_max;
+static _Atomic int64_t run_events, sample_count;
+static int32_t samples_us[SAMPLES_MAX];
+
+static void require(bool condition, const char *problem) {
+    if (condition) return;
+    fprintf(stderr, "rdkafka_load: %s\n", problem);
+    _exit(1);
+}
+
+static void check(rd_kafka_resp_err_t error) {
+    if (error) require(false, rd_kafka_err2str(error));
+}
+
+static bool is(const Client *client, const char *kind) { return strcmp(client->kind, kind) == 0; }
+
+static int64_t now_us(void) {
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return now.tv_sec * INT64_C(1000000) + now.tv_nsec / 1000;
+}
+
+// The first eight bytes of an event are the time at which it was produced.
+static void sample(const rd_kafka_message_t *message) {
+    int64_t produced_us, index = sample_count++;
+    memcpy(&produced_us, message->payload, sizeof produced_us);
+    samples_us[index % SAMPLES_MAX] = now_us() - produced_us;
+}
+
+static void on_delivery(rd_kafka_t *handle, const rd_kafka_message_t *message, void *client) {
+    check(message->err);
+    ((Client *)client)->completed++;
+    if (!is_end_to_end) sample(message);
+}
+
+static void on_rebalance(rd_kafka_t *handle, rd_kafka_resp_err_t event, rd_kafka_topic_partition_list_t *partitions, void *client) {
+    bool is_assignment = event == RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS;
+    check(rd_kafka_assign(handle, is_assignment ? partitions : NULL));
+    ((Client *)client)->assigned_members += is_assignment ? 1 : -1;
+}
+
+// `settings` alternates keys and values and ends with NULL.
+static rd_kafka_t *create(Client *client, const char **settings) {
+    char problem[512];
+    rd_kafka_conf_t *conf = rd_kafka_conf_new();
+    require(!rd_kafka_conf_set(conf, "bootstrap.servers", bootstrap, problem, sizeof problem), problem);
+    require(!rd_kafka_conf_set(conf, "log_level", "3", problem, sizeof problem), problem);
+    for (; *settings; settings += 2) require(!rd_kafka_conf_set(conf, settings[0], settings[1], problem, sizeof problem), problem);
+    rd_kafka_conf_set_opaque(conf, client);
+    if (is(client, "produce")) rd_kafka_conf_set_dr_msg_cb(conf, on_delivery);
+    if (is(client, "group")) rd_kafka_conf_set_rebalance_cb(conf, on_rebalance);
+    rd_kafka_t *handle = rd_kafka_new(is(client, "produce") ? RD_KAFKA_PRODUCER : RD_KAFKA_CONSUMER, conf, problem, sizeof problem);
+    require(handle, problem);
+    return handle;
+}
+
+static void send_event(Client *client, int32_t partition) {
+    char event[EVENT_BYTES], key[32];
+    int64_t produced_us = now_us();
+    memcpy(event, events[client->sent % EVENTS], EVENT_BYTES);
+    memcpy(event, &produced_us, sizeof produced_us);
+    int key_bytes = sprintf(key, "team-%" PRId64, client->sent++ % 100003);
+    if (rd_kafka_produce(client->topic_handle, partition, RD_KAFKA_MSG_F_COPY, event, EVENT_BYTES, key, key_bytes, NULL))
+        check(rd_kafka_last_error());
+}
+
+static void *produce(void *argument) {
+    Client *client = argument;
+    // Enough to fill two batches for each partition, yet little to drain at the end of a run.
+    int64_t rate = client->parameter, unacknowledged_max = rate ? 90000 : 2000 + 32 * client->count, sent = 0;
+    for (int64_t now; (now = now_us()) < end_us && sent < events_max;) {
+        int64_t due = rate ? (now - start_us) * rate / 1000000 : events_max;
+        for (; sent < due && client->sent - client->completed < unacknowledged_max; sent++) send_event(client, RD_KAFKA_PARTITION_UA);
+        // Flat out, waking for every delivery report would take CPU from the broker.
+        if (!rate) usleep(1000);
+        rd_kafka_poll(client->handle, rate ? 1 + 1000 / (rate + 1) : 0);
+    }
+    while (client->completed < client->sent) rd_kafka_poll(client->handle, 1);
+    run_events += sent;
+    return NULL;
+}
+
+static void *consume_in_group(void *argument) {
+    Client *client = argument;
+    char group[300], min_bytes[16];
+    sprintf(group, "%s-%td", client->topic, client - clients);
+    sprintf(min_bytes, "%d", client->parameter);
+    rd_kafka_t *handle =
+        create(client, (const char *[]){"group.id", group, "auto.offset.reset", "earliest", "fetch.min.bytes", min_bytes, NULL});
+    rd_kafka_topic_partition_list_t *topics = rd_kafka_topic_partition_list_new(1);
+    rd_kafka_topic_partition_list_add(topics, client->topic, RD_KAFKA_PARTITION_UA);
+    check(rd_kafka_subscribe(handle, topics));
+    for (;;) {
+        rd_kafka_message_t *message = rd_kafka_consumer_poll(handle, 1000);
+        if (!message) continue;
+        check(message->err);
+        sample(message);
+        client->completed++;
+        rd_kafka_message_destroy(message);
+    }
+    return NULL;
+}
+
+static void *read_backlog(void *argument) {
+    Client *client = argument;
+    rd_kafka_queue_t *queue = rd_kafka_queue_get_consumer(client->handle);
+    rd_kafka_message_t *messages[POLL_EVENTS];
+    check(rd_kafka_assign(client->handle, client->positions));
+    for (int64_t left; (left = events_max - run_events) > 0;) {
+        ssize_t count = rd_kafka_consume_batch_queue(queue, TIMEOUT_MS, messages, left < POLL_EVENTS ? left : POLL_EVENTS);
+        require(count > 0, "the backlog ended early");
+        for (ssize_t index = 0; index < count; index++) {
+            check(messages[index]->err);
+            client->positions->elems[messages[index]->partition].offset = messages[index]->offset + 1;
+            rd_kafka_message_destroy(messages[index]);
+        }
+        run_events += count;
+    }
+    check(rd_kafka_assign(client->handle, NULL));
+    rd_kafka_queue_destroy(queue);
+    return NULL;
+}
+
+static void start(Client *client) {
+    if (is(client, "produce")) {
+        client->handle = create(client, (const char *[]){"acks", "all", "enable.idempotence", "true", "compression.type", "lz4",
+                                                         "batch.size", "16384", "linger.ms", "5", NULL});
+        client->topic_handle = rd_kafka_topic_new(client->handle, client->topic, NULL);
+        for (int partition = 0; partition < client->count; partition++) send_event(client, partition);
+    } else if (is(client, "group")) {
+        is_end_to_end = true;
+        for (int member = 0; member < client->count; member++) pthread_create(&client->thread, NULL, consume_in_group, client);
+    } else {
+        // By default a full local queue pauses fetching for a second, which would be most of the run.
+        client->handle =
+            create(client, (const char *[]){"group.id", "reader", "enable.auto.commit", "false", "fetch.queue.backoff.ms", "1", NULL});
+        client->positions = rd_kafka_topic_partition_list_new(client->count);
+        for (int partition = 0; partition < client->count; partition++) {
+            int64_t first, *next = &rd_kafka_topic_partition_list_add(client->positions, client->topic, partition)->offset;
+            check(rd_kafka_query_watermark_offsets(client->handle, client->topic, partition, &first, next, TIMEOUT_MS));
+        }
+    }
+}
+
+// Until every group is stable and has consumed all that was produced.
+static void await_groups(void) {
+    int64_t deadline_us = now_us() + TIMEOUT_MS * INT64_C(1000);
+    for (Client *group = clients; group < clients_end; group++) {
+        int64_t produced = 0;
+        for (Client *other = clients; other < clients_end; other++) produced += strcmp(other->topic, group->topic) ? 0 : other->sent;
+        while (is(group, "group") && (group->assigned_members < group->count || group->completed < produced)) {
+            require(now_us() < deadline_us, "a group did not catch up");
+            usleep(2000);
+        }
+    }
+}
+
+static int ascending(const void *left, const void *right) { return *(const int32_t *)left - *(const int32_t *)right; }
+
+static void run(double seconds) {
+    run_events = sample_count = 0;
+    start_us = now_us();
+    end_us = start_us + seconds * 1e6;
+    for (Client *client = clients; client < clients_end; client++)
+        if (client->handle) pthread_create(&client->thread, NULL, is(client, "produce") ? produce : read_backlog, client);
+    for (Client *client = clients; client < clients_end; client++)
+        if (client->handle) pthread_join(client->thread, NULL);
+    double elapsed = (now_us() - start_us) / 1e6;
+    await_groups();
+    size_t count = sample_count < SAMPLES_MAX ? sample_count : SAMPLES_MAX;
+    qsort(samples_us, count, sizeof *samples_us, ascending);
+    printf("{\"bytes\": %" PRId64 ", \"seconds\": %f, \"p50_ms\": %f, \"p99_ms\": %f}\n", run_events * EVENT_BYTES, elapsed,
+           samples_us[count / 2] / 1e3, samples_us[count * 99 / 100] / 1e3);
+}
+
+int main(int argc, char **argv) {
+    require(argc > 3 && argc - 3 <= CLIENTS_MAX, "usage: rdkafka_load EVENTS_FILE BOOTSTRAP CLIENT...");
+    FILE *file = fopen(argv[1], "r");
+    require(file && fread(events, sizeof events, 1, file) == 1, "cannot read the events");
+    bootstrap = argv[2];
+    setlinebuf(stdout);
+    for (char **text = argv + 3; *text; text++) {
+        Client *client = clients_end++;
+        require(sscanf(*text, "%15[^,],%249[^,],%d,%d", client->kind, client->topic, &client->count, &client->parameter) == 4, *text);
+        start(client);
+    }
+    for (Client *client = clients; client < clients_end; client++)
+        if (is(client, "produce")) check(rd_kafka_flush(client->handle, TIMEOUT_MS));
+    await_groups();
+    puts("ready");
+    for (double seconds; scanf("%lf %" SCNd64, &seconds, &events_max) == 2;) run(seconds);
+    _exit(0);
+}
