@@ -26,8 +26,8 @@ COPY --from=build /image/ /
 # The user of the Bitnami image, so that a volume of it can be read and written as it is.
 USER 1001:0
 WORKDIR /bitnami/kafka
-# clients, clients over TLS, controllers, metrics and health
-EXPOSE 9092 9093 9094 8080
+# clients, clients over TLS, controllers, console with metrics and health, schema registry
+EXPOSE 9092 9093 9094 8080 8081
 STOPSIGNAL SIGTERM
 # What nobody sets is as people expect it of Kafka's images: docs/moving-from-kafka.md.
 ENV HANZO_STREAM_IMAGE=yes

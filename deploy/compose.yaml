@@ -1,5 +1,6 @@
 # One broker for a developer's machine: docker compose -f deploy/compose.yaml up --build
 # Programs on the machine use localhost:9092, containers of the same network kafka:29092.
+# The console is at http://localhost:8080, the schema registry at http://localhost:8081 and http://kafka:8081.
 services:
   kafka:
     build:
@@ -17,9 +18,12 @@ services:
       KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP: HOST:PLAINTEXT,INSIDE:PLAINTEXT,CONTROLLER:PLAINTEXT
       KAFKA_CFG_INTER_BROKER_LISTENER_NAME: INSIDE
       KAFKA_CFG_AUTO_CREATE_TOPICS_ENABLE: "true"
+      # Connections to a published port do not come from the container's loopback.
+      KAFKA_CFG_HANZO_CONSOLE_HOSTS: localhost,127.0.0.1
     ports:
       - "127.0.0.1:9092:9092"
       - "127.0.0.1:8080:8080"
+      - "127.0.0.1:8081:8081"
     volumes:
       - kafka_data:/bitnami/kafka
     healthcheck:

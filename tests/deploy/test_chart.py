@@ -43,6 +43,7 @@ def test_what_the_chart_makes_fits_and_the_broker_takes_it(settings, tmp_path):
         # The certificate is a secret of the cluster.
         variables.pop("KAFKA_CFG_SSL_KEYSTORE_TYPE")
         variables |= {"KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "CLIENT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"}
+        variables = {name: text.removeprefix("https://") for name, text in variables.items()}
     else:
         variables.pop("KAFKA_CLIENT_PASSWORDS")
     arguments = container(made).get("args", ["server"])
@@ -61,6 +62,29 @@ def test_a_volume_that_is_there_is_used():
 def test_what_is_missing_is_named(protocol, missing):
     made = helm(f"listeners.client.protocol={protocol}")
     assert made.returncode == 1 and missing in made.stderr
+
+
+@pytest.mark.parametrize("settings, missing", [
+    ("replicaCount=3", "need clusterId"),
+    ("replicas=3", "called replicaCount"),
+    ("replicaCount=3,clusterId=a,persistence.existingClaim=data", "each replica needs its own"),
+])  # fmt: skip
+def test_replicas_that_could_not_form_one_cluster_are_refused(settings, missing):
+    made = helm(settings)
+    assert made.returncode == 1 and missing in made.stderr
+
+
+@pytest.mark.parametrize("preset, rule", [("hard", "required"), ("soft", "preferred")])
+def test_replicas_are_spread_and_disrupted_one_at_a_time(preset, rule):
+    made = objects(*SECURED[:-1], "replicaCount=5,clusterId=a,rack.topologyKey=topology.kubernetes.io/zone", f"podAntiAffinityPreset={preset}")
+    for item in made:
+        kubernetes_validate.validate(item, VERSION, strict=True)
+    spec = only(made, "StatefulSet")["spec"]
+    assert (spec["replicas"], spec["podManagementPolicy"]) == (5, "Parallel")
+    [term] = spec["template"]["spec"]["affinity"]["podAntiAffinity"][f"{rule}DuringSchedulingIgnoredDuringExecution"]
+    [spread] = spec["template"]["spec"]["topologySpreadConstraints"]
+    assert term.get("podAffinityTerm", term)["labelSelector"] == spread["labelSelector"] == spec["selector"]
+    assert only(made, "PodDisruptionBudget")["spec"] == {"maxUnavailable": 1, "selector": spec["selector"]}
 
 
 def test_the_plain_manifests_are_those_of_the_chart():

@@ -15,7 +15,7 @@ from lib import secrets
 from lib.broker import TOOLS
 from lib.certificates import Authority
 from lib.image import DOCKERFILE, Pod, assemble, tools
-from lib.manifests import KUBERNETES, container, environment, render, render_secured
+from lib.manifests import KUBERNETES, container, environment, only, render, render_secured
 
 BROKER = "insights-kafka-0.insights-kafka.hanzo.svc.cluster.local:9092"
 # The requirement documents' registry: partitions and retention of each topic.
@@ -179,7 +179,7 @@ def test_the_secured_overlay_lets_services_in_by_password_and_tls_alone(pod, tmp
     passwords = {entry: f"{entry.lower()}-{time.time_ns()}" for entry in _password_variables()}
     secrets.plant({}, passwords)
     objects = render_secured(tmp_path, passwords)
-    broker = pod({**environment(objects), **passwords, "KAFKA_CLIENT_PASSWORDS": passwords["PROMETHEUS_PASSWORD"]})
+    broker = pod({**environment(objects), **passwords, "KAFKA_CLIENT_PASSWORDS": "{PROMETHEUS_PASSWORD},{ADMIN_PASSWORD}".format(**passwords)})
     mounts = broker.root / "etc/hanzo-stream"
     (mounts / "tls").mkdir(parents=True)
     (mounts / "catalog").mkdir()
@@ -222,6 +222,6 @@ def _password_variables() -> list[str]:
 
 
 def _catalog(objects: list[dict]) -> str:
-    [catalog] = [item for item in objects if item["kind"] == "ConfigMap"]
+    catalog = only(objects, "ConfigMap", "insights-kafka-catalog")
     assert {"name": "catalog", "mountPath": "/etc/hanzo-stream/catalog", "readOnly": True} in container(objects)["volumeMounts"]
     return catalog["data"]["topics.yaml"]

@@ -20,9 +20,9 @@ OPERATOR_KINDS = {"ServiceMonitor", "PrometheusRule"}
 
 
 def password_variables() -> list[str]:
-    """Those of the catalog, and Prometheus's."""
+    """Those of the catalog, and of the overlay's own users."""
     catalog = yaml.safe_load((REPOSITORY / "config" / "topics.yaml").read_text())
-    return [*(entry["password_env"] for entry in catalog["credentials"]), "PROMETHEUS_PASSWORD"]
+    return [*(entry["password_env"] for entry in catalog["credentials"]), "PROMETHEUS_PASSWORD", "ADMIN_PASSWORD", "BROKER_PASSWORD"]
 
 
 @pytest.fixture(scope="module")
@@ -83,7 +83,7 @@ def test_what_refers_to_the_pods_finds_them(overlay, request):
     objects = request.getfixturevalue(overlay)
     template = only(objects, "StatefulSet")["spec"]["template"]
     labels = template["metadata"]["labels"].items()
-    service = only(objects, "Service")
+    service = only(objects, "Service", "insights-kafka")
     ports = {port["name"]: port["containerPort"] for port in container(objects)["ports"]}
 
     assert only(objects, "StatefulSet")["spec"]["serviceName"] == service["metadata"]["name"]
@@ -108,7 +108,7 @@ def test_only_the_namespace_and_for_controllers_only_brokers_may_connect(base):
     clients, metrics, controllers = only(base, "NetworkPolicy")["spec"]["ingress"]
     # A pod selector without a namespace selector means this namespace.
     assert clients["from"] == [{"podSelector": {}}]
-    assert {port["port"] for port in clients["ports"]} == {9092, 9093, 8080}
+    assert {port["port"] for port in clients["ports"]} == {9092, 9093, 8080, 8081}
     assert metrics["from"] == [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}}]
     assert [port["port"] for port in metrics["ports"]] == [8080]
     assert controllers["from"] == [{"podSelector": {"matchLabels": {"app": "insights-kafka"}}}]
@@ -177,7 +177,7 @@ def test_prometheus_finds_its_user_and_password(secured):
     [endpoint] = only(secured, "ServiceMonitor")["spec"]["endpoints"]
     for place in endpoint["basicAuth"].values():
         assert place["key"] in secrets[place["name"]]
-    [password] = [entry["valueFrom"]["secretKeyRef"] for entry in container(secured)["env"] if entry["name"] == "KAFKA_CLIENT_PASSWORDS"]
+    [password] = [entry["valueFrom"]["secretKeyRef"] for entry in container(secured)["env"] if entry["name"] == "PROMETHEUS_PASSWORD"]
     assert password == endpoint["basicAuth"]["password"]
 
 

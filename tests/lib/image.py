@@ -35,7 +35,7 @@ def entry_point() -> list[str]:
 
 
 def assemble(root: Path, binary: Path | None = None) -> None:
-    """Fills `root` as the last stage of the Dockerfile does, less busybox. A binary that is not static gets its libraries."""
+    """Fills `root` as the last stage of the Dockerfile does, with only a shell for busybox. A binary that is not static gets its libraries."""
     binary = binary or release_binary()
     for directory in ("usr/local/bin", "opt/bitnami/kafka", "opt/kafka", "proc", "etc", "dev", "bitnami/kafka", "var/lib/kafka/data"):
         (root / directory).mkdir(parents=True)
@@ -45,7 +45,8 @@ def assemble(root: Path, binary: Path | None = None) -> None:
             (root / "usr/local/bin" / name).symlink_to("hanzo-stream")
     (root / "opt/bitnami/kafka/bin").symlink_to("/usr/local/bin")
     (root / "opt/kafka/bin").symlink_to("/usr/local/bin")
-    for library in _libraries(binary):
+    shutil.copy("/bin/sh", root / "usr/local/bin/sh")
+    for library in {*_libraries(binary), *_libraries(Path("/bin/sh"))}:
         place = root / library.relative_to("/")
         place.parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(library, place)

@@ -20,19 +20,20 @@ def render(directory: Path) -> list[dict]:
     return list(yaml.safe_load_all(built.stdout))
 
 
-def render_secured(scratch: Path, passwords: dict[str, str]) -> list[dict]:
-    """The overlay `secured` in a copy, with the files that an operator puts beside it."""
+def render_secured(scratch: Path, passwords: dict[str, str], overlay: str = "secured") -> list[dict]:
+    """The overlay `secured`, or one built on it, in a copy, with the files that an operator puts beside it."""
     copy = scratch / "kubernetes"
     shutil.copytree(KUBERNETES, copy)
     secured = copy / "overlays" / "secured"
     shutil.copy(REPOSITORY / "config" / "topics.yaml", secured)
     (secured / "passwords.env").write_text("".join(f"{name}={value}\n" for name, value in passwords.items()))
-    return render(secured)
+    shutil.copytree(REPOSITORY / "config" / "schemas", secured / "schemas")
+    return render(secured.parent / overlay)
 
 
-def only(objects: list[dict], kind: str) -> dict:
-    """The one object of that kind."""
-    [found] = [item for item in objects if item["kind"] == kind]
+def only(objects: list[dict], kind: str, name: str = "") -> dict:
+    """The one object of that kind whose name begins so."""
+    [found] = [item for item in objects if item["kind"] == kind and item["metadata"]["name"].startswith(name)]
     return found
 
 

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: hanzo-stream
-description: A Kafka-compatible event streaming broker of one node
+description: A Kafka-compatible event streaming broker with a schema registry
 type: application
 version: 0.1.0
 appVersion: 0.1.0

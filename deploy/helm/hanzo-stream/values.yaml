@@ -5,6 +5,23 @@ image:
   tag: ""                   # the chart's appVersion
   pullPolicy: IfNotPresent
 
+# Every pod is a broker and a voter: use 1, 3 or 5. More than one needs Kubernetes 1.28.
+# To grow an installed release, follow "Helm" in docs/kubernetes.md.
+replicaCount: 1
+clusterId: ""               # required with several replicas: any text for a new cluster, else what `cluster status` prints
+clusterDomain: cluster.local
+
+podAntiAffinityPreset: hard # one broker per node: hard, soft or ""
+
+# broker.rack; set one of the two.
+rack:
+  topologyKey: ""           # topology.kubernetes.io/zone: spreads the pods, and reads the pod's label of that name, which Kubernetes sets since 1.35
+  names: []                 # racks of pods 0, 1, ..., repeated if too few; for pods that their volumes pin to a zone
+
+pdb:
+  create: true              # with several replicas
+  maxUnavailable: 1
+
 # Keys of server.properties, such as log.retention.hours: "24". Numbers in quotes: YAML makes 1e+06 of a million.
 config: {}
 
@@ -18,10 +35,21 @@ listeners:
 sasl:
   client:
     users: []               # who may log in
-  existingSecret: ""        # its key client-passwords has their passwords in the same order, separated by commas
+  interbroker:
+    user: inter_broker_user
+  controller:
+    user: controller_user
+  # Its key client-passwords has the passwords of client.users in the same order, separated by commas.
+  # Several replicas also need the keys inter-broker-password and controller-password.
+  existingSecret: ""
 
 tls:
-  existingSecret: ""        # its key tls-combined.pem has the private key and the certificates, as cert-manager's CombinedPEM
+  # Its key tls-combined.pem has the private key and the certificates, as cert-manager's CombinedPEM, and ca.crt the CA's certificate.
+  # Names: *.RELEASE.NAMESPACE.svc.cluster.local, and the registry's SERVICE.NAMESPACE.svc.
+  existingSecret: ""
+
+schemaRegistry:
+  serviceName: ""           # RELEASE-schema-registry
 
 persistence:
   size: 8Gi
@@ -39,3 +67,6 @@ networkPolicy:
 metrics:
   serviceMonitor:
     enabled: false          # needs the Prometheus operator
+    # With SASL_SSL, Prometheus logs in with the keys username and password of this secret; by default the chart generates one.
+    # With SASL_PLAINTEXT it cannot log in, so enabling the monitor opens /metrics to what the network policy admits.
+    existingSecret: ""

@@ -12,6 +12,7 @@ labels:
     includeTemplates: true
 resources:
   - service.yaml
+  - schema-registry.yaml
   - stateful-set.yaml
   - pod-disruption-budget.yaml
   - network-policy.yaml

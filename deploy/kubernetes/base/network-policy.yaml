@@ -8,13 +8,14 @@ spec:
       app: insights-kafka
   policyTypes: [Ingress]
   ingress:
-    # Clients and metrics: from this namespace only.
+    # Clients, metrics and the schema registry: from this namespace only.
     - from:
         - podSelector: {}
       ports:
         - {protocol: TCP, port: 9092}
         - {protocol: TCP, port: 9093}
         - {protocol: TCP, port: 8080}
+        - {protocol: TCP, port: 8081}
     # Metrics: also from the namespace where Prometheus is, which the Prometheus operator's chart calls monitoring.
     - from:
         - namespaceSelector:

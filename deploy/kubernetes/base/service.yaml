@@ -16,3 +16,4 @@ spec:
     - {name: kafka-tls, port: 9093, targetPort: kafka-tls}
     - {name: controller, port: 9094, targetPort: controller}
     - {name: http, port: 8080, targetPort: http}
+    - {name: registry, port: 8081, targetPort: registry}

@@ -6,6 +6,7 @@ metadata:
     app: insights-kafka
 spec:
   serviceName: insights-kafka
+  # For more, apply ../overlays/grow-to-three: with this environment a second pod refuses to start.
   replicas: 1
   podManagementPolicy: Parallel
   selector:
@@ -37,6 +38,7 @@ spec:
             - {name: kafka-tls, containerPort: 9093}
             - {name: controller, containerPort: 9094}
             - {name: http, containerPort: 8080}
+            - {name: registry, containerPort: 8081}
           env:
             - {name: KAFKA_CFG_PROCESS_ROLES, value: "broker,controller"}
             - {name: KAFKA_CFG_NODE_ID, value: "0"}

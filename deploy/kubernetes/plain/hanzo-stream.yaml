@@ -15,18 +15,33 @@ spec:
       app.kubernetes.io/instance: hanzo-stream
   policyTypes: [Ingress]
   ingress:
-    # Clients and metrics from this namespace, and metrics from that of Prometheus.
+    # Clients, metrics and the schema registry from this namespace, and metrics from that of Prometheus.
     - from:
         - podSelector: {}
       ports:
         - {protocol: TCP, port: 9092}
         - {protocol: TCP, port: 8080}
+        - {protocol: TCP, port: 8081}
     - from:
         - namespaceSelector:
             matchLabels:
               kubernetes.io/metadata.name: monitoring
       ports:
         - {protocol: TCP, port: 8080}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: hanzo-stream-schema-registry
+  labels:
+    app.kubernetes.io/name: hanzo-stream
+    app.kubernetes.io/instance: hanzo-stream
+spec:
+  selector:
+    app.kubernetes.io/name: hanzo-stream
+    app.kubernetes.io/instance: hanzo-stream
+  ports:
+    - {name: registry, port: 8081, targetPort: registry}
 ---
 apiVersion: v1
 kind: Service
@@ -45,6 +60,7 @@ spec:
   ports:
     - {name: kafka, port: 9092, targetPort: kafka}
     - {name: http, port: 8080, targetPort: http}
+    - {name: registry, port: 8081, targetPort: registry}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -83,10 +99,12 @@ spec:
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: http, containerPort: 8080}
+            - {name: registry, containerPort: 8081}
           env:
             - {name: KAFKA_CFG_PROCESS_ROLES, value: "broker,controller"}
             - {name: KAFKA_CFG_NODE_ID, value: "0"}
-            - {name: KAFKA_CFG_CONTROLLER_QUORUM_VOTERS, value: "0@localhost:9094"}
+            # By the pod's name, so that a pod added with `kubectl scale` refuses to found a second cluster.
+            - {name: KAFKA_CFG_CONTROLLER_QUORUM_VOTERS, value: "0@hanzo-stream-0:9094"}
             - {name: KAFKA_CFG_LISTENERS, value: "CLIENT://:9092,CONTROLLER://localhost:9094"}
             - {name: KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, value: "CLIENT:PLAINTEXT,CONTROLLER:PLAINTEXT"}
             - {name: KAFKA_CFG_CONTROLLER_LISTENER_NAMES, value: CONTROLLER}

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::machine::Machine;
 use super::settings::Settings;
 
-const THIS_IMAGE: &str = "this being the container image";
+pub(super) const THIS_IMAGE: &str = "this being the container image";
 const BITNAMI_DATA_DIR: &str = "/bitnami/kafka/data";
 /// Where the images of Confluent and Apache keep their data.
 const KAFKA_DATA_DIR: &str = "/var/lib/kafka/data";

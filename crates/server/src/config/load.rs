@@ -176,6 +176,9 @@ impl ServerConfig {
         let advertised: Vec<String> = config.advertised_listeners.iter().map(ToString::to_string).collect();
         config.settings.infer(ADVERTISED, &advertised.join(","), "the listeners");
         config.settings.infer("inter.broker.listener.name", &config.inter_broker_listener_name, "the listeners");
+        if let Some(listener) = config.registry_listener.as_ref().filter(|_| machine.is_image) {
+            config.settings.infer(registry::LISTENER, &listener.endpoint.to_string(), image::THIS_IMAGE);
+        }
         ssl::infer(&mut config.settings, config.tls.is_empty());
         warnings.extend(image_tls.and_then(|image_tls| image_tls.warning(&config.settings, &config.tls)));
         Ok(Loaded { config, warnings })
@@ -260,7 +263,8 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
     let cluster =
         cluster::resolve(&settings, &declared.users, may_be_alone, for_brokers, network.controllers.as_ref())?;
     let (http_listener, http_tls) = http::resolve(&settings, &network.listeners, &tls)?.unzip();
-    let (registry_listener, registry_tls) = registry::resolve(reader, &network.listeners)?.unzip();
+    let image_http = http_listener.as_ref().filter(|_| machine.is_image);
+    let (registry_listener, registry_tls) = registry::resolve(reader, &network.listeners, image_http)?.unzip();
     tls.extend([http_tls, registry_tls].into_iter().flatten().flatten());
     Ok(ServerConfig {
         tls,

@@ -9,16 +9,24 @@ spec:
     matchLabels: {{- include "hanzo-stream.labels" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    # Clients and metrics from this namespace, and metrics from that of Prometheus.
+    # Clients, metrics and the schema registry from this namespace, and metrics from that of Prometheus.
     - from:
         - podSelector: {}
       ports:
         - {protocol: TCP, port: 9092}
         - {protocol: TCP, port: 8080}
+        - {protocol: TCP, port: 8081}
     - from:
         - namespaceSelector:
             matchLabels:
               kubernetes.io/metadata.name: {{ .Values.networkPolicy.metricsNamespace }}
       ports:
         - {protocol: TCP, port: 8080}
+    {{- if include "hanzo-stream.replicated" . }}
+    - from:
+        - podSelector:
+            matchLabels: {{- include "hanzo-stream.labels" . | nindent 14 }}
+      ports:
+        - {protocol: TCP, port: 9094}
+    {{- end }}
 {{- end }}

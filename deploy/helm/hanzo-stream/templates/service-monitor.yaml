@@ -8,5 +8,17 @@ spec:
   selector:
     matchLabels: {{- include "hanzo-stream.labels" . | nindent 6 }}
   endpoints:
-    - {port: http, path: /metrics, interval: 30s}
+    - port: http
+      path: /metrics
+      interval: 30s
+      {{- with include "hanzo-stream.metricsSecret" . }}
+      scheme: https
+      tlsConfig:
+        ca:
+          secret: {name: {{ $.Values.tls.existingSecret }}, key: ca.crt}
+        serverName: {{ $.Release.Name }}-0.{{ include "hanzo-stream.domain" $ }}
+      basicAuth:
+        username: {name: {{ . }}, key: username}
+        password: {name: {{ . }}, key: password}
+      {{- end }}
 {{- end }}

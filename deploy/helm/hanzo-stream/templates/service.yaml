@@ -11,3 +11,7 @@ spec:
   ports:
     - {name: kafka, port: 9092, targetPort: kafka}
     - {name: http, port: 8080, targetPort: http}
+    - {name: registry, port: 8081, targetPort: registry}
+    {{- if include "hanzo-stream.replicated" . }}
+    - {name: controller, port: 9094, targetPort: controller}
+    {{- end }}

@@ -1,12 +1,9 @@
-{{- $protocol := .Values.listeners.client.protocol }}
-{{- $speaksTls := has $protocol (list "SSL" "SASL_SSL") }}
-{{- $logsIn := has $protocol (list "SASL_PLAINTEXT" "SASL_SSL") }}
-{{- if and $speaksTls (not .Values.tls.existingSecret) }}
-{{- fail (printf "listeners.client.protocol=%s needs a certificate: set tls.existingSecret" $protocol) }}
-{{- end }}
-{{- if and $logsIn (not (and .Values.sasl.existingSecret .Values.sasl.client.users)) }}
-{{- fail (printf "listeners.client.protocol=%s needs users: set sasl.client.users and sasl.existingSecret" $protocol) }}
-{{- end }}
+{{- include "hanzo-stream.validate" . }}
+{{- $speaksTls := include "hanzo-stream.tls" . }}
+{{- $logsIn := include "hanzo-stream.sasl" . }}
+{{- $replicated := include "hanzo-stream.replicated" . }}
+{{- /* Logins for metrics and the console need TLS. */}}
+{{- $https := and $speaksTls $logsIn }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -14,7 +11,11 @@ metadata:
   labels: {{- include "hanzo-stream.labels" . | nindent 4 }}
 spec:
   serviceName: {{ .Release.Name }}
-  replicas: 1
+  replicas: {{ int .Values.replicaCount }}
+  {{- if $replicated }}
+  # After a full stop no pod is ready before a majority runs.
+  podManagementPolicy: Parallel
+  {{- end }}
   selector:
     matchLabels: {{- include "hanzo-stream.labels" . | nindent 6 }}
   template:
@@ -31,6 +32,31 @@ spec:
         fsGroup: 1001
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      {{- if and $replicated .Values.podAntiAffinityPreset }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.podAntiAffinityPreset "hard" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{- include "hanzo-stream.labels" . | nindent 18 }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "hanzo-stream.labels" . | nindent 20 }}
+          {{- end }}
+      {{- end }}
+      {{- with .Values.rack.topologyKey }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: {{ . }}
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels: {{- include "hanzo-stream.labels" $ | nindent 14 }}
+      {{- end }}
       containers:
         - name: kafka
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
@@ -46,41 +72,39 @@ spec:
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: http, containerPort: 8080}
+            - {name: registry, containerPort: 8081}
+            {{- if $replicated }}
+            - {name: controller, containerPort: 9094}
+            {{- end }}
           env:
-            - {name: KAFKA_CFG_PROCESS_ROLES, value: "broker,controller"}
-            - {name: KAFKA_CFG_NODE_ID, value: "0"}
-            - {name: KAFKA_CFG_CONTROLLER_QUORUM_VOTERS, value: "0@localhost:9094"}
-            - {name: KAFKA_CFG_LISTENERS, value: "CLIENT://:9092,CONTROLLER://localhost:9094"}
-            - {name: KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, value: "CLIENT:{{ $protocol }},CONTROLLER:PLAINTEXT"}
-            - {name: KAFKA_CFG_CONTROLLER_LISTENER_NAMES, value: CONTROLLER}
-            - {name: KAFKA_CFG_INTER_BROKER_LISTENER_NAME, value: CLIENT}
-            - {name: KAFKA_CFG_HANZO_HTTP_LISTENER, value: ":8080"}
+            {{- include "hanzo-stream.env.cluster" . | nindent 12 }}
+            - {name: KAFKA_CFG_HANZO_HTTP_LISTENER, value: "{{ if $https }}https://{{ end }}:8080"}
             {{- if $speaksTls }}
-            - {name: KAFKA_CFG_SSL_KEYSTORE_TYPE, value: PEM}
-            - {name: KAFKA_CFG_SSL_KEYSTORE_LOCATION, value: /etc/hanzo-stream/tls/tls-combined.pem}
+            {{- include "hanzo-stream.env.tls" . | nindent 12 }}
             {{- end }}
             {{- if $logsIn }}
-            - {name: KAFKA_CFG_SASL_ENABLED_MECHANISMS, value: "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"}
-            - {name: KAFKA_CLIENT_USERS, value: {{ join "," .Values.sasl.client.users | quote }}}
-            - name: KAFKA_CLIENT_PASSWORDS
+            {{- include "hanzo-stream.env.sasl" . | nindent 12 }}
+            {{- end }}
+            {{- if or $speaksTls $logsIn }}
+            - name: POD_NAME
               valueFrom:
-                secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: client-passwords}
+                fieldRef: {fieldPath: metadata.name}
             {{- end }}
             {{- with .Values.extraEnvVars }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           startupProbe:
-            httpGet: {path: /healthz, port: http}
+            httpGet: {path: /healthz, port: http{{ if $https }}, scheme: HTTPS{{ end }}}
             periodSeconds: 1
             failureThreshold: 300
           livenessProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: http{{ if $https }}, scheme: HTTPS{{ end }}}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: http{{ if $https }}, scheme: HTTPS{{ end }}}
             periodSeconds: 5
             timeoutSeconds: 5
           securityContext:
@@ -92,8 +116,15 @@ spec:
             {{- if $speaksTls }}
             - {name: tls, mountPath: /etc/hanzo-stream/tls, readOnly: true}
             {{- end }}
-      {{- if or $speaksTls .Values.persistence.existingClaim }}
+            {{- if or $speaksTls $logsIn }}
+            - {name: client, mountPath: /etc/hanzo-stream/client, readOnly: true}
+            {{- end }}
+      {{- if or $speaksTls $logsIn .Values.persistence.existingClaim }}
       volumes:
+        {{- if or $speaksTls $logsIn }}
+        - name: client
+          configMap: {name: {{ .Release.Name }}-client}
+        {{- end }}
         {{- if $speaksTls }}
         - name: tls
           secret: {secretName: {{ .Values.tls.existingSecret }}}

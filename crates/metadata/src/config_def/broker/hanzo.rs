@@ -111,8 +111,8 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("The address for the schema registry, with https:// before it for TLS; empty turns it off.")
         .note(
-            "If the port is in use, the server does not start when this key is set, and warns when it is not \
-             (docs/registry.md).",
+            "In the container image the default is port 8081 on the host of `hanzo.http.listener`. If the port is in use, \
+             the server does not start when this key is set, and warns when it is not (docs/registry.md).",
         ),
     long("hanzo.set.aside.max.bytes", "10737418240")
         .from(0)

@@ -1,0 +1,96 @@
+{{/* The broker's environment. Kubernetes expands $(NAME) from the variables above it. */}}
+
+{{- define "hanzo-stream.env.cluster" -}}
+{{- $protocol := .Values.listeners.client.protocol -}}
+- {name: KAFKA_CFG_PROCESS_ROLES, value: "broker,controller"}
+{{- if include "hanzo-stream.replicated" . }}
+{{- $count := int .Values.replicaCount }}
+{{- $voters := list }}
+{{- range until $count }}
+{{- $voters = append $voters (printf "%d@%s-%d.%s:9094" . $.Release.Name . (include "hanzo-stream.domain" $)) }}
+{{- end }}
+- name: KAFKA_CFG_NODE_ID
+  valueFrom:
+    fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+- {name: KAFKA_CFG_CONTROLLER_QUORUM_VOTERS, value: {{ join "," $voters | quote }}}
+- {name: KAFKA_CFG_LISTENERS, value: "CLIENT://:9092,CONTROLLER://:9094"}
+- {name: KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, value: "CLIENT:{{ $protocol }},CONTROLLER:{{ $protocol }}"}
+- {name: KAFKA_CFG_DEFAULT_REPLICATION_FACTOR, value: "{{ min $count 3 }}"}
+- {name: KAFKA_CFG_MIN_INSYNC_REPLICAS, value: "{{ sub (min $count 3) 1 }}"}
+{{- else }}
+- {name: KAFKA_CFG_NODE_ID, value: "0"}
+# By the pod's name, so that a pod added with `kubectl scale` refuses to found a second cluster.
+- {name: KAFKA_CFG_CONTROLLER_QUORUM_VOTERS, value: "0@{{ .Release.Name }}-0:9094"}
+- {name: KAFKA_CFG_LISTENERS, value: "CLIENT://:9092,CONTROLLER://localhost:9094"}
+- {name: KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, value: "CLIENT:{{ $protocol }},CONTROLLER:PLAINTEXT"}
+{{- end }}
+- {name: KAFKA_CFG_CONTROLLER_LISTENER_NAMES, value: CONTROLLER}
+- {name: KAFKA_CFG_INTER_BROKER_LISTENER_NAME, value: CLIENT}
+{{- with .Values.clusterId }}
+- {name: KAFKA_KRAFT_CLUSTER_ID, value: {{ quote . }}}
+{{- end }}
+{{- with .Values.rack.topologyKey }}
+- name: KAFKA_CFG_BROKER_RACK
+  valueFrom:
+    fieldRef: {fieldPath: "metadata.labels['{{ . }}']"}
+{{- end }}
+{{- with $names := .Values.rack.names }}
+{{- range until (int $.Values.replicaCount) }}
+- {name: RACK_{{ . }}, value: {{ index $names (mod . (len $names)) | quote }}}
+{{- end }}
+- {name: KAFKA_CFG_CONFIG_PROVIDERS, value: env}
+- {name: KAFKA_CFG_CONFIG_PROVIDERS_ENV_CLASS, value: org.apache.kafka.common.config.provider.EnvVarConfigProvider}
+- {name: KAFKA_CFG_BROKER_RACK, value: "${env:RACK_$(KAFKA_CFG_NODE_ID)}"}
+{{- end }}
+{{- end }}
+
+{{- define "hanzo-stream.env.tls" -}}
+- {name: KAFKA_CFG_HANZO_REGISTRY_LISTENER, value: "https://:8081"}
+- {name: KAFKA_CFG_SSL_KEYSTORE_TYPE, value: PEM}
+- {name: KAFKA_CFG_SSL_KEYSTORE_LOCATION, value: /etc/hanzo-stream/tls/tls-combined.pem}
+{{- if include "hanzo-stream.replicated" . }}
+- {name: KAFKA_CFG_SSL_TRUSTSTORE_TYPE, value: PEM}
+- {name: KAFKA_CFG_SSL_TRUSTSTORE_LOCATION, value: /etc/hanzo-stream/tls/ca.crt}
+{{- end }}
+{{- end }}
+
+{{- define "hanzo-stream.env.sasl" -}}
+{{- $users := join "," .Values.sasl.client.users }}
+{{- $metrics := include "hanzo-stream.metricsSecret" . -}}
+- {name: KAFKA_CFG_SASL_ENABLED_MECHANISMS, value: "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"}
+{{- if $metrics }}
+- name: CLIENT_PASSWORDS
+  valueFrom:
+    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: client-passwords}
+- name: METRICS_USER
+  valueFrom:
+    secretKeyRef: {name: {{ $metrics }}, key: username}
+- name: METRICS_PASSWORD
+  valueFrom:
+    secretKeyRef: {name: {{ $metrics }}, key: password}
+- {name: KAFKA_CLIENT_USERS, value: {{ printf "%s,$(METRICS_USER)" $users | quote }}}
+- {name: KAFKA_CLIENT_PASSWORDS, value: "$(CLIENT_PASSWORDS),$(METRICS_PASSWORD)"}
+- {name: KAFKA_CFG_HANZO_HTTP_METRICS_USERS, value: "$(METRICS_USER)"}
+{{- else }}
+- {name: KAFKA_CLIENT_USERS, value: {{ quote $users }}}
+- name: KAFKA_CLIENT_PASSWORDS
+  valueFrom:
+    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: client-passwords}
+{{- if .Values.metrics.serviceMonitor.enabled }}
+- {name: KAFKA_CFG_HANZO_HTTP_METRICS_AUTH, value: open}
+{{- end }}
+{{- end }}
+{{- if include "hanzo-stream.replicated" . }}
+- {name: KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL, value: SCRAM-SHA-256}
+- {name: KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL, value: SCRAM-SHA-256}
+- {name: KAFKA_CFG_SUPER_USERS, value: "User:{{ .Values.sasl.interbroker.user }};User:{{ .Values.sasl.controller.user }}"}
+- {name: KAFKA_INTER_BROKER_USER, value: {{ quote .Values.sasl.interbroker.user }}}
+- name: KAFKA_INTER_BROKER_PASSWORD
+  valueFrom:
+    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: inter-broker-password}
+- {name: KAFKA_CONTROLLER_USER, value: {{ quote .Values.sasl.controller.user }}}
+- name: KAFKA_CONTROLLER_PASSWORD
+  valueFrom:
+    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: controller-password}
+{{- end }}
+{{- end }}
