@@ -220,10 +220,13 @@ int main(int argc, char **argv) {
     for (char **text = argv + 3; *text; text++) {
         Client *client = clients_end++;
         require(sscanf(*text, "%15[^,],%249[^,],%d,%d", client->kind, client->topic, &client->count, &client->parameter) == 4, *text);
-        start(client);
+        if (is(client, "produce")) start(client);
     }
     for (Client *client = clients; client < clients_end; client++)
         if (is(client, "produce")) check(rd_kafka_flush(client->handle, TIMEOUT_MS));
+    // Only now is every topic known to have its leaders.
+    for (Client *client = clients; client < clients_end; client++)
+        if (!is(client, "produce")) start(client);
     await_groups();
     puts("ready");
     for (double seconds; scanf("%lf %" SCNd64, &seconds, &events_max) == 2;) run(seconds);
