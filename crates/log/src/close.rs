@@ -78,11 +78,12 @@ impl Log {
     }
 
     /// Closes files that nobody has used since the last call, and drops the caches of a log that was not
-    /// written to. For a timer of some seconds.
+    /// written to. Also ages the trust in cached ranges. For a timer of ten seconds.
     pub fn close_idle(&mut self) {
         let view = self.reader.view.read();
         let segments = view.segments.clone();
         drop(view);
+        segments.iter().for_each(|segment| segment.age_trust());
         let is_idle = !self.dirty.active && self.active.file.is_some();
         if is_idle && std::mem::replace(&mut self.active.is_idle, true) {
             self.active.file = None;

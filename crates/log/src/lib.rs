@@ -65,7 +65,7 @@ pub use open_files::{is_for_logs, limit_descriptors};
 pub use partition_metadata::read_topic_id;
 pub use producer::ActiveProducer;
 pub use read::{LogSlice, SlicePart};
-pub use reader::{LogReader, LogSize, ReadBound};
+pub use reader::{CommitPosition, LogReader, LogSize, ReadBound};
 pub use retain::Removal;
 pub use scan::check_range;
 pub use set_aside::{SetAside, SetAsideReason};

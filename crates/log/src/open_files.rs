@@ -123,6 +123,13 @@ impl KeptFile {
         file
     }
 
+    /// Ages the trust in the file's cached ranges, which does not count as a use.
+    pub(crate) fn age_trust(&self) {
+        if let Some(trusted) = self.slot.lock().file.as_ref().and_then(|file| file.trusted()) {
+            trusted.tick();
+        }
+    }
+
     /// Says that the file is in use.
     pub(crate) fn touch(&self) {
         let now = FILES.moment.load(Ordering::Relaxed);

@@ -29,6 +29,8 @@ pub struct LogSlice {
     pub parts: Vec<SlicePart>,
     /// Size of all pieces (bytes).
     pub len: usize,
+    /// The size limit or the end of a segment stopped the read before its bound: waiting would not make it larger.
+    pub has_more: bool,
 }
 
 /// A piece of a [`LogSlice`].
@@ -97,8 +99,8 @@ impl LogSlice {
         }
     }
 
-    fn of_file(file: Arc<dyn DiskFile>, position: u64, len: usize) -> LogSlice {
-        LogSlice { parts: vec![SlicePart::File { file, position, len }], len }
+    fn of_file(file: Arc<dyn DiskFile>, position: u64, len: usize, has_more: bool) -> LogSlice {
+        LogSlice { parts: vec![SlicePart::File { file, position, len }], len, has_more }
     }
 }
 
@@ -118,9 +120,12 @@ impl LogReader {
                 Plan::File(segments, limit) => (segments, limit),
             };
             let mut retired = false;
-            for segment in &segments {
+            for (index, segment) in segments.iter().enumerate() {
                 match self.read_segment(segment, offset, max_bytes, limit, min_one) {
-                    Ok(Some(slice)) => return Ok(slice),
+                    Ok(Some(mut slice)) => {
+                        slice.has_more |= index + 1 < segments.len();
+                        return Ok(slice);
+                    }
                     Ok(None) => {}
                     Err(error) if segment.is_retired() && error.kind() == io::ErrorKind::NotFound => {
                         retired = true;
@@ -189,17 +194,17 @@ impl LogReader {
             return Ok(None);
         }
         if first_size > max_bytes && !min_one {
-            return Ok(Some(LogSlice::default()));
+            return Ok(Some(LogSlice { has_more: true, ..LogSlice::default() }));
         }
         let wanted = max_bytes.max(first_size) as u64;
         if end - start <= wanted {
             if let Some(next) = end_offset {
                 self.remember(Hint { segment: Arc::downgrade(segment), offset: next, position: end, batch_size: None });
             }
-            return Ok(Some(LogSlice::of_file(file, start, (end - start) as usize)));
+            return Ok(Some(LogSlice::of_file(file, start, (end - start) as usize, false)));
         }
         let cut = self.cut_at_batch(segment, &*file, start, first_size, wanted)?;
-        Ok(Some(LogSlice::of_file(file, start, cut.unwrap_or(wanted) as usize)))
+        Ok(Some(LogSlice::of_file(file, start, cut.unwrap_or(wanted) as usize, true)))
     }
 
     /// Where reading has to stop in `segment`, and the offset there if it is known.
@@ -303,9 +308,11 @@ fn read_tail(view: &View, offset: Offset, max_bytes: usize, limit: Offset, min_o
     let mut slice_len = 0;
     let mut pieces = 0;
     let mut count = 0;
+    let mut has_more = false;
     for batch in batches.clone().take_while(|batch| batch.next_offset <= limit) {
         let is_wanted = slice_len + batch.len() <= max_bytes || (count == 0 && min_one);
         if !is_wanted {
+            has_more = true;
             break;
         }
         slice_len += batch.len();
@@ -313,7 +320,7 @@ fn read_tail(view: &View, offset: Offset, max_bytes: usize, limit: Offset, min_o
         count += 1;
     }
     if pieces <= TAIL_PIECES_MAX {
-        let mut slice = LogSlice { parts: Vec::with_capacity(pieces), len: 0 };
+        let mut slice = LogSlice { parts: Vec::with_capacity(pieces), len: 0, has_more };
         for batch in batches.take(count) {
             slice.push(&batch.head);
             slice.push(&batch.body);
@@ -326,7 +333,7 @@ fn read_tail(view: &View, offset: Offset, max_bytes: usize, limit: Offset, min_o
     let segment = view.segments.get(view.segment_index(first.segment))?;
     let file = segment.file().ok()?;
     let len = last.position + last.len() as u64 - first.position;
-    Some(LogSlice::of_file(file, first.position, len as usize))
+    Some(LogSlice::of_file(file, first.position, len as usize, has_more || len < slice_len as u64))
 }
 
 impl From<DiskError> for io::Error {

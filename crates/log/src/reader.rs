@@ -92,6 +92,22 @@ pub enum ReadBound {
     LogEnd,
 }
 
+/// The high watermark as a byte position; see [`LogReader::commit_position`].
+#[derive(Clone, Copy, Debug)]
+pub struct CommitPosition {
+    log_start: Offset,
+    segment: Offset,
+    position: u64,
+}
+
+impl CommitPosition {
+    /// The bytes committed since `earlier`; `None` if the log has rolled or its start has moved.
+    pub fn bytes_since(self, earlier: CommitPosition) -> Option<u64> {
+        let is_comparable = self.log_start == earlier.log_start && self.segment == earlier.segment;
+        self.position.checked_sub(earlier.position).filter(|_| is_comparable)
+    }
+}
+
 /// Sizes for DescribeLogDirs and metrics.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogSize {
@@ -210,6 +226,18 @@ impl LogReader {
     /// The offset up to which the log is committed.
     pub fn high_watermark(&self) -> Offset {
         self.view.read().high_watermark.offset()
+    }
+
+    /// Where consumers' reads end. `None` if only the disk can tell, a transaction is open, or the log cannot be read.
+    pub fn commit_position(&self) -> Option<CommitPosition> {
+        let view = self.view.read();
+        self.check_readable(&view).ok()?;
+        let Place { segment, position, .. } = match view.high_watermark {
+            Mark::Known(place) => place,
+            Mark::Offset(offset) if offset == view.end.offset => view.end,
+            Mark::Offset(_) => return None,
+        };
+        view.first_unstable.is_none().then_some(CommitPosition { log_start: view.log_start, segment, position })
     }
 
     /// The offset up to which no transaction is open, at most the high watermark.

@@ -1,5 +1,6 @@
 //! Walking a segment's batches in order.
 
+use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
 
@@ -12,6 +13,11 @@ pub(crate) const LOOKUP_CHUNK_BYTES: usize = 4 * 1024;
 /// Read at once when a whole segment is walked (bytes).
 pub(crate) const WALK_CHUNK_BYTES: usize = 1024 * 1024;
 
+thread_local! {
+    /// Kept between calls of [`check_range`]: a new buffer has to be zeroed and faulted in.
+    static CHECK_BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
+
 /// What stands at the scanner's position.
 #[derive(Debug)]
 pub(crate) enum Step {
@@ -23,20 +29,28 @@ pub(crate) enum Step {
     Bad(BatchError),
 }
 
-/// Reads a range of a segment that begins with a batch, and may end inside one, and compares the checksums. What the disk refuses is for
-/// whoever reads it next.
+/// Reads a range of a segment that begins with a batch, and may end inside one, and compares the checksums. The batches that match become
+/// trusted. An I/O error is left to the next read.
 ///
 /// # Errors
 /// What is wrong with the first batch that is damaged.
 pub fn check_range(file: &Arc<dyn DiskFile>, position: u64, len: usize) -> Result<(), BatchError> {
     let mut scanner = Scanner::new(Arc::clone(file), position, position + len as u64, WALK_CHUNK_BYTES.min(len));
+    scanner.buffer = CHECK_BUFFER.take();
     loop {
         match scanner.step_checked() {
             Ok(Step::Batch(header)) => scanner.skip(&header),
-            Ok(Step::End | Step::Bad(BatchError::Truncated { .. })) | Err(_) => return Ok(()),
+            Ok(Step::End | Step::Bad(BatchError::Truncated { .. })) | Err(_) => break,
             Ok(Step::Bad(error)) => return Err(error),
         }
     }
+    if let Some(trusted) = file.trusted() {
+        trusted.add_verified(position..scanner.position);
+    }
+    if scanner.buffer.len() <= WALK_CHUNK_BYTES {
+        CHECK_BUFFER.set(scanner.buffer);
+    }
+    Ok(())
 }
 
 /// Reads forward from one batch to the next; skips bodies unless asked for them.
@@ -47,13 +61,15 @@ pub(crate) struct Scanner {
     end: u64,
     chunk: usize,
     buffer: Vec<u8>,
+    /// How much of `buffer` holds bytes of the file.
+    filled: usize,
     buffer_at: u64,
 }
 
 impl Scanner {
     /// Walks from `position` up to `end`, which has to be at most the file's length.
     pub(crate) fn new(file: Arc<dyn DiskFile>, position: u64, end: u64, chunk: usize) -> Scanner {
-        Scanner { file, position, end, chunk, buffer: Vec::new(), buffer_at: position }
+        Scanner { file, position, end, chunk, buffer: Vec::new(), filled: 0, buffer_at: position }
     }
 
     /// Where the batch that is looked at begins.
@@ -101,16 +117,15 @@ impl Scanner {
     /// At most `len` bytes from the position, fewer where the walk ends.
     fn peek(&mut self, len: usize) -> io::Result<&[u8]> {
         let len = len.min(usize::try_from(self.end - self.position).unwrap_or(usize::MAX));
-        let buffer_end = self.buffer_at + self.buffer.len() as u64;
+        let buffer_end = self.buffer_at + self.filled as u64;
         if self.position < self.buffer_at || self.position + len as u64 > buffer_end {
             let wanted = (len.max(self.chunk) as u64).min(self.end - self.position) as usize;
-            self.buffer.resize(wanted, 0);
-            self.buffer_at = self.position;
-            let filled = read_up_to(&*self.file, &mut self.buffer, self.position)?;
-            self.buffer.truncate(filled);
+            self.buffer.resize(wanted.max(self.buffer.len()), 0);
+            (self.buffer_at, self.filled) = (self.position, 0);
+            self.filled = read_up_to(&*self.file, &mut self.buffer[..wanted], self.position)?;
         }
         let start = (self.position - self.buffer_at) as usize;
-        let end = self.buffer.len().min(start + len);
+        let end = self.filled.min(start + len);
         Ok(self.buffer.get(start..end).unwrap_or_default())
     }
 }

@@ -190,6 +190,11 @@ impl Segment {
         self.time_index.close_file();
     }
 
+    /// See [`crate::disk::TrustedRanges`].
+    pub(crate) fn age_trust(&self) {
+        self.file.age_trust();
+    }
+
     /// Closes the files if nobody has used them since the last call.
     pub(crate) fn close_if_idle(&self) {
         if self.file.close_if_idle() {

@@ -150,7 +150,12 @@ impl Log {
                 slices.push(IoSlice::new(&piece.body));
             }
         }
-        let Err(error) = file.write_vectored_at(&slices, position) else { return Ok(()) };
+        let Err(error) = file.write_vectored_at(&slices, position) else {
+            if let Some(trusted) = file.trusted() {
+                trusted.add_appended(position..position + slices.iter().map(|slice| slice.len() as u64).sum::<u64>());
+            }
+            return Ok(());
+        };
         if is_no_space(&error) {
             self.sync_before_write = true;
             let cut = file.set_len(position).context("cut off a torn append of", &path);

@@ -16,7 +16,7 @@ use rustix::io::{Errno, ReadWriteFlags, preadv2, pwritev};
 use rustix::system::uname;
 use stream_types::planted;
 
-use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume};
+use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, TrustedRanges};
 use crate::open_files::{wait_for_descriptor, with_room};
 
 /// Buffers that one pwritev may be given (Linux: IOV_MAX).
@@ -49,7 +49,10 @@ pub fn without_waiting<T>(work: impl FnOnce() -> T) -> T {
 pub struct FileDisk;
 
 #[derive(Debug)]
-struct OsFile(File);
+struct OsFile {
+    file: File,
+    trusted: TrustedRanges,
+}
 
 /// What this process has locked, by device and inode: the lock that a JVM takes excludes other processes only, and closing any
 /// descriptor of the file gives it up.
@@ -107,7 +110,7 @@ impl OsDir {
         // What the process's umask leaves of it, as with any file that is created by its path.
         let mode = Mode::from_raw_mode(0o666);
         let flags = flags | OFlags::RDWR | OFlags::CLOEXEC;
-        Ok(Arc::new(OsFile(uninterrupted(|| openat(&self.0, name, flags, mode))?.into())))
+        Ok(Arc::new(OsFile::new(uninterrupted(|| openat(&self.0, name, flags, mode))?.into())))
     }
 }
 
@@ -155,12 +158,12 @@ fn open_quietly(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
 
 impl Disk for FileDisk {
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(OsFile(open_quietly(OpenOptions::new().read(true).write(true), path)?)))
+        Ok(Arc::new(OsFile::new(open_quietly(OpenOptions::new().read(true).write(true), path)?)))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let file = open_quietly(OpenOptions::new().read(true).write(true).create(true).truncate(true), path)?;
-        Ok(Arc::new(OsFile(file)))
+        Ok(Arc::new(OsFile::new(file)))
     }
 
     fn file_len(&self, path: &Path) -> io::Result<u64> {
@@ -234,15 +237,27 @@ impl Disk for FileDisk {
 }
 
 impl OsFile {
+    fn new(file: File) -> OsFile {
+        OsFile { file, trusted: TrustedRanges::default() }
+    }
+
     /// Reads what is in memory; `WouldBlock` where nothing is.
     fn read_now(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        match preadv2(&self.0, &mut [IoSliceMut::new(buffer)], position, ReadWriteFlags::NOWAIT) {
-            // Some kernels say 0 for what is not in memory, as for the end of the file (preadv2(2), BUGS).
-            Ok(0) if !buffer.is_empty() && position < self.len()? => Err(io::ErrorKind::WouldBlock.into()),
-            Ok(count) => Ok(count),
+        match preadv2(&self.file, &mut [IoSliceMut::new(buffer)], position, ReadWriteFlags::NOWAIT) {
+            Ok(count) if count == buffer.len() || position + count as u64 >= self.len()? => Ok(count),
             // File systems that cannot tell.
-            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => self.0.read_at(buffer, position),
-            Err(errno) => Err(errno.into()),
+            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => {
+                self.trusted.distrust_appends();
+                self.file.read_at(buffer, position)
+            }
+            missed => {
+                self.trusted.revoke();
+                match missed? {
+                    // Some kernels say 0 for what is not in memory, as for the end of the file (preadv2(2), BUGS).
+                    0 => Err(io::ErrorKind::WouldBlock.into()),
+                    count => Ok(count),
+                }
+            }
         }
     }
 
@@ -252,7 +267,7 @@ impl OsFile {
         while remaining > 0 {
             let last = buffers.len().min(index + IO_SLICES_MAX);
             let Some(slices) = buffers.get(index..last) else { break };
-            let mut written = uninterrupted(|| pwritev(&self.0, slices, position))?;
+            let mut written = uninterrupted(|| pwritev(&self.file, slices, position))?;
             if written == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
             }
@@ -268,7 +283,7 @@ impl OsFile {
                 && let Some(rest) = buffers.get(index).and_then(|buffer| buffer.get(written..))
             {
                 // A short write inside a buffer, which a nearly full disk makes: finish that buffer.
-                self.0.write_all_at(rest, position)?;
+                self.file.write_all_at(rest, position)?;
                 position += rest.len() as u64;
                 remaining -= rest.len();
                 index += 1;
@@ -280,7 +295,15 @@ impl OsFile {
 
 impl DiskFile for OsFile {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        if MAY_WAIT.get() { self.0.read_at(buffer, position) } else { self.read_now(buffer, position) }
+        if !MAY_WAIT.get() {
+            return self.read_now(buffer, position);
+        }
+        // A plain read would reload evicted pages unnoticed, and a later Fetch would find them cached.
+        if self.trusted.watches_for_misses() && self.read_now(buffer, position).is_ok_and(|count| count == buffer.len())
+        {
+            return Ok(buffer.len());
+        }
+        self.file.read_at(buffer, position)
     }
 
     fn write_vectored_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
@@ -288,26 +311,31 @@ impl DiskFile for OsFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.0.sync_data()
+        self.file.sync_data()
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)
+        self.trusted.revoke();
+        self.file.set_len(len)
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn allocate(&self, position: u64, len: u64) -> io::Result<()> {
-        match uninterrupted(|| fallocate(&self.0, FallocateFlags::KEEP_SIZE, position, len)) {
+        match uninterrupted(|| fallocate(&self.file, FallocateFlags::KEEP_SIZE, position, len)) {
             Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => Ok(()),
             Err(errno) => Err(errno.into()),
         }
     }
 
     fn as_fd(&self) -> Option<BorrowedFd<'_>> {
-        Some(self.0.as_fd())
+        Some(self.file.as_fd())
+    }
+
+    fn trusted(&self) -> Option<&TrustedRanges> {
+        Some(&self.trusted)
     }
 
     fn is_resident(&self, position: u64, len: usize) -> bool {

@@ -12,6 +12,7 @@
 pub mod conformance;
 pub mod file;
 pub mod memory;
+mod trusted;
 pub mod watched;
 
 use std::fmt;
@@ -19,6 +20,8 @@ use std::io::{self, IoSlice};
 use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::Arc;
+
+pub use self::trusted::TrustedRanges;
 
 /// A name in a directory.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -146,6 +149,10 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Whether a range can be read without waiting for the disk, as far as a few probes can tell.
     fn is_resident(&self, _position: u64, _len: usize) -> bool {
         true
+    }
+    /// The ranges that need no verification; `None` if every read does.
+    fn trusted(&self) -> Option<&TrustedRanges> {
+        None
     }
 
     /// Writes all of `buffer`.

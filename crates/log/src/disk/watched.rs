@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 
-use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume};
+use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, TrustedRanges};
 
 /// The operations in progress in one log directory.
 #[derive(Debug, Default)]
@@ -183,6 +183,10 @@ impl DiskFile for Watched<dyn DiskFile> {
 
     fn is_resident(&self, position: u64, len: usize) -> bool {
         self.inner.is_resident(position, len)
+    }
+
+    fn trusted(&self) -> Option<&TrustedRanges> {
+        self.inner.trusted()
     }
 }
 

@@ -1,17 +1,33 @@
 //! A Fetch that waits for more bytes, registered with each partition it reads.
+//!
+//! A Fetch with `min_bytes` is not woken by every commit, because it would read all its partitions each time. The partition subtracts
+//! the committed bytes from what the Fetch lacks. That count may be too high, never too low: the Fetch reads again and decides.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use stream_log::CommitPosition;
+use stream_types::LeaderEpoch;
 use tokio::sync::Notify;
+
+/// How far a leader has committed. `None` where that is not known in bytes, which wakes every Fetch.
+pub(crate) type Progress = Option<(LeaderEpoch, CommitPosition)>;
 
 /// Wakes one waiting Fetch.
 #[derive(Debug, Default)]
 pub(crate) struct FetchWaiter {
     notify: Notify,
+    min_bytes: u64,
+    available_bytes: AtomicU64,
 }
 
 impl FetchWaiter {
+    /// A waiter that [`FetchWaiter::count`] wakes at `min_bytes`.
+    pub(crate) fn with_min_bytes(min_bytes: u64) -> FetchWaiter {
+        FetchWaiter { min_bytes, ..FetchWaiter::default() }
+    }
+
     /// Waits until some registered partition has news.
     pub(crate) async fn woken(&self) {
         self.notify.notified().await;
@@ -21,30 +37,65 @@ impl FetchWaiter {
     pub(crate) fn wake(&self) {
         self.notify.notify_one();
     }
+
+    /// Adds bytes that the Fetch could read.
+    pub(crate) fn count(&self, bytes: u64) {
+        if self.available_bytes.fetch_add(bytes, Ordering::AcqRel) + bytes >= self.min_bytes {
+            self.wake();
+        }
+    }
 }
 
-/// The Fetches that wait for one partition.
+/// The Fetches that wait for one partition, each with the progress up to which its bytes are counted.
 #[derive(Debug, Default)]
 pub(crate) struct FetchWaiters {
-    waiting: Mutex<Vec<Arc<FetchWaiter>>>,
+    waiting: Mutex<Vec<(Arc<FetchWaiter>, Progress)>>,
 }
 
 impl FetchWaiters {
     /// Registers `waiter` until it is woken or removed.
     pub(crate) fn add(&self, waiter: &Arc<FetchWaiter>) {
-        self.waiting.lock().push(Arc::clone(waiter));
+        self.add_counting(waiter, None);
+    }
+
+    /// As [`FetchWaiters::add`], but commits after `progress` only count towards the waiter's `min_bytes`.
+    pub(crate) fn add_counting(&self, waiter: &Arc<FetchWaiter>, progress: Progress) {
+        self.waiting.lock().push((Arc::clone(waiter), progress));
     }
 
     /// Forgets `waiter`: its Fetch was answered.
     pub(crate) fn remove(&self, waiter: &Arc<FetchWaiter>) {
-        self.waiting.lock().retain(|other| !Arc::ptr_eq(other, waiter));
+        self.waiting.lock().retain(|(other, _)| !Arc::ptr_eq(other, waiter));
     }
 
     /// Wakes every waiting Fetch; those that want more register again.
     pub(crate) fn wake_all(&self) {
-        let woken = std::mem::take(&mut *self.waiting.lock());
-        for waiter in woken {
-            waiter.wake();
-        }
+        self.advance(|| None);
     }
+
+    /// Counts newly committed bytes. Wakes the waiters that do not count, and all of them if anything else has changed.
+    pub(crate) fn advance(&self, progress: impl FnOnce() -> Progress) {
+        let mut waiting = self.waiting.lock();
+        // Read under the lock, so that concurrent commits are counted in order.
+        let now = if waiting.iter().any(|(_, counted)| counted.is_some()) { progress() } else { None };
+        if now.is_none() {
+            let woken = std::mem::take(&mut *waiting);
+            drop(waiting);
+            woken.iter().for_each(|(waiter, _)| waiter.wake());
+            return;
+        }
+        waiting.retain_mut(|(waiter, counted)| {
+            let bytes = bytes_between(std::mem::replace(counted, now), now);
+            match bytes {
+                Some(bytes) => waiter.count(bytes),
+                None => waiter.wake(),
+            }
+            bytes.is_some()
+        });
+    }
+}
+
+fn bytes_between(earlier: Progress, later: Progress) -> Option<u64> {
+    let ((earlier_epoch, earlier), (later_epoch, later)) = earlier.zip(later)?;
+    later.bytes_since(earlier).filter(|_| earlier_epoch == later_epoch)
 }

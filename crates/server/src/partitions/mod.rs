@@ -15,7 +15,6 @@ mod fetch_waiter;
 mod flusher;
 mod journal_writer;
 mod log_dirs;
-mod looked_at;
 mod other_replicas;
 mod partition;
 mod produce_job;

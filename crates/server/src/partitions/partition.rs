@@ -10,11 +10,11 @@ use parking_lot::Mutex;
 use stream_log::{CheckRules, Cut, Log, LogError, LogReader, SyncWork};
 use stream_partition::{Answered, Assignment, Effects, FollowError, OpenPlan, Pace, Relocation, Replica, Unsynced};
 use stream_replica::{EpochEnd, FetchPosition};
-use stream_types::{ErrorCode, Monotonic, NodeId, Now, TopicPartition, Uuid};
+use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Now, TopicPartition, Uuid};
 
 use super::append::Producing;
 use super::damage::Doubts;
-use super::fetch_waiter::FetchWaiters;
+use super::fetch_waiter::{FetchWaiters, Progress};
 use super::log_dirs::LogDirs;
 use super::topic_settings::{FlushSettings, TopicSettings, TopicValidation};
 use super::unopened::Unopened;
@@ -99,13 +99,20 @@ impl Partition {
         if reader.offline().is_some() { Err(ErrorCode::KafkaStorageError) } else { Ok(reader) }
     }
 
+    /// How far this replica has committed, if it is the leader.
+    pub(crate) fn progress(&self) -> Progress {
+        let leader_epoch = self.leader_epoch();
+        let position = self.reader().filter(|_| leader_epoch != LeaderEpoch::NONE)?.commit_position()?;
+        Some((leader_epoch, position))
+    }
+
     /// Answers whoever is to be answered, and wakes whoever waits; what is to be synced.
     pub(super) fn carry_out(self: &Arc<Self>, effects: Effects<Producing>) -> Option<SyncWork> {
         for (producing, outcome) in effects.replies {
             producing.complete(outcome);
         }
         if effects.has_news {
-            self.fetch_waiters.wake_all();
+            self.fetch_waiters.advance(|| self.progress());
         }
         if effects.has_appended {
             self.follower_waiters.wake_all();

@@ -12,16 +12,16 @@
 //! - A follower reads to the end of the log, and by what it asks for says what it holds. v12: where its log is another one, it is told
 //!   how far the two are the same (KIP-595's diverging epoch).
 //! - Who is above `consumer_byte_rate` gets an empty answer that says how long to pause (KIP-219).
-//! - What is not in memory is read on a thread that may wait for the disk, and sent from memory then.
+//! - What is not cached and trusted is read and verified on a thread that may wait for the disk, and sent from memory then.
 //! - A large request does not wait for bytes while others need its memory.
 //! - An empty partition has an empty record set, never a null one (librdkafka 2.0.2).
 
 mod closest;
 mod following;
 mod readable;
+mod wait;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use stream_codec::{RecordPart, Records, Str};
@@ -46,11 +46,8 @@ use crate::broker::Broker;
 use crate::clock;
 use crate::fetch_sessions::{Asked, SessionContext};
 use crate::net::{Answer, ListenerInfo, Pending, Session};
-use crate::partitions::error_map;
-use crate::partitions::{FetchWaiter, FetchWaiters, Partition, SYNC_WAIT_MAX};
+use crate::partitions::{Partition, error_map};
 
-/// How often a Fetch that waits for bytes, and is large itself, looks whether others need its memory.
-const MEMORY_CHECK: Duration = Duration::from_secs(1);
 /// The first version that says who leads, to clients that looked elsewhere.
 const HINTS_VERSION: i16 = 16;
 /// Who waits for a disk.
@@ -99,6 +96,8 @@ struct Pass {
     results: Vec<PartitionData>,
     files: Vec<FileRange>,
     bytes: usize,
+    /// What counts towards `min_bytes`. As in Apache Kafka, a partition that has more than fits counts with its whole limit.
+    available_bytes: usize,
     failed: bool,
     /// Something was not read, because it would have had to be waited for.
     is_cold: bool,
@@ -132,7 +131,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         }
     };
     if let Some(pass) = plan.pass_now()
-        && (pass.failed || pass.bytes >= plan.bytes_min || plan.has_no_time())
+        && (pass.failed || pass.available_bytes >= plan.bytes_min || plan.has_no_time())
     {
         return Pending::Ready(plan.answer(broker, pass));
     }
@@ -228,18 +227,7 @@ impl Plan {
     /// Reads every partition once, if nobody has to wait for the disk: connections share their threads.
     fn pass_now(&self) -> Option<Pass> {
         let pass = without_waiting(|| self.pass());
-        let is_resident = |range: &FileRange| range.file.is_resident(range.position, range.len);
-        let is_fine = !pass.is_cold && pass.files.iter().all(is_resident) && !self.is_doubtful(&pass);
-        is_fine.then_some(pass)
-    }
-
-    /// Whether a range that is to be sent has to be looked at first.
-    fn is_doubtful(&self, pass: &Pass) -> bool {
-        let is_doubtful = |(wanted, data): (&Wanted, &PartitionData)| {
-            let Ok(partition) = &wanted.partition else { return false };
-            ranges(&pass.files, data).any(|range| partition.is_doubtful(&range.file, range.position, range.len))
-        };
-        !pass.files.is_empty() && self.wanted.iter().zip(&pass.results).any(is_doubtful)
+        (!pass.is_cold && pass.files.iter().all(is_trusted)).then_some(pass)
     }
 
     /// Reads every partition once; what is not in memory, on a thread that may wait.
@@ -252,20 +240,21 @@ impl Plan {
         let plan = Arc::clone(self);
         let read = tokio::task::spawn_blocking(move || {
             let mut pass = plan.pass();
-            plan.look_at_files(&mut pass);
+            plan.verify_files(&mut pass);
             pass
         });
         // The thread gives no pass only where the runtime ends.
         read.await.unwrap_or_else(|_| self.pass())
     }
 
-    /// Reads what is to be sent from files. Where another broker has the records that the disk has changed here, the client goes there.
-    fn look_at_files(&self, pass: &mut Pass) {
+    /// Verifies the untrusted file ranges. Where another broker has the records that the disk has changed here, the client goes there.
+    fn verify_files(&self, pass: &mut Pass) {
         let Pass { results, files, failed, .. } = pass;
         for (wanted, data) in self.wanted.iter().zip(results) {
             let Ok(partition) = &wanted.partition else { continue };
-            let are_sound = ranges(files, data).all(|range| partition.is_sound(&range.file, range.position, range.len));
-            if !are_sound && partition.has_others_in_sync() {
+            let are_intact = ranges(files, data)
+                .all(|range| is_trusted(range) || partition.verify(&range.file, range.position, range.len));
+            if !are_intact && partition.has_others_in_sync() {
                 *failed = true;
                 *data = failed_data(wanted, ErrorCode::KafkaStorageError, Some(partition));
             }
@@ -278,6 +267,7 @@ impl Plan {
             results: Vec::with_capacity(self.wanted.len()),
             files: Vec::new(),
             bytes: 0,
+            available_bytes: 0,
             failed: false,
             is_cold: false,
         };
@@ -304,6 +294,8 @@ impl Plan {
             let data = match self.read(wanted, room.min(bytes_max), pass.bytes == 0) {
                 Ok((slice, partition)) => {
                     pass.bytes += slice.len;
+                    let available = if slice.has_more { slice.len.max(bytes_max) } else { slice.len };
+                    pass.available_bytes = pass.available_bytes.saturating_add(available);
                     partition_data(wanted, slice, partition, self.bound, &mut pass.files)
                 }
                 Err((ReadFailure::WouldWait, _)) => {
@@ -351,59 +343,6 @@ impl Plan {
                 Err((ReadFailure::Answer(error_map::read_error(&partition.id, &error)), Some(partition)))
             }
         }
-    }
-
-    /// Waits until enough bytes are there or the time is over.
-    async fn wait_for_bytes(self: Arc<Plan>, broker: &Broker, deadline: tokio::time::Instant) -> Answer {
-        let waiter = Arc::new(FetchWaiter::default());
-        loop {
-            let registered = Registered::new(&self, &waiter, &broker.metrics.waiting_fetches);
-            // Read again after registering: news between the last pass and now wakes nobody.
-            let pass = self.pass_in_time().await;
-            let is_in_the_way = self.is_large && broker.memory.is_full();
-            // What was acknowledged is worth a little more time: its sync wakes this.
-            let until = if self.is_owed() { deadline + SYNC_WAIT_MAX } else { deadline };
-            let over = broker.clock.has_passed(until) || broker.stopping.is_asked() || is_in_the_way;
-            if pass.failed || pass.bytes >= self.bytes_min || over || self.has_news_for_follower() {
-                return self.answer(broker, pass);
-            }
-            drop(pass);
-            let until = if self.is_large { until.min(broker.clock.deadline(MEMORY_CHECK)) } else { until };
-            // Either way the next pass decides.
-            tokio::select! {
-                _ = tokio::time::timeout_at(until, waiter.woken()) => {}
-                () = broker.stopping.asked() => {}
-            }
-            drop(registered);
-        }
-    }
-
-    /// Whether nothing is worth waiting for: the client does not want to, or it reads no partition, as when it leaves.
-    fn has_no_time(&self) -> bool {
-        self.wanted.is_empty() || self.wait.is_zero() && !self.is_owed()
-    }
-
-    /// Whether a record that is asked for was acknowledged, and will be there with the next sync.
-    fn is_owed(&self) -> bool {
-        let owes = |wanted: &Wanted| {
-            wanted.partition.as_ref().is_ok_and(|partition| partition.owes(Offset(wanted.asked.partition.fetch_offset)))
-        };
-        self.follower.is_none() && self.wanted.iter().any(owes)
-    }
-
-    fn partitions(&self) -> impl Iterator<Item = &Arc<Partition>> {
-        self.wanted.iter().filter_map(|wanted| wanted.partition.as_ref().ok())
-    }
-
-    /// Where this Fetch waits for news: followers want records before they are committed, and those that answer consumers also want to know
-    /// when they are.
-    fn waiters(&self) -> impl Iterator<Item = &FetchWaiters> {
-        let (is_follower, is_spread) = (self.follower.is_some(), self.is_spread);
-        self.partitions().flat_map(move |partition| {
-            let records = is_follower.then_some(&partition.follower_waiters);
-            let committed = (!is_follower || is_spread).then_some(&partition.fetch_waiters);
-            records.into_iter().chain(committed)
-        })
     }
 
     /// Counts the bytes of an answer. `Err`: they are not given now, and the client is told how long to pause (KIP-219).
@@ -492,26 +431,10 @@ fn ranges<'a>(files: &'a [FileRange], data: &'a PartitionData) -> impl Iterator<
     })
 }
 
-/// A waiting Fetch at its partitions, until it is answered or its connection is gone.
-struct Registered<'a> {
-    plan: &'a Plan,
-    waiter: &'a Arc<FetchWaiter>,
-    count: &'a AtomicUsize,
-}
-
-impl<'a> Registered<'a> {
-    fn new(plan: &'a Plan, waiter: &'a Arc<FetchWaiter>, count: &'a AtomicUsize) -> Registered<'a> {
-        count.fetch_add(1, Ordering::Relaxed);
-        plan.waiters().for_each(|waiters| waiters.add(waiter));
-        Registered { plan, waiter, count }
-    }
-}
-
-impl Drop for Registered<'_> {
-    fn drop(&mut self) {
-        self.count.fetch_sub(1, Ordering::Relaxed);
-        self.plan.waiters().for_each(|waiters| waiters.remove(self.waiter));
-    }
+/// Whether a range can be sent without reading it first.
+fn is_trusted(FileRange { file, position, len }: &FileRange) -> bool {
+    file.is_resident(*position, *len)
+        && file.trusted().is_some_and(|trusted| trusted.contains(*position..position + *len as u64))
 }
 
 fn partition_data(
