@@ -5,6 +5,7 @@
 //! other (`oneOf`). A reason need not be right: rules can follow from others in ways that are not looked for here.
 
 mod arrays;
+mod conditions;
 mod names;
 mod objects;
 
@@ -46,9 +47,6 @@ const FIXED: &[&str] = &[
     "contains",
     "minContains",
     "maxContains",
-    "if",
-    "then",
-    "else",
     "unevaluatedItems",
     "$dynamicRef",
     "$recursiveRef",
@@ -183,6 +181,7 @@ impl<'a> Narrower<'a> {
         self.property_names(before, now, path, depth);
         self.dependencies(old, before, now, path, depth);
         self.items(before, now, path, depth);
+        self.conditions(old, before, now, path, depth);
         self.alternatives(old, before, now, path, depth);
         self.rules_together(old, before, now, path, depth);
     }
@@ -407,6 +406,7 @@ fn is_rule(keyword: &str) -> bool {
         "allOf",
         "anyOf",
         "oneOf",
+        "if",
     ];
     OTHERS.contains(&keyword) || FIXED.contains(&keyword) || BOUNDS.iter().any(|(name, _)| *name == keyword)
 }
