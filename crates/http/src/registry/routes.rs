@@ -56,6 +56,7 @@ pub(super) fn find(method: &Method, path: &str, query: &Query, body: &[u8]) -> R
         ("GET" | "HEAD", []) => Ok(Route::Fixed(json!({}))),
         ("GET", ["schemas", "types"]) => Ok(Route::Fixed(json!(["JSON", "PROTOBUF", "AVRO"]))),
         ("GET", ["v1", "metadata", "id"]) => Ok(Route::ClusterId),
+        ("GET", ["v1", "metadata", "extensions"]) => Ok(Route::Fixed(json!(["protected"]))),
         ("GET", ["v1", "metadata", "version"]) => {
             Ok(Route::Fixed(json!({"version": env!("CARGO_PKG_VERSION"), "commitId": ""})))
         }

@@ -87,7 +87,7 @@ impl Registry {
     }
 
     pub(super) fn set_config(&self, subject: Option<&Subject>, settings: &Settings) -> Result<Decision, RegistryError> {
-        let Settings { compatibility, compatibility_policy, normalize } = settings;
+        let Settings { compatibility, compatibility_policy, normalize, protected } = settings;
         let mut fields = self.configs.get(&subject.cloned()).map(|config| config.0.clone()).unwrap_or_default();
         let mut answer = Map::new();
         if let Some(name) = compatibility {
@@ -114,6 +114,13 @@ impl Registry {
         if let Some(normalize) = normalize {
             answer.insert("normalize".to_owned(), (*normalize).into());
             fields.insert("normalize".to_owned(), (*normalize).into());
+        }
+        if let Some(protected) = protected {
+            if subject.is_none_or(|subject| subject.name().is_empty()) {
+                return Err(RegistryError::not_permitted("protected can be set for single subjects only"));
+            }
+            answer.insert("protected".to_owned(), (*protected).into());
+            fields.insert("protected".to_owned(), (*protected).into());
         }
         let name = subject.map(ToString::to_string);
         let mut value = json!({"subject": name});

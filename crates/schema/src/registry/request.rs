@@ -87,6 +87,8 @@ pub struct Settings {
     pub compatibility_policy: Option<String>,
     /// Whether schemas are normalized before they are registered or looked up.
     pub normalize: Option<bool>,
+    /// Whether new versions of the subject need AlterConfigs, because a catalog declares it.
+    pub protected: Option<bool>,
 }
 
 /// What is asked. Without a subject, config and mode are those of all.

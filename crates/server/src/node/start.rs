@@ -124,7 +124,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     let (disk_watch, disk) = DiskWatch::new(Arc::new(FileDisk), data_dir.paths());
     let (log_dirs, disk_space) = load_log_dirs(&config, &disk, &data_dir)?;
     let (replication, to_review) = others::replication(&config, clock, &log_dirs, &disk_space);
-    let static_config = Arc::new(StaticConfig::new(config.node_id, config.static_config()));
+    let static_config = registry::static_config(registry_sockets.as_ref(), &config);
     let (controller, images) = start_controller(&config, &data_dir, &static_config, &disk, clock)?;
     let (metrics, memory) = (Metrics::new(), memory(&config));
     let workers = start_workers(&config, clock, disk, &metrics, memory.budget(), cores)?;

@@ -9,13 +9,14 @@ use serde_json::Value;
 use stream_http::{
     BindError, BodyCharge, Caller, RegistryRefusal, RegistrySession, SchemaRegistry, Site, Sockets, Tls,
 };
+use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{ConfigResource, ConfigResourceType};
 use stream_schema::registry::{RegistryError, Request};
 use stream_security::acl::{Operation, ResourceType};
 use stream_security::quota::QuotaType;
 
 use super::anonymous::AnonymousAccess;
-use super::{access, ask};
+use super::{access, protected};
 use crate::broker::Broker;
 use crate::config::{ClientAuth, Endpoint, REGISTRY_LISTENER, ServerConfig};
 use crate::http_access::{HttpAccess, Refusal};
@@ -49,6 +50,18 @@ pub(crate) fn url(sockets: Option<&Sockets>, config: &ServerConfig) -> Option<St
     let host = if listener.endpoint.is_wildcard() { "localhost" } else { &listener.endpoint.host };
     let scheme = if config.tls.iter().any(|tls| tls.listener == REGISTRY_LISTENER) { "https" } else { "http" };
     Some(format!("{scheme}://{}", Endpoint { host: host.to_owned(), port }))
+}
+
+/// The broker's static configuration, with the bound port in place of port 0: the CLI finds the registry by DescribeConfigs.
+pub(crate) fn static_config(sockets: Option<&Sockets>, config: &ServerConfig) -> Arc<StaticConfig> {
+    let mut values = config.static_config();
+    if let Some(port) = sockets.and_then(|sockets| Some(sockets.addresses().first()?.port()))
+        && let Some(listener) = values.get_mut("hanzo.registry.listener")
+        && let Some(host) = listener.strip_suffix(":0")
+    {
+        *listener = format!("{host}:{port}");
+    }
+    Arc::new(StaticConfig::new(config.node_id, values))
 }
 
 /// Serves `sockets`, if there are any, until the broker stops.
@@ -156,7 +169,7 @@ impl RegistrySession for Authenticated {
 pub(crate) async fn answer(broker: &Arc<Broker>, session: &Session, request: Request) -> Result<Value, RegistryError> {
     access::check(broker, session, &request)?;
     let began = broker.clock.monotonic();
-    let answered = ask(broker, session, request.clone()).await;
+    let answered = protected::handle(broker, session, request.clone()).await;
     let spent = broker.clock.monotonic().since(began).as_secs_f64() * 100.0;
     let usage = broker.quotas.record(QuotaType::Request, session, None, spent);
     if !usage.throttle.is_zero() {

@@ -12,6 +12,7 @@ mod copy;
 mod follow;
 mod forward;
 mod listen;
+mod protected;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +30,7 @@ use crate::schemas::Freshness;
 
 pub(crate) use catch_up::catch_up;
 pub(crate) use follow::follow;
-pub(crate) use listen::{answer, bind, start, url};
+pub(crate) use listen::{answer, bind, start, static_config, url};
 
 /// How long somebody waits for the replay of `_schemas`.
 const REPLAY_WAIT_MAX: Duration = Duration::from_secs(10);
