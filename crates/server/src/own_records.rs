@@ -10,7 +10,7 @@ use stream_codec::Records;
 use stream_codec::batch::BatchBuilder;
 use stream_log::CheckedBatch;
 use stream_metadata::controller::{CreateTopics, NewTopic};
-use stream_metadata::{Command, Reply};
+use stream_metadata::{Command, ConfigResource, ConfigResourceType, Reply};
 use stream_types::{ErrorCode, Offset, PartitionIndex};
 use stream_wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use tokio::sync::oneshot;
@@ -22,6 +22,8 @@ use crate::partitions::{Acks, AppendListener, AppendOutcome, AppendReply, Append
 /// The newest version that names topics.
 const PRODUCE_VERSION: i16 = 12;
 const ANSWER_MAX: Duration = Duration::from_secs(30);
+/// Room for the headers that a dead letter has in addition to its record (bytes).
+const DEAD_LETTER_HEADERS_BYTES: i32 = 64 * 1024;
 
 /// Appends what was gathered, as one batch; where it begins, once it is committed.
 ///
@@ -47,26 +49,26 @@ pub(crate) async fn append(partition: &Arc<Partition>, builder: BatchBuilder) ->
     if outcome.error == ErrorCode::None { Ok(outcome.base_offset) } else { Err(outcome.error) }
 }
 
-/// Writes a batch to a topic, wherever the partition is that this key belongs to; once it is committed, this returns. The topic is created
-/// if it is missing.
+/// Writes dead letters of `source` to `topic`, whichever broker leads their partition, and returns once they are committed. The topic is
+/// created if it is missing.
 ///
 /// # Errors
 /// As Produce; LEADER_NOT_AVAILABLE where the leader cannot be reached.
 pub(crate) async fn deliver(
     broker: &Arc<Broker>,
     topic: &str,
-    key: &[u8],
+    source: &str,
     builder: BatchBuilder,
 ) -> Result<(), ErrorCode> {
     if broker.audit.is_trail(topic) {
         return Err(ErrorCode::InvalidTopicException);
     }
     if broker.image().topic(topic).is_none() {
-        create(broker, topic).await?;
+        create(broker, dead_letter_topic(broker, topic, source)).await?;
     }
     let image = broker.image();
     let found = image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    let index = partition_for_key(key, i32::try_from(found.partition_count()).unwrap_or(1));
+    let index = partition_for_key(source.as_bytes(), i32::try_from(found.partition_count()).unwrap_or(1));
     let leader = found.partition(PartitionIndex(index)).and_then(|partition| partition.leader);
     let leader = leader.ok_or(ErrorCode::LeaderNotAvailable)?;
     if leader == broker.node_id() {
@@ -101,9 +103,29 @@ pub(crate) async fn deliver(
     }
 }
 
-async fn create(broker: &Broker, topic: &str) -> Result<(), ErrorCode> {
-    let configs = vec![("retention.ms".to_owned(), Some(dead_letter_retention_ms(topic).to_string()))];
-    let new = NewTopic { configs, partition_count: 1, ..broker.default_topic(topic) };
+/// A dead letter is the only copy of an acknowledged record: its topic is as durable as the source, and takes records as large.
+fn dead_letter_topic(broker: &Broker, name: &str, source: &str) -> NewTopic {
+    let image = broker.image();
+    let mut new = NewTopic { partition_count: 1, ..broker.default_topic(name) };
+    let partition = image.topic(source).and_then(|topic| topic.partition(PartitionIndex(0)));
+    let replicas = partition.map_or(1, |found| found.replicas.len().saturating_sub(found.removing_replicas.len()));
+    // The source may still list a broker that was unregistered.
+    let replicas = i16::try_from(replicas.min(image.brokers().count())).unwrap_or(i16::MAX);
+    if replicas > 1 {
+        new.replication_factor = new.replication_factor.max(replicas);
+    }
+    new.configs.push(("retention.ms".to_owned(), Some(dead_letter_retention_ms(name).to_string())));
+    let resource = ConfigResource { kind: ConfigResourceType::Topic, name: source.to_owned() };
+    let limit = image.configs().value(&resource, "max.message.bytes").and_then(|text| text.parse::<i32>().ok());
+    let default = broker.static_config.effective_number(&image, "message.max.bytes").unwrap_or(0);
+    if let Some(limit) = limit.filter(|limit| i64::from(*limit) > default) {
+        let limit = limit.saturating_add(DEAD_LETTER_HEADERS_BYTES);
+        new.configs.push(("max.message.bytes".to_owned(), Some(limit.to_string())));
+    }
+    new
+}
+
+async fn create(broker: &Broker, new: NewTopic) -> Result<(), ErrorCode> {
     let command = Command::CreateTopics(CreateTopics { topics: vec![new], validate_only: false });
     if let Reply::CreateTopics(reply) = broker.controller.submit(command).await? {
         for (_, outcome) in reply.topics {

@@ -46,10 +46,13 @@ pub(super) fn write(
             add("producer_epoch", text(header.producer_epoch.0.to_string()));
             add("sequence", text(header.base_sequence.plus(record.offset_delta).0.to_string()));
         }
-        builder.push(now.0, Some(topic.as_bytes()), record.value.as_deref(), &headers);
-        if builder.size() >= BATCH_BYTES {
+        let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+        let headers_bytes: usize = headers.iter().map(|header| header.key.len() + length(&header.value)).sum();
+        // A large record gets its own batch: together with others it could exceed the topic's max.message.bytes.
+        if builder.record_count() > 0 && builder.size() + length(&record.value) + headers_bytes > BATCH_BYTES {
             batches.push(std::mem::replace(&mut builder, new_batch()));
         }
+        builder.push(now.0, Some(topic.as_bytes()), record.value.as_deref(), &headers);
         Ok(true)
     })?;
     if builder.record_count() > 0 {

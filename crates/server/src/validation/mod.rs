@@ -166,7 +166,7 @@ fn note(
 /// Stores dead letters; the topic is created if it is missing.
 ///
 /// # Errors
-/// One that a producer tries again after: nothing of its batch is appended then.
+/// MESSAGE_TOO_LARGE if the topic cannot take a dead letter, else a retriable error. Nothing of the batch is appended then.
 pub(crate) async fn deliver(
     broker: &Arc<Broker>,
     partition: &Partition,
@@ -175,7 +175,13 @@ pub(crate) async fn deliver(
 ) -> Result<(), AppendOutcome> {
     let topic = &validation.dead_letter_topic;
     for letter in letters {
-        if let Err(error) = own_records::deliver(broker, topic, partition.id.topic.as_bytes(), letter).await {
+        if let Err(error) = own_records::deliver(broker, topic, &partition.id.topic, letter).await {
+            if error == ErrorCode::MessageTooLarge {
+                // A retry would fail again, and hold up the producer's later batches.
+                let message = format!("an invalid record is too large for {topic}; raise max.message.bytes of {topic}");
+                tracing::warn!(partition = %partition.id, "batch rejected: {message}");
+                return Err(AppendOutcome::refused(error, message));
+            }
             tracing::warn!(partition = %partition.id, "dead letters cannot be written to {topic}, and producers have to wait: {error}");
             let message = format!("records that do not fit their schema could not be moved to {topic}: {error}");
             return Err(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
