@@ -3,6 +3,7 @@
 //! ```text
 //!  00 | id, 4 bytes | payload        01 | guid, 16 bytes | payload        header __value_schema_id: 01 | guid
 //! ```
+//! For Protobuf the message indexes follow the id or guid, in the header too.
 //! A payload that begins otherwise names none. JSON text never begins with these bytes.
 
 /// The header that can name the schema of a record's value.
@@ -22,9 +23,7 @@ pub enum Named {
 /// Parts a value into the schema that it names, or that its header names, and what that schema describes.
 #[must_use]
 pub fn unframe<'a>(value: &'a [u8], header: Option<&[u8]>) -> (Named, &'a [u8]) {
-    if let Some([1, guid @ ..]) = header
-        && let Ok(guid) = guid.try_into()
-    {
+    if let Some((guid, _)) = header.and_then(split_header) {
         return (Named::Guid(guid), value);
     }
     match value {
@@ -35,6 +34,12 @@ pub fn unframe<'a>(value: &'a [u8], header: Option<&[u8]>) -> (Named, &'a [u8]) 
         },
         _ => (Named::No, value),
     }
+}
+
+/// The guid of a schema header, and what follows it.
+pub(crate) fn split_header(header: &[u8]) -> Option<([u8; 16], &[u8])> {
+    let [1, rest @ ..] = header else { return None };
+    rest.split_first_chunk::<16>().map(|(guid, rest)| (*guid, rest))
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use crate::avro::AvroSchema;
 use crate::compatibility::{Incompatibility, Policy};
 use crate::error::SchemaError;
 use crate::json::JsonSchema;
+use crate::outline::{FieldChanges, Outline};
 use crate::protobuf::ProtobufSchema;
 use crate::validator::{Judge, Validator};
 
@@ -174,7 +175,21 @@ impl Schema {
             Parts::Json(schema) => Judge::Json(Box::new(schema.validator()?)),
             Parts::Protobuf(schema) => Judge::Protobuf(schema.clone()),
         };
-        Ok(Validator { judge })
+        Ok(Validator { judge, field_names: self.outline().into_field_names() })
+    }
+
+    /// What this version does to the fields of an older one.
+    #[must_use]
+    pub fn field_changes(&self, older: &Schema) -> FieldChanges {
+        self.outline().changes_since(&older.outline())
+    }
+
+    fn outline(&self) -> Outline {
+        match &self.parts {
+            Parts::Avro(schema) => schema.outline(),
+            Parts::Json(schema) => schema.outline(),
+            Parts::Protobuf(schema) => schema.outline(),
+        }
     }
 }
 

@@ -1,10 +1,13 @@
 //! Judges payloads.
 
+use std::borrow::Cow;
+use std::collections::HashSet;
+
 use stream_types::limits::{VIOLATION_TEXT_BYTES_MAX, VIOLATIONS_MAX};
 
 use crate::avro::AvroSchema;
-use crate::frame::Named;
-use crate::json::{JsonValidator, KeyField};
+use crate::frame::{Named, split_header};
+use crate::json::{JsonValidator, KeyCheck, KeyField};
 use crate::protobuf::ProtobufSchema;
 use crate::schema::SchemaType;
 use crate::text::shortened;
@@ -13,6 +16,7 @@ use crate::text::shortened;
 #[derive(Debug)]
 pub struct Validator {
     pub(crate) judge: Judge,
+    pub(crate) field_names: HashSet<String>,
 }
 
 #[derive(Debug)]
@@ -64,8 +68,9 @@ impl Validator {
         key: Option<&[u8]>,
         field: Option<&KeyField>,
     ) -> Result<(), Vec<Violation>> {
+        let key = field.map(|field| KeyCheck { field, key, declared: &self.field_names });
         let schema_type = match &self.judge {
-            Judge::Json(_) => return self.check_with(payload, field.map(|field| (field, key))),
+            Judge::Json(_) => return self.check_with(payload, key),
             Judge::Avro(_) => SchemaType::Avro,
             Judge::Protobuf(_) => SchemaType::Protobuf,
         };
@@ -74,7 +79,22 @@ impl Validator {
             let message = format!("the value does not begin with the id of its schema, as {kind} values do");
             return Err(vec![Violation::new("", "", message)]);
         }
-        self.check_with(payload, None)
+        match key {
+            Some(key) => {
+                self.json(payload).and_then(|json| key.check_decoded(&json)).map_err(|violation| vec![violation])
+            }
+            None => self.check_with(payload, None),
+        }
+    }
+
+    /// The payload as the other methods take it: a Protobuf message gets the message indexes of its schema header in front.
+    pub fn with_message_indexes<'a>(&self, payload: &'a [u8], header: Option<&[u8]>) -> Cow<'a, [u8]> {
+        match (&self.judge, header.and_then(split_header)) {
+            (Judge::Protobuf(_), Some((_, indexes))) if ProtobufSchema::are_message_indexes(indexes) => {
+                Cow::Owned([indexes, payload].concat())
+            }
+            _ => Cow::Borrowed(payload),
+        }
     }
 
     /// Whether every payload of a few kilobytes is judged in well below a millisecond.
@@ -82,7 +102,7 @@ impl Validator {
         matches!(&self.judge, Judge::Json(validator) if validator.is_quick())
     }
 
-    fn check_with(&self, payload: &[u8], key: Option<(&KeyField, Option<&[u8]>)>) -> Result<(), Vec<Violation>> {
+    fn check_with(&self, payload: &[u8], key: Option<KeyCheck<'_>>) -> Result<(), Vec<Violation>> {
         let result = match &self.judge {
             Judge::Avro(schema) => schema.check(payload).map_err(|violation| vec![violation]),
             Judge::Json(validator) => validator.check(payload, key),

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use stream_codec::batch::RecordView;
-use stream_schema::Where;
+use stream_schema::{Where, parse_json};
 
 /// Whether a record is one that is looked for: it has the key, and every path is found.
 pub(super) fn is_wanted(key: Option<&str>, wheres: &[Where], record: &RecordView) -> bool {
@@ -12,7 +12,7 @@ pub(super) fn is_wanted(key: Option<&str>, wheres: &[Where], record: &RecordView
     if wheres.is_empty() {
         return true;
     }
-    let value: Option<Value> = record.value.as_deref().and_then(|value| serde_json::from_slice(value).ok());
+    let value: Option<Value> = record.value.as_deref().and_then(parse_json);
     value.is_some_and(|value| wheres.iter().all(|wanted| wanted.finds(&value)))
 }
 

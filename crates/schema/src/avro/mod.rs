@@ -5,6 +5,7 @@ mod compatibility;
 mod datum;
 mod defaults;
 mod names;
+mod outline;
 mod parse;
 
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The field of a JSON value that the key of its record has to be equal to.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use jsonschema::json::{JsonNumber, JsonText, Node, Object};
 use serde_json::value::RawValue;
@@ -33,29 +33,18 @@ impl KeyField {
         KeyField { path: path.to_owned(), ways }
     }
 
-    /// Compares the field of the value at `root`, whose text is `payload`, with the record's key.
-    pub(super) fn check(&self, payload: &[u8], root: &JsonNode<'_>, key: Option<&[u8]>) -> Result<(), Violation> {
-        let wanted = self.text(payload, root);
-        if wanted.is_some() && wanted.as_ref().map(|text| text.as_bytes()) == key {
-            return Ok(());
-        }
-        let shown = |text: Option<Cow<'_, str>>| match text {
-            Some(text) => text.chars().take(SHOWN_MAX).collect(),
-            None => "nothing".to_owned(),
-        };
-        let (key, wanted) = (shown(key.map(String::from_utf8_lossy)), shown(wanted));
-        let message = format!("the record's key is {key} and this field is {wanted}; they have to be equal");
-        Err(Violation::new(self.path.clone(), "", message))
+    /// Whether the schema declares the field, and a valid value leaves it out or has null there. A misspelled field is not declared.
+    fn is_omitted(&self, root: &JsonNode<'_>, declared: &HashSet<String>) -> bool {
+        self.ways.iter().all(|way| {
+            find(root, way).is_none_or(|node| node.is_null()) && way.last().is_some_and(|name| declared.contains(name))
+        })
     }
 
     /// Of a text its characters, of a number, true and false what is written. There is none where the field is missing, null,
     /// an object or a list.
     fn text<'a>(&self, payload: &[u8], root: &JsonNode<'a>) -> Option<Cow<'a, str>> {
         self.ways.iter().find_map(|way| {
-            let mut node = *root;
-            for step in way {
-                node = node.as_object()?.get(step)?;
-            }
+            let node = find(root, way)?;
             if let Some(text) = node.as_string() {
                 return Some(text);
             }
@@ -68,6 +57,52 @@ impl KeyField {
             whole.or_else(|| written(payload, way)).map(Cow::Owned)
         })
     }
+}
+
+/// The comparison of one record's key with its valid value.
+#[derive(Clone, Copy)]
+pub(crate) struct KeyCheck<'a> {
+    pub(crate) field: &'a KeyField,
+    pub(crate) key: Option<&'a [u8]>,
+    /// The names of the schema's fields.
+    pub(crate) declared: &'a HashSet<String>,
+}
+
+impl KeyCheck<'_> {
+    /// For an Avro or Protobuf value that was decoded to JSON.
+    pub(crate) fn check_decoded(self, json: &str) -> Result<(), Violation> {
+        let document = JsonText::parse(json.as_bytes()).map_err(|error| {
+            Violation::new(self.field.path.clone(), "", format!("the key field cannot be read: {error}"))
+        })?;
+        self.check(json.as_bytes(), &document.root())
+    }
+
+    /// For the value at `root`, whose text is `payload`.
+    pub(super) fn check(self, payload: &[u8], root: &JsonNode<'_>) -> Result<(), Violation> {
+        let wanted = self.field.text(payload, root);
+        let is_valid = match &wanted {
+            Some(text) => self.key == Some(text.as_bytes()),
+            None => self.field.is_omitted(root, self.declared),
+        };
+        if is_valid {
+            return Ok(());
+        }
+        let shown = |text: Option<Cow<'_, str>>| match text {
+            Some(text) => text.chars().take(SHOWN_MAX).collect(),
+            None => "nothing".to_owned(),
+        };
+        let (key, wanted) = (shown(self.key.map(String::from_utf8_lossy)), shown(wanted));
+        let message = format!("the record's key is {key} and this field is {wanted}; they have to be equal");
+        Err(Violation::new(self.field.path.clone(), "", message))
+    }
+}
+
+fn find<'a>(root: &JsonNode<'a>, way: &[String]) -> Option<JsonNode<'a>> {
+    let mut node = *root;
+    for step in way {
+        node = node.as_object()?.get(step)?;
+    }
+    Some(node)
 }
 
 /// What is written at the end of a way. Whole numbers have one text; `1.50` and `1e2` need their own.

@@ -5,6 +5,7 @@ mod compatibility;
 mod extent;
 mod field;
 mod narrower;
+mod outline;
 mod references;
 mod validate;
 
@@ -16,6 +17,7 @@ use crate::document::Document;
 use crate::error::SchemaError;
 use crate::schema::Dependency;
 
+pub(crate) use field::KeyCheck;
 pub use field::KeyField;
 pub(crate) use validate::JsonValidator;
 

@@ -7,8 +7,9 @@ use serde_json::Value;
 use stream_types::limits::VIOLATIONS_MAX;
 
 use super::extent::Extent;
-use super::field::KeyField;
+use super::field::KeyCheck;
 use crate::error::SchemaError;
+use crate::surrogates;
 use crate::validator::Violation;
 
 /// What the automata of all patterns of a schema may take together (bytes).
@@ -59,10 +60,15 @@ impl JsonValidator {
     }
 
     /// Judges a payload, and if there is a field that the record's key has to be equal to, that key.
-    pub(crate) fn check(&self, payload: &[u8], key: Option<(&KeyField, Option<&[u8]>)>) -> Result<(), Vec<Violation>> {
+    pub(crate) fn check(&self, payload: &[u8], key: Option<KeyCheck<'_>>) -> Result<(), Vec<Violation>> {
         let document = match JsonText::parse(payload) {
             Ok(document) => document,
-            Err(error) => return Err(vec![Violation::new("", "", format!("this is not JSON: {error}"))]),
+            Err(error) => {
+                return match surrogates::replace_lone(payload) {
+                    Some(replaced) => self.check(&replaced, key),
+                    None => Err(vec![Violation::new("", "", format!("this is not JSON: {error}"))]),
+                };
+            }
         };
         let root = document.root();
         if self.is_too_much(payload) {
@@ -70,8 +76,8 @@ impl JsonValidator {
             return Err(vec![Violation::new("", "", message)]);
         }
         if self.rules.is_valid(root) {
-            let Some((field, key)) = key else { return Ok(()) };
-            return field.check(payload, &root, key).map_err(|violation| vec![violation]);
+            let Some(key) = key else { return Ok(()) };
+            return key.check(payload, &root).map_err(|violation| vec![violation]);
         }
         if !self.can_explain(&Measure::of(payload)) {
             let message = "it does not fit the schema; there are too many alternatives, or too much data, to say where";

@@ -16,6 +16,11 @@ impl ProtobufSchema {
         self.message_of(payload).map(|_| ())
     }
 
+    /// Whether the bytes are the path to a message type, and nothing else.
+    pub(crate) fn are_message_indexes(mut bytes: &[u8]) -> bool {
+        way_of(&mut bytes).is_some() && bytes.is_empty()
+    }
+
     /// The message type that a payload fits, with its bytes.
     pub(super) fn message_of<'a>(&self, payload: &'a [u8]) -> Result<(&Shape, &'a [u8]), Violation> {
         let mut rest = payload;

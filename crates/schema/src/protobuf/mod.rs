@@ -5,6 +5,7 @@ mod json;
 mod known_files;
 mod message;
 mod options;
+mod outline;
 mod print;
 mod shape;
 

@@ -65,7 +65,8 @@ pub(super) fn judge(
     let walked = batch.each(|record| {
         let Some(value) = &record.value else { return Ok(true) };
         let header = record.headers.iter().find(|header| header.key == VALUE_SCHEMA_HEADER);
-        let (named, payload) = unframe(value, header.and_then(|header| header.value.as_deref()));
+        let header = header.and_then(|header| header.value.as_deref());
+        let (named, payload) = unframe(value, header);
         if last.as_ref().is_none_or(|last| last.named != named) {
             match find(schemas, &registry, validation, named, pace) {
                 Ok(Some(found)) => last = Some(found),
@@ -80,7 +81,8 @@ pub(super) fn judge(
             }
         }
         if let Some(last) = &last
-            && let Some(fault) = look_at(&record, payload, last, field.as_ref())
+            && let Some(fault) =
+                look_at(&record, &last.validator.with_message_indexes(payload, header), last, field.as_ref())
         {
             faults.push(fault);
         }

@@ -8,7 +8,7 @@ use stream_cli::parse_moment;
 use stream_codec::batch::{Batch, RecordView};
 use stream_codec::compression::Compression;
 use stream_http::console::{Fault, Search};
-use stream_schema::Where;
+use stream_schema::{Where, parse_json};
 
 use super::reading::Reading;
 
@@ -120,8 +120,8 @@ impl Conditions {
             return false;
         }
         let value: Option<Value> = match reading.value(record) {
-            Ok(Some(read)) => serde_json::from_str(&read.json).ok(),
-            _ => serde_json::from_slice(value).ok(),
+            Ok(Some(read)) => parse_json(read.json.as_bytes()),
+            _ => parse_json(value),
         };
         value.is_some_and(|value| self.wheres.iter().all(|path| path.finds(&value)))
     }

@@ -78,7 +78,7 @@ impl Reading<'_> {
                 .map_err(|_| format!("it does not fit schema {id}: this text is not UTF-8"))?;
             return Ok(Some(Read { schema_id: u32::try_from(*id).ok(), format, json: json.to_owned() }));
         };
-        let json = validator.json(payload);
+        let json = validator.json(&validator.with_message_indexes(payload, header));
         let json = json.map_err(|fault| format!("it does not fit schema {id}: {} {}", fault.path, fault.message))?;
         Ok(Some(Read { schema_id: u32::try_from(*id).ok(), format, json }))
     }
