@@ -10,8 +10,8 @@ use crate::fields::{Fields, list, map};
 use crate::group::GroupDeclaration;
 use crate::naming::NamingPolicy;
 use crate::quota::QuotaDeclaration;
-use crate::schema::{SchemaDeclaration, in_order};
-use crate::topic::{DEFAULT_DEAD_LETTER_TOPIC, TopicDeclaration, VALUE_SUFFIX, Validation};
+use crate::schema::{SchemaDeclaration, SchemaEvolution, in_order};
+use crate::topic::{TopicDeclaration, VALUE_SUFFIX, Validation};
 use crate::yaml::{self, Node, Position};
 
 /// What must exist, and who may reach it. Every name in it follows its `naming`.
@@ -25,6 +25,8 @@ pub struct Catalog {
     pub topics: Vec<TopicDeclaration>,
     /// `schemas`, each after those that it uses. Those of the topics are not among them.
     pub schemas: Vec<SchemaDeclaration>,
+    /// `schema_evolution`
+    pub schema_evolution: SchemaEvolution,
     /// `groups`, in the order of the file.
     pub groups: Vec<GroupDeclaration>,
     /// `credentials`, in the order of the file; no username twice.
@@ -38,7 +40,8 @@ pub struct Catalog {
 }
 
 /// The keys of a file.
-const PARTS: [&str; 8] = ["naming", "dead_letter", "topics", "schemas", "groups", "credentials", "acls", "quotas"];
+const PARTS: [&str; 9] =
+    ["naming", "dead_letter", "topics", "schemas", "groups", "credentials", "acls", "quotas", "schema_evolution"];
 
 impl Catalog {
     /// Reads the text of the file.
@@ -61,6 +64,9 @@ impl Catalog {
         }
         if let Some(node) = fields.node("schemas") {
             catalog.schemas = catalog.schemas_of(node)?;
+        }
+        if let Some(node) = fields.node("schema_evolution") {
+            catalog.schema_evolution = SchemaEvolution::parse(node)?;
         }
         if let Some(node) = fields.node("groups") {
             for entry in map(node, "groups")? {
@@ -96,8 +102,7 @@ impl Catalog {
         let mut topics = self.topics.clone();
         let Some(dead_letter) = &self.dead_letter else { return topics };
         for topic in topics.iter_mut().filter(|topic| topic.validation == Validation::DeadLetter) {
-            let target = dead_letter.topic.of(&topic.name);
-            topic.dead_letter_topic = (target != DEFAULT_DEAD_LETTER_TOPIC).then_some(target);
+            topic.dead_letter_topic = Some(dead_letter.topic.of(&topic.name));
         }
         let names: Vec<String> = match &dead_letter.topic {
             DeadLetterTopic::One(name) => vec![name.clone()],

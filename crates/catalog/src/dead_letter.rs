@@ -124,6 +124,7 @@ impl DeadLetter {
             references: Vec::new(),
             compatibility: None,
             validation: Validation::Off,
+            is_validation_declared: false,
             dead_letter_topic: None,
             has_dead_letters: true,
         }

@@ -61,6 +61,11 @@ impl<'a> Fields<'a> {
         }
     }
 
+    /// Whether `key` is true, if it is given.
+    pub(crate) fn optional_flag(self, key: &str) -> Result<Option<bool>, CatalogError> {
+        self.node(key).map(|_| self.flag(key)).transpose()
+    }
+
     /// The texts of the list at `key`; none if it is not given.
     pub(crate) fn texts(self, key: &str) -> Result<Vec<(Position, &'a str)>, CatalogError> {
         let Some(node) = self.node(key) else { return Ok(Vec::new()) };

@@ -35,7 +35,10 @@ pub use group::GroupDeclaration;
 pub use name_rules::NameRules;
 pub use naming::{GroupStyle, NamingPolicy, TopicStyle};
 pub use quota::QuotaDeclaration;
-pub use schema::{ReferenceDeclaration, SchemaDeclaration, SchemaSource};
-pub use topic::{Compatibility, DEFAULT_DEAD_LETTER_TOPIC, RETENTION_KEY, TopicDeclaration, Validation};
+pub use schema::{ReferenceDeclaration, SchemaDeclaration, SchemaEvolution, SchemaSource};
+pub use topic::{
+    Compatibility, DEAD_LETTER_KEY, DEFAULT_DEAD_LETTER_TOPIC, RETENTION_KEY, TopicDeclaration, VALIDATION_KEY,
+    Validation,
+};
 pub use units::{format_millis, parse_size};
 pub use yaml::Position;

@@ -3,12 +3,32 @@
 use std::collections::BTreeSet;
 
 use crate::error::CatalogError;
-use crate::fields::{Fields, list};
+use crate::fields::{Fields, list, text};
 use crate::topic::{Compatibility, compatibility};
 use crate::yaml::{Node, Position};
 
 /// The registry's names for the languages of schemas.
 const TYPES: [&str; 3] = ["JSON", "AVRO", "PROTOBUF"];
+
+/// `schema_evolution`: which changes of the catalog's schemas `apply` accepts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum SchemaEvolution {
+    /// Those that the subject's compatibility level allows.
+    #[default]
+    Compatible,
+    /// Of these, only those that remove, rename and retype no field.
+    Additive,
+}
+
+impl SchemaEvolution {
+    pub(crate) fn parse(node: &Node) -> Result<SchemaEvolution, CatalogError> {
+        match text(node, "schema_evolution")? {
+            "compatible" => Ok(SchemaEvolution::Compatible),
+            "additive" => Ok(SchemaEvolution::Additive),
+            _ => Err(CatalogError::new(node.at, "schema_evolution is compatible or additive")),
+        }
+    }
+}
 
 /// One entry of the `schemas` part.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -25,8 +45,10 @@ pub struct SchemaDeclaration {
     pub references: Vec<ReferenceDeclaration>,
     /// Which changes of it are allowed; none is the registry's default.
     pub compatibility: Option<Compatibility>,
-    /// Whether objects of a JSON schema may get new optional fields.
-    pub is_lenient: bool,
+    /// Whether objects of a JSON schema may get new optional fields; none leaves the registry's setting.
+    pub is_lenient: Option<bool>,
+    /// Whether producers are kept from registering new versions.
+    pub is_protected: bool,
 }
 
 /// Where the text of a schema is.
@@ -51,7 +73,7 @@ pub struct ReferenceDeclaration {
 
 impl SchemaDeclaration {
     pub(crate) fn parse(at: Position, subject: &str, node: &Node) -> Result<SchemaDeclaration, CatalogError> {
-        const KEYS: &[&str] = &["type", "file", "text", "references", "compatibility", "lenient"];
+        const KEYS: &[&str] = &["type", "file", "text", "references", "compatibility", "lenient", "protected"];
         let fields = Fields::of(node, "a schema", KEYS)?;
         let source = match (fields.text("file")?, fields.text("text")?) {
             (Some(file), None) => SchemaSource::File(file.to_owned()),
@@ -80,7 +102,8 @@ impl SchemaDeclaration {
             source,
             references,
             compatibility: compatibility(fields)?,
-            is_lenient: fields.flag("lenient")?,
+            is_lenient: fields.optional_flag("lenient")?,
+            is_protected: fields.optional_flag("protected")?.unwrap_or(true),
         })
     }
 }

@@ -13,9 +13,11 @@ use crate::yaml::{Node, Position};
 
 /// The key of Kafka that `retention` is.
 pub const RETENTION_KEY: &str = "retention.ms";
-const VALIDATION_KEY: &str = "hanzo.validation";
+/// The topic configuration that `validation` sets.
+pub const VALIDATION_KEY: &str = "hanzo.validation";
 const KEY_FIELD_KEY: &str = "hanzo.validation.key";
-const DEAD_LETTER_KEY: &str = "hanzo.dead.letter.topic";
+/// The topic configuration that names the dead-letter topic.
+pub const DEAD_LETTER_KEY: &str = "hanzo.dead.letter.topic";
 /// What follows a topic's name in the subject of its values.
 pub(crate) const VALUE_SUFFIX: &str = "-value";
 /// Where brokers send dead letters unless a topic says otherwise.
@@ -48,7 +50,9 @@ pub struct TopicDeclaration {
     pub compatibility: Option<Compatibility>,
     /// What happens to an event that the schema does not allow.
     pub validation: Validation,
-    /// Where such events go, if that is not the broker's default. [`crate::Catalog::all_topics`] knows it.
+    /// Whether the file has `validation`, even if it is `off`.
+    pub is_validation_declared: bool,
+    /// Where such events go, if the file says so. [`crate::Catalog::all_topics`] knows it.
     pub dead_letter_topic: Option<String>,
     /// Whether it takes the dead letters of others. [`crate::Catalog::all_topics`] knows it.
     pub has_dead_letters: bool,
@@ -172,6 +176,7 @@ impl TopicDeclaration {
             references,
             compatibility,
             validation,
+            is_validation_declared: fields.node("validation").is_some(),
             dead_letter_topic: None,
             has_dead_letters: false,
         })
@@ -192,8 +197,33 @@ impl TopicDeclaration {
         };
         let mode = mode.map(|mode| (VALIDATION_KEY.to_owned(), mode.to_owned()));
         let key = self.key.clone().filter(|_| mode.is_some()).map(|key| (KEY_FIELD_KEY.to_owned(), key));
-        let letters = self.dead_letter_topic.clone().map(|topic| (DEAD_LETTER_KEY.to_owned(), topic));
+        let letters = self.dead_letter_topic.clone().filter(|topic| topic != DEFAULT_DEAD_LETTER_TOPIC);
+        let letters = letters.map(|topic| (DEAD_LETTER_KEY.to_owned(), topic));
         self.config.clone().into_iter().chain(retention).chain(mode).chain(key).chain(letters).collect()
+    }
+
+    /// [`settings`](TopicDeclaration::settings) for a topic that exists. Values that change nothing on a new topic, such as
+    /// `validation: off`, are included only for keys that the topic has: Apache Kafka does not know these keys.
+    pub fn settings_over(&self, has_key: impl Fn(&str) -> bool) -> BTreeMap<String, String> {
+        let is_off = self.is_validation_declared && self.validation == Validation::Off;
+        let mut settings = self.settings();
+        for (key, value) in [
+            (VALIDATION_KEY, is_off.then_some("off")),
+            (KEY_FIELD_KEY, self.key.as_deref().filter(|_| is_off)),
+            (DEAD_LETTER_KEY, self.dead_letter_topic.as_deref()),
+        ] {
+            if let Some(value) = value.filter(|_| has_key(key)) {
+                settings.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+            }
+        }
+        settings
+    }
+
+    /// The subject against which brokers validate its records; none if the file does not switch validation on.
+    pub fn validation_subject(&self) -> Option<String> {
+        let is_on = self.settings().get(VALIDATION_KEY).is_some_and(|mode| mode != "off");
+        let configured = self.config.get("hanzo.validation.subject").filter(|subject| !subject.is_empty());
+        is_on.then(|| configured.map_or_else(|| self.subject(), |subject| subject.replace("{topic}", &self.name)))
     }
 
     /// What it is created with. Where it exists already, only [`settings`](TopicDeclaration::settings) are asked for.

@@ -15,6 +15,7 @@ use crate::{profile, time};
 
 const VARIABLE: &str = "HANZO_STREAM_REGISTRY";
 const DEFAULT: &str = "http://localhost:8081";
+const BY_DEFAULT: &str = "the schema registry";
 const URL: &str = "schema.registry.url";
 
 /// Where the registry is and how long to try.
@@ -84,6 +85,13 @@ pub(crate) fn of_connection(named: Option<&str>, connection: &ConnectionArgument
     registry(named, file.as_deref(), *timeout)
 }
 
+/// Whether an option, the client properties or the environment name a registry.
+pub(crate) fn is_named(named: Option<&str>, connection: &ConnectionArguments) -> Result<bool, CliError> {
+    let file = profile::properties_file(connection.command_config.as_deref(), connection.profile.as_deref())?;
+    let properties = file.as_deref().map(registry_properties).transpose()?.unwrap_or_default();
+    Ok(place(named, &properties, std::env::var(VARIABLE).ok().as_deref()).1 != BY_DEFAULT)
+}
+
 /// Where the registry is, and who says so.
 fn place<'a>(
     named: Option<&'a str>,
@@ -92,7 +100,7 @@ fn place<'a>(
 ) -> (&'a str, &'static str) {
     let given = [(named, "--registry"), (properties.get(URL).map(String::as_str), URL), (variable, VARIABLE)];
     let first = given.into_iter().find_map(|(text, by)| Some((text.filter(|text| !text.trim().is_empty())?, by)));
-    first.unwrap_or((DEFAULT, "the schema registry"))
+    first.unwrap_or((DEFAULT, BY_DEFAULT))
 }
 
 #[cfg(test)]

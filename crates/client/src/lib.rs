@@ -56,6 +56,7 @@ pub use metadata::{Broker, Partition, Topic};
 pub use partitioner::{murmur2, partition_for_key};
 pub use producer::{Acks, Delivery, Producer, ProducerOptions, ProducerRecord};
 pub use registry::{
-    Compatibility, NewSchema, Registry, RegistryError, SchemaReference, SchemaType, SchemaVersion, VersionChoice,
+    Compatibility, NewSchema, Registry, RegistryError, SchemaReference, SchemaType, SchemaVersion, SubjectSettings,
+    VersionChoice,
 };
 pub use security::{Link, Security, SecurityError, TLS_KEYS};

@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 
 use stream_catalog::{Catalog, SchemaSource};
+use stream_schema::{Schema, SchemaError, SchemaType};
 use stream_types::limits::CATALOG_BYTES_MAX;
 
 use crate::error::CliError;
@@ -51,6 +52,11 @@ pub(super) fn schema_text(path: &Path) -> io::Result<String> {
 fn check_schema(path: &Path) -> Result<(), String> {
     let text = schema_text(path).map_err(|error| format!("cannot be read: {error}"))?;
     if path.extension().is_some_and(|ending| ending == PROTOBUF_ENDING) {
+        return Ok(());
+    }
+    // An Avro schema may have comments.
+    let is_avro = path.extension().is_some_and(|ending| ending == "avsc");
+    if is_avro && !matches!(Schema::parse(SchemaType::Avro, &text, &[]), Err(SchemaError::Syntax { .. })) {
         return Ok(());
     }
     serde_json::from_str::<serde_json::Value>(&text).map(|_| ()).map_err(|error| format!("is not JSON: {error}"))

@@ -84,7 +84,7 @@ fn presence(context: &Context<'_>, found: &[ListedGroup]) -> Comparison {
 }
 
 fn configuration(name: &str, wanted: &BTreeMap<String, String>, now: &BTreeMap<String, String>) -> Option<Change> {
-    let differs = |(key, value): &(&String, &String)| !now.get(*key).is_some_and(|now| is_same(now, value));
+    let differs = |(key, value): &(&String, &String)| !now.get(*key).is_some_and(|now| is_same(key, now, value));
     let different: Vec<_> = wanted.iter().filter(differs).collect();
     let configs = different.iter().map(|(key, value)| config_change(key, Some(value))).collect();
     let work = Work::Group(GroupWork::Configure(configs));

@@ -6,12 +6,12 @@ use std::path::Path;
 use clap::ValueEnum;
 use stream_catalog::Catalog;
 use stream_client::{Client, Registry};
+use tokio::sync::OnceCell;
 
 use super::change::Change;
-use super::{acls, groups, quotas, schemas, topics, users};
+use super::{acls, discovery, groups, quotas, schemas, topics, users};
 use crate::connection::ConnectionArguments;
 use crate::error::CliError;
-use crate::registry;
 
 /// A kind of thing, in the order in which changes are made: a topic that judges records has its schema already, and who gets a password
 /// his permissions.
@@ -55,12 +55,17 @@ pub(super) struct Context<'a> {
     /// Where the schema registry is, and what says how to log in there.
     pub(super) registry: Option<&'a str>,
     pub(super) connection: &'a ConnectionArguments,
+    pub(super) found_registry: OnceCell<Registry>,
 }
 
 impl Context<'_> {
-    /// The schema registry; it is connected to when it is first asked.
-    pub(super) fn registry(&self) -> Result<Registry, CliError> {
-        registry::of_connection(self.registry, self.connection)
+    /// The schema registry; it is looked for once, when it is first needed.
+    pub(super) async fn registry(&self) -> Result<&Registry, CliError> {
+        let find = || {
+            let validates = self.catalog.topics.iter().any(|topic| topic.validation_subject().is_some());
+            Box::pin(discovery::find(self.client, self.registry, self.connection, validates))
+        };
+        self.found_registry.get_or_try_init(find).await
     }
 }
 
@@ -73,6 +78,8 @@ pub(super) struct Wishes {
     pub(super) set_passwords: bool,
     /// Whether `--only` names what is compared, so that leaving it out would be wrong.
     pub(super) is_named: bool,
+    /// Whether what is not declared is deleted.
+    pub(super) prune: bool,
 }
 
 /// What came out of a comparison.

@@ -6,6 +6,7 @@
 
 mod acls;
 mod change;
+mod discovery;
 mod export;
 mod file;
 mod groups;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
 use stream_client::Client;
+use tokio::sync::OnceCell;
 
 use super::change::{Action, Change};
 use super::kind::{Comparison, Context, Kind, Wishes};
@@ -53,7 +54,7 @@ struct WantedArguments {
     #[arg(long)]
     set_passwords: bool,
     /// The schema registry [default: schema.registry.url of --command-config or --profile, then $HANZO_STREAM_REGISTRY,
-    /// then http://localhost:8081]
+    /// then the cluster's own, or http://localhost:8081 if it has none]
     #[arg(long, value_name = "URL", value_hint = clap::ValueHint::Url, help_heading = "Connection")]
     registry: Option<String>,
     #[command(flatten)]
@@ -100,6 +101,7 @@ pub(crate) async fn plan(arguments: PlanArguments) -> Result<(), CliError> {
     let plan = Plan::make(wanted, &client).await?;
     if wanted.connection.is_json() {
         print_json(&plan.as_json(false))?;
+        plan.check(&client).await?;
     } else {
         print(&plan.text())?;
         plan.check(&client).await?;
@@ -184,9 +186,22 @@ impl Plan {
     async fn make(wanted: &WantedArguments, client: &Client) -> Result<Plan, CliError> {
         let catalog = file::read(&wanted.file)?;
         let is_named = !wanted.only.is_empty();
-        let wishes = Wishes { replication: wanted.replication, set_passwords: wanted.set_passwords, is_named };
+        let wishes = Wishes {
+            replication: wanted.replication,
+            set_passwords: wanted.set_passwords,
+            is_named,
+            prune: wanted.prune,
+        };
         let (registry, connection) = (wanted.registry.as_deref(), &wanted.connection);
-        let context = Context { client, catalog: &catalog, path: &wanted.file, wishes, registry, connection };
+        let context = Context {
+            client,
+            catalog: &catalog,
+            path: &wanted.file,
+            wishes,
+            registry,
+            connection,
+            found_registry: OnceCell::new(),
+        };
         let mut found = Comparison::default();
         found.notes.extend(catalog.warnings().iter().map(|warning| format!("{} {warning}", wanted.file.display())));
         if catalog.is_empty() {

@@ -1,20 +1,18 @@
 //! Tries schemas on records that exist: what would a topic do with its newest records, if its schema or its validation were as the
 //! file says? Only topics are looked at whose records will be judged, and of each a bounded number within a bounded time.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use stream_client::{
-    Client, ConfigResource, Consumer, ConsumerOptions, NewSchema, OffsetSpec, Registry, SchemaReference, StartAt,
-    VersionChoice,
-};
+use stream_client::{Client, ConfigResource, Consumer, ConsumerOptions, OffsetSpec, StartAt};
 use stream_codec::batch::RecordView;
-use stream_schema::{Dependency, KeyField, Named, Schema, SchemaType, VALUE_SCHEMA_HEADER, Validator, unframe};
+use stream_schema::{KeyField, Named, Schema, SchemaType, VALUE_SCHEMA_HEADER, Validator, unframe};
 use stream_types::ErrorCode;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::change::{Action, Change};
 use super::kind::{Context, Kind, Work};
+use super::schemas::planned;
 use crate::consume::{offsets, records};
 use crate::error::{CliError, Tried};
 
@@ -27,8 +25,6 @@ const TIME_MAX: Duration = Duration::from_secs(10);
 const SILENCE: Duration = Duration::from_millis(100);
 /// Bytes of one answer.
 const ANSWER_BYTES_MAX: i32 = 8 << 20;
-/// Schemas that one schema may need.
-const DEPENDENCIES_MAX: usize = 1_000;
 
 const MODE_KEY: &str = "hanzo.validation";
 const FIELD_KEY: &str = "hanzo.validation.key";
@@ -103,7 +99,7 @@ async fn try_topic(
         configs => configs.tried(|| "reading its configuration".to_owned())?,
     };
     let declared = context.catalog.topics.iter().find(|declared| declared.name == topic);
-    let declared = declared.map(|declared| declared.settings()).unwrap_or_default();
+    let declared = declared.map(|declared| declared.settings_over(|_| true)).unwrap_or_default();
     let setting = |key: &str| {
         let found = || configs.iter().find(|config| config.name == key)?.value.clone();
         declared.get(key).cloned().or_else(found).filter(|value| !value.is_empty())
@@ -127,63 +123,16 @@ async fn try_topic(
 
 /// The schema that a subject will have.
 async fn schema(context: &Context<'_>, changes: &[Change], subject: &str) -> Result<Option<Schema>, CliError> {
-    let registry = context.registry()?;
+    let registry = context.registry().await?;
     let tried = || format!("reading the schema of '{subject}'");
-    let (schema_type, text, references) = match new_schema(changes, subject) {
-        Some(new) => (new.schema_type.name(), new.text.clone(), new.references.clone()),
+    let parsed = match planned::new_schema(changes, subject) {
+        Some(new) => planned::parse(registry, changes, subject, new).await?,
         None => match registry.latest(subject).await.tried(tried)? {
-            Some(found) => {
-                let known = stream_client::SchemaType::ALL.into_iter().find(|known| known.name() == found.schema_type);
-                (known.map_or("", stream_client::SchemaType::name), found.text, found.references)
-            }
+            Some(found) => planned::parse_version(registry, &found).await?,
             None => return Ok(None),
         },
     };
-    let dependencies = dependencies(&registry, changes, references).await?;
-    let wrong = |error: stream_schema::SchemaError| CliError::refused(tried(), error.to_string());
-    let schema_type: SchemaType = schema_type.parse().map_err(wrong)?;
-    Schema::parse_stored(schema_type, &text, &dependencies).map(Some).map_err(wrong)
-}
-
-fn new_schema<'a>(changes: &'a [Change], subject: &str) -> Option<&'a NewSchema> {
-    changes.iter().find_map(|change| match &change.work {
-        Work::Schema(work) if change.name == subject => work.schema.as_ref(),
-        _ => None,
-    })
-}
-
-/// Everything that the references need, each after what it uses itself.
-async fn dependencies(
-    registry: &Registry,
-    changes: &[Change],
-    references: Vec<SchemaReference>,
-) -> Result<Vec<Dependency>, CliError> {
-    let mut found = Vec::new();
-    let mut left = VecDeque::from(references);
-    while let Some(SchemaReference { name, subject, version }) = left.pop_front() {
-        if found.len() == DEPENDENCIES_MAX {
-            return Err(CliError::refused(
-                "reading the schema",
-                format!("it needs more than {DEPENDENCIES_MAX} others"),
-            ));
-        }
-        let choice = if version > 0 { VersionChoice::Number(version) } else { VersionChoice::Latest };
-        let (text, references) = match new_schema(changes, &subject).filter(|_| choice == VersionChoice::Latest) {
-            Some(new) => (new.text.clone(), new.references.clone()),
-            None => {
-                let found = registry.version(&subject, choice).await;
-                let (found, _) = found.tried(|| format!("reading the schema of '{subject}'"))?;
-                (found.text, found.references)
-            }
-        };
-        left.extend(references);
-        found.push(Dependency { name, text });
-    }
-    // What was found last is used by what was found before. Of several the first one stands before all that use it.
-    found.reverse();
-    let mut names = BTreeSet::new();
-    found.retain(|dependency| names.insert(dependency.name.clone()));
-    Ok(found)
+    parsed.map(Some).map_err(|error| CliError::refused(tried(), error.to_string()))
 }
 
 struct Rules {

@@ -4,6 +4,7 @@
 //! - A login is only shown over TLS, or to the machine that the client runs on.
 
 mod ask;
+mod catalog;
 mod error;
 mod schema;
 mod settings;
@@ -16,6 +17,7 @@ use hyper::Method;
 use serde_json::{Value, json};
 
 use ask::{Connections, part};
+pub use catalog::SubjectSettings;
 pub use error::RegistryError;
 pub use schema::{NewSchema, SchemaReference, SchemaType, SchemaVersion, VersionChoice};
 use settings::Settings;
@@ -208,16 +210,7 @@ impl Registry {
         self.connections.ask(Method::PUT, &config_path(subject), Some(body)).await.map(drop)
     }
 
-    /// Whether JSON schemas of a subject are compared as if objects had the fields that they list and no others.
-    ///
-    /// # Errors
-    /// Nobody answers, or the registry refuses.
-    pub async fn is_lenient(&self, subject: &str) -> Result<bool, RegistryError> {
-        let answer = unless_missing(self.get(&config_path(Some(subject))).await)?;
-        Ok(answer.is_some_and(|answer| answer["compatibilityPolicy"] == LENIENT))
-    }
-
-    /// Has them compared so.
+    /// Has JSON schemas of a subject compared as if objects had the fields that they list and no others.
     ///
     /// # Errors
     /// Nobody answers, or the registry refuses.

@@ -45,7 +45,7 @@ pub struct ExportArguments {
     #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
     schema_files: Option<PathBuf>,
     /// The schema registry [default: schema.registry.url of --command-config or --profile, then $HANZO_STREAM_REGISTRY,
-    /// then http://localhost:8081]
+    /// then the cluster's own, or http://localhost:8081 if it has none]
     #[arg(long, value_name = "URL", value_hint = clap::ValueHint::Url, help_heading = "Connection")]
     registry: Option<String>,
     #[command(flatten)]
@@ -61,7 +61,7 @@ pub(crate) async fn export(arguments: ExportArguments) -> Result<(), CliError> {
         topics(&client, &mut parts, &mut remarks).await?;
     }
     if has(Kind::Schemas) {
-        schemas::export(&arguments, &mut parts, &mut remarks).await?;
+        schemas::export(&client, &arguments, &mut parts, &mut remarks).await?;
     }
     if has(Kind::Groups) {
         parts.insert("groups".to_owned(), groups(&client).await?);
@@ -75,12 +75,20 @@ pub(crate) async fn export(arguments: ExportArguments) -> Result<(), CliError> {
     }
     if arguments.connection.is_json() {
         remarks.iter().for_each(|remark| eprintln!("hanzo-stream: note: {remark}"));
-        return print_json(&Value::Object(parts));
+        let catalog = Value::Object(parts);
+        check_size(&format!("{catalog:#}\n"))?;
+        return print_json(&catalog);
     }
     let heading = "# What the cluster has, for hanzo-stream plan and apply. docs/catalog.md describes every key.\n";
     let remarks: String =
         remarks.iter().map(|remark| format!("# {}\n", remark.replace(char::is_control, " "))).collect();
     let text = format!("{heading}{remarks}{}", yaml::write(&parts));
+    check_size(&text)?;
+    print(&text)
+}
+
+/// Refuses a catalog that `plan` could not read.
+fn check_size(text: &str) -> Result<(), CliError> {
     if text.len() > CATALOG_BYTES_MAX {
         let reason = format!(
             "it would have {} bytes, and {CATALOG_BYTES_MAX} can be read; --schema-files DIR keeps schemas out of it, and --only \
@@ -89,7 +97,7 @@ pub(crate) async fn export(arguments: ExportArguments) -> Result<(), CliError> {
         );
         return Err(CliError::refused("writing the catalog", reason));
     }
-    print(&text)
+    Ok(())
 }
 
 async fn topics(client: &Client, parts: &mut Map<String, Value>, remarks: &mut Vec<String>) -> Result<(), CliError> {

@@ -6,10 +6,11 @@ use std::path::Path;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value, json};
-use stream_client::{Registry, RegistryError, SchemaReference, SchemaType, SchemaVersion};
+use stream_client::{Client, Registry, RegistryError, SchemaReference, SchemaType, SchemaVersion};
 use tokio::task::JoinSet;
 
 use super::ExportArguments;
+use crate::catalog::discovery;
 use crate::catalog::kind::Kind;
 use crate::error::{CliError, Tried};
 use crate::registry;
@@ -23,17 +24,28 @@ const DEFAULT_LEVEL: &str = "BACKWARD";
 struct Settings {
     level: Option<String>,
     is_lenient: bool,
+    /// Whether producers may register versions, in a registry that could prevent it.
+    is_unprotected: bool,
 }
 
 /// Without a registry the rest is still worth having, unless schemas were asked for by name.
 pub(super) async fn export(
+    client: &Client,
     arguments: &ExportArguments,
     parts: &mut Map<String, Value>,
     remarks: &mut Vec<String>,
 ) -> Result<(), CliError> {
-    let registry = registry::of_connection(arguments.registry.as_deref(), &arguments.connection)?;
+    let (named, connection) = (arguments.registry.as_deref(), &arguments.connection);
+    let is_required = arguments.only.contains(&Kind::Schemas);
+    let registry = match Box::pin(discovery::find(client, named, connection, false)).await {
+        Err(error) if !is_required && !registry::is_named(named, connection)? => {
+            remarks.push(format!("Schemas are left out, because no registry tells them: {error}."));
+            return Ok(());
+        }
+        registry => registry?,
+    };
     let found = match read(&registry).await {
-        Err(error) if !arguments.only.contains(&Kind::Schemas) => {
+        Err(error) if !is_required => {
             remarks.push(format!(
                 "Schemas are left out, because no registry tells them: {error}. --registry names another one."
             ));
@@ -70,6 +82,7 @@ async fn read(registry: &Registry) -> Result<Vec<(SchemaVersion, Settings)>, Reg
             newest.insert(version.subject.clone(), version);
         }
     }
+    let can_protect = registry.can_protect().await?;
     let mut found = Vec::with_capacity(newest.len());
     let mut left = newest.into_values().peekable();
     while left.peek().is_some() {
@@ -78,8 +91,9 @@ async fn read(registry: &Registry) -> Result<Vec<(SchemaVersion, Settings)>, Reg
             let registry = registry.clone();
             questions.spawn(async move {
                 let level = registry.level_in_force(&schema.subject).await?;
-                let is_lenient = registry.is_lenient(&schema.subject).await?;
-                Ok((schema, Settings { level, is_lenient }))
+                let own = registry.subject_settings(Some(&schema.subject)).await?;
+                let is_unprotected = can_protect && own.is_protected != Some(true);
+                Ok((schema, Settings { level, is_lenient: own.is_lenient == Some(true), is_unprotected }))
             });
         }
         for answer in questions.join_all().await {
@@ -131,6 +145,9 @@ fn declaration(
     }
     if settings.is_lenient {
         declared.insert("lenient".to_owned(), true.into());
+    }
+    if settings.is_unprotected {
+        declared.insert("protected".to_owned(), false.into());
     }
     if !references.is_empty() {
         declared.insert("references".to_owned(), references.into());

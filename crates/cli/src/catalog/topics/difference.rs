@@ -1,6 +1,6 @@
 //! What differs between declared topics and those that exist: decided here, without a cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stream_catalog::TopicDeclaration;
 use stream_client::NewTopic;
@@ -8,6 +8,9 @@ use stream_client::NewTopic;
 use super::{TopicWork, config_change};
 use crate::catalog::change::{Action, Change, Difference};
 use crate::catalog::kind::{Comparison, Kind, Work};
+
+/// Set by a reassignment, which removes them when it ends.
+const THROTTLE_KEYS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 
 /// A topic as it is.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -36,8 +39,9 @@ pub(super) fn compare(declared: &[TopicDeclaration], existing: &BTreeMap<String,
             Some(existing) => alterations(topic, existing, &mut comparison),
         }
     }
+    let names: BTreeSet<&String> = declared.iter().map(|topic| &topic.name).collect();
     for (name, topic) in existing {
-        if declared.iter().all(|declared| declared.name != *name) {
+        if !names.contains(name) {
             let mut change = Change::new(Kind::Topics, Action::Delete, name, Work::Topic(TopicWork::Delete));
             change.differences.push(Difference::new("partitions", None::<usize>, Some(topic.partitions)));
             change.is_undeclared = true;
@@ -91,9 +95,9 @@ fn alterations(topic: &TopicDeclaration, existing: &Existing, comparison: &mut C
     let mut differences = Vec::new();
     let mut dangers = Vec::new();
     let mut configs = Vec::new();
-    for (key, wanted) in topic.settings() {
+    for (key, wanted) in topic.settings_over(|key| existing.configs.contains_key(key)) {
         let found = existing.configs.get(&key).map(|setting| setting.value.as_str());
-        if found.is_some_and(|found| is_same(found, &wanted)) {
+        if found.is_some_and(|found| is_same(&key, found, &wanted)) {
             continue;
         }
         if key == "cleanup.policy" && wanted.contains("compact") && !found.is_some_and(|now| now.contains("compact")) {
@@ -137,10 +141,11 @@ fn alterations(topic: &TopicDeclaration, existing: &Existing, comparison: &mut C
 
 /// Keys that the topic has of its own and the file does not.
 fn made_by_hand(topic: &TopicDeclaration, existing: &Existing) -> Option<Change> {
-    let (declared, first) = (topic.settings(), topic.first_settings());
+    let (declared, first) = (topic.settings_over(|key| existing.configs.contains_key(key)), topic.first_settings());
     let is_odd = |key: &str, setting: &Setting| {
         let mut others = setting.default.iter().chain(first.get(key));
-        setting.is_own && !declared.contains_key(key) && !others.any(|other| is_same(other, &setting.value))
+        let is_kept = declared.contains_key(key) || THROTTLE_KEYS.contains(&key);
+        setting.is_own && !is_kept && !others.any(|other| is_same(key, other, &setting.value))
     };
     let odd: Vec<_> = existing.configs.iter().filter(|(key, setting)| is_odd(key, setting)).collect();
     let configs = odd.iter().map(|(key, _)| config_change(key, None)).collect();
@@ -153,7 +158,14 @@ fn made_by_hand(topic: &TopicDeclaration, existing: &Existing) -> Option<Change>
 }
 
 /// Whether two values mean the same: `0.50` and `0.5`, `compact,delete` and `delete, compact`.
-pub(in crate::catalog) fn is_same(one: &str, other: &str) -> bool {
+pub(in crate::catalog) fn is_same(key: &str, one: &str, other: &str) -> bool {
+    // Names of fields, subjects and topics are case-sensitive.
+    if key.starts_with("hanzo.") || key.ends_with(".name") {
+        return one == other;
+    }
+    if let (Ok(one), Ok(other)) = (one.trim().parse::<i64>(), other.trim().parse::<i64>()) {
+        return one == other;
+    }
     let numbers = (one.trim().parse::<f64>(), other.trim().parse::<f64>());
     if let (Ok(one), Ok(other)) = numbers {
         return one == other;
@@ -286,8 +298,9 @@ mod tests {
     #[test]
     fn values_are_compared_by_what_they_mean() {
         for (one, other) in [("0.5", "0.50"), ("compact,delete", "delete, compact"), ("TRUE", "true"), ("", "")] {
-            assert!(is_same(one, other), "{one} {other}");
+            assert!(is_same("key", one, other), "{one} {other}");
         }
-        assert!(!is_same("compact", "compact,delete") && !is_same("1", "2"));
+        assert!(!is_same("key", "compact", "compact,delete") && !is_same("key", "1", "2"));
+        assert!(!is_same("hanzo.validation.key", "teamid", "teamId"));
     }
 }

@@ -3,12 +3,13 @@
 //! - Partitions only ever grow. Topics in which the cluster or its tools keep their own state are left alone.
 //! - A key that the file does not have and somebody set by hand is undeclared, as a whole topic is.
 
+mod dead_letters;
 mod difference;
 mod loss;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use stream_catalog::{DEFAULT_DEAD_LETTER_TOPIC, Validation};
+use stream_catalog::{DEFAULT_DEAD_LETTER_TOPIC, TopicDeclaration};
 use stream_client::{Client, ConfigChange, ConfigOperation, ConfigResource, ConfigSource, NewTopic, Topic};
 use stream_types::ErrorCode;
 
@@ -37,17 +38,10 @@ pub(super) enum TopicWork {
 pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliError> {
     let client = context.client;
     let mut declared = context.catalog.all_topics();
-    let mut topics = existing(client).await?;
-    let is_declared = |topic: &Topic| declared.iter().any(|declared| declared.name == topic.name);
-    // Without `dead_letter` in the file, brokers make the topic that takes what does not fit.
-    let has_letters = context.catalog.dead_letter.is_none()
-        && declared.iter().any(|topic| topic.validation == Validation::DeadLetter);
-    let is_letters = |topic: &Topic| has_letters && topic.name == DEFAULT_DEAD_LETTER_TOPIC;
-    let is_exception = |topic: &Topic| context.catalog.naming.is_exception(&topic.name) || is_letters(topic);
-    topics.retain(|topic| is_declared(topic) || !is_exception(topic));
-    let mut read = BTreeMap::new();
-    for topic in &topics {
-        read.extend(describe(client, topic).await?.map(|existing| (topic.name.clone(), existing)));
+    let topics = existing(client).await?;
+    let read = describe_managed(context, &declared, &topics).await?;
+    if let Some(section) = &context.catalog.dead_letter {
+        dead_letters::inherit_replication(section, &mut declared, &read);
     }
     if let Some(replication) = context.wishes.replication {
         declared.iter_mut().for_each(|topic| topic.replication = Some(u32::from(replication)));
@@ -85,6 +79,28 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
             losses.of(topic, settings, work).await.tried(|| format!("counting what topic '{}' loses", topic.name))?;
     }
     Ok(comparison)
+}
+
+/// The topics that the catalog declares or may prune: not its exceptions, and not dead-letter topics in use.
+async fn describe_managed(
+    context: &Context<'_>,
+    declared: &[TopicDeclaration],
+    topics: &[Topic],
+) -> Result<BTreeMap<String, Existing>, CliError> {
+    let names: BTreeSet<&str> = declared.iter().map(|topic| topic.name.as_str()).collect();
+    let is_exception = |name: &str| !names.contains(name) && context.catalog.naming.is_exception(name);
+    let is_unmanaged = |name: &str| is_exception(name) || (name == DEFAULT_DEAD_LETTER_TOPIC && !names.contains(name));
+    let mut read: BTreeMap<String, Existing> = BTreeMap::new();
+    for topic in topics {
+        match describe(context.client, topic).await {
+            // Only pruning has to know where these send their dead letters.
+            Err(error) if error.is_denied() && !context.wishes.prune && is_unmanaged(&topic.name) => {}
+            found => read.extend(found?.map(|existing| (topic.name.clone(), existing))),
+        }
+    }
+    let in_use = dead_letters::in_use(declared, &read, read.keys().filter(|name| is_exception(name)));
+    read.retain(|name, _| names.contains(name.as_str()) || !(is_exception(name) || in_use.contains(name)));
+    Ok(read)
 }
 
 /// Topics that people made, with the replicas that they will have when nothing moves any more.
