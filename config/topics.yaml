@@ -7,11 +7,15 @@
 #   hanzo-stream server --config server.properties --set hanzo.catalog.file=config/topics.yaml
 #
 # Passwords come from the environment (or, with password_file instead of password_env, from a mounted file).
+# services.yaml has the users of the standard's other producers and groups.
 
 naming:
   topics: snake_case
   forbidden_prefixes: [prod_, stg_]
   groups: kebab-case
+
+# Fields may be added to a schema, and never removed, renamed or given another type.
+schema_evolution: additive
 
 # Whoever is listed under credentials may write here what it could not process, producer or consumer; nobody else.
 dead_letter: {topic: dead_letter, writers: authenticated, retention: 30d}
