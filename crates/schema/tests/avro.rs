@@ -215,3 +215,14 @@ fn hostile_input_costs_little() {
     assert!(parse(&record(&format!(r#"{{"name": "{long}", "type": {inner}}}"#)), &[]).is_ok());
     assert!(parse(&("[".repeat(100_000) + &"]".repeat(100_000)), &[]).is_err());
 }
+
+#[test]
+fn comments_are_skipped_outside_strings() {
+    let text = r#"/* "é */ {"type": "int", "doc": "\" // /* \\" /**/} // the end"#;
+    assert_eq!(parse(text, &[]).unwrap().canonical(), r#"{"type":"int","doc":"\" // /* \\"}"#);
+    for (text, expected) in [("/*\n*/ {,}", "line 2 column 5"), ("\"int\" /*/", "column 7: this comment is not closed")]
+    {
+        let found = parse(text, &[]).unwrap_err().to_string();
+        assert!(found.contains(expected), "{found}");
+    }
+}

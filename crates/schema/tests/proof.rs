@@ -26,7 +26,7 @@ impl Numbers {
 fn schema(numbers: &mut Numbers, depth: u8) -> String {
     let mut rules = Vec::new();
     for _ in 0..=numbers.below(3) {
-        let simple = numbers.below(24);
+        let simple = numbers.below(29);
         let rule = match if depth == 0 { simple % 10 } else { simple } {
             0..=2 => format!(
                 r#""type":{}"#,
@@ -65,7 +65,7 @@ fn schema(numbers: &mut Numbers, depth: u8) -> String {
             17 => format!(r#""items":{}"#, schema(numbers, depth - 1)),
             18 => format!(r#""prefixItems":[{}]"#, schema(numbers, depth - 1)),
             19 => format!(r#""not":{}"#, schema(numbers, depth - 1)),
-            20 => format!(r#""patternProperties":{{"^[ab]":{}}}"#, schema(numbers, depth - 1)),
+            20 | 24..=28 => rarer_rule(numbers, depth - 1),
             21 => format!(r#""if":{},"then":{}"#, schema(numbers, depth - 1), schema(numbers, depth - 1)),
             _ => format!(
                 r#""{}":[{},{}]"#,
@@ -80,6 +80,17 @@ fn schema(numbers: &mut Numbers, depth: u8) -> String {
         }
     }
     format!("{{{}}}", rules.join(","))
+}
+
+fn rarer_rule(numbers: &mut Numbers, depth: u8) -> String {
+    let inner = if numbers.below(4) == 0 { "false".to_owned() } else { schema(numbers, depth) };
+    let (name, other) = (numbers.of(&["a", "b"]), numbers.of(&["a", "b", "c"]));
+    match numbers.below(6) {
+        0 | 1 => format!(r#""patternProperties":{{"{}":{inner}}}"#, numbers.of(&["^[ab]", "^a", "^b", "c"])),
+        2 => format!(r#""{}":{{"{name}":["{other}"]}}"#, numbers.of(&["dependencies", "dependentRequired"])),
+        3 => format!(r#""{}":{{"{name}":{inner}}}"#, numbers.of(&["dependencies", "dependentSchemas"])),
+        _ => format!(r#""{}":{inner}"#, numbers.of(&["propertyNames", "additionalProperties", "contains", "items"])),
+    }
 }
 
 fn values() -> Vec<String> {

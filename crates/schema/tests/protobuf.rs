@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use stream_schema::{Dependency, Policy, Schema, SchemaError, SchemaType};
 
 /// What protoc makes of [`ORDER`].
@@ -252,4 +254,18 @@ fn hostile_input_costs_little() {
     assert_ne!(check(&recursive, &format!("00{}", "1b".repeat(100_000))), "fits");
     assert_ne!(check(&recursive, &format!("0013{}", "1b".repeat(100_000))), "fits");
     assert_eq!(recursive.can_read(&recursive, Policy::Strict), Ok(()));
+}
+
+#[test]
+fn damaged_descriptors_cause_no_panic() {
+    let descriptor = STANDARD.decode(ORDER_DESCRIPTOR).unwrap();
+    for position in 0..descriptor.len() {
+        for bit in [1, 2, 8, 16] {
+            let mut damaged = descriptor.clone();
+            damaged[position] ^= bit;
+            let _ = parse(&STANDARD.encode(damaged), &[]);
+        }
+    }
+    let entry_without_key = "message A { message E { option map_entry = true; } repeated E e = 1; }";
+    assert!(parse(entry_without_key, &[]).is_err());
 }

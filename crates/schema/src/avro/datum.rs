@@ -176,7 +176,8 @@ impl<'a> Datum<'a> {
             for _ in 0..count.unsigned_abs() {
                 let step = if has_keys { Step::Key(self.sized()?) } else { Step::Item(index) };
                 if let Step::Key(key) = step {
-                    self.write(|json| json.key(&String::from_utf8_lossy(key)))?;
+                    let key = std::str::from_utf8(key).map_err(|_| "this key is not UTF-8")?;
+                    self.write(|json| json.key(key))?;
                 }
                 self.inner(step, type_id)?;
                 index += 1;

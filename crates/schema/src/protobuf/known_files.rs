@@ -17,6 +17,12 @@ const FILES: &[(&str, &str)] = &[
         r#"syntax = "proto3"; package confluent.type;
         message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }"#,
     ),
+    // Its former name in Python's client.
+    ("confluent/types/decimal.proto", r#"syntax = "proto3"; import public "confluent/type/decimal.proto";"#),
+    (
+        "confluent/type/variant.proto",
+        r#"syntax = "proto3"; package confluent.type; message Variant { bytes metadata = 1; bytes value = 2; }"#,
+    ),
     (
         "google/type/date.proto",
         r#"syntax = "proto3"; package google.type; message Date { int32 year = 1; int32 month = 2; int32 day = 3; }"#,
