@@ -18,5 +18,5 @@ mod serve;
 pub use backend::{Access, Backend, Caller, Credentials, Readiness, Resource, Tls};
 pub use body::BodyCharge;
 pub use listen::{BindError, Sockets, is_not_there_yet, listen, unresolved};
-pub use registry::{RegistryRefusal, RegistrySession, SchemaRegistry};
+pub use registry::{Arrival, RegistryRefusal, RegistrySession, SchemaRegistry};
 pub use serve::{Site, serve};

@@ -24,7 +24,7 @@ use tokio::sync::Semaphore;
 use crate::accept::Peer;
 use crate::body::{BodyCharge, BodyLimits};
 use crate::guard::credentials;
-use crate::{Caller, Resource};
+use crate::{Caller, Resource, host};
 use answer::{fail, refuse, text, value};
 use query::Query;
 use routes::Route;
@@ -48,6 +48,15 @@ pub enum RegistryRefusal {
     Refused(RegistryError),
 }
 
+/// How a request reached the registry.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Arrival {
+    /// The address of this machine that the caller connected to.
+    pub local_ip: Option<IpAddr>,
+    /// Whether the peer and the Host header are loopback, and there is no forwarding header.
+    pub is_direct_loopback: bool,
+}
+
 /// The registry behind its listener.
 pub trait SchemaRegistry: Send + Sync + 'static {
     /// The cluster whose schemas these are.
@@ -56,8 +65,8 @@ pub trait SchemaRegistry: Send + Sync + 'static {
     /// An empty charge for one request body.
     fn body_charge(&self) -> Box<dyn BodyCharge>;
 
-    /// Authenticates a caller that connected to `local_ip`.
-    fn authenticate(&self, caller: Caller, local_ip: Option<IpAddr>) -> Pending<'_, Box<dyn RegistrySession>>;
+    /// Authenticates a caller.
+    fn authenticate(&self, caller: Caller, arrival: Arrival) -> Pending<'_, Box<dyn RegistrySession>>;
 }
 
 /// The registry with the permissions of one caller.
@@ -95,7 +104,8 @@ async fn handle(State(site): State<Site>, ConnectInfo(peer): ConnectInfo<Peer>, 
     }
     let Peer { address, local_ip, encrypted, certificate, .. } = peer;
     let caller = Caller { peer: address, encrypted, certificate, credentials: credentials(&parts.headers) };
-    let session = match site.registry.authenticate(caller, local_ip).await {
+    let is_direct_loopback = host::Route::of(&parts.headers, address.ip(), false, &[]) == host::Route::Local;
+    let session = match site.registry.authenticate(caller, Arrival { local_ip, is_direct_loopback }).await {
         Ok(session) => session,
         Err(refusal) => {
             BODY.discard(body);

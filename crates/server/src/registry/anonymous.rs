@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use stream_http::Arrival;
 use stream_metadata::SecurityProtocol;
 
 use crate::config::{ClientAuth, Listener, ServerConfig};
@@ -11,16 +12,19 @@ use crate::net::BoundListener;
 #[derive(Debug)]
 pub(super) struct AnonymousAccess {
     on_loopback: bool,
+    /// Whether the registry itself is bound to loopback. If not, a loopback peer may be a sidecar that relays remote callers.
+    is_private: bool,
     /// The bound addresses of the Kafka listeners that count for remote callers.
     open_ips: Vec<IpAddr>,
 }
 
 impl AnonymousAccess {
     pub(super) fn new(config: &ServerConfig, bound: &[BoundListener]) -> AnonymousAccess {
+        let is_private = config.registry_listener.as_ref().is_some_and(|registry| registry.endpoint.is_loopback());
         let listeners = if config.listeners.is_empty() { &config.controller_listeners } else { &config.listeners };
         if listeners.iter().any(|listener| listener.protocol.speaks_sasl()) {
             let on_loopback = listeners.iter().any(|listener| listener.protocol == SecurityProtocol::Plaintext);
-            return AnonymousAccess { on_loopback, open_ips: Vec::new() };
+            return AnonymousAccess { on_loopback, is_private, open_ips: Vec::new() };
         }
         let is_open = |listener: &Listener| {
             !config.tls.iter().any(|tls| tls.listener == listener.name && tls.client_auth == ClientAuth::Required)
@@ -35,16 +39,17 @@ impl AnonymousAccess {
                     .extend(bound.iter().filter(|bound| bound.name() == listener.name).flat_map(BoundListener::ips));
             }
         }
-        AnonymousAccess { on_loopback: listeners.iter().any(is_open), open_ips }
+        AnonymousAccess { on_loopback: listeners.iter().any(is_open), is_private, open_ips }
     }
 
-    /// Whether `peer`, which connected to this machine's address `local`, needs no login.
-    pub(super) fn admits(&self, peer: IpAddr, local: Option<IpAddr>) -> bool {
-        if peer.is_loopback() {
+    /// Whether `peer` needs no login.
+    pub(super) fn admits(&self, peer: IpAddr, arrival: Arrival) -> bool {
+        if self.is_private || arrival.is_direct_loopback {
             return self.on_loopback;
         }
         // `::` also accepts IPv4, but `0.0.0.0` accepts no IPv6.
-        let accepts = |ip: &IpAddr| Some(*ip) == local || (ip.is_unspecified() && (ip.is_ipv6() || peer.is_ipv4()));
+        let accepts =
+            |ip: &IpAddr| Some(*ip) == arrival.local_ip || (ip.is_unspecified() && (ip.is_ipv6() || peer.is_ipv4()));
         self.open_ips.iter().any(accepts)
     }
 }
@@ -63,8 +68,10 @@ mod tests {
             ("::", "192.0.2.9", "192.0.2.1", true),
             ("0.0.0.0", "2001:db8::9", "2001:db8::1", false),
         ] {
-            let access = AnonymousAccess { on_loopback: true, open_ips: vec![bound.parse().unwrap()] };
-            assert_eq!(access.admits(peer.parse().unwrap(), local.parse().ok()), expected, "{bound} {peer}");
+            let access =
+                AnonymousAccess { on_loopback: true, is_private: false, open_ips: vec![bound.parse().unwrap()] };
+            let arrival = Arrival { local_ip: local.parse().ok(), is_direct_loopback: false };
+            assert_eq!(access.admits(peer.parse().unwrap(), arrival), expected, "{bound} {peer}");
         }
     }
 }

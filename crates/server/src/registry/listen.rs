@@ -1,13 +1,12 @@
 //! The registry's own HTTP listener. Clients log in as on the listeners for Kafka's clients.
 
 use std::future::Future;
-use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use serde_json::Value;
 use stream_http::{
-    BindError, BodyCharge, Caller, RegistryRefusal, RegistrySession, SchemaRegistry, Site, Sockets, Tls,
+    Arrival, BindError, BodyCharge, Caller, RegistryRefusal, RegistrySession, SchemaRegistry, Site, Sockets, Tls,
 };
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{ConfigResource, ConfigResourceType};
@@ -108,24 +107,24 @@ impl SchemaRegistry for Authenticator {
     fn authenticate(
         &self,
         caller: Caller,
-        local_ip: Option<IpAddr>,
+        arrival: Arrival,
     ) -> Pin<Box<dyn Future<Output = Result<Box<dyn RegistrySession>, RegistryRefusal>> + Send + '_>> {
         Box::pin(async move {
-            let session = self.session(caller, local_ip).await?;
+            let session = self.session(caller, arrival).await?;
             Ok(Box::new(Authenticated { broker: Arc::clone(&self.broker), session }) as Box<dyn RegistrySession>)
         })
     }
 }
 
 impl Authenticator {
-    async fn session(&self, mut caller: Caller, local_ip: Option<IpAddr>) -> Result<Session, RegistryRefusal> {
+    async fn session(&self, mut caller: Caller, arrival: Arrival) -> Result<Session, RegistryRefusal> {
         let refused = |code: i32, message: &str| RegistryRefusal::Refused(RegistryError::new(code, message));
         if !self.access.has_users() {
             // Clients may be configured with a password before the broker has SASL.
             caller.credentials = None;
         }
         if caller.credentials.is_none() && caller.certificate.is_none() {
-            if self.anonymous.admits(caller.peer.ip(), local_ip) {
+            if self.anonymous.admits(caller.peer.ip(), arrival) {
                 return Ok(self.access.anybody(caller.peer));
             }
             if !self.access.has_users() {
