@@ -2,16 +2,19 @@
 //! subject counts as a topic of its name. A schema by its id is for everybody who has logged in: whoever has a record may read it.
 //! A client that may read a schema may also read the versions that it refers to.
 
+use std::sync::Arc;
+
 use serde_json::Value;
 use stream_schema::registry::{RegistryError, Request, Subject};
 use stream_security::acl::{Operation, ResourceType};
 
+use super::catch_up;
 use crate::broker::Broker;
 use crate::net::Session;
 
 /// # Errors
 /// What the client may not do.
-pub(super) fn check(broker: &Broker, session: &Session, request: &Request) -> Result<(), RegistryError> {
+pub(super) async fn check(broker: &Arc<Broker>, session: &Session, request: &Request) -> Result<(), RegistryError> {
     let operation = match request {
         Request::Register { .. } => Operation::Write,
         Request::DeleteSubject { .. } | Request::DeleteVersion { .. } => Operation::Delete,
@@ -26,12 +29,10 @@ pub(super) fn check(broker: &Broker, session: &Session, request: &Request) -> Re
         let message = format!("{} may not {operation} {what}", session.principal);
         RegistryError::new(40301, message)
     };
-    let is_readable =
-        |subject: &Subject| broker.would_let(session, Operation::Describe, ResourceType::Topic, subject.topic());
+    if reads_reference(broker, session, request).await {
+        return Ok(());
+    }
     match request.subject().filter(|subject| !subject.name().is_empty()) {
-        Some(subject) if !is_readable(subject) && broker.schemas.registry().reads_reference(request, is_readable) => {
-            Ok(())
-        }
         Some(subject) if !broker.may(session, operation, ResourceType::Topic, subject.topic()) => {
             Err(refused(format!("the topic {}, to which the subject {subject} belongs", subject.topic())))
         }
@@ -40,6 +41,17 @@ pub(super) fn check(broker: &Broker, session: &Session, request: &Request) -> Re
         }
         _ => Ok(()),
     }
+}
+
+/// Whether the client may not read the request's subject, but a schema that refers to it.
+async fn reads_reference(broker: &Arc<Broker>, session: &Session, request: &Request) -> bool {
+    let (Request::Version { subject, .. } | Request::Lookup { subject, .. }) = request else { return false };
+    if is_visible(broker, session, subject) {
+        return false;
+    }
+    // The referring schema may just have been registered at another broker.
+    catch_up(broker, false).await;
+    broker.schemas.registry().reads_reference(request, |subject| is_visible(broker, session, subject))
 }
 
 /// Leaves out of lists what the client may not know of.

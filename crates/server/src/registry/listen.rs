@@ -166,7 +166,7 @@ impl RegistrySession for Authenticated {
 /// # Errors
 /// As the registry's API.
 pub(crate) async fn answer(broker: &Arc<Broker>, session: &Session, request: Request) -> Result<Value, RegistryError> {
-    access::check(broker, session, &request)?;
+    access::check(broker, session, &request).await?;
     let began = broker.clock.monotonic();
     let answered = protected::handle(broker, session, request.clone()).await;
     let spent = broker.clock.monotonic().since(began).as_secs_f64() * 100.0;
