@@ -284,30 +284,37 @@ def test_large_frames_that_never_end_do_not_keep_out_large_requests(broker, vita
     vitals.check_growth(128 * len(piece) / MIB * 4 + SLACK_MIB)
 
 
-@pytest.mark.timing
-def test_bytes_that_really_came_are_bounded_too(broker, vitals, crowd, bystander):
-    """Twelve clients send 99 of the 100 MiB they announced, as far as the broker takes them; small requests do not notice."""
-    usual = bystander.median()
-    senders = crowd(12, struct.pack(">i", 100 * MIB) + request_header(PRODUCE, 9))
-    left = dict.fromkeys(senders, 99 * MIB)
-    zeros = b"\0" * MIB
-    deadline = time.monotonic() + 3
-    while left and time.monotonic() < deadline:
-        _, writable, _ = select.select([], list(left), [], 0.2)
-        for sender in writable:
-            sender.setblocking(False)
-            try:
-                left[sender] -= sender.send(zeros[: left[sender]])
-            except BlockingIOError:
-                continue
-            except OSError:
-                left[sender] = 0
-            if left[sender] <= 0:
-                del left[sender]
-    assert_usual(bystander.median(), usual, "a round trip beside 12 unfinished frames")
-    print(f"peak {vitals.peak_growth() / MIB:.0f} MiB")
-    # 128 MiB for everybody, four that may finish, and a buffer that doubles as it grows.
-    vitals.check_growth(1200)
+class TestWithABudgetOf256Mib:
+    @pytest.fixture
+    def broker(self, own_broker):
+        broker = own_broker({"hanzo.memory.bytes": str(256 * MIB)})
+        broker.start()
+        return broker
+
+    @pytest.mark.timing
+    def test_bytes_that_really_came_are_bounded_too(self, broker, vitals, crowd, bystander):
+        """Twelve clients send 99 of the 100 MiB they announced, as far as the broker takes them; small requests do not notice."""
+        usual = bystander.median()
+        senders = crowd(12, struct.pack(">i", 100 * MIB) + request_header(PRODUCE, 9))
+        left = dict.fromkeys(senders, 99 * MIB)
+        zeros = b"\0" * MIB
+        deadline = time.monotonic() + 3
+        while left and time.monotonic() < deadline:
+            _, writable, _ = select.select([], list(left), [], 0.2)
+            for sender in writable:
+                sender.setblocking(False)
+                try:
+                    left[sender] -= sender.send(zeros[: left[sender]])
+                except BlockingIOError:
+                    continue
+                except OSError:
+                    left[sender] = 0
+                if left[sender] <= 0:
+                    del left[sender]
+        assert_usual(bystander.median(), usual, "a round trip beside 12 unfinished frames")
+        print(f"peak {vitals.peak_growth() / MIB:.0f} MiB")
+        # Half of the budget for everybody, one that may finish, and a buffer that doubles as it grows.
+        vitals.check_growth(600)
 
 
 @pytest.mark.timing

@@ -1,0 +1,199 @@
+"""ACLs around schemas and dead letters, and replays that must not repeat, on the production cluster."""
+
+import json
+import struct
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from confluent_kafka.schema_registry import SchemaRegistryClient
+from confluent_kafka.schema_registry.avro import AvroDeserializer
+from confluent_kafka.serialization import MessageField, SerializationContext
+
+from lib.batch import Batch
+from lib.broker import release_binary, wait_for
+from lib.commands import run
+from lib.produce import end_offset, produce
+from lib.rest import Rest
+from lib.terminal import Terminal
+from lib.wire import Connection
+
+TARGET = "hanzo.dead.letter.topic"
+TOPIC_AUTHORIZATION_FAILED, INVALID_REQUEST = 29, 42
+JSON = {"Content-Type": "application/json"}
+NUMBERS = {"type": "object", "additionalProperties": {"type": "integer"}}
+
+
+def append(cluster, topic: str, *batches: Batch, user: str = "admin") -> None:
+    with cluster.connect(cluster.leader_of(topic), user) as connection:
+        for batch in batches:
+            assert produce(connection, topic, batch.encode()).error_code == 0
+
+
+def count(cluster, topic: str) -> int:
+    with cluster.connect(cluster.leader_of(topic)) as connection:
+        return end_offset(connection, topic)
+
+
+def register(cluster, subject: str, schema: dict, *schema_type: str, **parts) -> int:
+    schema_id = cluster.rest().register(subject, schema, *schema_type, **parts)
+    rests = [cluster.rest(broker=number) for number in cluster.running()]
+    wait_for(lambda: all(rest.ask("GET", f"/schemas/ids/{schema_id}")[0] == 200 for rest in rests), 60, "every broker has the schema")
+    return schema_id
+
+
+def test_a_reader_of_a_schema_may_read_what_it_refers_to(production):
+    def record(subject: str, name: str, field: str, kind: str) -> int:
+        references = [{"name": kind, "subject": kind, "version": 1}] if kind.istitle() else []
+        schema = {"type": "record", "name": name, "fields": [{"name": field, "type": kind}]}
+        return register(production, subject, schema, "AVRO", references=references)
+
+    record("Amount", "Amount", "cents", "int")
+    record("Price", "Price", "amount", "Amount")
+    record("Amount", "Amount", "cents", "long")
+    record("Buyer", "Buyer", "name", "string")
+    record("orders-value", "Order", "buyer", "Buyer")
+    offer = record("offers-value", "Offer", "price", "Price")
+    production.allow("bob", "--operation", "Read", "--topic", "offers")
+    deserialize = AvroDeserializer(SchemaRegistryClient(production.registry_client("bob")))
+    value = deserialize(struct.pack(">bib", 0, offer, 14), SerializationContext("offers", MessageField.VALUE))
+    assert value == {"price": {"amount": {"cents": 7}}}
+    bob = production.rest("bob")
+    assert bob.ask("POST", "/subjects/Amount", {"schema": bob.get("/subjects/Amount/versions/1")["schema"]})[0] == 200
+    for method, path in [("GET", "Buyer/versions/1"), ("GET", "Amount/versions/2"), ("GET", "Amount/versions/latest"), ("DELETE", "Price")]:
+        assert bob.ask(method, f"/subjects/{path}")[0] == 403, path
+    assert production.rest("alice").ask("GET", "/subjects/Price/versions/1")[0] == 403
+
+
+def set_target(cluster, user: str, api: str, topic: str, target: str) -> int:
+    config = {"name": TARGET, "value": target}
+    with cluster.connect(user=user) as connection:
+        if api == "CreateTopics":
+            new = {"name": topic, "num_partitions": 1, "replication_factor": 3, "assignments": [], "configs": [config]}
+            return connection.ask(api, 7, topics=[new], timeout_ms=60_000).topics[0].error_code
+        if api == "IncrementalAlterConfigs":
+            config["config_operation"] = 0
+        resource = {"resource_type": 2, "resource_name": topic, "configs": [config]}
+        return connection.ask(api, 1, resources=[resource], validate_only=False).responses[0].error_code
+
+
+@pytest.mark.parametrize("api", ["CreateTopics", "AlterConfigs", "IncrementalAlterConfigs"])
+def test_a_dead_letter_target_needs_write_and_create(production, topic_name, api):
+    user, ledger, missing = production.new_user(), production.create_topic(topic_name("ledger")), topic_name("missing")
+    production.allow(user, "--operation", "All", "--topic", f"{user}_", "--prefixed")
+    first, second = f"{user}_first", f"{user}_second"
+    if api != "CreateTopics":
+        second = production.create_topic(first)
+    for target in (ledger, missing, "other.{topic}"):
+        assert set_target(production, user, api, first, target) == TOPIC_AUTHORIZATION_FAILED, target
+    production.allow(user, "--operation", "Write", "--topic", ledger, "--topic", missing)
+    assert set_target(production, user, api, first, missing) == TOPIC_AUTHORIZATION_FAILED
+    assert set_target(production, user, api, first, ledger) == 0
+    assert set_target(production, user, api, second, "{topic}.dlq") == 0
+
+
+@pytest.fixture
+def validated(production, topic_name) -> tuple[str, str]:
+    """A topic that accepts numbers, and its dead-letter topic."""
+    letters = production.create_topic(topic_name("letters"))
+    topic = production.create_topic(topic_name(), config={"hanzo.validation": "dead_letter", TARGET: letters})
+    register(production, f"{topic}-value", {**NUMBERS, "title": topic})
+    return topic, letters
+
+
+def test_a_configured_target_keeps_working(production, validated):
+    (topic, letters), user = validated, production.new_user()
+    production.allow(user, "--operation", "All", "--topic", topic)
+    append(production, topic, Batch([b"x"]), user=user)
+    assert count(production, letters) == 1
+    assert set_target(production, user, "AlterConfigs", topic, letters) == 0
+    assert production.run("configs", "alter", "--topic", topic, "--delete", TARGET, user=user).returncode == 0
+
+
+def test_the_content_of_rejected_records_needs_read(production, validated):
+    (topic, _), user = validated, production.new_user()
+    append(production, topic, Batch([b'{"private-key": "private-value"}']))
+    console = Rest(f"{production.http_url(production.leader_of(topic))}/api/v1", production.http_headers(user) | JSON, production.tls)
+
+    def views() -> list[str]:
+        return [production.run("topics", "problems", topic, user=user).stdout, json.dumps(console.get(f"/topics/{topic}"))]
+
+    production.allow(user, "--operation", "Write", "--topic", topic)
+    for view in views():
+        assert "private" not in view and "needs Read" in view, view
+    _, sent = console.ask("POST", f"/topics/{topic}/send", {"value": '{"n": "own-value"}', "execute": True})
+    assert "own-value" in sent["error"] and "private" not in sent["error"], sent
+    production.allow(user, "--operation", "Read", "--topic", topic)
+    for view in views():
+        assert "private-key" in view and "private-value" in view, view
+
+
+def test_an_acl_needs_a_host(production):
+    acl = {"resource_type": 2, "resource_name": "t", "resource_pattern_type": 3, "principal": "User:x", "operation": 3, "permission_type": 3}
+    with production.connect() as connection:
+        results = connection.ask("CreateAcls", 3, creations=[{**acl, "host": ""}, {**acl, "host": "*"}]).results
+    assert [result.error_code for result in results] == [INVALID_REQUEST, 0]
+
+
+def letter(topic: str, *values: bytes, **headers) -> Batch:
+    fields = {"topic": topic, "partition": 0, **headers}
+    return Batch(list(values), headers=[(f"dead_letter.{name}".encode(), str(value).encode()) for name, value in fields.items()])
+
+
+def replay(cluster, letters: str, topic: str, *flags: str) -> dict:
+    return json.loads(cluster.command("dead-letters", "replay", letters, "--topic", topic, *flags, "--output", "json"))
+
+
+@pytest.fixture
+def topics(production, topic_name) -> tuple[str, str]:
+    return production.create_topic(topic_name()), production.create_topic(topic_name("letters"))
+
+
+def test_concurrent_replays_send_each_dead_letter_once(production, topics):
+    topic, letters = topics
+    append(production, letters, letter(topic, *[b"{}"] * 2500))
+    terminal = Terminal([release_binary(), "dead-letters", "replay", letters, "--topic", topic, *production.flags()], columns=400)
+    terminal.wait_for("[y/N]")
+    with ThreadPoolExecutor() as pool:
+        sent = list(pool.map(lambda _: replay(production, letters, topic)["sent"], range(3)))
+    terminal.type("y\n")
+    assert terminal.finish() == 0
+    assert (sorted(sent), count(production, topic)) == ([0, 0, 2500], 2500)
+    assert "another replay has sent" in terminal.shown
+
+
+def test_a_dead_letter_that_was_written_twice_is_replayed_once(production, topics):
+    topic, letters = topics
+    first, following = (letter(topic, b"a", producer_id=7, producer_epoch=0, sequence=sequence) for sequence in (0, 1))
+    other_value = letter(topic, b"b", producer_id=7, producer_epoch=0, sequence=0)
+    batches = [first, following, first, other_value]
+    for batch in (first, following, other_value):
+        batch.timestamp_ms -= 7_200_000
+    append(production, letters, *batches)
+    done = replay(production, letters, topic)
+    assert (done["sent"], done.get("duplicates")) == (3, 1)
+    first.timestamp_ms += 7_200_000
+    append(production, letters, first)
+    assert replay(production, letters, topic, "--since", "1h")["sent"] == replay(production, letters, topic)["sent"] == 0
+    assert count(production, topic) == 3
+
+
+def test_a_replay_lists_every_target_and_skips_internal_topics(own_broker):
+    broker = own_broker()
+    broker.start()
+    registry, console = Rest(broker.registry), Rest(f"http://127.0.0.1:{broker.http_port}/api/v1", JSON)
+    registry.register("kept", {})
+    for name in ("letters", "usage", "ledger"):
+        assert console.ask("POST", "/topics", {"name": name, "execute": True})[0] == 200
+    # The table of reasons has 1,000 rows, so the last target is in none of them.
+    batches = [letter("usage", b"{}", error=f"error{number}") for number in range(1000)]
+    batches += [letter(name, b"{}", key="k") for name in ("ledger", "_schemas", "__consumer_offsets")]
+    with Connection(broker.bootstrap, 60) as connection:
+        for batch in batches:
+            assert produce(connection, "letters", batch.encode(), acks=1).error_code == 0
+        wait_for(lambda: end_offset(connection, "letters") == len(batches), 60, "the dead letters are committed")
+        schemas = end_offset(connection, "_schemas")
+        preview = json.dumps(console.ask("POST", "/dead-letters/letters/replay", {})[1])
+        assert "Target topics: ledger, usage" in preview and "2 dead letters left out: replay never writes to internal" in preview
+        words = ["dead-letters", "replay", "letters", "--topic", "usage", "--topic", "ledger", "--topic", "_schemas"]
+        assert "target topics: ledger, usage\n" in run([release_binary(), *words, "--bootstrap-server", broker.bootstrap])
+        assert [end_offset(connection, name) for name in ("usage", "ledger", "_schemas")] == [1000, 1, schemas]
