@@ -257,7 +257,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
     }
     let connections_and_requests = network_settings(reader, &network.listeners)?;
     let all_listeners: Vec<_> = network.listeners.iter().chain(&network.controller_listeners).collect();
-    let mut tls = ssl::resolve(&settings, &all_listeners)?;
+    let mut tls = ssl::resolve(&settings, &all_listeners, network.controllers.as_ref())?;
     let may_be_alone = network.quorum_voters.len() <= 1 && network.roles.controller;
     let for_brokers = network.listeners.iter().find(|listener| listener.name == network.inter_broker_listener_name);
     let cluster =

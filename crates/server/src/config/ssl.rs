@@ -118,12 +118,16 @@ pub(crate) fn infer(settings: &mut Settings, is_unused: bool) {
     }
 }
 
-/// TLS of every listener that speaks it.
-pub(crate) fn resolve(settings: &Settings, listeners: &[&Listener]) -> Result<Vec<TlsSettings>, ConfigError> {
+/// TLS of every listener that speaks it. Keys may also name the listener of the `controllers`, which a broker-only node connects to.
+pub(crate) fn resolve(
+    settings: &Settings,
+    listeners: &[&Listener],
+    controllers: Option<&Listener>,
+) -> Result<Vec<TlsSettings>, ConfigError> {
     for (key, setting) in settings.iter() {
         let Some((name, _)) = of_listener(key) else { continue };
         if !HTTP_LISTENERS.contains(&name)
-            && !listeners.iter().any(|listener| listener.name.to_ascii_lowercase() == name)
+            && !listeners.iter().chain(&controllers).any(|listener| listener.name.to_ascii_lowercase() == name)
         {
             return Err(invalid(key, Some(setting), "there is no listener of this name, in lower case, in listeners"));
         }
