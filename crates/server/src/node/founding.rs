@@ -21,10 +21,13 @@ const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 0, 0xff, 0xff
 
 /// Refuses a voter that names another pod of this pod's StatefulSet. Uses no network.
 pub(super) fn check_name(config: &ServerConfig) -> Result<(), String> {
-    let Some(voter) = founding_voter(config) else { return Ok(()) };
+    // Kafka's dynamic quorum names the sole voter by this key instead.
+    let bootstrap = config.static_config().remove("controller.quorum.bootstrap.servers");
+    let listed = listed_voter(config).map(|voter| voter.endpoint.to_string());
+    let Some(address) = listed.or(bootstrap).filter(|_| would_found(config)) else { return Ok(()) };
     let own_name = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    if is_sibling(&own_name, &voter.endpoint.host) {
-        return Err(refusal(voter, &format!("names another pod than this one, {own_name}")));
+    if is_sibling(&own_name, &address) {
+        return Err(refusal(&format!("{address} names another pod than this one, {own_name}")));
     }
     Ok(())
 }
@@ -32,21 +35,26 @@ pub(super) fn check_name(config: &ServerConfig) -> Result<(), String> {
 /// Also refuses a voter whose address is served. Must run before this node binds its listeners.
 pub(super) async fn check(config: &ServerConfig) -> Result<(), String> {
     check_name(config)?;
-    match founding_voter(config) {
-        Some(voter) if is_served(config, voter).await => Err(refusal(voter, "is the address of another process")),
+    match listed_voter(config).filter(|_| would_found(config)) {
+        Some(voter) if is_served(config, voter).await => {
+            Err(refusal(&format!("{voter} is the address of another process")))
+        }
         _ => Ok(()),
     }
 }
 
-/// An inferred voter is left out: its port is a placeholder, which unrelated brokers on one machine share.
-fn founding_voter(config: &ServerConfig) -> Option<&Voter> {
-    let is_listed = config.is_sole_voter() && config.source_of("controller.quorum.voters").is_explicit();
-    config.quorum_voters.first().filter(|_| is_listed && !config.is_ephemeral && data_dir::is_new(config))
+fn would_found(config: &ServerConfig) -> bool {
+    config.is_sole_voter() && !config.is_ephemeral && data_dir::is_new(config)
 }
 
-fn refusal(voter: &Voter, finding: &str) -> String {
+/// An inferred voter is left out: its port is a placeholder, which unrelated brokers on one machine share.
+fn listed_voter(config: &ServerConfig) -> Option<&Voter> {
+    config.quorum_voters.first().filter(|_| config.source_of("controller.quorum.voters").is_explicit())
+}
+
+fn refusal(finding: &str) -> String {
     format!(
-        "the sole voter {voter} {finding}, so this empty data directory would become a second cluster; to join the first, give this node \
+        "the sole voter {finding}, so this empty data directory would become a second cluster; to join the first, give this node \
          its own node.id, list all nodes in controller.quorum.voters and set hanzo.cluster.id (on Kubernetes: overlays/grow-to-three, or \
          replicaCount and clusterId of the Helm chart); for a separate cluster, list this node's own address"
     )
@@ -68,7 +76,7 @@ async fn is_served(config: &ServerConfig, voter: &Voter) -> bool {
 /// Whether both hosts are `NAME-ORDINAL`, with the same name and different ordinals.
 fn is_sibling(own: &str, other: &str) -> bool {
     let pod = |host: &str| {
-        let (name, ordinal) = host.split('.').next()?.rsplit_once('-')?;
+        let (name, ordinal) = host.split(['.', ':']).next()?.rsplit_once('-')?;
         Some((name.to_ascii_lowercase(), ordinal.parse::<u32>().ok()?))
     };
     pod(own).zip(pod(other)).is_some_and(|(own, other)| own.0 == other.0 && own.1 != other.1)
@@ -81,7 +89,7 @@ mod tests {
     #[test]
     fn siblings_differ_only_in_their_ordinal() {
         assert!(is_sibling("insights-kafka-1", "insights-kafka-0.insights-kafka.hanzo.svc"));
-        assert!(is_sibling("kafka-10.kafka.svc", "KAFKA-1"));
+        assert!(is_sibling("kafka-10.kafka.svc", "KAFKA-1:9094"));
         for other in ["kafka-1.kafka.svc", "kafka", "other-0", "kafka-a", "localhost", "10.0.0.1", "::1"] {
             assert!(!is_sibling("kafka-1", other), "{other}");
         }
