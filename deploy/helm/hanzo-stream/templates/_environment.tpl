@@ -83,7 +83,6 @@
 {{- if include "hanzo-stream.replicated" . }}
 - {name: KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL, value: SCRAM-SHA-256}
 - {name: KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL, value: SCRAM-SHA-256}
-- {name: KAFKA_CFG_SUPER_USERS, value: "User:{{ .Values.sasl.interbroker.user }};User:{{ .Values.sasl.controller.user }}"}
 - {name: KAFKA_INTER_BROKER_USER, value: {{ quote .Values.sasl.interbroker.user }}}
 - name: KAFKA_INTER_BROKER_PASSWORD
   valueFrom:
