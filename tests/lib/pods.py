@@ -1,0 +1,161 @@
+"""Rendered manifests, run without Kubernetes: each pod is the image of lib/image.py in its own network namespace, clients in another.
+
+Variables, arguments, mounts, probes and DNS names come from the manifests. NetworkPolicies are evaluated, not enforced.
+"""
+
+import base64
+import os
+import re
+import subprocess
+from pathlib import Path
+
+from lib import secrets
+from lib.broker import wait_for
+from lib.hosts import Hosts
+from lib.image import Pod, entry_point
+from lib.manifests import container, only
+
+CLIENT = 4
+
+
+def secret(name: str, data: dict[str, bytes]) -> dict:
+    """A Secret that the operator creates."""
+    return {"kind": "Secret", "metadata": {"name": name}, "data": {key: base64.b64encode(text).decode() for key, text in data.items()}}
+
+
+def content(objects: list[dict], kind: str, name: str) -> dict[str, str]:
+    """The keys and texts of a Secret or ConfigMap."""
+    [data] = [item["data"] for item in objects if (item["kind"], item["metadata"]["name"]) == (kind, name)]
+    return {key: base64.b64decode(text).decode() if kind == "Secret" else text for key, text in data.items()}
+
+
+def admitted_ports(objects: list[dict], labels: dict[str, str]) -> set[int]:
+    """What the NetworkPolicy opens to a pod of the same namespace."""
+
+    def selects(source: dict) -> bool:
+        return "podSelector" in source and source["podSelector"].get("matchLabels", {}).items() <= labels.items()
+
+    rules = only(objects, "NetworkPolicy")["spec"]["ingress"]
+    return {port["port"] for rule in rules if any(map(selects, rule["from"])) for port in rule["ports"]}
+
+
+def _variables(objects: list[dict], name: str, ordinal: int) -> dict[str, str]:
+    fields = {
+        "metadata.name": name,
+        "metadata.labels['apps.kubernetes.io/pod-index']": str(ordinal),
+        "metadata.labels['topology.kubernetes.io/zone']": f"zone-{ordinal}",
+    }
+    variables: dict[str, str] = {}
+    for source in container(objects).get("envFrom", []):
+        variables |= content(objects, "Secret", source["secretRef"]["name"])
+    for entry in container(objects)["env"]:
+        if "valueFrom" not in entry:
+            text = re.sub(r"\$\((\w+)\)", lambda found: variables[found.group(1)], entry["value"])
+        elif key := entry["valueFrom"].get("secretKeyRef"):
+            text = content(objects, "Secret", key["name"])[key["key"]]
+        else:
+            text = fields[entry["valueFrom"]["fieldRef"]["fieldPath"]]
+        variables[entry["name"]] = text
+    return variables
+
+
+def _mount(objects: list[dict], root: Path) -> None:
+    places = {mount["name"]: root / mount["mountPath"].lstrip("/") for mount in container(objects)["volumeMounts"]}
+    for volume in only(objects, "StatefulSet")["spec"]["template"]["spec"].get("volumes", []):
+        source = ("Secret", volume["secret"]["secretName"]) if "secret" in volume else ("ConfigMap", volume["configMap"]["name"])
+        places[volume["name"]].mkdir(parents=True, exist_ok=True)
+        for key, text in content(objects, *source).items():
+            (places[volume["name"]] / key).write_text(text)
+
+
+class NetworkedPod(Pod):
+    def launch(self, namespace: str, arguments: list[str] | None) -> None:
+        program, *default = entry_point()
+        script = f'hostname {self.name} && mount -t proc proc {self.root}/proc && exec "$@"'
+        isolated = ["nsenter", f"--net=/run/netns/{namespace}", "unshare", "--mount", "--uts", "--pid", "--fork", "--kill-child"]
+        command = [*isolated, "sh", "-c", script, "sh", *self._in_root, program, *(arguments or default)]
+        with self.log_file.open("ab") as log:
+            self._unshare = subprocess.Popen(command, env=self._environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+    def is_alive(self) -> bool:
+        return self._unshare.poll() is None
+
+
+class PodNetwork:
+    """Up to three pods, by ordinal, and a client. `image` is an assembled root; a pod that is started again keeps its volume."""
+
+    def __init__(self, directory: Path, image: Path, hosts: Hosts):
+        self.directory, self.image, self.hosts = directory, image, hosts
+        self.pods: dict[int, NetworkedPod] = {}
+        self._names = directory / "hosts"
+        self.publish({})
+
+    def close(self) -> None:
+        for pod in self.pods.values():
+            pod.kill()
+        assert not secrets.leaks(self.logs().splitlines())
+        assert "panicked" not in self.logs(), self.logs()
+
+    def logs(self) -> str:
+        return "\n".join(f"--- {pod.name}\n{pod.log()}" for pod in self.pods.values())
+
+    def address(self, ordinal: int) -> str:
+        return self.hosts.address(ordinal + 1)
+
+    def publish(self, names: dict[str, int]) -> None:
+        """Replaces DNS, for the client and for pods that start later."""
+        lines = [f"{self.address(ordinal)} {name}\n" for name, ordinal in names.items()]
+        self._names.write_text("".join(["127.0.0.1 localhost\n", *lines]))
+
+    def run(self, ordinal: int, name: str, variables: dict[str, str], arguments: list[str] | None = None) -> NetworkedPod:
+        """Starts a container under its full name, in place of the one with that ordinal."""
+        if (old := self.pods.get(ordinal)) and old.is_alive():
+            assert old.stop() == 0, old.log()
+        secrets.plant({}, variables)
+        self.pods[ordinal] = pod = NetworkedPod(self._root(ordinal), variables, name.partition(".")[0])
+        (pod.root / "etc/hosts").write_text(f"{self.address(ordinal)} {name} {pod.name}\n{self._names.read_text()}")
+        pod.launch(self.hosts.host(ordinal + 1), arguments)
+        return pod
+
+    def apply(self, objects: list[dict], *ordinals: int) -> None:
+        """Starts these pods of the StatefulSet, or all, in namespace hanzo. A Service leads to the last pod."""
+        stateful_set = only(objects, "StatefulSet")
+        name, spec = stateful_set["metadata"]["name"], stateful_set["spec"]
+        names = {f"{name}-{ordinal}.{spec['serviceName']}": ordinal for ordinal in range(spec["replicas"])}
+        ports = {port["name"]: port["containerPort"] for port in container(objects)["ports"]}
+        for service in (item for item in objects if item["kind"] == "Service"):
+            assert service["spec"]["selector"].items() <= spec["template"]["metadata"]["labels"].items()
+            assert all(ports[port["targetPort"]] == port["port"] for port in service["spec"]["ports"])
+            names[service["metadata"]["name"]] = spec["replicas"] - 1
+        self.publish({f"{short}.hanzo.svc{end}": ordinal for short, ordinal in names.items() for end in ("", ".cluster.local")})
+        for ordinal in ordinals or range(spec["replicas"]):
+            _mount(objects, self._root(ordinal))
+            full_name = f"{name}-{ordinal}.{spec['serviceName']}.hanzo.svc.cluster.local"
+            self.run(ordinal, full_name, _variables(objects, f"{name}-{ordinal}", ordinal), container(objects).get("args"))
+
+    def wait_until_ready(self, scheme: str = "http") -> None:
+        """As a kubelet, which checks no certificate."""
+
+        def is_ready(ordinal: int) -> bool:
+            assert self.pods[ordinal].is_alive(), self.logs()
+            return self.curl(f"{scheme}://{self.address(ordinal)}:8080/readyz", "--insecure")[0] == 200
+
+        wait_for(lambda: all(map(is_ready, self.pods)), 60, self.logs, every=0.1)
+
+    def client(self, *command: str | Path, stdin: str = "", pod: int | None = None) -> subprocess.CompletedProcess[str]:
+        """Runs a program of this machine in the client's namespace, or in a pod's, where a port-forward ends."""
+        namespace = self.hosts.host(CLIENT if pod is None else pod + 1)
+        script = f'mount --bind {self._names} /etc/hosts && exec "$@"'
+        words = ["nsenter", f"--net=/run/netns/{namespace}", "unshare", "--mount", "sh", "-c", script, "sh", *command]
+        return subprocess.run(words, check=False, env={"PATH": os.environ["PATH"]}, input=stdin, capture_output=True, text=True, timeout=90)
+
+    def curl(self, url: str, *options: str | Path, pod: int | None = None) -> tuple[int, str]:
+        """Status and body; status 0 without a response."""
+        done = self.client("curl", "-q", "-sS", "--max-time", "60", "--write-out", "%{http_code}", *options, url, pod=pod)
+        return int(done.stdout[-3:]), done.stdout[:-3] + done.stderr
+
+    def _root(self, ordinal: int) -> Path:
+        root = self.directory / f"root-{ordinal}"
+        if not root.exists():
+            subprocess.run(["cp", "--archive", "--link", self.image, root], check=True)
+        return root
