@@ -8,13 +8,15 @@ use std::time::Duration;
 
 use stream_types::Monotonic;
 
-/// A round waits for as long as an fsync takes, and no longer than this.
-const WAIT_MAX: Duration = Duration::from_millis(2);
+/// A round waits for as long as an fsync takes, and no longer than this for requests that a client may never send.
+const EXPECTED_WAIT_MAX: Duration = Duration::from_millis(2);
+/// The same for requests that have been received.
+const ARRIVING_WAIT_MAX: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Default)]
 pub(super) struct RoundPacing {
-    /// A moving average of the duration of a round.
-    wait: Duration,
+    /// How long the last two rounds took. The shorter counts, so that one stall changes nothing.
+    durations: [Duration; 2],
     last_end: Monotonic,
     /// Values of the journal's count of appended batches.
     at_last_start: u64,
@@ -24,17 +26,18 @@ pub(super) struct RoundPacing {
 impl RoundPacing {
     /// Records a round, with the time and the count of appended batches at its start and at its end.
     pub(super) fn record(&mut self, (start, at_start): (Monotonic, u64), (end, at_end): (Monotonic, u64)) {
-        self.wait = (self.wait * 7 + end.since(start).min(WAIT_MAX)) / 8;
+        self.durations = [end.since(start), self.durations[0]];
         self.expected = at_end + (at_start - self.at_last_start);
         (self.last_end, self.at_last_start) = (end, at_start);
     }
 
     /// The earliest start of a round whose first work came at `first`. `is_arriving`: received requests are not appended yet.
     pub(super) fn start(&self, first: Monotonic, appended: u64, is_arriving: bool) -> Monotonic {
+        let wait = self.durations[0].min(self.durations[1]);
         if is_arriving {
-            first.max(self.last_end).plus(self.wait)
+            first.max(self.last_end).plus(wait.min(ARRIVING_WAIT_MAX))
         } else if appended < self.expected {
-            self.last_end.plus(self.wait)
+            self.last_end.plus(wait.min(EXPECTED_WAIT_MAX))
         } else {
             first
         }
@@ -60,9 +63,9 @@ mod tests {
     #[test]
     fn a_round_waits_briefly_for_the_rest_of_a_pipeline() {
         let pacing = after_rounds(5);
-        assert!((at(201)..=at(202)).contains(&pacing.start(at(200), 104, false)));
+        assert_eq!(pacing.start(at(200), 104, false), at(202));
         assert_eq!(pacing.start(at(200), 105, false), at(200));
-        assert!((at(301)..=at(302)).contains(&pacing.start(at(300), 105, true)));
+        assert_eq!(pacing.start(at(300), 105, true), at(310));
     }
 
     #[test]
