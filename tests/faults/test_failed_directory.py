@@ -137,7 +137,7 @@ def log_dir_errors(connection: Connection) -> dict[str, int]:
 
 
 def fail_second(broker, connection, tmp_path, dirs, topic, partition, faults) -> None:
-    with strace.Injected(broker.pid, tmp_path, *faults, path=dirs[1] / f"{topic}-{partition}" / SEGMENT):
+    with strace.Injected(broker.pid, tmp_path, *faults, path=[dirs[1] / f"{topic}-{partition}" / SEGMENT, dirs[1] / "hanzo-journal"]):
         answer = produce(connection, topic, Batch([b"never acknowledged"]).encode(), partition=partition)
         assert answer.error_code == KAFKA_STORAGE_ERROR
     wait_for(lambda: "is offline until restart" in "\n".join(broker.log_lines()), 10, "the line that says so")
@@ -267,7 +267,7 @@ def test_without_the_metadata_logs_directory_the_process_ends(own_broker, topic_
         for _ in range(3):
             assert produce(connection, topic, GOOD).error_code == 0
         before = len(broker.log_lines())
-        with strace.Injected(broker.pid, tmp_path, *NO_SYNC, path=broker.data / f"{topic}-0" / SEGMENT):
+        with strace.Injected(broker.pid, tmp_path, *NO_SYNC, path=[broker.data / f"{topic}-0" / SEGMENT, broker.data / "hanzo-journal"]):
             try:
                 assert produce(connection, topic, GOOD).error_code == KAFKA_STORAGE_ERROR
             except (ConnectionError, TimeoutError):

@@ -71,7 +71,7 @@ def test_batches_in_flight_survive_power_loss(disk, own_broker, topic_name, tmp_
     broker.start()
     topic = create_topic(broker.bootstrap, topic_name(), PARTITIONS)
     checkpoint = broker.data / "recovery-point-offset-checkpoint"
-    logs = [broker.data / f"{topic}-{partition}" / f"{0:020}.log" for partition in range(PARTITIONS)]
+    logs = [broker.data / f"{topic}-{partition}" / f"{0:020}.log" for partition in range(PARTITIONS)] + [broker.data / "hanzo-journal"]
     writers = Writers(topic, PARTITIONS, seed)
     for number in range(50 if long_run else 4):
         # Late on the way in and out, as on a slow disk: what is written while a sync ends is on the disk only when the next one has worked.

@@ -137,7 +137,7 @@ class Workload:
 
     def segments(self, broker: Broker) -> list[Path]:
         """The files that this broker writes the records of the topic that stays to."""
-        return list(broker.data.glob(f"{self._kept}-*/*.log"))
+        return [*broker.data.glob(f"{self._kept}-*/*.log"), broker.data / "hanzo-journal"]
 
     def stop_clients(self) -> None:
         """Everything that was sent is acknowledged, and all of it read."""

@@ -28,6 +28,9 @@ BUGS = (
     Bug("written-during-a-sync", POWER, LOST, always=True),
     # The checkpoint notes the log's end instead of the offset up to which the log is synced.
     Bug("checkpoint-of-the-log-end", POWER, LOST, always=True),
+    Bug("acknowledged-before-journal-sync", "kill/test_journal.py::test_an_offline_command_completes_the_segments", LOST, always=True),
+    Bug("journal-reused-before-segment-sync", "kill/test_journal.py::test_records_survive_after_their_journal_space_is_reused", LOST, always=True),
+    Bug("journal-replayed-across-truncation", "kill/test_journal.py::test_replay_does_not_revive_truncated_records", "truncated records are back", always=True),
     # A compressed batch is taken for what its header says.
     Bug("headers-are-believed", "faults/test_bad_batches.py::test_a_compressed_batch_that_lies_is_refused_for_good", r"0 == 87", always=True),
     # What is noted of a log counts for the next topic of its name.
