@@ -67,7 +67,9 @@ def tables(results: list[Result]) -> str:
             lines += ["", f"| {title} | {' | '.join(HEADINGS[figure] for figure in figures)} |", "|---" * (len(figures) + 1) + "|"]
         for result, row in rows:
             cells = (cell(result, row, figure, contestants) for figure in figures)
-            lines.append(f"| {LOADS[result.name].title}{row} | {' | '.join(cells)} |")
+            early = [NAMES[name] for name in contestants if result.median(name, row, "completed_fetches")]
+            note = f" (the wait ended before the run: {', '.join(early)})" if early else ""
+            lines.append(f"| {LOADS[result.name].title}{row}{note} | {' | '.join(cells)} |")
     return "\n".join(lines)
 
 
