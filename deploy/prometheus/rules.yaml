@@ -202,6 +202,14 @@ groups:
           summary: "{{ $value }} records of {{ $labels.topic }} were deleted before group {{ $labels.group }} had read them"
           action: "They are gone here: look for another copy. The group goes on by its auto.offset.reset. Raise retention before the next time."
 
+      - alert: KafkaConsumerGroupLagUnknown
+        expr: max by (job, namespace, group) (hanzo_consumer_group_unknown_partitions) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the lag of group {{ $labels.group }} is unknown in {{ $value }} partitions, so lag alerts do not cover them"
+          action: "They are offline, or the group's coordinator cannot reach their leaders. `hanzo-stream cluster status` shows both."
+
       - alert: KafkaDeadLetters
         expr: sum by (job, namespace, topic) (increase(kafka_topic_messages_in_total{topic=~"dead_letter|.*[.]dlq"}[10m])) > 0
         labels: {severity: warning}

@@ -362,6 +362,19 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 13m
         exp_samples: []
+  - name: "KafkaConsumerGroupLagUnknown: longer than a failover"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_consumer_group_unknown_partitions{job="hanzo-stream",instance="kafka-0:8080",group="billing"}', values: '2x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="KafkaConsumerGroupLagUnknown"}', value: 1}
   - name: "KafkaDeadLetters: a record that nobody could process"
     interval: 1m
     input_series:

@@ -90,11 +90,11 @@ class Deployment(Cluster):
             return response.read().decode()
 
     def registry_url(self, broker: int | None = None) -> str:
-        """By default that of a broker without a replica of `_schemas`."""
-        node = self.brokers[broker or self._registry_broker()]
+        node = self.brokers[broker or self.registry_broker()]
         return f"{self.scheme}://{node.host}:{node.registry_port}"
 
-    def _registry_broker(self) -> int:
+    def registry_broker(self) -> int:
+        """The default broker for registry requests: in a cluster, the one without a replica of `_schemas`."""
         return 1
 
     def rest(self, user: str | None = ADMIN, broker: int | None = None) -> Rest:
@@ -116,6 +116,13 @@ class Deployment(Cluster):
 
     def _view(self, number: int, topic: str) -> dict[int, tuple[int, list[int]]]:
         return {index: (found.leader_id, sorted(found.isr_nodes)) for index, found in self._metadata(topic, number).items()}
+
+    def leader_of(self, topic: str, partition: int = 0) -> int:
+        def find() -> int:
+            found = self._metadata(topic).get(partition)
+            return max(found.leader_id, 0) if found else 0
+
+        return wait_for(find, _SECONDS, f"{topic}-{partition} has a leader")
 
     def non_owner(self, topic: str, partition: int = 0) -> int:
         """A running broker without a replica of the partition; failing that a follower, or the only node."""
@@ -247,7 +254,7 @@ class ProductionCluster(Deployment):
             "default.replication.factor": "3",
             "min.insync.replicas": "2",
             "offsets.topic.num.partitions": "8",
-            # A busy test machine must not fence a broker. One whose process ends is still fenced at once.
+            # A busy test machine must not fence a broker. One that stops, or is killed while connected, is fenced at once.
             "broker.session.timeout.ms": "60000",
         }
 
@@ -268,7 +275,7 @@ class ProductionCluster(Deployment):
     def registry_client(self, user: str = ADMIN, broker: int | None = None) -> dict:
         return {"url": self.registry_url(broker), "ssl.ca.location": self.ca_file, "basic.auth.user.info": f"{user}:{password(user)}"}
 
-    def _registry_broker(self) -> int:
+    def registry_broker(self) -> int:
         if not self._metadata("_schemas"):
             # The first change creates the topic. This one leaves no subject behind and takes no id.
             rest = self.rest(broker=self.running()[-1])
