@@ -9,6 +9,7 @@ from pathlib import Path
 
 from lib.broker import TOOLS, wait_for
 from lib.ports import free_port
+from lib.production import Deployment, password
 
 PROMETHEUS = TOOLS / "prometheus"
 
@@ -23,17 +24,23 @@ def scrape(http_port: int) -> str:
 
 
 class Prometheus:
-    """Scrapes one broker each second and evaluates `rules` as often."""
+    """Scrapes every broker each second and evaluates `rules` as often."""
 
-    def __init__(self, directory: Path, http_port: int, rules: str):
+    def __init__(self, directory: Path, deployment: Deployment, rules: str):
         directory.mkdir(parents=True, exist_ok=True)
         self.port = free_port()
         (directory / "rules.yaml").write_text(rules)
+        targets = [f"{broker.host}:{broker.http_port}" for broker in deployment.brokers.values()]
+        job = {"job_name": "hanzo-stream", "scheme": deployment.scheme, "static_configs": [{"targets": targets}]}
+        if deployment.tls:
+            deployment.allow("prometheus", "--operation", "describe", "--cluster")
+            job["tls_config"] = {"ca_file": deployment.ca_file}
+            job["basic_auth"] = {"username": "prometheus", "password": password("prometheus")}
         (directory / "prometheus.yml").write_text(
             "global: {scrape_interval: 1s, evaluation_interval: 1s}\n"
             "rule_files: [rules.yaml]\n"
             "scrape_configs:\n"
-            f'  - {{job_name: hanzo-stream, static_configs: [{{targets: ["127.0.0.1:{http_port}"]}}]}}\n'
+            f"  - {json.dumps(job)}\n"
         )
         self.log_file = directory / "prometheus.log"
         command = [
@@ -53,7 +60,7 @@ class Prometheus:
             return json.load(answer)["data"]
 
     def wait_until_up(self) -> None:
-        """Until the broker was scraped once."""
+        """Until every broker was scraped once."""
 
         def is_up() -> bool:
             assert self.process.poll() is None, self.log_file.read_text()
@@ -61,7 +68,7 @@ class Prometheus:
                 targets = self.get("targets")["activeTargets"]
             except (urllib.error.URLError, ConnectionError):
                 return False
-            return bool(targets) and targets[0]["health"] == "up"
+            return bool(targets) and all(target["health"] == "up" for target in targets)
 
         wait_for(is_up, 20, "a scrape")
 

@@ -4,7 +4,7 @@ import json
 import re
 
 from lib.broker import REPOSITORY
-from lib.prometheus import promtool, scrape
+from lib.prometheus import promtool
 
 RULES = REPOSITORY / "deploy/prometheus"
 DASHBOARD = REPOSITORY / "deploy/grafana/hanzo-stream.json"
@@ -77,8 +77,12 @@ def test_rules_and_dashboard_use_metrics_that_exist():
     assert len(set(positions)) == len(positions), "panels lie on each other"
 
 
-def test_promtool_finds_nothing_wrong_with_the_metrics(broker):
-    text = scrape(broker.http_port)
+def test_promtool_finds_nothing_wrong_with_the_metrics(deployment):
+    for number in deployment.brokers:
+        check_metrics(deployment.scrape(number))
+
+
+def check_metrics(text: str) -> None:
     done = promtool("check", "metrics", stdin=text)
     complaints = [line for line in (done.stdout + done.stderr).splitlines() if line.split()[0] not in KEPT]
     assert not complaints, complaints

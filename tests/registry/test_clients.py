@@ -1,6 +1,7 @@
 """Clients of the schema registry, unchanged: Confluent's serializers over records that really travel, and those of Go and Node."""
 
 import json
+import os
 import subprocess
 from pathlib import Path
 
@@ -18,6 +19,7 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
 from lib.broker import TOOLS
+from lib.production import ADMIN, password
 
 USAGE = """{"type": "object", "title": "usage", "additionalProperties": false, "required": ["team_id"],
             "properties": {"team_id": {"type": "integer"}, "model": {"type": "string"}}}"""
@@ -26,8 +28,8 @@ USAGE_AVRO = """{"type": "record", "name": "Usage", "namespace": "events",
 
 
 @pytest.fixture
-def client(broker) -> SchemaRegistryClient:
-    return SchemaRegistryClient({"url": broker.registry})
+def client(deployment) -> SchemaRegistryClient:
+    return SchemaRegistryClient(deployment.registry_client())
 
 
 def usage_message():
@@ -42,11 +44,12 @@ def usage_message():
     return message_factory.GetMessageClass(pool.FindMessageTypeByName("events.Usage"))
 
 
-def through_the_broker(bootstrap: str, topic: str, value: bytes) -> bytes:
-    producer = Producer({"bootstrap.servers": bootstrap})
+def through_the_broker(deployment, topic: str, value: bytes) -> bytes:
+    producer = Producer(deployment.client())
     producer.produce(topic, value)
     assert producer.flush(30) == 0
-    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": topic, "auto.offset.reset": "earliest"})
+    deployment.sync()
+    consumer = Consumer({**deployment.client(), "group.id": topic, "auto.offset.reset": "earliest"})
     consumer.subscribe([topic])
     try:
         message = consumer.poll(30)
@@ -57,7 +60,7 @@ def through_the_broker(bootstrap: str, topic: str, value: bytes) -> bytes:
 
 
 @pytest.mark.parametrize("kind", ["json", "avro", "protobuf"])
-def test_records_come_back_as_they_were(broker, client, topic_name, kind):
+def test_records_come_back_as_they_were(deployment, client, topic_name, kind):
     topic = topic_name(kind)
     context = SerializationContext(topic, MessageField.VALUE)
     usage = {"team_id": 7, "model": "large"}
@@ -70,7 +73,7 @@ def test_records_come_back_as_they_were(broker, client, topic_name, kind):
         usage = message(**usage)
         serializer = ProtobufSerializer(message, client, {"use.deprecated.format": False})
         deserializer = ProtobufDeserializer(message, {"use.deprecated.format": False}, client)
-    value = through_the_broker(broker.bootstrap, topic, serializer(usage, context))
+    value = through_the_broker(deployment, topic, serializer(usage, context))
     assert value[0] == 0, "a magic byte and the schema's id come first"
     assert deserializer(value, context) == usage
     registered = client.get_latest_version(f"{topic}-value")
@@ -98,8 +101,12 @@ def test_a_producer_with_an_incompatible_schema_is_refused(client, topic_name):
 
 
 @pytest.mark.parametrize("command", [[TOOLS / "registry" / "clients"], ["node", Path(__file__).parent / "node" / "client.mjs"]], ids=["go", "node"])
-def test_clients_in_other_languages(broker, command):
-    done = subprocess.run([*command, broker.registry], capture_output=True, text=True, timeout=60, check=False)
+def test_clients_in_other_languages(deployment, command):
+    environment = dict(os.environ)
+    if deployment.tls:
+        environment |= {"REGISTRY_USER": ADMIN, "REGISTRY_PASSWORD": password(ADMIN)}
+        environment |= {"SSL_CERT_FILE": deployment.ca_file, "NODE_EXTRA_CA_CERTS": deployment.ca_file}
+    done = subprocess.run([*command, deployment.registry_url()], env=environment, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0, done.stderr
     for report in map(json.loads, done.stdout.splitlines()):
         assert report["id"] > 0 and (report["version"], report["team_id"], report["compatible"]) == (1, 7, False), report

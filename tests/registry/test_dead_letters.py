@@ -6,7 +6,6 @@ import subprocess
 import pytest
 
 from lib.broker import release_binary, wait_for
-from lib.rest import Rest
 from lib.terminal import Terminal
 
 USAGE = {"type": "object", "required": ["team_id"], "properties": {"tokens": {"type": "integer"}}}
@@ -16,11 +15,11 @@ GOOD, TEN, TWO, NO_TEAM = '{"team_id":1,"tokens":1}', '{"team_id":1,"tokens":"te
 
 
 class CommandLine:
-    def __init__(self, broker):
-        self.bootstrap, self.registry = broker.bootstrap, Rest(broker.registry)
+    def __init__(self, deployment):
+        self.deployment, self.flags, self.registry = deployment, deployment.flags(), deployment.rest()
 
     def run(self, *words: str, status: int = 0, stdin: str = "") -> tuple[str, str]:
-        command = [release_binary(), *words, "--bootstrap-server", self.bootstrap]
+        command = [release_binary(), *words, *self.flags]
         done = subprocess.run(command, check=False, input=stdin, capture_output=True, text=True, timeout=30)
         assert done.returncode == status, f"{words}: {done.returncode}\n{done.stdout}{done.stderr}"
         return done.stdout, done.stderr
@@ -37,8 +36,8 @@ class CommandLine:
 
 
 @pytest.fixture
-def cli(broker) -> CommandLine:
-    return CommandLine(broker)
+def cli(deployment) -> CommandLine:
+    return CommandLine(deployment)
 
 
 @pytest.fixture
@@ -46,8 +45,11 @@ def judged(cli, topic_name) -> tuple[str, str]:
     """A topic whose schema wants numbers, with three letters of two reasons in a topic of their own."""
     topic, letters = topic_name(), topic_name("letters")
     cli.run("topics", "create", topic, "--config", "hanzo.validation=dead_letter", "--config", f"hanzo.dead.letter.topic={letters}")
+    cli.deployment.sync()
+    cli.flags = cli.deployment.flags(broker=cli.deployment.non_owner(topic))
     cli.registry.register(f"{topic}-value", USAGE)
     cli.run("produce", topic, "--key-separator", "=", stdin=f"1={GOOD}\n1={TEN}\n2={TWO}\n3={NO_TEAM}\n")
+    cli.deployment.sync()
     return topic, letters
 
 
@@ -128,8 +130,8 @@ def test_who_is_killed_in_a_replay_goes_on(cli, judged):
     count = 20_000
     cli.run("produce", topic, "--key-separator", "=", stdin="".join(f'1={{"team_id":1,"tokens":"{n}"}}\n' for n in range(count)))
     cli.mend_schema(topic)
-    words = ["dead-letters", "replay", "--topic", topic, "--reason", "integer", "--yes", "--bootstrap-server", cli.bootstrap]
-    process = subprocess.Popen([release_binary(), *words], stdout=subprocess.DEVNULL)
+    words = ["dead-letters", "replay", "--topic", topic, "--reason", "integer", "--yes"]
+    process = subprocess.Popen([release_binary(), *words, *cli.flags], stdout=subprocess.DEVNULL)
 
     def reached() -> int:
         if "dead-letters-replay" not in [group["group"] for group in cli.json("groups", "list")]:
@@ -140,7 +142,7 @@ def test_who_is_killed_in_a_replay_goes_on(cli, judged):
     wait_for(reached, 20, "a part that is sent", 0.01)
     process.kill()
     process.wait(10)
-    done = cli.json(*words[:-2])
+    done = cli.json(*words)
     assert 0 < done["sent_before"] < count and done["sent"] == count + 2 - done["sent_before"]
     sent = [json.loads(record["value"])["tokens"] for record in cli.read(topic)[1:]]
     assert set(sent) == {"ten", "two"} | {str(n) for n in range(count)}, "nothing is lost"
@@ -150,6 +152,7 @@ def test_who_is_killed_in_a_replay_goes_on(cli, judged):
 def test_good_records_pass_though_others_are_refused(cli, judged):
     topic, _ = judged
     cli.run("configs", "alter", "--topic", topic, "--set", "hanzo.validation=reject")
+    cli.deployment.sync()
     cli.mend_schema(topic)
     told, error = cli.run("dead-letters", "replay", "--topic", topic, status=1)
     assert "2 dead letters sent back" in told
@@ -161,7 +164,7 @@ def test_good_records_pass_though_others_are_refused(cli, judged):
 
 def test_a_replay_is_confirmed_at_a_terminal(cli, judged):
     topic, letters = judged
-    terminal = Terminal([release_binary(), "dead-letters", "replay", letters, "--topic", topic, "--bootstrap-server", cli.bootstrap], columns=120)
+    terminal = Terminal([release_binary(), "dead-letters", "replay", letters, "--topic", topic, *cli.flags], columns=120)
     terminal.wait_for(f"send 3 dead letters back to {topic}? [y/N]")
     terminal.type("n\n")
     assert terminal.finish() == 1 and "nothing was changed" in terminal.shown

@@ -1,7 +1,8 @@
 """The platform's data flow as one test: every event that a service writes is counted once at its end, or is a dead letter with its reason.
 
 The gateway, the model gateway, IAM and insights write, each now and then something malformed; the billing aggregator adds usage up, with
-a login of its own; a consumer fills PostgreSQL; somebody watches the dead letters. The broker is killed twice meanwhile.
+a login of its own; a consumer fills PostgreSQL; somebody watches the dead letters. Twice meanwhile a broker is killed: the
+only one, or in the production cluster the leaders of the dead letters and of the schemas.
 """
 
 import json
@@ -14,9 +15,11 @@ from collections import Counter
 import pytest
 from confluent_kafka import Consumer, Producer
 
-from lib.broker import REPOSITORY, TOOLS, WithVariables, release_binary, wait_for
+from lib.broker import REPOSITORY, TOOLS, wait_for
 from lib.events import Generator
+from lib.ports import free_port
 from lib.postgres import Postgres
+from lib.production import password
 
 # Topic, the user who writes it, how many events.
 WRITERS = [("llm_usage", "llm-gateway", 3000), ("events_plugin_ingestion", "insights-capture", 3000), ("audit_log", "iam-service", 600)]
@@ -25,13 +28,10 @@ GATEWAY_REQUESTS, MALFORMED_EVERY = 3000, 50
 GATEWAY_TOPIC = "usage-events"
 
 
-def password(user: str) -> str:
-    return f"{user}-secret"
-
-
-def login(broker, user: str) -> dict[str, str]:
+def login(deployment, user: str) -> dict[str, str]:
+    addresses = ",".join(broker.address("CLIENTS") for broker in deployment.brokers.values())
     return {
-        "bootstrap.servers": broker.address("CLIENTS"), "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-256",
+        "security.protocol": "SASL_PLAINTEXT", **deployment.client(), "bootstrap.servers": addresses, "sasl.mechanism": "SCRAM-SHA-256",
         "sasl.username": user, "sasl.password": password(user), "client.id": user, "reconnect.backoff.max.ms": "500",
     }  # fmt: skip
 
@@ -48,8 +48,8 @@ def spoil(event: dict, number: int) -> bytes:
 class Flow:
     """What was written, and what arrived."""
 
-    def __init__(self, broker):
-        self.broker = broker
+    def __init__(self, deployment):
+        self.deployment = deployment
         self.good: dict[str, set[str]] = {topic: set() for topic, _, _ in WRITERS}
         self.malformed: Counter[str] = Counter()
         self.usage: Counter[str] = Counter()
@@ -60,7 +60,7 @@ class Flow:
         self.failures: list[str] = []
 
     def write(self, topic: str, user: str, count: int) -> None:
-        producer = Producer({**login(self.broker, user), "enable.idempotence": True, "compression.type": "lz4", "linger.ms": 20})
+        producer = Producer({**login(self.deployment, user), "enable.idempotence": True, "compression.type": "lz4", "linger.ms": 20})
         for number, event in enumerate(Generator(seed=len(user)).many(topic, count)):
             value = event.value
             if number % MALFORMED_EVERY == MALFORMED_EVERY - 1:
@@ -101,7 +101,7 @@ class Flow:
 
     def aggregate(self) -> None:
         """Bills usage by organization. A message that comes again has the same id."""
-        own = login(self.broker, "billing-aggregator")
+        own = login(self.deployment, "billing-aggregator")
         producer = Producer({**own, "enable.idempotence": True})
 
         def bill(message) -> None:
@@ -125,7 +125,7 @@ class Flow:
                 row = (event["request_id"], event["organization_id"], event["billable"])
                 connection.execute("INSERT INTO usage VALUES (%s, %s, %s) ON CONFLICT DO NOTHING", row)
 
-            self.consume({"bootstrap.servers": self.broker.bootstrap}, "usage-to-postgres", GATEWAY_TOPIC, insert, connection.commit)
+            self.consume(self.deployment.client(), "usage-to-postgres", GATEWAY_TOPIC, insert, connection.commit)
 
 
 def thread(target, *arguments) -> threading.Thread:
@@ -133,56 +133,56 @@ def thread(target, *arguments) -> threading.Thread:
     return threading.Thread(target=target, args=arguments, daemon=True)
 
 
-def provision(broker) -> None:
+def provision(deployment) -> None:
     """Topics, schemas and what happens to events that do not fit, as the catalogs of this repository declare them."""
-    login = broker.directory / "admin.properties"
-    login.write_text(f"basic.auth.user.info=admin:{password('admin')}\n")
-    where = ["--bootstrap-server", broker.bootstrap, "--registry", broker.registry, "--command-config", login]
+    # The single node has only one replica to give; the cluster takes the catalogs as they are.
+    flags = ["--registry", deployment.registry_url(), *(["--replication", "1"] if len(deployment.brokers) == 1 else [])]
     for catalog in ["topics.yaml", "usage-events.yaml"]:
-        command = [release_binary(), "apply", REPOSITORY / "config" / catalog, "--only", "schemas,topics", "--replication", "1", "--yes", *where]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stderr
+        deployment.command("apply", REPOSITORY / "config" / catalog, "--only", "schemas,topics", "--yes", *flags)
+    deployment.sync()
 
 
 @pytest.fixture
-def broker(tmp_path):
-    settings = {"hanzo.catalog.file": str(REPOSITORY / "config" / "topics.yaml"), "super.users": "User:ANONYMOUS;User:admin"}
-    broker = WithVariables(tmp_path / "broker", settings, listeners={"CLIENTS": "SASL_PLAINTEXT"})
-    broker.variables = {f"{user.upper().replace('-', '_')}_PASSWORD": password(user) for user in USERS}
-    broker.variables |= {"KAFKA_CLIENT_USERS": "admin", "KAFKA_CLIENT_PASSWORDS": password("admin")}
-    broker.start()
-    yield broker
-    broker.stop()
+def deployment(own_deployment):
+    deployment = own_deployment({"hanzo.catalog.file": str(REPOSITORY / "config" / "topics.yaml")})
+    for broker in deployment.brokers.values():
+        broker.variables = {f"{user.upper().replace('-', '_')}_PASSWORD": password(user) for user in USERS}
+        if not deployment.tls:
+            broker.protocols["CLIENTS"], broker.ports["CLIENTS"] = "SASL_PLAINTEXT", free_port()
+            broker.settings["super.users"] = "User:ANONYMOUS"
+    deployment.start()
+    yield deployment
+    deployment.stop()
 
 
-@pytest.mark.timeout(180)
-def test_every_event_is_counted_once_or_is_a_dead_letter(request, broker):
-    if request.config.getoption("--bootstrap") or request.config.getoption("--kafka"):
-        pytest.skip("needs a broker of its own")
-    provision(broker)
-    flow = Flow(broker)
-    anybody = {"bootstrap.servers": broker.bootstrap}
+@pytest.mark.timeout(240)
+def test_every_event_is_counted_once_or_is_a_dead_letter(deployment):
+    provision(deployment)
+    flow = Flow(deployment)
+    anybody = deployment.client()
     with Postgres() as connect:
         with connect() as connection:
             connection.execute("CREATE TABLE usage (request_id text PRIMARY KEY, organization text, billable bool)")
         consumers = [
-            thread(flow.consume, login(broker, "analytics-ingest"), "analytics-ingest", "events_plugin_ingestion", flow.count),
-            thread(flow.consume, login(broker, "audit-archiver"), "audit-archive", "audit_log", flow.count),
+            thread(flow.consume, login(deployment, "analytics-ingest"), "analytics-ingest", "events_plugin_ingestion", flow.count),
+            thread(flow.consume, login(deployment, "audit-archiver"), "audit-archive", "audit_log", flow.count),
             thread(flow.consume, anybody, "usage-check", "llm_usage", flow.count),
             thread(flow.consume, anybody, "dead-letter-monitor", "dead_letter", flow.note_letter),
             thread(flow.consume, anybody, "commerce", "billing_events", flow.note_bill),
             thread(flow.aggregate),
             thread(flow.fill_database, connect),
         ]
-        command = [TOOLS / "registry" / "gateway", broker.bootstrap, GATEWAY_TOPIC, str(GATEWAY_REQUESTS), str(MALFORMED_EVERY)]
+        command = [TOOLS / "registry" / "gateway", deployment.bootstrap, GATEWAY_TOPIC, str(GATEWAY_REQUESTS), str(MALFORMED_EVERY)]
+        command += [f"{key}={value}" for key, value in deployment.client().items()]
         gateway = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=dict(os.environ))
         writers = [thread(flow.write, *writer) for writer in WRITERS]
         for started in [*consumers, *writers]:
             started.start()
-        for _ in range(2):
+        for topic in ("dead_letter", "_schemas"):
             time.sleep(1.2)
-            broker.kill()
-            broker.start()
+            victim = deployment.leader_of(topic)
+            deployment.kill(victim)
+            deployment.start(victim)
         for writer in writers:
             writer.join()
         report = json.loads(gateway.communicate(timeout=90)[0])

@@ -5,7 +5,6 @@ import json
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
 
 from lib.broker import wait_for
 from lib.rest import Rest
@@ -14,8 +13,8 @@ CLOSED = {"type": "object", "properties": {"a": {"type": "string"}}, "additional
 
 
 @pytest.fixture
-def rest(broker) -> Rest:
-    return Rest(broker.registry)
+def rest(deployment) -> Rest:
+    return deployment.rest()
 
 
 def test_errors_have_the_numbers_that_clients_know(rest):
@@ -42,7 +41,7 @@ def test_errors_have_the_numbers_that_clients_know(rest):
         assert found[:2] == (status, code) and part in found[2], (method, path, found)
 
 
-def test_java_and_its_habits(rest, broker):
+def test_java_and_its_habits(rest, deployment):
     """Java asks for pages first, and its serializers ask which subject a topic has before anything else."""
     java = {"Accept": "text/html, image/gif, image/jpeg, */*; q=0.2", "Content-Type": "application/octet-stream"}
     schema = {"schema": '{"type": "record", "name": "J", "fields": []}'}
@@ -50,42 +49,41 @@ def test_java_and_its_habits(rest, broker):
     assert (status, answer["version"]) == (200, 1)
     ask = "/associations/resources/-/java?resourceType=topic&associationType=value"
     assert rest.ask("GET", ask, headers=java) == (200, [])
-    admin = AdminClient({"bootstrap.servers": broker.bootstrap})
-    config = {"hanzo.validation.subject": "shared-events"}
-    admin.create_topics([NewTopic("java", 1, 1, config=config)])["java"].result(30)
+    deployment.create_topic("java", config={"hanzo.validation.subject": "shared-events"})
     assert [entry["subject"] for entry in rest.get(ask)] == ["shared-events"]
     assert rest.get(ask.replace("value", "key")) == []
 
 
-def test_a_page_of_somebody_else_changes_nothing(rest, broker):
+def test_a_page_of_somebody_else_changes_nothing(rest):
     schema = {"schema": json.dumps(CLOSED), "schemaType": "JSON"}
     assert rest.refused("POST", "/subjects/page/versions", schema, headers={"Origin": "http://elsewhere.example"})[0] == 403
     assert rest.refused("POST", "/subjects/page/versions", schema, headers={"Content-Type": "text/plain"})[0] == 415
     assert rest.refused("GET", "/subjects/page/versions")[1] == 40401
 
 
-def test_everything_is_there_after_kill_9_and_ids_go_on(own_broker):
-    broker = own_broker()
-    broker.start()
-    rest = Rest(broker.registry)
+def test_everything_is_there_after_kill_9_and_ids_go_on(own_deployment):
+    deployment = own_deployment()
+    deployment.start()
+    rest = deployment.rest()
     kept = rest.register("kept", CLOSED)
     gone = rest.register("gone", {"type": "null"})
     for permanent in ("false", "true"):
         assert rest.ask("DELETE", f"/subjects/gone?permanent={permanent}")[0] == 200
     rest.ask("PUT", "/config/kept", {"compatibility": "FULL"})
-    broker.kill()
-    broker.start()
+    deployment.kill()
+    deployment.start()
     assert rest.get("/subjects") == ["kept"]
     assert rest.get(f"/schemas/ids/{kept}")["schema"] == json.dumps(CLOSED, separators=(",", ":"))
     assert rest.get("/config/kept") == {"compatibilityLevel": "FULL"}
     assert rest.register("new", {"type": "boolean"}) == gone + 1
+    assert len(deployment.brokers) > 1 or not deployment.unexpected_complaints()
 
 
-def test_a_registry_moves_in_by_copying_its_topic(own_broker, topic_name):
+def test_a_registry_moves_in_by_copying_its_topic(own_deployment):
     """Ids stay, whatever the order in which its keys were written."""
-    broker = own_broker({"auto.create.topics.enable": "true"})
-    broker.start()
-    producer = Producer({"bootstrap.servers": broker.bootstrap})
+    deployment = own_deployment({"auto.create.topics.enable": "true"})
+    deployment.start()
+    producer = Producer(deployment.client())
     avro = json.dumps({"type": "record", "name": "Old", "fields": []}, separators=(",", ":"))
     records = [
         ({"subject": "old", "version": 1, "magic": 1, "keytype": "SCHEMA"}, {"subject": "old", "version": 1, "id": 41, "schema": avro, "deleted": False}),
@@ -96,11 +94,12 @@ def test_a_registry_moves_in_by_copying_its_topic(own_broker, topic_name):
         text = None if value is None else json.dumps(value)
         producer.produce("_schemas", text, json.dumps(key, separators=(",", ":")), partition=0)
     assert producer.flush(30) == 0
-    rest = Rest(broker.registry)
+    rest = deployment.rest()
     wait_for(lambda: rest.get("/subjects") == ["old"], 10, "the copied subject is known")
     assert rest.get("/schemas/ids/41")["schema"] == avro
     assert rest.get("/config") == {"compatibilityLevel": "FULL"}
     assert rest.register("new", {"type": "null"}) == 42
+    assert not deployment.unexpected_complaints()
 
 
 def test_rights_follow_topics(own_broker):
@@ -121,18 +120,30 @@ def test_rights_follow_topics(own_broker):
 
     assert Rest(broker.registry).get("/subjects") == [], "there is a listener that takes everybody"
     assert login("admin", "wrong").refused("GET", "/subjects")[0] == 401
-    admin, gateway = login("admin"), login("gateway")
+    check_rights(login("admin"), login("gateway"), "gateway")
+
+
+def test_rights_follow_topics_on_a_broker_that_forwards(own_production):
+    cluster = own_production()
+    cluster.start()
+    check_rights(cluster.rest(), cluster.rest("alice"), "alice")
+    cluster.allow("alice", "--producer", "--topic", "orders")
+    cluster.rest("alice").register("orders-value", CLOSED)
+    assert cluster.rest("alice").get("/subjects") == ["orders-value"]
+
+
+def check_rights(admin: Rest, gateway: Rest, user: str) -> None:
     schema = admin.register("usage-value", CLOSED)
     status, _, message = gateway.refused("POST", "/subjects/usage-value/versions", {"schema": "{}", "schemaType": "JSON"})
-    assert status == 403 and "User:gateway may not WRITE the topic usage" in message
+    assert status == 403 and f"User:{user} may not WRITE the topic usage" in message
     assert gateway.get("/subjects") == [] and admin.get("/subjects") == ["usage-value"]
     assert gateway.get(f"/schemas/ids/{schema}")["schema"], "whoever has a record may read its schema"
 
 
-def test_consumers_of_the_topic_see_what_another_registry_reads(broker, rest):
+def test_consumers_of_the_topic_see_what_another_registry_reads(deployment, rest):
     subject = "seen-from-outside"
     schema = rest.register(subject, CLOSED)
-    consumer = Consumer({"bootstrap.servers": broker.bootstrap, "group.id": "outside", "auto.offset.reset": "earliest"})
+    consumer = Consumer({**deployment.client(), "group.id": "outside", "auto.offset.reset": "earliest"})
     consumer.assign([TopicPartition("_schemas", 0, 0)])
     found = None
     try:

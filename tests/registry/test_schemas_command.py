@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -11,7 +12,6 @@ import pytest
 from lib.broker import release_binary
 from lib.certificates import Certificates
 from lib.ports import free_port
-from lib.rest import Rest
 from lib.terminal import Terminal
 
 ORDER = {"type": "object", "properties": {"id": {"type": "integer"}}, "required": ["id"], "additionalProperties": False}
@@ -52,8 +52,13 @@ class Schemas:
 
 
 @pytest.fixture
-def schemas(broker, tmp_path) -> Schemas:
-    schemas = Schemas(broker.registry, tmp_path)
+def schemas(deployment, tmp_path) -> Schemas:
+    schemas = Schemas(deployment.registry_url(), tmp_path)
+    if deployment.tls:
+        profiles = tmp_path / ".config" / "hanzo-stream"
+        profiles.mkdir(parents=True)
+        shutil.copy(deployment.properties(), profiles / "production.properties")
+        schemas.environment |= {"HANZO_STREAM_PROFILE": "production", "XDG_CONFIG_HOME": str(profiles.parent)}
     schemas.write("order.json", ORDER)
     schemas.write("order.avsc", ORDER_AVRO)
     schemas.write("changed.json", {**ORDER, "properties": {"id": {"type": "string"}}})
@@ -127,7 +132,7 @@ def test_objects_may_get_fields_where_that_is_wanted(schemas):
     assert "--lenient is for JSON schemas, and order.avsc is AVRO" in schemas.refused("register", "records", "order.avsc", "--lenient", status=2)
 
 
-def test_mistakes_are_one_line(schemas, broker):
+def test_mistakes_are_one_line(schemas):
     schemas.write("schema.txt", "{}")
     schemas.write("broken.json", "{")
     schemas.write("empty.json", "\n")
@@ -140,6 +145,15 @@ def test_mistakes_are_one_line(schemas, broker):
         (["register", "a", "empty.json"], 2, "it is empty"),
         (["register", "a", "schema.txt"], 2, "add --type json, --type avro or --type protobuf"),
         (["register", "a", "-"], 2, "reading standard input"),
+    ]:
+        assert part in schemas.refused(*words, status=status, stdin="{}")
+    for words in (["get"], ["get", ""], ["get", "a", "--version", "0"], ["get", "a", "--id", "1"], ["register", "a", "x.json", "--reference", "x"]):
+        schemas.run(*words, status=2)
+
+
+def test_wrong_addresses_are_one_line(broker, tmp_path):
+    schemas = Schemas(broker.registry, tmp_path)
+    for words, status, part in [
         (["list", "--registry", "ftp://localhost"], 2, "--registry: it begins neither with http:// nor"),
         (["list", "--registry", "http://ada:lovelace@localhost"], 2, "--registry: there is a login in it, which others may see; write basic.auth"),
         (["list", "--registry", f"http://{broker.bootstrap}"], 3, "closed the connection"),
@@ -148,8 +162,6 @@ def test_mistakes_are_one_line(schemas, broker):
         (["list", "--registry", f"http://127.0.0.1:{free_port()}"], 3, "connection refused; is a schema registry running there?"),
     ]:
         assert part in schemas.refused(*words, status=status, stdin="{}")
-    for words in (["get"], ["get", ""], ["get", "a", "--version", "0"], ["get", "a", "--id", "1"], ["register", "a", "x.json", "--reference", "x"]):
-        schemas.run(*words, status=2)
 
 
 def test_deleting_asks_at_a_terminal(schemas):
@@ -219,6 +231,6 @@ def test_redirects_are_not_followed(tmp_path):
         server.server_close()
 
 
-def test_the_registry_sees_what_the_command_did(schemas, broker):
+def test_the_registry_sees_what_the_command_did(schemas, deployment):
     schemas.run("register", "seen", "order.json")
-    assert json.loads(Rest(broker.registry).get("/subjects/seen/versions/latest")["schema"]) == ORDER
+    assert json.loads(deployment.rest().get("/subjects/seen/versions/latest")["schema"]) == ORDER

@@ -4,10 +4,7 @@ import json
 
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
-
-from lib.prometheus import scrape
-from lib.rest import Rest
+from confluent_kafka.admin import NewTopic
 
 USAGE = {
     "type": "object",
@@ -16,10 +13,14 @@ USAGE = {
 }
 
 
-def create(bootstrap: str, topic: str, **config: str) -> str:
+def create(deployment, topic: str, **config: str) -> str:
     names = {name.replace("_", "."): value for name, value in config.items()}
-    admin = AdminClient({"bootstrap.servers": bootstrap})
-    admin.create_topics([NewTopic(topic, 1, 1, config=names)])[topic].result(30)
+    admin = deployment.admin()
+    # The leader, which validates, has no replica of the schemas.
+    leader = deployment.registry_broker()
+    replicas = sorted(deployment.brokers, key=lambda number: number != leader)[: deployment.replication_factor]
+    admin.create_topics([NewTopic(topic, 1, replica_assignment=[replicas], config=names)])[topic].result(30)
+    deployment.sync()
     return topic
 
 
@@ -27,10 +28,10 @@ def usage(team: int, tokens) -> bytes:
     return json.dumps({"team_id": team, "tokens": tokens}).encode()
 
 
-def send(bootstrap: str, topic: str, records: list[tuple[str, bytes]], **settings) -> list[str | None]:
+def send(deployment, topic: str, records: list[tuple[str, bytes]], **settings) -> list[str | None]:
     """Sends everything in one batch; what each record heard."""
     answers: list[str | None] = [None] * len(records)
-    producer = Producer({"bootstrap.servers": bootstrap, "linger.ms": 200, "client.id": "gateway", **settings})
+    producer = Producer({**deployment.client(), "linger.ms": 200, "client.id": "gateway", **settings})
     for index, (key, value) in enumerate(records):
 
         def heard(error, _, index=index):
@@ -41,8 +42,9 @@ def send(bootstrap: str, topic: str, records: list[tuple[str, bytes]], **setting
     return answers
 
 
-def read(bootstrap: str, topic: str, count: int) -> list:
-    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": f"reader-{topic}", "auto.offset.reset": "earliest", "enable.partition.eof": True})
+def read(deployment, topic: str, count: int) -> list:
+    deployment.sync()
+    consumer = Consumer({**deployment.client(), "group.id": f"reader-{topic}", "auto.offset.reset": "earliest", "enable.partition.eof": True})
     consumer.assign([TopicPartition(topic, 0, 0)])
     messages = []
     try:
@@ -59,64 +61,65 @@ def read(bootstrap: str, topic: str, count: int) -> list:
 
 
 @pytest.mark.parametrize("codec", ["none", "lz4", "zstd"])
-def test_bad_records_become_dead_letters_and_the_rest_is_stored(broker, topic_name, codec):
+def test_bad_records_become_dead_letters_and_the_rest_is_stored(deployment, topic_name, codec):
     letters = f"{topic_name('letters')}"
-    topic = create(broker.bootstrap, topic_name(), hanzo_validation="dead_letter", hanzo_dead_letter_topic=letters, hanzo_validation_key="team_id")
-    Rest(broker.registry).register(f"{topic}-value", USAGE)
+    topic = create(deployment, topic_name(), hanzo_validation="dead_letter", hanzo_dead_letter_topic=letters, hanzo_validation_key="team_id")
+    deployment.rest().register(f"{topic}-value", USAGE)
     records = [("1", usage(1, 10)), ("1", usage(1, "ten")), ("2", usage(2, 3)), ("3", usage(4, 5)), ("5", b"no JSON"), ("6", usage(6, 7))]
-    answers = send(broker.bootstrap, topic, records, **{"enable.idempotence": True, "compression.type": codec})
+    answers = send(deployment, topic, records, **{"enable.idempotence": True, "compression.type": codec})
     assert answers == ["stored"] * 6, "the producer is not disturbed"
-    stored = read(broker.bootstrap, topic, 3)
+    stored = read(deployment, topic, 3)
     assert [(message.offset(), message.key()) for message in stored] == [(0, b"1"), (2, b"2"), (5, b"6")]
-    moved = read(broker.bootstrap, letters, 3)
+    moved = read(deployment, letters, 3)
     assert [message.value() for message in moved] == [records[1][1], records[3][1], records[4][1]]
     assert {message.key() for message in moved} == {topic.encode()}
     headers = dict(moved[0].headers())
     assert headers["dead_letter.topic"] == topic.encode() and headers["dead_letter.key"] == b"1"
     assert headers["dead_letter.path"] == b"/tokens" and headers["dead_letter.client_id"] == b"gateway"
     assert b"equal" in dict(moved[1].headers())["dead_letter.error"], "the key is not the team's"
-    assert send(broker.bootstrap, topic, records[:1], **{"enable.idempotence": True}) == ["stored"]
+    assert send(deployment, topic, records[:1], **{"enable.idempotence": True}) == ["stored"]
 
 
-def test_a_whole_batch_of_bad_records_does_not_stop_its_producer(broker, topic_name):
-    topic = create(broker.bootstrap, topic_name(), hanzo_validation="dead_letter")
-    Rest(broker.registry).register(f"{topic}-value", USAGE)
-    producer = Producer({"bootstrap.servers": broker.bootstrap, "enable.idempotence": True, "linger.ms": 0})
+def test_a_whole_batch_of_bad_records_does_not_stop_its_producer(deployment, topic_name):
+    topic = create(deployment, topic_name(), hanzo_validation="dead_letter")
+    deployment.rest().register(f"{topic}-value", USAGE)
+    producer = Producer({**deployment.client(), "enable.idempotence": True, "linger.ms": 0})
     for value in [usage(1, "x"), usage(2, 2), usage(3, "x"), usage(4, 4)]:
         producer.produce(topic, value)
         assert producer.flush(30) == 0
-    assert [json.loads(message.value())["team_id"] for message in read(broker.bootstrap, topic, 2)] == [2, 4]
+    assert [json.loads(message.value())["team_id"] for message in read(deployment, topic, 2)] == [2, 4]
 
 
-def test_refused_records_are_named(broker, topic_name):
-    topic = create(broker.bootstrap, topic_name(), hanzo_validation="reject")
-    assert send(broker.bootstrap, topic, [("1", usage(1, 1))]) == ["INVALID_RECORD"], "there is no schema yet"
-    schema = Rest(broker.registry).register(f"{topic}-value", USAGE)
-    assert send(broker.bootstrap, topic, [("1", usage(1, 1)), ("1", usage(1, -1))]) == ["INVALID_RECORD"] * 2
+def test_refused_records_are_named(deployment, topic_name):
+    topic = create(deployment, topic_name(), hanzo_validation="reject")
+    assert send(deployment, topic, [("1", usage(1, 1))]) == ["INVALID_RECORD"], "there is no schema yet"
+    schema = deployment.rest().register(f"{topic}-value", USAGE)
+    assert send(deployment, topic, [("1", usage(1, 1)), ("1", usage(1, -1))]) == ["INVALID_RECORD"] * 2
     framed = b"\0" + schema.to_bytes(4, "big") + usage(1, 2)
     strange = b"\0" + (schema + 100).to_bytes(4, "big") + usage(1, 2)
-    assert send(broker.bootstrap, topic, [("1", framed), ("1", usage(1, 2))]) == ["stored"] * 2
-    assert send(broker.bootstrap, topic, [("1", strange)]) == ["INVALID_RECORD"]
-    assert send(broker.bootstrap, topic, [("1", None)]) == ["stored"], "a tombstone has nothing to judge"
-    assert f'hanzo_validation_failed_records_total{{topic="{topic}"}} 3' in scrape(broker.http_port)
+    assert send(deployment, topic, [("1", framed), ("1", usage(1, 2))]) == ["stored"] * 2
+    assert send(deployment, topic, [("1", strange)]) == ["INVALID_RECORD"]
+    assert send(deployment, topic, [("1", None)]) == ["stored"], "a tombstone has nothing to judge"
+    assert f'hanzo_validation_failed_records_total{{topic="{topic}"}} 3' in deployment.scrape()
 
 
 @pytest.mark.timeout(120)
-def test_producers_wait_while_dead_letters_cannot_be_stored(own_broker, topic_name):
-    broker = own_broker({"hanzo.audit.topic": "trail"})
-    broker.expect_complaint("dead letters cannot be written")
-    broker.start()
-    topic = create(broker.bootstrap, topic_name(), hanzo_validation="dead_letter", hanzo_dead_letter_topic="trail")
-    Rest(broker.registry).register(f"{topic}-value", USAGE)
+def test_producers_wait_while_dead_letters_cannot_be_stored(own_deployment, topic_name):
+    deployment = own_deployment({"hanzo.audit.topic": "trail"})
+    deployment.expect_complaint("dead letters cannot be written")
+    deployment.start()
+    topic = create(deployment, topic_name(), hanzo_validation="dead_letter", hanzo_dead_letter_topic="trail")
+    deployment.rest().register(f"{topic}-value", USAGE)
     settings = {"message.timeout.ms": 3000, "retry.backoff.ms": 100}
-    assert send(broker.bootstrap, topic, [("1", usage(1, 1)), ("1", usage(1, "x"))], **settings) == ["_MSG_TIMED_OUT"] * 2
-    read(broker.bootstrap, topic, 0)
+    assert send(deployment, topic, [("1", usage(1, 1)), ("1", usage(1, "x"))], **settings) == ["_MSG_TIMED_OUT"] * 2
+    read(deployment, topic, 0)
+    assert not deployment.unexpected_complaints()
 
 
 @pytest.mark.parametrize("letters", ["{topic}", "__consumer_offsets", "_schemas", "no name"])
-def test_dead_letters_go_where_they_can_be_read(broker, topic_name, letters):
+def test_dead_letters_go_where_they_can_be_read(deployment, topic_name, letters):
     with pytest.raises(KafkaException, match="hanzo.dead.letter.topic"):
-        create(broker.bootstrap, topic_name(), hanzo_validation="dead_letter", hanzo_dead_letter_topic=letters)
+        create(deployment, topic_name(), hanzo_validation="dead_letter", hanzo_dead_letter_topic=letters)
 
 
 CATALOG = """
@@ -125,19 +128,19 @@ topics: {llm_usage: {}}
 """
 
 
-def test_only_well_named_and_declared_topics_come_into_being(own_broker, tmp_path):
+def test_only_well_named_and_declared_topics_come_into_being(own_deployment, tmp_path):
     (tmp_path / "catalog.yaml").write_text(CATALOG)
-    broker = own_broker({"hanzo.catalog.file": str(tmp_path / "catalog.yaml"), "hanzo.catalog.enforce": "registered"})
-    broker.expect_complaint("is not created|a new group is refused")
-    broker.start()
+    deployment = own_deployment({"hanzo.catalog.file": str(tmp_path / "catalog.yaml"), "hanzo.catalog.enforce": "registered"})
+    deployment.expect_complaint("is not created|a new group is refused")
+    deployment.start()
     for name, part in [("llmUsage", '"llm_usage" would be allowed'), ("other", "declare it")]:
         with pytest.raises(KafkaException, match=part) as refused:
-            create(broker.bootstrap, name)
+            create(deployment, name)
         assert refused.value.args[0].name() == "POLICY_VIOLATION"
     for name in ["llm_usage", "app-1-changelog"]:
-        create(broker.bootstrap, name)
+        create(deployment, name)
     for group, error in [("Billing_Agg", "INVALID_GROUP_ID"), ("billing-agg", None)]:
-        consumer = Consumer({"bootstrap.servers": broker.bootstrap, "group.id": group})
+        consumer = Consumer({**deployment.client(), "group.id": group})
         try:
             position = [TopicPartition("llm_usage", 0, 0)]
             if error is None:
@@ -148,3 +151,4 @@ def test_only_well_named_and_declared_topics_come_into_being(own_broker, tmp_pat
                 assert refused.value.args[0].name() == error
         finally:
             consumer.close()
+    assert not deployment.unexpected_complaints()

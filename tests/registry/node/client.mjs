@@ -5,7 +5,8 @@ import { SchemaRegistry, SchemaType } from "@kafkajs/confluent-schema-registry";
 const usage = (type) => JSON.stringify({
   type: "object", properties: { team_id: { type } }, additionalProperties: false,
 });
-const registry = new SchemaRegistry({ host: process.argv[2] });
+const { REGISTRY_USER: username, REGISTRY_PASSWORD: password } = process.env;
+const registry = new SchemaRegistry({ host: process.argv[2], auth: username && { username, password } });
 const subject = "kafkajs-value";
 const { id } = await registry.register({ type: SchemaType.JSON, schema: usage("integer") }, { subject });
 const refused = await registry

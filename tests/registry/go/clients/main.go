@@ -17,6 +17,8 @@ import (
 const schema = `{"type": "object", "properties": {"team_id": {"type": "integer"}}, "additionalProperties": false}`
 const changed = `{"type": "object", "properties": {"team_id": {"type": "string"}}, "additionalProperties": false}`
 
+var user, password = os.Getenv("REGISTRY_USER"), os.Getenv("REGISTRY_PASSWORD")
+
 // Usage is what is written.
 type Usage struct {
 	TeamID int `json:"team_id"`
@@ -41,7 +43,11 @@ func must[T any](value T, err error) T {
 
 func franz(url string) report {
 	ctx, subject := context.Background(), "franz-value"
-	client := must(sr.NewClient(sr.URLs(url)))
+	options := []sr.ClientOpt{sr.URLs(url)}
+	if user != "" {
+		options = append(options, sr.BasicAuth(user, password))
+	}
+	client := must(sr.NewClient(options...))
 	created := must(client.CreateSchema(ctx, subject, sr.Schema{Schema: schema, Type: sr.TypeJSON}))
 	_, refused := client.CreateSchema(ctx, subject, sr.Schema{Schema: changed, Type: sr.TypeJSON})
 	var coder sr.Serde
@@ -56,7 +62,11 @@ func franz(url string) report {
 
 func confluent(url string) report {
 	subject := "confluent-value"
-	client := must(schemaregistry.NewClient(schemaregistry.NewConfig(url)))
+	connection := schemaregistry.NewConfig(url)
+	if user != "" {
+		connection = schemaregistry.NewConfigWithBasicAuthentication(url, user, password)
+	}
+	client := must(schemaregistry.NewClient(connection))
 	id := must(client.Register(subject, schemaregistry.SchemaInfo{Schema: schema, SchemaType: "JSON"}, false))
 	_, refused := client.Register(subject, schemaregistry.SchemaInfo{Schema: changed, SchemaType: "JSON"}, false)
 	config := jsonschema.NewSerializerConfig()

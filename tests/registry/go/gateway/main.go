@@ -1,7 +1,7 @@
 // An API gateway that records each request for billing, as the requirement of `usage-events` describes it: recording never waits,
 // events gather in a buffer of 1,000, a batch leaves with 100 events or after 500 ms, and what is left leaves at the end.
 //
-//	gateway BOOTSTRAP TOPIC REQUESTS MALFORMED_EVERY
+//	gateway BOOTSTRAP TOPIC REQUESTS MALFORMED_EVERY [SETTING=VALUE...]
 //
 // Prints one line of JSON: the ids of the requests whose events fit, and of those that do not.
 package main
@@ -78,9 +78,13 @@ func send(producer *kafka.Producer, topic string, buffer <-chan UsageEvent, done
 
 func main() {
 	topic, requests, malformedEvery := os.Args[2], must(strconv.Atoi(os.Args[3])), must(strconv.Atoi(os.Args[4]))
-	producer := must(kafka.NewProducer(&kafka.ConfigMap{
+	settings := kafka.ConfigMap{
 		"bootstrap.servers": os.Args[1], "client.id": "gateway", "compression.type": "snappy", "enable.idempotence": true,
-	}))
+	}
+	for _, setting := range os.Args[5:] {
+		must(0, settings.Set(setting))
+	}
+	producer := must(kafka.NewProducer(&settings))
 	failed := 0
 	go func() {
 		for event := range producer.Events() {
