@@ -126,7 +126,7 @@ def test_who_waits_is_counted(own_deployment):
         return int(count)
 
     assert waiting("Fetch") == 0
-    settings = {**deployment.client(), "group.id": "waiting", "fetch.wait.max.ms": 10_000}
+    settings = {**deployment.client(), "group.id": "waiting", "enable.auto.commit": False, "fetch.wait.max.ms": 10_000}
     consumer = Consumer(settings)
     try:
         consumer.assign([TopicPartition(topic, partition, 0) for partition in range(PARTITIONS)])

@@ -79,6 +79,8 @@ class Flow:
 
     def consume(self, settings: dict, group: str, topic: str, handle, finish=lambda: None) -> None:
         """Reads until all is over; `finish` makes lasting what was handled, then it is committed."""
+        # A member whose join dies with its coordinator holds up the group for one session timeout.
+        settings = {**settings, "session.timeout.ms": 10_000}
         consumer = Consumer({**settings, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False})
         consumer.subscribe([topic])
         while not self.is_over.is_set():
