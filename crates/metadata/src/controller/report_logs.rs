@@ -186,7 +186,10 @@ impl Controller {
             ..partition.clone()
         };
         if comparison.awaited.is_empty() && comparison.has_survivor {
-            after.eligible_leader_replicas = self.eligible_after(topic, partition, &after.replicas, &after.isr);
+            // A log from before a loss may bring back committed records that the ELR lacks.
+            if partition.recovery.loss.is_none_or(|loss| loss.leader_epoch <= position.last_epoch) {
+                after.eligible_leader_replicas = self.eligible_after(topic, partition, &after.replicas, &after.isr);
+            }
         } else {
             after.leader_recovery_state = LeaderRecoveryState::Recovering;
             let (leader_epoch, end_offset) = (after.leader_epoch, position.end_offset);

@@ -6,11 +6,10 @@
 //!   because a snapshot of a running broker looks intact too;
 //! - its broker was unregistered, and a member of the last ISR is back with its own disk.
 //!
-//! A *survivor* is a member of the last ISR whose disk is neither empty nor a backup. Its log is a prefix of one that had every committed
-//! record, so a log that diverges from it has nothing to add.
+//! A *survivor* is a member of the last ISR whose disk is not known to be empty or a backup.
 
 use stream_types::recovery::LogPosition;
-use stream_types::{LeaderEpoch, NodeId, Offset, planted};
+use stream_types::{LeaderEpoch, NodeId, Offset};
 
 use crate::image::{DiskState, MetadataImage, PartitionImage};
 
@@ -46,7 +45,10 @@ pub fn compare_logs(image: &MetadataImage, partition: &PartitionImage) -> Compar
         }
         if let Some(position) = evidence.position.filter(|_| is_survivor(partition, replica)) {
             comparison.has_survivor = true;
-            comparison.deleted_below = comparison.deleted_below.max(position.start_offset);
+            // An old backup can pass for a survivor. Its deletions do not apply to offsets that were assigned again.
+            let loss = partition.recovery.loss.filter(|loss| position.last_epoch < loss.leader_epoch);
+            let start = loss.map_or(position.start_offset, |loss| loss.end_offset.min(position.start_offset));
+            comparison.deleted_below = comparison.deleted_below.max(start);
         }
         let Some(position) = evidence.position.filter(|_| can_lead(replica)) else {
             unavailable.push((replica, evidence));
@@ -87,19 +89,30 @@ fn is_survivor(partition: &PartitionImage, replica: NodeId) -> bool {
 fn supersedes(partition: &PartitionImage, replica: NodeId, other: NodeId) -> bool {
     let recovery = &partition.recovery;
     let (Some(log), Some(tail)) = (recovery.of(replica).position, recovery.of(other).position) else { return false };
-    if !is_survivor(partition, replica) || is_survivor(partition, other) || planted::is("an-abandoned-tail-wins") {
+    if is_survivor(partition, other) {
         return false;
     }
     // Offsets were assigned again after a loss, so not even the start of an older log means anything.
-    let predates_loss =
-        recovery.loss.is_some_and(|loss| tail.last_epoch < loss.leader_epoch && loss.leader_epoch <= log.last_epoch);
-    // An emptied log may have an outdated epoch, and restored metadata does not know the last ISR of newer logs.
-    let are_comparable = log.start_offset < log.end_offset
-        && log.last_epoch != LeaderEpoch::NONE
-        && tail.last_epoch < partition.leader_epoch;
-    let diverges =
-        log.last_epoch < tail.last_epoch && tail.last_epoch_start.is_some_and(|start| start < log.end_offset);
-    predates_loss || (are_comparable && diverges)
+    if recovery.loss.is_some_and(|loss| tail.last_epoch < loss.leader_epoch && loss.leader_epoch <= log.last_epoch) {
+        return true;
+    }
+    // One diverging log proves nothing: it may be a snapshot with an abandoned tail of its own.
+    let is_witness = |id: &&NodeId| {
+        let evidence = recovery.of(**id);
+        evidence.disk >= DiskState::Intact && evidence.position.is_some_and(|position| diverges(position, tail))
+    };
+    let is_corroborated = is_survivor(partition, replica) && partition.replicas.iter().filter(is_witness).count() >= 2;
+    let is_bounded =
+        recovery.of(other).bound.is_some_and(|bound| bound.last_epoch == log.last_epoch && log.reaches(bound));
+    // Restored metadata knows nothing about newer epochs.
+    diverges(log, tail) && tail.last_epoch < partition.leader_epoch && (is_corroborated || is_bounded)
+}
+
+/// Whether `log` has records of an earlier epoch at the offsets of the last epoch of `tail`. An emptied log may have an outdated epoch.
+fn diverges(log: LogPosition, tail: LogPosition) -> bool {
+    log.start_offset < log.end_offset
+        && (LeaderEpoch(0)..tail.last_epoch).contains(&log.last_epoch)
+        && tail.last_epoch_start.is_some_and(|start| start < log.end_offset)
 }
 
 /// Of two equally complete logs, the one with the higher start offset wins: the other missed a deletion.

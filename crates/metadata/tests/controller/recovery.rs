@@ -89,6 +89,12 @@ impl Brokers {
     }
 
     fn report(&mut self, id: i32, position: LogPosition) {
+        if let Some(command) = self.prepare_report(id, position) {
+            self.run(&command);
+        }
+    }
+
+    fn prepare_report(&self, id: i32, position: LogPosition) -> Option<Command> {
         let local = LocalLog {
             directory: Some(DISK),
             position: Some(position),
@@ -96,10 +102,7 @@ impl Brokers {
             is_following: self.leader().is_some_and(|leader| leader != id),
         };
         let image = Arc::new(self.cluster.image.clone());
-        if let Some(command) = LogReporter::new(NodeId(id)).poll(&image, self.epoch(id), 0, |_, _| Some(local)).command
-        {
-            self.run(&command);
-        }
+        LogReporter::new(NodeId(id)).poll(&image, self.epoch(id), 0, |_, _| Some(local)).command
     }
 
     fn partition(&self) -> &PartitionImage {
@@ -236,4 +239,45 @@ fn an_offline_replica_that_reported_a_later_log_start_is_awaited() {
     brokers.come_back(1, Lossy, log(0, 100));
     brokers.come_back(2, Lossy, log(0, 100));
     assert_eq!(brokers.awaited(), [3]);
+}
+
+#[test]
+fn a_replica_does_not_outgrow_its_bound() {
+    let mut brokers = Brokers::new(true, &[]);
+    let gets_records = |brokers: &Brokers| brokers.cluster.image.may_replicate_to(brokers.partition(), NodeId(1));
+    (1..=2).for_each(|id| brokers.fence(id));
+    assert!(!gets_records(&brokers));
+    let delayed = brokers.prepare_report(3, log(0, 600)).expect("the leader reports bounds");
+    brokers.run(&Command::UnfenceBroker(UnfenceBroker { broker_id: NodeId(1), broker_epoch: brokers.epoch(1) }));
+    assert!(gets_records(&brokers));
+    brokers.fence(1);
+    brokers.run(&delayed);
+    assert_eq!(brokers.partition().recovery.of(NodeId(1)).bound, None);
+}
+
+#[test]
+fn a_winner_is_told_of_the_deletion_that_it_missed() {
+    let mut brokers = Brokers::all_down(&[]);
+    brokers.come_back(1, Lossy, log(0, 110));
+    (2..=3).for_each(|id| brokers.come_back(id, Lossy, LogPosition { start_offset: Offset(40), ..log(0, 100) }));
+    let log_start = brokers.partition().recovery.election.map(|election| election.log_start);
+    assert_eq!((brokers.leader(), log_start), (Some(1), Some(Offset(40))));
+}
+
+#[test]
+fn a_later_epoch_loses_if_a_bound_or_two_intact_logs_show_that_it_was_abandoned() {
+    let cases = [(Lossless, false, 90, 3), (Lossy, true, 90, 3), (Lossy, false, 90, 1), (Lossless, false, 100, 1)];
+    for (shutdown, has_bound, epoch_start, winner) in cases {
+        let mut brokers = Brokers::new(true, &[]);
+        (1..=3).for_each(|id| brokers.fence(id));
+        brokers.start(3, Clean, |_| {});
+        if has_bound {
+            brokers.report(3, log(0, 100));
+        }
+        brokers.fence(3);
+        brokers.come_back(1, shutdown, LogPosition { last_epoch_start: Some(Offset(epoch_start)), ..log(1, 105) });
+        brokers.come_back(2, shutdown, log(0, 99));
+        brokers.come_back(3, shutdown, log(0, 100));
+        assert_eq!(brokers.leader(), Some(winner), "{shutdown:?}, {has_bound}, {epoch_start}");
+    }
 }

@@ -73,7 +73,7 @@ pub(super) struct History {
     /// Committed records that a later leader lacked.
     passed_over: BTreeSet<(Offset, LeaderEpoch)>,
     /// Whether the controller has elected by log comparison since the last leader was seen.
-    pub(super) was_compared_after_disaster: bool,
+    pub(super) was_compared: bool,
 }
 
 impl History {
@@ -91,7 +91,7 @@ impl History {
             start_min: Offset::ZERO,
             destroyed_from: None,
             unclean_epochs: BTreeSet::new(),
-            was_compared_after_disaster: false,
+            was_compared: false,
             passed_over: BTreeSet::new(),
         }
     }
@@ -175,9 +175,8 @@ impl History {
         self.unclean_epochs.retain(|unclean| *unclean > epoch);
         let required = self.destroyed_from.take().unwrap_or(self.end);
         let committed_epoch = self.records.range(..required).next_back().map(|(_, record)| record.epoch);
-        let is_outranked = std::mem::take(&mut self.was_compared_after_disaster)
-            && committed_epoch.is_some()
-            && log.latest_epoch() > committed_epoch;
+        let is_outranked =
+            std::mem::take(&mut self.was_compared) && committed_epoch.is_some() && log.latest_epoch() > committed_epoch;
         promise!(
             common_end >= required || is_unclean || is_outranked,
             "{partition:?}: broker {node} leads without the committed records {common_end}..{required}; its log is {}",

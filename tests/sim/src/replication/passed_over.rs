@@ -2,7 +2,7 @@
 //!
 //! Invariant: a replica that truncates them sets them aside and reports it, unless the leader has deleted their offsets by then.
 //!
-//! Without the operator, an election may pass over records that a disk still holds only after a disaster, and only if a restored volume
+//! Without the operator, an election may pass over records that a disk still holds only if a restored volume
 //! passed for an intact disk, or the winner ends in a later epoch (docs/adr/2026-12-25-election-by-log-comparison.md).
 
 use stream_codec::batch::{BatchHeader, HEADER_BYTES};
@@ -23,7 +23,7 @@ impl Replication<'_> {
             return;
         }
         self.trace.outcome("replication/logs-compared");
-        self.history_mut(partition).was_compared_after_disaster = self.has_had_disaster;
+        self.history_mut(partition).was_compared = true;
         let is_intact = |node: &&NodeId| old.recovery.of(**node).disk >= DiskState::Intact;
         let witnesses: Vec<_> = old.replicas.iter().filter(is_intact).map(|node| self.machine(*node)).collect();
         let is_one_absent = self.control.image().offline_replicas(new).next().is_some();
