@@ -6,6 +6,7 @@
 
 pub mod broker;
 pub mod cluster;
+mod journal;
 pub mod random;
 pub mod regressions;
 pub mod replication;

@@ -1,5 +1,7 @@
 //! How a run of the broker goes.
 
+use crate::journal;
+
 /// How a run goes.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -11,12 +13,15 @@ pub struct Config {
     pub members: usize,
     /// Longest sync (milliseconds).
     pub sync_max: u64,
+    /// `hanzo.journal.bytes`.
+    pub journal_bytes: u64,
 }
 
 impl Config {
     /// What a seed runs by default.
     pub fn of_seed(seed: u64) -> Config {
-        let config = Config { storm_millis: 20_000, crash_every: 1_500, members: 3, sync_max: 20 };
+        let journal_bytes = journal::SIZES[seed as usize % journal::SIZES.len()];
+        let config = Config { storm_millis: 20_000, crash_every: 1_500, members: 3, sync_max: 20, journal_bytes };
         match seed % 3 {
             0 => config,
             1 => Config { crash_every: 4_000, sync_max: 300, ..config },

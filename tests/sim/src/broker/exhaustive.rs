@@ -10,6 +10,7 @@ use super::host::{Host, Metadata, formatted};
 use super::oracle::Oracle;
 use super::producer::{Batch, encode};
 use super::{Down, Released};
+use crate::journal;
 use crate::violation::{Checked, Violation, promise};
 
 /// What a small workload is made of.
@@ -25,7 +26,7 @@ pub enum Operation {
     Commit,
     /// Everything that is to be synced.
     Sync,
-    /// The recovery points.
+    /// The recovery points, then the journals.
     Checkpoint,
     /// A new segment.
     Roll,
@@ -172,11 +173,13 @@ impl Clients {
 
     fn start(&mut self, disk: &MemoryDisk) -> Result<Host, Stop> {
         self.life += 1;
-        Ok(Host::start(disk, &Metadata::default(), self.life, self.life, self.now())?)
+        Ok(Host::start(disk, &Metadata::default(), journal::SIZES[1], self.life, self.life, self.now())?)
     }
 
     fn work(&mut self, disk: &MemoryDisk, workload: &[Operation]) -> Result<(), Stop> {
         let mut host = self.start(disk)?;
+        // After a restart there is no journal file yet, and the logs sync their own files.
+        host.maintain_journals()?;
         for operation in workload {
             let worked = self.operate(&mut host, *operation);
             let released = host.take_released();
@@ -206,7 +209,7 @@ impl Clients {
                 host.append_group_records(self.now())
             }
             Operation::Sync => (0..host.partitions().len()).try_for_each(|index| host.finish_sync(self.now(), index)),
-            Operation::Checkpoint => host.write_checkpoints(),
+            Operation::Checkpoint => host.write_checkpoints().and_then(|()| host.checkpoint_journals()),
             Operation::Roll => host.roll(self.now(), 0),
             Operation::Restart => Ok(()),
         }

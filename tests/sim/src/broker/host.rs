@@ -18,6 +18,7 @@ use stream_types::{LeaderEpoch, NodeId, Now, Offset, PartitionIndex, TopicPartit
 use super::groups::Coordinator;
 use super::partition::{OFFSETS_TOPIC, Partition, check};
 use super::{Down, Refusal, Released};
+use crate::journal;
 
 /// Data partitions; the coordinator's comes after them.
 pub(crate) const DATA_PARTITIONS: usize = 2;
@@ -84,11 +85,20 @@ pub(crate) struct Host {
     relocation: Option<(usize, Uuid, Relocation)>,
     relocations: u8,
     released: Vec<Released>,
+    /// Whether the start replayed records of a journal.
+    pub(crate) has_replayed: bool,
 }
 
 impl Host {
     /// Starts; `life` is larger than at every start before.
-    pub(crate) fn start(disk: &MemoryDisk, metadata: &Metadata, life: u64, seed: u64, now: Now) -> Result<Host, Down> {
+    pub(crate) fn start(
+        disk: &MemoryDisk,
+        metadata: &Metadata,
+        journal_bytes: u64,
+        life: u64,
+        seed: u64,
+        now: Now,
+    ) -> Result<Host, Down> {
         let shared = Shared {
             node_id: NodeId(1),
             flush_policy: FlushPolicy::Auto,
@@ -103,6 +113,7 @@ impl Host {
         let held = LOG_DIRS.iter().enumerate().map(held).collect();
         let doomed = Arc::new(Doomed::default());
         let dirs = LogDirs::load(&shared.disk, held, 0, Vec::new(), Arc::clone(&doomed) as Arc<dyn Caretaker>)?;
+        let has_replayed = journal::start(&dirs, journal_bytes, seed ^ (life << 32));
         let epoch = LeaderEpoch(life as i32);
         let mut partitions = Vec::new();
         for id in ids() {
@@ -124,6 +135,7 @@ impl Host {
             relocation: None,
             relocations: 0,
             released,
+            has_replayed,
         };
         host.append_group_records(now)?;
         Ok(host)
@@ -193,8 +205,16 @@ impl Host {
 
     /// Finishes the sync of a partition that is under way.
     pub(crate) fn finish_sync(&mut self, now: Now, index: usize) -> Result<(), Down> {
-        self.partitions[index].finish_sync()?;
-        self.hear(now, index)
+        Partition::finish_sync(&mut self.partitions, index)?;
+        (0..self.partitions.len()).try_for_each(|index| self.hear(now, index))
+    }
+
+    pub(crate) fn maintain_journals(&self) -> Result<(), Down> {
+        unless_full(journal::maintain(&self.dirs)).map(drop)
+    }
+
+    pub(crate) fn checkpoint_journals(&self) -> Result<(), Down> {
+        unless_full(journal::checkpoint(&self.dirs)).map(drop)
     }
 
     /// Closes the active segment of a partition.
@@ -319,8 +339,8 @@ impl Host {
 
     /// Ends syncs of deleted topics, and removes their files.
     pub(crate) fn clean_up(&mut self) -> Result<(), Down> {
-        for mut partition in self.retired.drain(..) {
-            partition.finish_sync()?;
+        for partition in self.retired.drain(..) {
+            Partition::finish_sync(&mut [partition], 0)?;
         }
         let doomed = std::mem::take(&mut *self.doomed.0.lock().expect("nobody panics here"));
         for dir in doomed {
@@ -386,6 +406,7 @@ pub(crate) fn formatted(seed: u64) -> MemoryDisk {
     let disk = MemoryDisk::new(seed);
     for dir in LOG_DIRS {
         disk.create_dir(Path::new(dir)).expect("nothing is to fail yet");
+        disk.replace(&Path::new(dir).join(log_dir::META_PROPERTIES), b"version=1\n").expect("nothing is to fail yet");
     }
     disk.sync_dir(std::path::Path::new("/")).expect("nothing is to fail yet");
     disk

@@ -64,6 +64,7 @@ pub const OUTCOMES: &[&str] = &[
     "disk/no-descriptors",
     "broker/recovery-cut-short",
     "broker/checkpoint",
+    "broker/journal-replayed",
     "broker/roll",
     "broker/compaction",
     "broker/clean-restart",

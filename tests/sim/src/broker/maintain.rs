@@ -31,7 +31,8 @@ impl Broker {
                 }
                 Ok(())
             }
-            16..=18 => self.with_host(trace, |host, _| host.clean_up()),
+            16 => self.with_host(trace, |host, _| host.checkpoint_journals()),
+            17..=18 => self.with_host(trace, |host, _| host.clean_up()),
             19 if self.is_storm && self.workload_random.chance(200) => self.recreate(trace),
             19 => self.with_host(trace, |host, _| host.begin_relocation(index)),
             0..=3 => {

@@ -123,6 +123,7 @@ enum Event {
         life: u64,
     },
     Maintenance,
+    MaintainJournals,
     DiskFault,
     /// Somebody sets the wall clock.
     SetClock,
@@ -273,6 +274,8 @@ impl Broker {
             }
             Event::Sync { index, life: begun_in } if begun_in == life => {
                 self.syncs_scheduled[index] = false;
+                let after = self.schedule.random().between(1, 4 * self.config.sync_max);
+                self.schedule.at(self.millis + after, Event::MaintainJournals);
                 self.with_host(trace, |host, now| host.finish_sync(now, index))
             }
             Event::GroupAppend { life: asked_in } if asked_in == life => {
@@ -286,6 +289,7 @@ impl Broker {
                 self.schedule_group_tick();
                 Ok(())
             }
+            Event::MaintainJournals => self.with_host(trace, |host, _| host.maintain_journals()),
             Event::Maintenance => {
                 let after = self.workload_random.between(20, 500);
                 self.schedule.at(self.millis + after, Event::Maintenance);
@@ -371,7 +375,8 @@ impl Broker {
             let operation = self.disk.operations() + self.disk_random.below(30);
             self.disk.inject(operation, Fault::PowerLoss);
         }
-        let mut started = Host::start(&self.disk, &self.metadata, self.life, seed, self.now());
+        let mut started =
+            Host::start(&self.disk, &self.metadata, self.config.journal_bytes, self.life, seed, self.now());
         if self.machine_random.chance(200)
             && let Ok(host) = started
         {
@@ -380,6 +385,9 @@ impl Broker {
         match started {
             Ok(host) => {
                 trace.note(format_args!("{} start, life {}", self.millis, self.life));
+                if host.has_replayed {
+                    trace.outcome("broker/journal-replayed");
+                }
                 self.host = Some(host);
                 self.audit_if_powered(trace)?;
                 self.with_host(trace, |_, _| Ok(()))?;
@@ -399,7 +407,7 @@ impl Broker {
         drop(host);
         self.life += 1;
         self.clock.restart(self.millis);
-        let started = Host::start(&self.disk, &self.metadata, self.life, seed, self.now());
+        let started = Host::start(&self.disk, &self.metadata, self.config.journal_bytes, self.life, seed, self.now());
         if let (Some(before), Ok(host)) = (before, &started)
             && self.disk.has_power()
         {

@@ -1,5 +1,6 @@
 //! One led partition: the broker's own replica, and the sync that is under way.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
@@ -15,6 +16,7 @@ use stream_partition::{
 use stream_types::{LeaderEpoch, Now, Offset, TopicPartition, Uuid, WallMillis};
 
 use super::Down;
+use crate::journal;
 
 /// The topic whose partition holds the groups.
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -158,17 +160,28 @@ impl Partition {
         self.sync.is_some()
     }
 
-    /// Finishes the sync that is under way. Where nobody needs it any more, it may fail.
+    /// Finishes the sync of one partition, and those in the same round of a journal. A sync that is no longer needed may fail.
     ///
     /// # Errors
     /// When it fails: the process ends.
-    pub(crate) fn finish_sync(&mut self) -> Result<(), Down> {
-        let Some(work) = self.sync.take() else { return Ok(()) };
-        let result = work.run();
+    pub(crate) fn finish_sync(partitions: &mut [Partition], index: usize) -> Result<(), Down> {
+        let Some(work) = partitions[index].sync.take() else { return Ok(()) };
+        let mut round = Vec::new();
+        for (other, partition) in partitions.iter_mut().enumerate() {
+            round.extend(
+                partition.sync.take_if(|waiting| journal::share_a_round(&work, waiting)).map(|work| (other, work)),
+            );
+        }
+        round.push((index, work));
+        let results = journal::run_round(round, |index| &partitions[index].replica);
+        results.into_iter().try_for_each(|(index, work, result)| partitions[index].sync_ended(&work, result))
+    }
+
+    fn sync_ended(&mut self, work: &SyncWork, result: io::Result<()>) -> Result<(), Down> {
         // Of a partition that has moved to another log directory, it is about files that are not its own any more.
         let matters = self.replica.reader().is_some_and(|reader| work.is_where(reader));
         let failed = result.as_ref().err().filter(|_| matters).map(Down::new);
-        let effects = self.replica.sync_ended(&work, result);
+        let effects = self.replica.sync_ended(work, result);
         self.carry_out(effects);
         failed.map_or(Ok(()), Err)
     }

@@ -6,6 +6,7 @@ use stream_replica::FlushPolicy;
 use stream_types::{NodeId, PartitionIndex, TopicPartition, Uuid};
 
 use crate::broker::partition::{OFFSETS_TOPIC, log_config};
+use crate::journal;
 use crate::random::Random;
 
 pub(super) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -18,6 +19,7 @@ pub(super) struct Config {
     pub(super) flush_policy: FlushPolicy,
     pub(super) min_insync_replicas: usize,
     pub(super) log_dir_count: usize,
+    pub(super) journal_bytes: u64,
     /// Whether faults may destroy every copy of a record. Otherwise no committed record may be lost at all.
     pub(super) has_disasters: bool,
 }
@@ -34,6 +36,7 @@ impl Config {
             min_insync_replicas: *random.pick(&[1, 2, 2]),
             log_dir_count: *random.pick(&[1, 2, 2]),
             has_disasters: random.chance(500),
+            journal_bytes: *random.pick(&journal::SIZES),
         }
     }
 }

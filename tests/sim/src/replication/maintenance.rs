@@ -14,6 +14,7 @@ use super::Replication;
 use super::config::{Partition, RETENTION_BYTES};
 use super::machine::LOG_DIRS;
 use super::process::{Process, ProcessEvent};
+use crate::journal;
 use crate::violation::{Checked, Violation, promise};
 
 /// A compaction between two of its steps. The log can change meanwhile.
@@ -64,8 +65,9 @@ impl Replication<'_> {
             (*self.workload_random.pick(&Partition::ALL), *self.workload_random.pick(&Partition::OFFSETS));
         match self.workload_random.below(100) {
             0 if self.config.log_dir_count > 1 => self.relocate(process, any),
-            0..10 => self.expire(process, Partition::Events),
-            10..35 => self.compact(process, offsets),
+            1..3 => Ok(journal::checkpoint(&process.dirs)?),
+            0..12 => self.expire(process, Partition::Events),
+            12..35 => self.compact(process, offsets),
             _ => self.compact(process, Partition::State),
         }
     }

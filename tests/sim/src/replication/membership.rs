@@ -16,6 +16,7 @@ use super::config::{NODES, Partition};
 use super::control::registration;
 use super::process::{Hosted, Process, ProcessEvent};
 use super::{Event, REQUEST_TIMEOUT_MILLIS, Replication, groups};
+use crate::journal;
 use crate::violation::{Checked, Violation};
 
 /// `replica.lag.time.max.ms`
@@ -75,6 +76,9 @@ impl Replication<'_> {
         machine.directories.iter_mut().for_each(|dir| dir.is_known = true);
         let stored = machine.directories[0].image_version;
         self.note(format_args!("broker {node} starts"));
+        if journal::start(&process.dirs, self.config.journal_bytes, seed) {
+            self.trace.outcome("replication/journal-replayed");
+        }
         if let Some(version) = stored {
             self.apply_image(&mut process, version)?;
         }

@@ -56,6 +56,7 @@ pub const OUTCOMES: &[&str] = &[
     "replication/flush-Always",
     "replication/flush-Auto",
     "replication/flush-Never",
+    "replication/journal-replayed",
     "replication/killed",
     "replication/logs-compared",
     "replication/logs-lost",

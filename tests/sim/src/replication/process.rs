@@ -21,6 +21,7 @@ use super::machine::Trash;
 use super::maintenance::Compaction;
 use super::membership::Purpose;
 use super::producer::ProduceRequest;
+use crate::journal;
 use crate::violation::Checked;
 
 /// The delay of a sync that no acknowledgement waits for.
@@ -55,6 +56,7 @@ pub(super) enum ProcessEvent {
     BeginSync(Partition),
     FinishSync(Partition),
     Maintain,
+    MaintainJournals,
     Checkpoint,
     ShutDown,
 }
@@ -170,6 +172,7 @@ impl Replication<'_> {
             ProcessEvent::BeginSync(partition) => self.begin_sync(process, partition),
             ProcessEvent::FinishSync(partition) => self.finish_sync(process, partition),
             ProcessEvent::Maintain => self.maintain(process)?,
+            ProcessEvent::MaintainJournals => journal::maintain(&process.dirs)?,
             ProcessEvent::Checkpoint => self.checkpoint(process)?,
             ProcessEvent::ShutDown => self.request_shutdown(process),
         }
@@ -216,8 +219,22 @@ impl Replication<'_> {
     pub(super) fn finish_sync(&mut self, process: &mut Process, partition: Partition) {
         let Some(hosted) = process.replicas.get_mut(&partition) else { return };
         let Some(work) = hosted.sync.take() else { return };
-        let effects = hosted.replica.sync_ended(&work, work.run());
-        self.carry_out(process, partition, effects);
+        let journal = work.journal().cloned();
+        let mut round = Vec::new();
+        for (other, hosted) in &mut process.replicas {
+            round.extend(
+                hosted.sync.take_if(|waiting| journal::share_a_round(&work, waiting)).map(|work| (*other, work)),
+            );
+        }
+        round.push((partition, work));
+        for (partition, work, result) in journal::run_round(round, |partition| &process.replicas[&partition].replica) {
+            let effects = process.replicas[&partition].replica.sync_ended(&work, result);
+            self.carry_out(process, partition, effects);
+        }
+        if journal.is_some_and(|journal| journal.needs_maintenance()) {
+            let delay = self.schedule.random().between(1, 80);
+            self.after(delay, process, ProcessEvent::MaintainJournals);
+        }
     }
 
     /// The last step of a controlled shutdown.
