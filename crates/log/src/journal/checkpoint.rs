@@ -9,7 +9,7 @@ use stream_types::{Offset, PartitionIndex, Uuid, planted};
 use super::format::{HEADER_POSITIONS, Header, SegmentId};
 use super::{Journal, Ring};
 use crate::disk::{Disk, DiskVolume};
-use crate::error::{Context, DiskError, LogError};
+use crate::error::{Context, DiskError, LogError, is_out_of_descriptors};
 use crate::open_files::wait_for_descriptor;
 use crate::sync::LOGS_WORTH_A_VOLUME_SYNC;
 
@@ -86,7 +86,15 @@ pub(super) fn sync_segments(
     }
     let is_gone = |result: &io::Result<()>| result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
     for path in paths {
-        let mut synced = wait_for_descriptor(|| disk.open(path)).and_then(|file| file.sync_data());
+        let opened = match disk.open(path) {
+            // The caller may hold a log's lock, and the volume is open already.
+            Err(error) if is_out_of_descriptors(&error) && volume.tells_errors() => {
+                return volume.sync_all().context("sync", log_dir);
+            }
+            Err(error) if is_out_of_descriptors(&error) => wait_for_descriptor(|| disk.open(path)),
+            opened => opened,
+        };
+        let mut synced = opened.and_then(|file| file.sync_data());
         if is_gone(&synced) {
             synced = disk.sync_dir(path.parent().unwrap_or(log_dir));
         }
