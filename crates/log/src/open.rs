@@ -88,13 +88,17 @@ impl Log {
         recovery: Recovery,
         now: WallMillis,
     ) -> Result<Log, LogError> {
-        check_topic_id(&*disk, dir, topic_id)?;
+        let had_topic_id = check_topic_id(&*disk, dir, topic_id)?;
         let compacted_end = OffsetFile::new(name::COMPACTED_END);
         compacted_end.load(&*disk, dir)?;
         let contents = list(&*disk, dir, recovery, &compacted_end)?;
         let mut log = Log::open_contents(disk, dir, topic_id, config, recovery, contents, now)?;
         compacted_end.lower_to(&**log.disk(), log.dir(), log.log_end())?;
         log.compacted_end = compacted_end;
+        if !recovery.clean || !had_topic_id {
+            // Journal replay finds the log by its `partition.metadata`, which may never have been synced.
+            log.dirty.creation();
+        }
         log.reader.empty_offsets.load(&**log.disk(), dir, log.log_end())?;
         log.reader.tombstone_horizon.load(&**log.disk(), dir)?;
         Ok(log)
@@ -460,14 +464,15 @@ fn misplaced(header: &BatchHeader, base_offset: Offset, next_offset: Offset) -> 
     None
 }
 
-fn check_topic_id(disk: &dyn Disk, dir: &Path, expected: Uuid) -> Result<(), LogError> {
+/// Whether the directory had its topic id. A missing one is written.
+fn check_topic_id(disk: &dyn Disk, dir: &Path, expected: Uuid) -> Result<bool, LogError> {
     match partition_metadata::read_topic_id(disk, dir)? {
         Some(found) if found != expected => Err(LogError::TopicIdMismatch { dir: dir.to_owned(), found, expected }),
-        Some(_) => Ok(()),
+        Some(_) => Ok(true),
         None => {
             disk.create_dir(dir).context("create", dir)?;
             partition_metadata::write(disk, dir, expected)?;
-            Ok(())
+            Ok(false)
         }
     }
 }

@@ -266,3 +266,17 @@ fn a_journal_left_beside_a_restored_backup_is_not_replayed() {
     let replayed = node.replay().expect("replays");
     assert!(replayed.bytes == 0 && replayed.damage.is_some());
 }
+
+#[test]
+fn replay_finds_a_log_whose_first_process_was_killed_before_any_sync() {
+    let mut node = Node::after(&[Maintain]);
+    drop(create(&node.disk, &dir(2), config()));
+    let (disk, recovery) = (Arc::clone(&node.disk), stream_log::Recovery::default());
+    let mut log = Log::open(disk, &dir(2), TOPIC_ID, config(), recovery, WallMillis(0)).expect("opens");
+    log.share_journal(Arc::clone(&node.journal), PartitionIndex(2));
+    log.sync_now().expect("syncs");
+    node.logs = vec![log];
+    node.round(9).expect("commits");
+    node.memory.crash(Loss::Everything);
+    assert_eq!(node.replay().expect("replays").segments, 1);
+}

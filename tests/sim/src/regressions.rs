@@ -84,4 +84,9 @@ pub const REGRESSIONS: &[Regression] = &[
         seed: 1135,
         found: "an empty follower that fetched beyond the leader's log end counted as caught up",
     },
+    Regression {
+        scenario: "replication",
+        seed: 59,
+        found: "partition.metadata was never synced after a kill, so journal replay skipped the log after a power loss",
+    },
 ];
