@@ -37,8 +37,8 @@ pub use naming::{GroupStyle, NamingPolicy, TopicStyle};
 pub use quota::QuotaDeclaration;
 pub use schema::{ReferenceDeclaration, SchemaDeclaration, SchemaEvolution, SchemaSource};
 pub use topic::{
-    Compatibility, DEAD_LETTER_KEY, DEFAULT_DEAD_LETTER_TOPIC, RETENTION_KEY, TopicDeclaration, VALIDATION_KEY,
-    Validation,
+    Compatibility, DEAD_LETTER_KEY, DEFAULT_DEAD_LETTER_TOPIC, KEY_FIELD_KEY, RETENTION_KEY, TopicDeclaration,
+    VALIDATION_KEY, Validation,
 };
 pub use units::{format_millis, parse_size};
 pub use yaml::Position;

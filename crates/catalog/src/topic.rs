@@ -15,7 +15,8 @@ use crate::yaml::{Node, Position};
 pub const RETENTION_KEY: &str = "retention.ms";
 /// The topic configuration that `validation` sets.
 pub const VALIDATION_KEY: &str = "hanzo.validation";
-const KEY_FIELD_KEY: &str = "hanzo.validation.key";
+/// The topic configuration that `key` sets.
+pub const KEY_FIELD_KEY: &str = "hanzo.validation.key";
 /// The topic configuration that names the dead-letter topic.
 pub const DEAD_LETTER_KEY: &str = "hanzo.dead.letter.topic";
 /// What follows a topic's name in the subject of its values.

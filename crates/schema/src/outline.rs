@@ -20,6 +20,8 @@ const STEPS_MAX: usize = 20 * SCHEMA_COMPARISON_STEPS_MAX;
 pub(crate) struct Outline {
     pub(crate) nodes: Vec<Node>,
     pub(crate) root: usize,
+    /// The nodes that can describe a record's value: the root, or the messages of a Protobuf file.
+    pub(crate) values: Vec<usize>,
 }
 
 /// What one part of a schema says about a value.
@@ -57,9 +59,18 @@ struct Field<'a> {
 }
 
 impl Outline {
-    /// The names of the fields at any depth.
-    pub(crate) fn into_field_names(self) -> HashSet<String> {
-        self.nodes.into_iter().flat_map(|node| node.children).map(|(name, _)| name).collect()
+    /// Whether a record's value can have a field at this path.
+    pub(crate) fn declares(&self, path: &[String]) -> bool {
+        let mut pending: Vec<(usize, usize)> = self.values.iter().map(|index| (*index, 0)).collect();
+        let mut seen = BTreeSet::new();
+        while let Some((index, depth)) = pending.pop() {
+            let Some(step) = path.get(depth) else { return true };
+            let Some(node) = self.nodes.get(index).filter(|_| seen.insert((index, depth))) else { continue };
+            pending.extend(node.merged.iter().map(|other| (*other, depth)));
+            let children = node.children.iter().filter(|(name, _)| name == step || name == VALUES);
+            pending.extend(children.map(|(_, child)| (*child, depth + 1)));
+        }
+        false
     }
 
     pub(crate) fn changes_since(&self, old: &Outline) -> FieldChanges {

@@ -175,7 +175,7 @@ impl Schema {
             Parts::Json(schema) => Judge::Json(Box::new(schema.validator()?)),
             Parts::Protobuf(schema) => Judge::Protobuf(schema.clone()),
         };
-        Ok(Validator { judge, field_names: self.outline().into_field_names() })
+        Ok(Validator { judge, outline: self.outline() })
     }
 
     /// What this version does to the fields of an older one.

@@ -1,13 +1,13 @@
 //! Judges payloads.
 
 use std::borrow::Cow;
-use std::collections::HashSet;
 
 use stream_types::limits::{VIOLATION_TEXT_BYTES_MAX, VIOLATIONS_MAX};
 
 use crate::avro::AvroSchema;
 use crate::frame::{Named, split_header};
 use crate::json::{JsonValidator, KeyCheck, KeyField};
+use crate::outline::Outline;
 use crate::protobuf::ProtobufSchema;
 use crate::schema::SchemaType;
 use crate::text::shortened;
@@ -16,7 +16,7 @@ use crate::text::shortened;
 #[derive(Debug)]
 pub struct Validator {
     pub(crate) judge: Judge,
-    pub(crate) field_names: HashSet<String>,
+    pub(crate) outline: Outline,
 }
 
 #[derive(Debug)]
@@ -68,7 +68,7 @@ impl Validator {
         key: Option<&[u8]>,
         field: Option<&KeyField>,
     ) -> Result<(), Vec<Violation>> {
-        let key = field.map(|field| KeyCheck { field, key, declared: &self.field_names });
+        let key = field.map(|field| KeyCheck { field, key, outline: &self.outline });
         let schema_type = match &self.judge {
             Judge::Json(_) => return self.check_with(payload, key),
             Judge::Avro(_) => SchemaType::Avro,
@@ -85,6 +85,11 @@ impl Validator {
             }
             None => self.check_with(payload, None),
         }
+    }
+
+    /// Whether the schema has this field.
+    pub fn declares(&self, field: &KeyField) -> bool {
+        field.is_declared(&self.outline)
     }
 
     /// The payload as the other methods take it: a Protobuf message gets the message indexes of its schema header in front.

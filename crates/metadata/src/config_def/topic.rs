@@ -71,7 +71,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .note("docs/validation.md says how records are judged."),
     string("hanzo.validation.key", "")
         .honoured()
-        .doc("The field of a JSON value, such as team_id or /data/team_id, that the record's key must be equal to."),
+        .doc("The field of the value, such as team_id or /data/team_id, that the record's key must be equal to."),
     string("hanzo.validation.subject", "{topic}-value")
         .honoured()
         .doc("The subject of the schema registry whose schemas count for the topic's values."),

@@ -5,7 +5,7 @@ use crate::outline::{ITEMS, Node, Outline, VALUES};
 
 impl AvroSchema {
     pub(crate) fn outline(&self) -> Outline {
-        Outline { nodes: self.types.iter().map(node).collect(), root: self.root }
+        Outline { nodes: self.types.iter().map(node).collect(), root: self.root, values: vec![self.root] }
     }
 }
 

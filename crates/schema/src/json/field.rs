@@ -1,11 +1,12 @@
 //! The field of a JSON value that the key of its record has to be equal to.
 
 use std::borrow::Cow;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use jsonschema::json::{JsonNumber, JsonText, Node, Object};
 use serde_json::value::RawValue;
 
+use crate::outline::Outline;
 use crate::validator::Violation;
 
 type JsonNode<'a> = <JsonText as jsonschema::json::Json>::Node<'a>;
@@ -33,11 +34,13 @@ impl KeyField {
         KeyField { path: path.to_owned(), ways }
     }
 
-    /// Whether the schema declares the field, and a valid value leaves it out or has null there. A misspelled field is not declared.
-    fn is_omitted(&self, root: &JsonNode<'_>, declared: &HashSet<String>) -> bool {
-        self.ways.iter().all(|way| {
-            find(root, way).is_none_or(|node| node.is_null()) && way.last().is_some_and(|name| declared.contains(name))
-        })
+    pub(crate) fn is_declared(&self, outline: &Outline) -> bool {
+        self.ways.iter().any(|way| outline.declares(way))
+    }
+
+    /// Whether the value leaves the field out, or has null there.
+    fn is_omitted(&self, root: &JsonNode<'_>) -> bool {
+        self.ways.iter().all(|way| find(root, way).is_none_or(|node| node.is_null()))
     }
 
     /// Of a text its characters, of a number, true and false what is written. There is none where the field is missing, null,
@@ -64,8 +67,7 @@ impl KeyField {
 pub(crate) struct KeyCheck<'a> {
     pub(crate) field: &'a KeyField,
     pub(crate) key: Option<&'a [u8]>,
-    /// The names of the schema's fields.
-    pub(crate) declared: &'a HashSet<String>,
+    pub(crate) outline: &'a Outline,
 }
 
 impl KeyCheck<'_> {
@@ -82,7 +84,8 @@ impl KeyCheck<'_> {
         let wanted = self.field.text(payload, root);
         let is_valid = match &wanted {
             Some(text) => self.key == Some(text.as_bytes()),
-            None => self.field.is_omitted(root, self.declared),
+            // An optional field may be missing. A misspelled one must not switch the check off.
+            None => self.field.is_omitted(root) && self.field.is_declared(self.outline),
         };
         if is_valid {
             return Ok(());

@@ -16,7 +16,7 @@ impl JsonSchema {
         while let Some(schema) = builder.schemas.get(nodes.len()).copied() {
             nodes.push(schema.as_object().map(|keywords| builder.node(keywords)).unwrap_or_default());
         }
-        Outline { nodes, root }
+        Outline { nodes, root, values: vec![root] }
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use prost_reflect::{Kind, MessageDescriptor};
 
 use super::ProtobufSchema;
-use crate::outline::{Node, Outline};
+use crate::outline::{Node, Outline, VALUES};
 
 impl ProtobufSchema {
     pub(crate) fn outline(&self) -> Outline {
@@ -25,13 +25,15 @@ impl ProtobufSchema {
                 };
                 let label = if field.is_list() { "repeated " } else { "" };
                 let types = vec![format!("{label}{kind} = {}", field.number())];
-                node.children.push((field.name().to_owned(), messages.len() + fields.len()));
+                let name = if message.is_map_entry() && field.name() == "value" { VALUES } else { field.name() };
+                node.children.push((name.to_owned(), messages.len() + fields.len()));
                 fields.push(Node { types, merged: target.into_iter().collect(), ..Node::default() });
             }
             nodes.push(node);
         }
+        let values = root.children.iter().map(|(_, index)| *index).collect();
         nodes.extend(fields);
         nodes.push(root);
-        Outline { root: nodes.len() - 1, nodes }
+        Outline { root: nodes.len() - 1, nodes, values }
     }
 }

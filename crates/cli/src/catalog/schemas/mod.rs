@@ -11,11 +11,11 @@ pub(super) mod planned;
 mod references;
 mod review;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use stream_catalog::{SchemaEvolution, TopicDeclaration};
+use stream_catalog::{KEY_FIELD_KEY, SchemaEvolution};
 use stream_client::{NewSchema, Registry, SchemaReference, SchemaVersion, SubjectSettings};
-use stream_schema::Schema;
+use stream_schema::{KeyField, Schema, SchemaType};
 
 use self::declared::DeclaredSubject;
 use self::review::{Proposal, Review};
@@ -48,11 +48,17 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
         return Ok(Comparison::default());
     }
     let registry = context.registry().await?;
+    let mut validated: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for topic in &context.catalog.topics {
+        let Some(subject) = topic.validation_subject() else { continue };
+        let key_field = topic.settings().remove(KEY_FIELD_KEY).filter(|field| !field.is_empty());
+        validated.entry(subject).or_default().extend(key_field);
+    }
     let mut planner = Planner {
         registry,
         can_protect: registry.can_protect().await.tried(|| "reaching the schema registry".to_owned())?,
         evolution: context.catalog.schema_evolution,
-        validated: context.catalog.topics.iter().filter_map(TopicDeclaration::validation_subject).collect(),
+        validated,
         found: Comparison::default(),
     };
     for subject in &subjects {
@@ -66,8 +72,8 @@ struct Planner<'a> {
     registry: &'a Registry,
     can_protect: bool,
     evolution: SchemaEvolution,
-    /// Subjects against which brokers validate records.
-    validated: BTreeSet<String>,
+    /// Subjects against which brokers validate records, with the key fields of their topics.
+    validated: BTreeMap<String, BTreeSet<String>>,
     found: Comparison,
 }
 
@@ -100,7 +106,7 @@ impl Planner<'_> {
                 has_new_rules: level.is_some() || settings.is_lenient.is_some(),
                 is_lenient: settings.is_lenient.or(current.is_lenient),
                 evolution: self.evolution,
-                is_validated: self.validated.contains(name),
+                is_validated: self.validated.contains_key(name),
             };
             (review, schema) = (proposal.review().await?, Some(subject.schema.clone()));
         }
@@ -173,13 +179,21 @@ impl Planner<'_> {
     }
 
     /// Some schemas can be registered but not used for validation: brokers would reject every record.
-    async fn check_validator(&self, subject: &DeclaredSubject) -> Result<(), CliError> {
+    async fn check_validator(&mut self, subject: &DeclaredSubject) -> Result<(), CliError> {
         let DeclaredSubject { name, schema, .. } = subject;
-        if self.validated.contains(name)
-            && let Ok(parsed) = planned::parse(self.registry, &self.found.changes, name, schema).await?
-            && let Err(error) = parsed.validator()
-        {
-            return Err(CliError::refused(format!("validating records against '{name}'"), error.to_string()));
+        let Some(key_fields) = self.validated.get(name) else { return Ok(()) };
+        let Ok(parsed) = planned::parse(self.registry, &self.found.changes, name, schema).await? else { return Ok(()) };
+        let refused = |reason: String| CliError::refused(format!("validating records against '{name}'"), reason);
+        let validator = parsed.validator().map_err(|error| refused(error.to_string()))?;
+        for field in key_fields.iter().filter(|field| !validator.declares(&KeyField::new(field))) {
+            let problem = format!(
+                "schema {name} has no field {field} to compare keys with; write a nested field as /outer/inner"
+            );
+            // Only a JSON value can have fields that its schema does not list.
+            if parsed.schema_type() != SchemaType::Json {
+                return Err(refused(problem));
+            }
+            self.found.notes.push(problem);
         }
         Ok(())
     }
