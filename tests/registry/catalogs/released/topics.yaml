@@ -1,0 +1,68 @@
+# The registry of the event streaming standard: its topics, groups, and who may reach what. docs/catalog.md describes every key.
+#
+#   hanzo-stream apply config/topics.yaml
+#
+# makes all of it on a running cluster. A broker can also read `credentials`, `groups` and `dead_letter` itself:
+#
+#   hanzo-stream server --config server.properties --set hanzo.catalog.file=config/topics.yaml
+#
+# Passwords come from the environment (or, with password_file instead of password_env, from a mounted file).
+
+naming:
+  topics: snake_case
+  forbidden_prefixes: [prod_, stg_]
+  groups: kebab-case
+
+# Whoever is listed under credentials may write here what it could not process, producer or consumer; nobody else.
+dead_letter: {topic: dead_letter, writers: authenticated, retention: 30d}
+
+topics:
+  events_plugin_ingestion:
+    {partitions: 16, retention: 7d, key: team_id, schema: schemas/events_plugin_ingestion.json, validation: dead_letter}
+  llm_usage:
+    {partitions: 8, retention: 14d, key: team_id, schema: schemas/llm_usage.json, validation: dead_letter}
+  billing_events:
+    {partitions: 4, retention: 30d, key: org_id, schema: schemas/billing_events.json, validation: dead_letter}
+  audit_log:
+    {partitions: 4, retention: 90d, key: org_id, schema: schemas/audit_log.json, validation: dead_letter}
+  agent_rpc_metering:
+    {partitions: 8, retention: 7d, key: agent_id, schema: schemas/agent_rpc_metering.json, validation: dead_letter}
+  dead_letter: {partitions: 1, retention: 30d, key: source_topic}
+
+groups:
+  analytics-ingest: {topics: [events_plugin_ingestion], members: 4}
+  billing-agg: {topics: [llm_usage], members: 2}
+  audit-archive: {topics: [audit_log], members: 1}
+  llm-metrics: {topics: [llm_usage], members: 2}
+  rpc-billing: {topics: [agent_rpc_metering], members: 2}
+  dead-letter-monitor: {topics: [dead_letter], members: 1}
+
+# The standard's table of access: each service reaches its own topics and groups, and nothing reaches all of them.
+credentials:
+  - username: insights-capture
+    password_env: INSIGHTS_CAPTURE_PASSWORD
+    write: [events_plugin_ingestion]
+
+  - username: llm-gateway
+    password_env: LLM_GATEWAY_PASSWORD
+    write: [llm_usage]
+
+  - username: iam-service
+    password_env: IAM_SERVICE_PASSWORD
+    write: [audit_log]
+
+  - username: analytics-ingest
+    password_env: ANALYTICS_INGEST_PASSWORD
+    read: [events_plugin_ingestion]
+    groups: [analytics-ingest]
+
+  - username: billing-aggregator
+    password_env: BILLING_AGGREGATOR_PASSWORD
+    read: [llm_usage]
+    write: [billing_events]
+    groups: [billing-agg]
+
+  - username: audit-archiver
+    password_env: AUDIT_ARCHIVER_PASSWORD
+    read: [audit_log]
+    groups: [audit-archive]
