@@ -182,7 +182,10 @@ fn both_read_the_same_data_and_reject_the_same_damage() {
             for variant in variants {
                 let mut payload = Payload(&variant);
                 let expected = reader.read_value(&mut payload).is_ok() && payload.0.is_empty();
-                if validator.check(&variant).is_ok() != expected {
+                // The one known difference: the oracle drops the bits of a long beyond the 64th, and we reject it.
+                let overflows =
+                    variant.windows(10).any(|long| long[..9].iter().all(|byte| *byte >= 0xfe) && long[9] > 1);
+                if validator.check(&variant).is_ok() != (expected && !overflows) {
                     differences.push(format!("{variant:?} as {}: expected {expected}", ours.canonical()));
                 }
             }
