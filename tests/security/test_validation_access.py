@@ -17,6 +17,8 @@ from lib.rest import Rest
 from lib.terminal import Terminal
 from lib.wire import Connection
 
+# Concurrent replays then meet during the first rebalance, as they do with the default.
+BROKER_SETTINGS = {"group.initial.rebalance.delay.ms": "200"}
 TARGET = "hanzo.dead.letter.topic"
 TOPIC_AUTHORIZATION_FAILED, INVALID_REQUEST = 29, 42
 JSON = {"Content-Type": "application/json"}
@@ -128,7 +130,8 @@ def test_the_content_of_rejected_records_needs_read(production, validated):
 
 
 def test_an_acl_needs_a_host(production):
-    acl = {"resource_type": 2, "resource_name": "t", "resource_pattern_type": 3, "principal": "User:x", "operation": 3, "permission_type": 3}
+    acl = {"resource_type": 2, "resource_name": "t", "resource_pattern_type": 3, "principal": "User:x"}
+    acl |= {"operation": 3, "permission_type": 3}
     with production.connect() as connection:
         results = connection.ask("CreateAcls", 3, creations=[{**acl, "host": ""}, {**acl, "host": "*"}]).results
     assert [result.error_code for result in results] == [INVALID_REQUEST, 0]
