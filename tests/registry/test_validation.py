@@ -152,3 +152,11 @@ def test_only_well_named_and_declared_topics_come_into_being(own_deployment, tmp
         finally:
             consumer.close()
     assert not deployment.unexpected_complaints()
+
+
+def test_the_first_dead_letter_waits_for_its_new_topic(production, topic_name):
+    """The topic's leader may learn of it later than the broker that created it. That is a race, hence several rounds."""
+    for _ in range(6):
+        topic = create(production, topic_name(), hanzo_validation="dead_letter", hanzo_dead_letter_topic=topic_name("letters"))
+        production.rest().register(f"{topic}-value", USAGE)
+        assert send(production, topic, [("1", usage(1, "x"))], retries=0) == ["stored"]

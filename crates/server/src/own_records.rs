@@ -22,6 +22,9 @@ use crate::partitions::{Acks, AppendListener, AppendOutcome, AppendReply, Append
 /// The newest version that names topics.
 const PRODUCE_VERSION: i16 = 12;
 const ANSWER_MAX: Duration = Duration::from_secs(30);
+/// The leader of a topic that was just created may learn of it later than this broker.
+const NEW_TOPIC_RETRIES: u32 = 100;
+const NEW_TOPIC_BACKOFF: Duration = Duration::from_millis(50);
 /// Room for the headers that a dead letter has in addition to its record (bytes).
 const DEAD_LETTER_HEADERS_BYTES: i32 = 64 * 1024;
 
@@ -94,12 +97,25 @@ pub(crate) async fn deliver(
         .to(&image, leader, Traffic::Produce, listener, &cluster.broker_security)
         .await
         .map_err(unreachable)?;
-    let answered = connection.call(&request, PRODUCE_VERSION, ANSWER_MAX).await;
-    let response = answered.map_err(|error| unreachable(error.to_string()))?;
-    let outcome = response.responses.first().and_then(|topic| topic.partition_responses.first());
-    match outcome.and_then(|outcome| ErrorCode::from_code(outcome.error_code)) {
-        Some(ErrorCode::None) => Ok(()),
-        error => Err(error.unwrap_or(ErrorCode::UnknownServerError)),
+    let is_still_leader = || {
+        let image = broker.image();
+        image.topics().by_id(found.id).and_then(|topic| topic.partition(PartitionIndex(index))?.leader) == Some(leader)
+    };
+    let mut retries = 0;
+    loop {
+        let answered = connection.call(&request, PRODUCE_VERSION, ANSWER_MAX).await;
+        let response = answered.map_err(|error| unreachable(error.to_string()))?;
+        let outcome = response.responses.first().and_then(|topic| topic.partition_responses.first());
+        match outcome.and_then(|outcome| ErrorCode::from_code(outcome.error_code)) {
+            Some(ErrorCode::None) => return Ok(()),
+            Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::NotLeaderOrFollower)
+                if retries < NEW_TOPIC_RETRIES && is_still_leader() =>
+            {
+                retries += 1
+            }
+            error => return Err(error.unwrap_or(ErrorCode::UnknownServerError)),
+        }
+        tokio::time::sleep(NEW_TOPIC_BACKOFF).await;
     }
 }
 
