@@ -148,6 +148,9 @@ def test_no_batch_is_lost_when_the_dead_letter_leader_freezes_and_dies(productio
     production.lead(target, victim)
     topic, errors = source_topic(production, topic_name(), target, avoid=victim), []
     producer = Producer(production.client(broker=production.leader_of(topic)) | {"enable.idempotence": True, "log_level": 0})
+    # Without its producer id it would gather the first records into one large batch.
+    producer.produce(target, b"warm-up")
+    assert producer.flush(60) == 0
     producer.list_topics(topic, timeout=60)
     good = [b'{"n":%d}' % number for number in range(122)]
 
