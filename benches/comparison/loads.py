@@ -80,13 +80,14 @@ def java_produce(partitions: int, rate: int, target: Target) -> Run:
 
 
 def first_read(target: Target, is_java: bool = False) -> Run:
-    topic = target.brokers.topic(16)
-    producer = target.rdkafka(f"produce,{topic},16,0")
+    """Four partitions, so that most of the backlog comes from the files and not from each partition's 4 MiB tail cache."""
+    topic = target.brokers.topic(4)
+    producer = target.rdkafka(f"produce,{topic},4,0")
     producer.await_ready()
     if is_java:
         read = partial(target.java().run, "read", target.brokers.bootstrap, topic)
     else:
-        read = partial(target.rdkafka(f"read,{topic},16,0").run, 0)
+        read = partial(target.rdkafka(f"read,{topic},4,0").run, 0)
     read(0)
 
     def run(seconds: float) -> Rows:
