@@ -69,3 +69,27 @@ def test_records_that_two_snapshots_lack_are_set_aside(own_cluster, topic_name):
     (file,) = broker.data.glob(f"hanzo-set-aside/{topic}-0.*/*.log")
     assert file.read_bytes().count(b"later") == 10
     wait_for(lambda: any("ERROR" in line and str(file.parent) in line for line in broker.log_lines()), 30, broker.log_tail)
+
+
+def test_an_emptied_follower_takes_the_log_start_of_an_unclean_leader(own_cluster, topic_name):
+    cluster = own_cluster(settings=SETTINGS)
+    cluster.start()
+    topic = cluster.create_topic(topic_name(), 1, replicas=2, config={"min.insync.replicas": "1", "unclean.leader.election.enable": "true"})
+    cluster.wait_until_in_sync(topic, 2)
+    send_two_batches(cluster, topic)
+    emptied = cluster.leader_of(topic)
+    (behind,) = set(cluster.partitions(topic)[0].replicas) - {emptied}
+    cluster.brokers[behind].stop()
+    send_two_batches(cluster, topic)
+    with Connection(cluster.brokers[emptied].bootstrap, timeout=60) as connection:
+        assert delete_records(connection, topic, 40) == (0, 40)
+    cluster.brokers[emptied].stop()
+    cluster.start(behind)
+    wait_for(lambda: cluster.partitions(topic)[0].leader == behind, 60, "the replica that is behind leads")
+    send_two_batches(cluster, topic)
+    cluster.start(emptied)
+    cluster.wait_until_in_sync(topic, 2)
+    cluster.lead(topic, emptied)
+    with cluster.connect(emptied) as connection:
+        wait_for(lambda: offset_for(connection, topic, EARLIEST).error_code == 0, 60, "the emptied replica leads")
+        assert offset_for(connection, topic, EARLIEST).offset == 0

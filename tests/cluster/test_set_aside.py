@@ -48,6 +48,7 @@ def lose_a_tail(cluster, topic: str):
     first = broker.data / f"{topic}-0" / f"{0:020}.log"
     os.truncate(first, first.stat().st_size // 2)
     (broker.data / "recovery-point-offset-checkpoint").unlink(missing_ok=True)
+    (broker.data / "hanzo-journal").unlink(missing_ok=True)
     broker.start()
     return broker
 

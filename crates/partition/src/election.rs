@@ -2,7 +2,7 @@
 
 use stream_log::Log;
 use stream_replica::FetchPosition;
-use stream_types::{LeaderEpoch, NodeId, Offset, planted};
+use stream_types::{LeaderEpoch, NodeId, Offset};
 
 use crate::role::Standing;
 
@@ -11,7 +11,7 @@ impl<Token> Standing<Token> {
     pub(crate) fn apply_missed_deletion(&self, node: NodeId, log: &mut Log) {
         let Some(election) = self.assignment.election.filter(|_| self.assignment.leader == Some(node)) else { return };
         let (reader, start) = (log.reader(), election.log_start);
-        if start <= reader.log_start() || start > reader.log_end() || planted::is("an-election-undoes-a-deletion") {
+        if start <= reader.log_start() || start > reader.log_end() {
             return;
         }
         // A log that was lost since then has other records at these offsets.
@@ -24,8 +24,7 @@ impl<Token> Standing<Token> {
 
     /// A follower sets aside the records of earlier epochs that it truncates.
     pub(crate) fn election_epoch(&self) -> LeaderEpoch {
-        let election = self.assignment.election.filter(|_| !planted::is("passed-over-records-are-deleted"));
-        election.map_or(LeaderEpoch::NONE, |election| election.leader_epoch)
+        self.assignment.election.map_or(LeaderEpoch::NONE, |election| election.leader_epoch)
     }
 
     /// Whether a follower's empty log has to begin again at this leader's `log_start`. Its own start may date from before the election,
@@ -38,6 +37,5 @@ impl<Token> Standing<Token> {
             && !self.is_in_sync(follower)
             && !self.assignment.eligible.contains(&follower)
             && self.leader().and_then(|leader| leader.follower(follower)).is_some_and(|known| known.log_end.is_none())
-            && !planted::is("an-empty-follower-keeps-its-log-start")
     }
 }

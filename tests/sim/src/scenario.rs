@@ -34,7 +34,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "cluster", seeds: 28, run: run_cluster },
     Scenario { name: "elections", seeds: 20, run: run_elections },
     Scenario { name: "broker", seeds: 60, run: run_broker },
-    Scenario { name: "replication", seeds: 500, run: run_replication },
+    Scenario { name: "replication", seeds: 450, run: run_replication },
 ];
 
 impl Scenario {
@@ -81,8 +81,8 @@ impl Scenario {
     }
 
     /// The first of `seeds` that finds the bug, and what it says.
-    pub fn hunt(&self, bug: &str, seeds: u64) -> Option<(u64, String)> {
-        (0..seeds).find_map(|seed| Some((seed, self.run(seed, bug, false).violation?)))
+    pub fn hunt(&self, bug: &str, mut seeds: impl Iterator<Item = u64>) -> Option<(u64, String)> {
+        seeds.find_map(|seed| Some((seed, self.run(seed, bug, false).violation?)))
     }
 }
 

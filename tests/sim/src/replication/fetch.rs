@@ -135,6 +135,14 @@ impl Replication<'_> {
             Some(after.end) >= held,
             "{partition:?}: broker {node} truncated committed records: {before} to {after}"
         );
+        let state = partition.state(self.control.image());
+        if after.end > before.end
+            && !response.records.is_empty()
+            && response.position.current_leader_epoch == state.leader_epoch
+            && let Some(bound) = state.recovery.of(node).bound
+        {
+            promise!(after.end <= bound.end_offset, "{partition:?}: broker {node} has {after}, beyond its bound");
+        }
         passed_over.retain(|(offset, _)| *offset >= after.end);
         self.audit_set_aside(partition, node, passed_over, &set_aside)?;
         for reason in set_aside.into_iter().map(|set_aside| set_aside.reason) {
