@@ -83,7 +83,7 @@ def test_an_emptied_follower_takes_the_log_start_of_an_unclean_leader(own_cluste
     send_two_batches(cluster, topic)
     with Connection(cluster.brokers[emptied].bootstrap, timeout=60) as connection:
         assert delete_records(connection, topic, 40) == (0, 40)
-    cluster.brokers[emptied].stop()
+    cluster.kill(emptied)  # a controlled shutdown would report its log start
     cluster.start(behind)
     wait_for(lambda: cluster.partitions(topic)[0].leader == behind, 60, "the replica that is behind leads")
     send_two_batches(cluster, topic)
