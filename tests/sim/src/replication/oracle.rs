@@ -64,6 +64,8 @@ pub(super) struct History {
     loss_epoch: LeaderEpoch,
     /// Retention or a DeleteRecords request may have removed the records below.
     start_max: Offset,
+    /// The highest `start_max` before a loss.
+    lost_start_max: Offset,
     /// The deletion of the records below was acknowledged.
     start_min: Offset,
     /// No replica's disk holds the records from here on.
@@ -88,6 +90,7 @@ impl History {
             leaders: BTreeMap::new(),
             loss_epoch: LeaderEpoch::NONE,
             start_max: Offset::ZERO,
+            lost_start_max: Offset::ZERO,
             start_min: Offset::ZERO,
             destroyed_from: None,
             unclean_epochs: BTreeSet::new(),
@@ -182,9 +185,14 @@ impl History {
             "{partition:?}: broker {node} leads without the committed records {common_end}..{required}; its log is {}",
             Extent::of(log)
         );
+        if log.latest_epoch().max(committed_epoch) < Some(self.loss_epoch) {
+            // A log from before the loss is back with its deletions, and nothing was committed meanwhile.
+            self.allow_start(self.lost_start_max);
+        }
         let is_lossy = is_unclean || common_end.min(required) < self.end;
         if is_lossy {
             self.passed_over.extend(self.records.range(common_end..).map(|(offset, record)| (*offset, record.epoch)));
+            self.lost_start_max = self.lost_start_max.max(self.start_max);
             // No deletion covers the offsets that are assigned again.
             self.start_max = self.start_max.min(common_end.max(log.log_start()));
             self.records.retain(|offset, _| (log.log_start()..common_end).contains(offset));
