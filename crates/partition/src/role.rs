@@ -189,6 +189,7 @@ impl<Token> Standing<Token> {
             }
         }
         sent_away.iter().for_each(|waiting| gaps.note(now, &waiting.header, &Refusal::NotLeader));
+        too_few.iter().for_each(|waiting| gaps.note(now, &waiting.header, &Refusal::TooFewReplicasLeft));
         let mut effects = refuse(sent_away, &Refusal::NotLeader);
         effects.replies.extend(refuse(too_few, &Refusal::TooFewReplicasLeft).replies);
         effects.replies.extend(answers(committed));

@@ -89,4 +89,9 @@ pub const REGRESSIONS: &[Regression] = &[
         seed: 59,
         found: "partition.metadata was never synced after a kill, so journal replay skipped the log after a power loss",
     },
+    Regression {
+        scenario: "replication",
+        seed: 648,
+        found: "batches that got NOT_ENOUGH_REPLICAS_AFTER_APPEND were truncated, and the next batch was out of order",
+    },
 ];
