@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 
 use crate::broker::Broker;
 use crate::broker_links::Traffic;
-use crate::partitions::{Acks, AppendListener, AppendOutcome, AppendReply, AppendRequest, Partition, WorkerEvent};
+use crate::partitions::{Acks, AppendListener, AppendOutcome, AppendReply, AppendRequest, Partition};
 
 /// The newest version that names topics.
 const PRODUCE_VERSION: i16 = 12;
@@ -45,8 +45,9 @@ pub(crate) async fn append(partition: &Arc<Partition>, builder: BatchBuilder) ->
         acks: Acks::All,
         reply: AppendReply::Coordinator(listener),
     };
-    let sent = partition.worker.send(WorkerEvent::Append(vec![request]));
-    sent.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
+    if !partition.worker.append(request) {
+        return Err(ErrorCode::NotLeaderOrFollower);
+    }
     // A stopping worker answers nothing.
     let outcome = appended.await.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
     if outcome.error == ErrorCode::None { Ok(outcome.base_offset) } else { Err(outcome.error) }

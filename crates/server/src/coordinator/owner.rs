@@ -15,9 +15,7 @@ use tokio::sync::oneshot;
 use super::census::Census;
 use super::mailbox::Mailbox;
 use crate::clock::{self, Clock};
-use crate::partitions::{
-    Acks, AppendListener, AppendOutcome, AppendReply, AppendRequest, FetchWaiter, Partition, WorkerEvent,
-};
+use crate::partitions::{Acks, AppendListener, AppendOutcome, AppendReply, AppendRequest, FetchWaiter, Partition};
 
 /// Read from a log at a time (bytes), as Kafka's `offsets.load.buffer.size`.
 const READ_BYTES: usize = 5 * 1024 * 1024;
@@ -234,7 +232,7 @@ impl Owner {
             acks: Acks::All,
             reply: AppendReply::Coordinator(Arc::new(listener)),
         };
-        if partition.worker.send(WorkerEvent::Append(vec![request])).is_err() {
+        if !partition.worker.append(request) {
             self.shards.append_failed(now, id);
         }
     }

@@ -9,7 +9,8 @@ use stream_types::{ErrorCode, Monotonic};
 use super::error_map;
 use super::partition::Partition;
 use super::produce_job::{AppendOutcome, AppendReply};
-use super::worker::{Acks, AppendRequest, WorkerContext};
+use super::worker::{Acks, AppendRequest};
+use crate::clock::Clock;
 use crate::net::Closer;
 
 /// The batches of several partitions, in the order in which they came.
@@ -27,12 +28,12 @@ pub(super) fn gather(appends: &mut Gathered, requests: Vec<AppendRequest>) {
 }
 
 /// Appends everything gathered; what is to be synced then.
-pub(super) fn append_all(context: &WorkerContext, appends: Gathered) -> Vec<(Arc<Partition>, SyncWork)> {
+pub(super) fn append_all(clock: Clock, appends: Gathered) -> Vec<(Arc<Partition>, SyncWork)> {
     let mut works = Vec::with_capacity(appends.len());
     for (partition, requests) in appends {
         let writer = partition.writer();
-        partition.unqueue(requests.len());
-        if let Some(work) = append(context, &partition, writer, requests) {
+        partition.route.unqueue(requests.len());
+        if let Some(work) = append(clock, &partition, writer, requests) {
             works.push((partition, work));
         }
     }
@@ -41,7 +42,7 @@ pub(super) fn append_all(context: &WorkerContext, appends: Gathered) -> Vec<(Arc
 
 /// Appends batches to one partition with one write; what is to be synced afterwards.
 pub(super) fn append(
-    context: &WorkerContext,
+    clock: Clock,
     partition: &Arc<Partition>,
     mut writer: Writer<'_, Producing>,
     requests: Vec<AppendRequest>,
@@ -50,7 +51,7 @@ pub(super) fn append(
     let has_client = requests.iter().any(|request| request.reply.origin() == AppendOrigin::Client);
     let origin = if has_client { AppendOrigin::Client } else { AppendOrigin::Coordinator };
     let appends = requests.into_iter().map(Producing::append).collect();
-    let effects = writer.append(context.clock.now(), origin, appends);
+    let effects = writer.append(clock.now(), origin, appends);
     drop(writer);
     partition.carry_out(effects)
 }

@@ -42,9 +42,9 @@ impl DirectPath {
         for (partition, requests) in gathered {
             let writer = if rest.is_empty() { partition.try_writer() } else { None };
             // Looked at while nobody else can write: a worker takes batches from the queue only to append them.
-            match writer.filter(|_| !partition.has_queued()) {
+            match writer.filter(|_| !partition.route.has_queued()) {
                 Some(writer) => {
-                    let work = append::append(context, &partition, writer, requests);
+                    let work = append::append(context.clock, &partition, writer, requests);
                     works.extend(work.map(|work| (Arc::clone(&partition), work)));
                     if context.clock.monotonic().since(start) > SLOW_WRITE {
                         self.paused_until.store(millis(start.plus(PAUSE)), Ordering::Relaxed);

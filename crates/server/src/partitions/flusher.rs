@@ -95,6 +95,7 @@ impl Flusher {
             let mut journals = self.shared.journals.lock();
             match work.journal().and_then(|journal| self.writer_of(&mut journals, journal)) {
                 Some(writer) => {
+                    partition.route.set_journal(writer);
                     writer.add(self, (partition, work));
                     is_any_journaled = true;
                 }
@@ -108,14 +109,14 @@ impl Flusher {
     }
 
     /// `None` if the journal has no thread and cannot get one.
-    fn writer_of<'a>(&self, journals: &'a mut Journals, journal: &Arc<Journal>) -> Option<&'a JournalWriter> {
+    fn writer_of<'a>(&self, journals: &'a mut Journals, journal: &Arc<Journal>) -> Option<&'a Arc<JournalWriter>> {
         let is_its = |writer: &JournalWriter| Arc::ptr_eq(&writer.journal, journal);
         if !journals.stopping && !journals.writers.iter().any(|(writer, _)| is_its(writer)) {
             let writer = Arc::new(JournalWriter::new(Arc::clone(journal)));
             let in_thread = Arc::clone(&writer);
             journals.writers.push((writer, self.spawn("journal", move |flusher| in_thread.run(flusher)).ok()?));
         }
-        journals.writers.iter().map(|(writer, _)| &**writer).find(|writer| is_its(writer))
+        journals.writers.iter().map(|(writer, _)| writer).find(|writer| is_its(writer))
     }
 
     fn wake_journals(&self) {
@@ -168,6 +169,10 @@ impl Flusher {
         self.shared.arriving.load(Ordering::Acquire) > 0
     }
 
+    pub(super) fn clock(&self) -> Clock {
+        self.shared.clock
+    }
+
     pub(super) fn now(&self) -> Monotonic {
         self.shared.clock.monotonic()
     }
@@ -176,14 +181,18 @@ impl Flusher {
         self.shared.latency.observe(sync_time);
     }
 
-    /// Finishes what is queued and ends the threads. A panic in one of them has aborted the process already.
-    pub(crate) fn stop(&self) {
+    /// Finishes the rounds. From here on every log syncs its own files.
+    pub(super) fn stop_journals(&self) {
         let journals =
             std::mem::replace(&mut *self.shared.journals.lock(), Journals { writers: Vec::new(), stopping: true });
         for (writer, thread) in journals.writers {
             writer.stop();
             let _ = thread.join();
         }
+    }
+
+    /// Finishes what is queued and ends the threads. A panic in one of them has aborted the process already.
+    pub(crate) fn stop(&self) {
         let threads = {
             let mut queue = self.shared.queue.lock();
             queue.stopping = true;

@@ -5,14 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
+use stream_log::AppendOrigin;
 use stream_log::journal::Journal;
-use stream_types::Monotonic;
+use stream_types::{Monotonic, limits};
 
+use super::append::{Gathered, append_all, gather};
 use super::flusher::{Dirty, Flusher, Job};
 use super::round_pacing::RoundPacing;
+use super::worker::AppendRequest;
 
 /// An entry stays in the journal for about this long at most. Idle logs keep their files open for longer, so no write error is missed.
 const CHECKPOINT_WITHIN: Duration = Duration::from_secs(10);
+/// With more batches than this in a round, the workers append the rest in parallel.
+const FEW_APPENDS: usize = 32;
 const RETRY_WITHOUT_SPACE: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
@@ -25,6 +30,7 @@ pub(super) struct JournalWriter {
 #[derive(Debug, Default)]
 struct State {
     waiting: Vec<Dirty>,
+    appends: Vec<AppendRequest>,
     first_came: Monotonic,
     pacing: RoundPacing,
     /// When the thread wakes by itself; `None` while it works.
@@ -32,6 +38,12 @@ struct State {
     is_maintaining: bool,
     maintenance_paused_until: Monotonic,
     stopping: bool,
+}
+
+impl State {
+    fn is_empty(&self) -> bool {
+        self.waiting.is_empty() && self.appends.is_empty()
+    }
 }
 
 impl JournalWriter {
@@ -42,16 +54,36 @@ impl JournalWriter {
     /// Adds work to the next round; call [`JournalWriter::wake`] afterwards.
     pub(super) fn add(&self, flusher: &Flusher, dirty: Dirty) {
         let mut state = self.state.lock();
-        if state.waiting.is_empty() {
+        if state.is_empty() {
             state.first_came = flusher.now();
         }
         state.waiting.push(dirty);
     }
 
+    /// Has a batch appended at the start of the next round. Gives it back if too many wait, or if the thread stops.
+    pub(super) fn add_append(&self, flusher: &Flusher, request: AppendRequest) -> Option<AppendRequest> {
+        let mut state = self.state.lock();
+        let is_full = state.appends.len() >= limits::WORKER_MAILBOX_EVENTS_MAX;
+        if state.stopping || (is_full && request.reply.origin() == AppendOrigin::Client) {
+            return Some(request);
+        }
+        if state.is_empty() {
+            state.first_came = flusher.now();
+        }
+        state.appends.push(request);
+        drop(state);
+        self.wake(flusher);
+        None
+    }
+
+    pub(super) fn has_few_appends(&self) -> bool {
+        self.state.lock().appends.len() < FEW_APPENDS
+    }
+
     /// Wakes the thread if it would oversleep the start of the next round.
     pub(super) fn wake(&self, flusher: &Flusher) {
         let mut state = self.state.lock();
-        if !state.waiting.is_empty() && state.sleeps_until.is_some_and(|until| self.start(flusher, &state) < until) {
+        if !state.is_empty() && state.sleeps_until.is_some_and(|until| self.start(flusher, &state) < until) {
             state.sleeps_until = None;
             drop(state);
             self.changed.notify_one();
@@ -66,7 +98,8 @@ impl JournalWriter {
 
     pub(super) fn run(self: &Arc<Self>, flusher: &Flusher) {
         let mut checkpoint_at = None;
-        while let Some(round) = self.next_round(flusher, checkpoint_at) {
+        while self.await_round(flusher, checkpoint_at) {
+            let round = self.take_round(flusher);
             if !round.is_empty() {
                 self.commit(flusher, round);
                 checkpoint_at.get_or_insert(flusher.now().plus(CHECKPOINT_WITHIN));
@@ -81,21 +114,25 @@ impl JournalWriter {
     }
 
     fn start(&self, flusher: &Flusher, state: &State) -> Monotonic {
-        state.pacing.start(state.first_came, self.journal.appended_batches(), flusher.is_arriving())
+        state.pacing.start(state.first_came, self.received(state), flusher.is_arriving())
     }
 
-    /// Waits for the next round. Returns an empty one at `deadline`, and `None` to stop.
-    fn next_round(&self, flusher: &Flusher, deadline: Option<Monotonic>) -> Option<Vec<Dirty>> {
+    fn received(&self, state: &State) -> u64 {
+        self.journal.appended_batches() + state.appends.len() as u64
+    }
+
+    /// Waits until a round is due, or until `deadline`. Returns `false` to stop.
+    fn await_round(&self, flusher: &Flusher, deadline: Option<Monotonic>) -> bool {
         let mut state = self.state.lock();
         loop {
             let now = flusher.now();
-            let until = match state.waiting.is_empty() {
-                true if state.stopping => return None,
+            let until = match state.is_empty() {
+                true if state.stopping => return false,
                 true => deadline.unwrap_or(now.plus(Duration::from_secs(3600))),
                 false => self.start(flusher, &state),
             };
             if until <= now {
-                return Some(std::mem::take(&mut state.waiting));
+                return true;
             }
             state.sleeps_until = Some(until);
             self.changed.wait_for(&mut state, until.since(now));
@@ -103,11 +140,21 @@ impl JournalWriter {
         }
     }
 
+    fn take_round(&self, flusher: &Flusher) -> Vec<Dirty> {
+        // The second pass takes what came during the first.
+        for _ in 0..2 {
+            let (requests, mut appends) = (std::mem::take(&mut self.state.lock().appends), Gathered::new());
+            gather(&mut appends, requests);
+            flusher.submit(append_all(flusher.clock(), appends));
+        }
+        std::mem::take(&mut self.state.lock().waiting)
+    }
+
     fn commit(&self, flusher: &Flusher, mut round: Vec<Dirty>) {
         let start = (flusher.now(), self.journal.appended_batches());
         round.iter_mut().for_each(|(partition, work)| partition.extend_sync(work));
         let taken = self.journal.commit(round.iter().map(|(_, work)| work));
-        let end = (flusher.now(), self.journal.appended_batches());
+        let end = (flusher.now(), self.received(&self.state.lock()));
         self.state.lock().pacing.record(start, end);
         if taken.as_ref().is_ok_and(|taken| taken.contains(&true)) {
             flusher.observe(end.0.since(start.0));

@@ -1,11 +1,12 @@
 //! The partitions this broker holds: who writes their logs, who syncs them, and who waits for them.
 //!
-//! What a partition does is decided in `stream_partition::Replica`. Here it gets its threads: one writes at a time, its worker or,
-//! while that costs nobody anything, the thread of a connection that produces. Everybody else reads through the `LogReader` and
+//! What a partition does is decided in `stream_partition::Replica`. Here it gets its threads: one writes at a time, its worker,
+//! its journal's thread or, without fsyncs, the thread of a connection that produces. Everybody else reads through the `LogReader` and
 //! learns of progress through the high watermark, so that a write(2) or a sync that takes half a second is felt by nobody but its
 //! own producer.
 
 mod append;
+mod append_route;
 mod catch_up;
 mod damage;
 mod direct;

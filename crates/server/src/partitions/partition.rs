@@ -3,7 +3,7 @@
 use std::io;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering as Memory};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering as Memory};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
@@ -13,6 +13,7 @@ use stream_replica::{EpochEnd, FetchPosition};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Now, TopicPartition, Uuid};
 
 use super::append::Producing;
+use super::append_route::AppendRoute;
 use super::damage::Doubts;
 use super::fetch_waiter::{FetchWaiters, Progress};
 use super::log_dirs::LogDirs;
@@ -43,8 +44,7 @@ pub(crate) struct Partition {
     /// Whether other brokers copy it no faster than they may, and this one.
     is_slow_leader: AtomicBool,
     is_slow_follower: AtomicBool,
-    /// Batches that wait in the worker's mailbox.
-    queued: AtomicUsize,
+    pub(super) route: AppendRoute,
     /// Whether the worker knows that there is something to be synced soon.
     syncs_soon: AtomicBool,
 }
@@ -85,7 +85,7 @@ impl Partition {
             doubts: Doubts::default(),
             is_slow_leader: AtomicBool::new(is_slow_leader),
             is_slow_follower: AtomicBool::new(is_slow_follower),
-            queued: AtomicUsize::new(0),
+            route: AppendRoute::default(),
             syncs_soon: AtomicBool::new(false),
         }
     }
@@ -144,19 +144,6 @@ impl Partition {
     pub(super) fn sync_now(&self) -> Option<SyncWork> {
         self.syncs_soon.store(false, Memory::Release);
         self.writer().sync_now()
-    }
-
-    pub(super) fn queue_one(&self) {
-        self.queued.fetch_add(1, Memory::AcqRel);
-    }
-
-    pub(super) fn unqueue(&self, count: usize) {
-        let before = self.queued.fetch_sub(count, Memory::AcqRel);
-        assert!(before >= count, "no batch leaves the queue twice");
-    }
-
-    pub(super) fn has_queued(&self) -> bool {
-        self.queued.load(Memory::Acquire) > 0
     }
 
     /// What producers' batches have to satisfy.

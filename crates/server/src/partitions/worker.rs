@@ -32,6 +32,9 @@ const SLOW_SYNC: Duration = Duration::from_millis(10);
 /// How long the flusher has every sync after a slow one.
 const PAUSE_AFTER_SLOW_SYNC: Duration = Duration::from_secs(10);
 
+/// Writing a larger batch costs more than waking a worker for it.
+const SMALL_BATCH_BYTES_MAX: usize = 32 * 1024;
+
 /// One batch for one partition.
 #[derive(Debug)]
 pub(crate) struct AppendRequest {
@@ -55,13 +58,17 @@ pub(crate) enum Acks {
 /// What has to be synced before the log takes part, or why it is not open.
 pub(crate) type Opened = Result<Option<Unsynced>, LogError>;
 
+/// Batches that the routes of their partitions have counted.
+#[derive(Debug)]
+pub(crate) struct Routed(Vec<AppendRequest>);
+
 /// What a worker is asked to do.
 #[derive(Debug)]
 pub(crate) enum WorkerEvent {
     /// Open or create the partition's log and take part with it, or give back what has to be synced before that.
     Open { partition: Arc<Partition>, plan: Box<OpenPlan>, reply: oneshot::Sender<Opened> },
     /// Append batches, in this order.
-    Append(Vec<AppendRequest>),
+    Append(Routed),
     /// Take over what a newer metadata image assigns.
     Assign { partition: Arc<Partition>, assignment: Assignment },
     /// Take in what the partition's leader answered; how to go on.
@@ -82,15 +89,9 @@ pub(crate) enum WorkerEvent {
 }
 
 impl WorkerEvent {
-    fn note_queued(&self) {
-        if let WorkerEvent::Append(requests) = self {
-            requests.iter().for_each(|request| request.partition.queue_one());
-        }
-    }
-
     fn is_from_client(&self) -> bool {
         match self {
-            WorkerEvent::Append(requests) => {
+            WorkerEvent::Append(Routed(requests)) => {
                 requests.iter().any(|request| request.reply.origin() == AppendOrigin::Client)
             }
             _ => false,
@@ -143,6 +144,19 @@ pub(crate) struct WorkerHandle {
 }
 
 impl WorkerHandle {
+    /// Queues a batch of the broker's own, behind the partition's other batches. Returns `false` once the broker stops.
+    pub(crate) fn append(&self, request: AppendRequest) -> bool {
+        let partition = Arc::clone(&request.partition);
+        let is_queued = match partition.route.queue(false) {
+            Some(journal) => journal.add_append(&self.mailbox.flusher, request).is_none(),
+            None => self.send(WorkerEvent::Append(Routed(vec![request]))).is_ok(),
+        };
+        if !is_queued {
+            partition.route.unqueue(1);
+        }
+        is_queued
+    }
+
     /// Gives `event` to the worker. Appends are refused while the mailbox is full; what the broker
     /// itself asks for is always taken. Nothing is taken once the worker stops.
     pub(crate) fn send(&self, event: WorkerEvent) -> Result<(), WorkerEvent> {
@@ -151,7 +165,6 @@ impl WorkerHandle {
         if state.stopping || (full && event.is_from_client()) {
             return Err(event);
         }
-        event.note_queued();
         state.events.push(event);
         if state.events.len() == 1 {
             state.arriving = Some(self.mailbox.flusher.arriving());
@@ -224,30 +237,44 @@ impl Workers {
             FlushPolicy::Never => self.direct.append(&self.context, requests),
             FlushPolicy::Auto | FlushPolicy::Always => requests,
         };
+        let _arriving = (!rest.is_empty()).then(|| self.arriving());
         for request in rest {
+            if let Some(journal) = request.partition.route.queue(self.waits_only_for_journal(&request)) {
+                journal.add_append(&self.context.flusher, request).into_iter().for_each(|request| self.reject(request));
+                continue;
+            }
             let worker = request.partition.worker.index;
             if by_worker.len() <= worker {
                 by_worker.resize_with(worker + 1, Vec::new);
             }
             by_worker[worker].push(request);
         }
-        let _arriving = (by_worker.len() > 1).then(|| self.arriving());
         for (worker, requests) in by_worker.into_iter().enumerate().filter(|(_, requests)| !requests.is_empty()) {
-            if let Err(WorkerEvent::Append(refused)) = self.handle(worker).send(WorkerEvent::Append(requests)) {
-                for request in refused {
-                    let message = "the log's writer is overloaded".to_owned();
-                    refuse(
-                        self.context.clock.monotonic(),
-                        request,
-                        AppendOutcome::refused(ErrorCode::RequestTimedOut, message),
-                    );
-                }
+            if let Err(WorkerEvent::Append(Routed(refused))) =
+                self.handle(worker).send(WorkerEvent::Append(Routed(requests)))
+            {
+                refused.into_iter().for_each(|request| self.reject(request));
             }
         }
     }
 
+    fn waits_only_for_journal(&self, request: &AppendRequest) -> bool {
+        self.context.shared.flush_policy != FlushPolicy::Never
+            && matches!(request.acks, Acks::All)
+            && request.reply.origin() == AppendOrigin::Client
+            && request.batch.size() <= SMALL_BATCH_BYTES_MAX
+            && !request.partition.has_others_in_sync()
+    }
+
+    fn reject(&self, request: AppendRequest) {
+        request.partition.route.unqueue(1);
+        let outcome = AppendOutcome::refused(ErrorCode::RequestTimedOut, "the log's writer is overloaded".to_owned());
+        refuse(self.context.clock.monotonic(), request, outcome);
+    }
+
     /// Lets every worker finish its mailbox, then the flusher; nothing is appended afterwards.
     pub(crate) fn stop(&self) {
+        self.context.flusher.stop_journals();
         for handle in &self.handles {
             handle.mailbox.state.lock().stopping = true;
             handle.mailbox.arrived.notify_one();
@@ -287,16 +314,16 @@ fn run(mailbox: &Mailbox, context: &WorkerContext) {
         let mut appends = Gathered::new();
         for event in events.drain(..) {
             match event {
-                WorkerEvent::Append(requests) => gather(&mut appends, requests),
+                WorkerEvent::Append(Routed(requests)) => gather(&mut appends, requests),
                 WorkerEvent::SyncSoon { partition } => round.add(context.clock.monotonic(), partition),
                 other => {
                     // Keeps each partition's events in order.
-                    context.flusher.submit(append_all(context, std::mem::take(&mut appends)));
+                    context.flusher.submit(append_all(context.clock, std::mem::take(&mut appends)));
                     handle(context, other);
                 }
             }
         }
-        let mut works = append_all(context, appends);
+        let mut works = append_all(context.clock, appends);
         let start = context.clock.monotonic();
         let is_one_direct_sync = matches!(&works[..], [(_, work)] if work.journal().is_none());
         if is_one_direct_sync && start >= busy_until && mailbox.state.lock().events.is_empty() {
