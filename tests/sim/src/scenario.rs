@@ -34,7 +34,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "cluster", seeds: 28, run: run_cluster },
     Scenario { name: "elections", seeds: 20, run: run_elections },
     Scenario { name: "broker", seeds: 60, run: run_broker },
-    Scenario { name: "replication", seeds: 450, run: run_replication },
+    Scenario { name: "replication", seeds: 500, run: run_replication },
 ];
 
 impl Scenario {
