@@ -102,7 +102,12 @@ pub fn run(config: ServerConfig) -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return report(storage(format!("cannot start the runtime's threads: {error}"))),
     };
-    match runtime.block_on(serve(config, cores, ephemeral::parent_ended())) {
+    let orphaned = ephemeral::parent_ended();
+    let served = runtime.block_on(async {
+        stop::survive_quit().map_err(cannot("catch SIGQUIT"))?;
+        Box::pin(serve(config, cores, orphaned)).await
+    });
+    match served {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => report(error),
     }
@@ -115,7 +120,6 @@ fn report(error: StartError) -> ExitCode {
 
 async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Output = ()>) -> Result<(), StartError> {
     let clock = Clock::start();
-    stop::survive_quit().map_err(cannot("catch SIGQUIT"))?;
     let patience = Patience::new(clock, config.start_wait);
     let bearer_keys = BearerKeys::load(&config).map_err(surroundings)?;
     let (listeners, certificates) = bind_all(&mut config, &patience).await?;

@@ -27,7 +27,7 @@ pub(super) type Dirty = (Arc<Partition>, SyncWork);
 /// Work for any of the syncing threads.
 #[derive(Debug)]
 pub(super) enum Job {
-    Sync(Dirty),
+    Sync(Arc<Partition>, Box<SyncWork>),
     Maintain { writer: Arc<JournalWriter>, with_checkpoint: bool },
 }
 
@@ -99,7 +99,7 @@ impl Flusher {
                     writer.add(self, (partition, work));
                     is_any_journaled = true;
                 }
-                None => jobs.push(Job::Sync((partition, work))),
+                None => jobs.push(Job::Sync(partition, Box::new(work))),
             }
         }
         self.queue(jobs);
@@ -130,7 +130,7 @@ impl Flusher {
         let mut queue = self.shared.queue.lock();
         for job in jobs {
             match job {
-                Job::Sync(_) => queue.jobs.push_back(job),
+                Job::Sync(..) => queue.jobs.push_back(job),
                 // The syncs that wait may be those that a full journal has declined.
                 Job::Maintain { .. } => queue.jobs.push_front(job),
             }
@@ -212,7 +212,7 @@ impl Flusher {
     fn run(&self) {
         while let Some(job) = self.next_job() {
             match job {
-                Job::Sync((partition, work)) => self.sync_here(partition, work),
+                Job::Sync(partition, work) => self.sync_here(partition, *work),
                 Job::Maintain { writer, with_checkpoint } => writer.maintain(self, with_checkpoint),
             }
         }

@@ -164,7 +164,7 @@ impl JournalWriter {
         for (index, (partition, work)) in round.into_iter().enumerate().rev() {
             let result = match &taken {
                 Ok(taken) if !taken[index] => {
-                    declined.push(Job::Sync((partition, work)));
+                    declined.push(Job::Sync(partition, Box::new(work)));
                     continue;
                 }
                 Ok(_) => Ok(()),
