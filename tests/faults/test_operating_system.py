@@ -70,7 +70,9 @@ def test_a_signal_interrupts_a_write(traceable, own_broker, topic_name, tmp_path
         topic = create_topic(connection, topic_name())
         with strace.Injected(broker.pid, tmp_path, "pwritev:error=EINTR:when=1", calls="pwritev") as injected:
             write(connection, topic)
-        assert injected.injected() == 1
+        # Once for each thread that writes.
+        threads = {line.split()[0] for line in injected.lines() if "pwritev(" in line}
+        assert injected.injected() == len(threads) >= 1
         assert read_all(connection, topic) == BATCHES
 
 
