@@ -280,3 +280,15 @@ fn replay_finds_a_log_whose_first_process_was_killed_before_any_sync() {
     node.memory.crash(Loss::Everything);
     assert_eq!(node.replay().expect("replays").segments, 1);
 }
+
+#[test]
+fn a_missing_or_shortened_journal_is_reported() {
+    for length in [None, Some(0), Some(2 * BLOCK), Some(3 * BLOCK)] {
+        let node = Node::after(&[Maintain, Round(9), Round(9)]);
+        node.memory.crash(Loss::Everything);
+        let shorten = |length| node.disk.open(JOURNAL.as_ref())?.set_len(length);
+        length.map_or_else(|| node.disk.remove(JOURNAL.as_ref()), shorten).expect("damages");
+        assert!(node.replay().expect("replays").damage.is_some(), "{length:?}");
+        assert_eq!(node.replay().expect("replays"), Replayed::default());
+    }
+}

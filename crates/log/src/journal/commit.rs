@@ -111,8 +111,8 @@ fn copy(work: &JournalWork, frame: &mut Vec<u8>) -> bool {
 
 impl Ring {
     fn has_room(&self, frame_bytes: usize) -> bool {
-        let is_growing = self.prepared < self.header.capacity;
+        let is_growing = self.header.prepared < self.header.capacity;
         self.head + padded(frame_bytes)
-            <= if is_growing { self.prepared } else { self.header.tail + self.header.capacity }
+            <= if is_growing { self.header.prepared } else { self.header.tail + self.header.capacity }
     }
 }

@@ -1,7 +1,7 @@
 //! The journal file: two header blocks, then a ring of frames. Numbers are big-endian.
 //!
 //! ```text
-//! header  crc32c:u32 magic:u32 id:u64 capacity:u64 tail:u64
+//! header  crc32c:u32 magic:u32 id:u64 capacity:u64 prepared:u64 tail:u64
 //! frame   crc32c:u32 length:u32 id:u64 sequence:u64 round:u64 entry... padding to a whole block
 //! entry   topic_id:16 partition:i32 leader_epoch:i32 offset:i64 segment:i64 position:u64 length:u32 batches
 //! ```
@@ -22,7 +22,7 @@ pub(super) const RING_START: u64 = 2 * BLOCK_BYTES;
 pub(super) const FRAME_HEADER_BYTES: usize = 32;
 pub(super) const FRAME_BYTES_MAX: usize = 1024 * 1024;
 pub(super) const ENTRY_HEADER_BYTES: usize = 52;
-const HEADER_BYTES: usize = 32;
+const HEADER_BYTES: usize = 40;
 const MAGIC: u32 = u32::from_be_bytes(*b"HSJ1");
 
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +30,8 @@ pub(super) struct Header {
     pub(super) id: u64,
     /// The size of the ring (bytes), in whole blocks.
     pub(super) capacity: u64,
+    /// Bytes of the ring that have been written once, so that an fsync there changes no file system metadata.
+    pub(super) prepared: u64,
     /// The sequence number where replay starts. The segments of earlier frames are synced.
     pub(super) tail: u64,
 }
@@ -38,7 +40,7 @@ impl Header {
     pub(super) fn to_block(self) -> Vec<u8> {
         let mut block = vec![0; 4];
         block.put_u32(MAGIC);
-        [self.id, self.capacity, self.tail].into_iter().for_each(|field| block.put_u64(field));
+        [self.id, self.capacity, self.prepared, self.tail].into_iter().for_each(|field| block.put_u64(field));
         seal(&mut block);
         block
     }
@@ -51,13 +53,18 @@ impl Header {
             read_up_to(file, &mut bytes, position)?;
             let Some(mut fields) = verified(&bytes) else { continue };
             let magic = fields.get_u32();
-            let header = Header { id: fields.get_u64(), capacity: fields.get_u64(), tail: fields.get_u64() };
+            let header = Header {
+                id: fields.get_u64(),
+                capacity: fields.get_u64(),
+                prepared: fields.get_u64(),
+                tail: fields.get_u64(),
+            };
             let is_possible = |number: u64| number.is_multiple_of(BLOCK_BYTES) && number < u64::MAX / 4;
             if magic == MAGIC && header.capacity > 0 && is_possible(header.capacity) && is_possible(header.tail) {
                 copies.push(header);
             }
         }
-        Ok(copies.into_iter().max_by_key(|header| header.tail))
+        Ok(copies.into_iter().max_by_key(|header| (header.tail, header.prepared)))
     }
 
     /// Completes and writes `frame`, which starts with room for its header. `round` is the sequence number of the first frame

@@ -37,6 +37,8 @@ pub use replay::{Replayed, needs_replay, replay};
 pub const FILE: &str = "hanzo-journal";
 /// The name under which a journal is kept that could not be replayed completely.
 pub const DAMAGED_FILE: &str = "hanzo-journal.damaged";
+/// Stands in for the journal while the guard is set or lifted. A guard with neither file means that the journal was lost.
+const PLACEHOLDER: &str = "hanzo-journal.tmp";
 
 /// The settings of a journal.
 #[derive(Clone, Copy, Debug)]
@@ -72,8 +74,6 @@ struct Ring {
     header: Header,
     /// The sequence number of the next frame.
     head: u64,
-    /// Bytes of the ring that have been written once, so that an fsync there changes no file system metadata.
-    prepared: u64,
     /// The end of the last frame that could not be written. Frames after such a gap would look like damage.
     gap_end: u64,
     /// The frame that is being filled.

@@ -2,8 +2,8 @@
 
 use std::io::{self, IoSlice};
 
-use super::format::{BLOCK_BYTES, Header, RING_START};
-use super::{Journal, JournalConfig, Ring, guard};
+use super::format::{BLOCK_BYTES, HEADER_POSITIONS, Header, RING_START};
+use super::{Journal, JournalConfig, PLACEHOLDER, Ring, guard};
 use crate::error::{Context, LogError};
 
 pub(super) const CAPACITY_MIN: u64 = 4 * BLOCK_BYTES;
@@ -24,24 +24,31 @@ impl Journal {
         }
         let mut ring = self.ring.lock();
         let Some(ring) = ring.as_mut().filter(|ring| ring.needs_growth()) else { return Ok(()) };
-        let bytes = GROWTH_BYTES.min(ring.header.capacity - ring.prepared);
+        let bytes = GROWTH_BYTES.min(ring.header.capacity - ring.header.prepared);
         self.usable_bytes(config, bytes)?;
         let zeros = [0; BLOCK_BYTES as usize];
         let blocks = vec![IoSlice::new(&zeros); (bytes / BLOCK_BYTES) as usize];
-        ring.file.write_vectored_at(&blocks, RING_START + ring.prepared).context("write", &self.path)?;
+        ring.file.write_vectored_at(&blocks, RING_START + ring.header.prepared).context("write", &self.path)?;
         self.sync(ring)?;
-        ring.prepared += bytes;
+        // The next round syncs this. It lets replay notice a file that was cut short.
+        let header = Header { prepared: ring.header.prepared + bytes, ..ring.header };
+        ring.file.write_at(&header.to_block(), HEADER_POSITIONS[0]).context("write", &self.path)?;
+        ring.header = header;
         Ok(())
     }
 
     fn create(&self, config: &JournalConfig) -> Result<Ring, LogError> {
         let usable = self.usable_bytes(config, GROWTH_BYTES.min(config.bytes_max) * FREE_SPACE_DIVISOR)?;
         let capacity = config.bytes_max.min(usable / FREE_SPACE_DIVISOR) / BLOCK_BYTES * BLOCK_BYTES;
-        let header = Header { id: config.id, capacity, tail: 0 };
+        let header = Header { id: config.id, capacity, prepared: 0, tail: 0 };
+        let placeholder = self.dir.join(PLACEHOLDER);
+        let file = self.disk.create(&placeholder).context("create", &placeholder)?;
+        file.write_at(&header.to_block().repeat(2), 0).context("write", &placeholder)?;
+        file.sync_data().and_then(|()| self.disk.sync_dir(&self.dir)).context("sync", &placeholder)?;
         guard::set(&*self.disk, &self.dir)?;
-        self.disk.replace(&self.path, &header.to_block().repeat(2)).context("create", &self.path)?;
-        let file = self.disk.open(&self.path).context("open", &self.path)?;
-        Ok(Ring { file, header, head: 0, prepared: 0, gap_end: 0, frame: Vec::new() })
+        self.disk.rename(&placeholder, &self.path).context("rename", &placeholder)?;
+        self.disk.sync_dir(&self.dir).context("sync", &self.dir)?;
+        Ok(Ring { file, header, head: 0, gap_end: 0, frame: Vec::new() })
     }
 
     /// The free space above the reserve; an error if it is less than `needed`.
@@ -56,6 +63,6 @@ impl Journal {
 impl Ring {
     pub(super) fn needs_growth(&self) -> bool {
         let ahead = self.head.clamp(GROWTH_BYTES * 3 / 4, AHEAD_BYTES_MAX);
-        self.prepared < self.header.capacity.min(self.head + ahead)
+        self.header.prepared < self.header.capacity.min(self.head + ahead)
     }
 }

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use stream_types::{PartitionIndex, Uuid};
 
 use super::checkpoint::sync_segments;
-use super::format::{BLOCK_BYTES, Entry, FRAME_HEADER_BYTES, Header, padded};
-use super::{DAMAGED_FILE, FILE, guard};
+use super::format::{BLOCK_BYTES, Entry, FRAME_HEADER_BYTES, Header, RING_START, padded};
+use super::{DAMAGED_FILE, FILE, PLACEHOLDER, guard};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Context, LogError};
 use crate::log_dir;
@@ -39,7 +39,7 @@ impl Replayed {
         let (reason, kept) = (self.damage.as_ref()?, dir.join(DAMAGED_FILE));
         Some(format!(
             "the journal could not be replayed completely: {reason}; after a power loss, records of the last seconds may be missing \
-             on this broker; the journal is kept as {}",
+             on this broker; what is left of it is kept as {}",
             kept.display()
         ))
     }
@@ -65,6 +65,9 @@ pub fn replay(
     let path = dir.join(FILE);
     let damaged = |reason: &str| Replayed { damage: Some(reason.to_owned()), ..Replayed::default() };
     let replayed = match open(disk, &path)? {
+        None if guard::is_set(disk, dir)? == Some(true) && open(disk, &dir.join(PLACEHOLDER))?.is_none() => {
+            damaged("the file is missing")
+        }
         None => Replayed::default(),
         // A backup was copied over the directory, or another program may have changed the segments.
         Some(_) if guard::is_set(disk, dir)? == Some(false) => damaged("meta.properties is from a time without it"),
@@ -75,7 +78,7 @@ pub fn replay(
     };
     if replayed.damage.is_some() {
         on_damage()?;
-        disk.rename(&path, &dir.join(DAMAGED_FILE)).context("rename", &path)?;
+        rename(disk, dir, DAMAGED_FILE)?;
     }
     match remove(disk, dir) {
         // A broker starts on a full disk. Only the guard stays.
@@ -91,9 +94,21 @@ pub(super) fn remove(disk: &dyn Disk, dir: &Path) -> Result<(), LogError> {
     }
     // Deleted partitions were not synced, and must not come back without the journal.
     disk.sync_dir(dir).context("sync", dir)?;
-    remove_if_there(disk, &dir.join(FILE))?;
+    rename(disk, dir, PLACEHOLDER)?;
     disk.sync_dir(dir).context("sync", dir)?;
-    guard::lift(disk, dir)
+    let placeholder = dir.join(PLACEHOLDER);
+    // Frees the space that lifting the guard needs.
+    disk.create(&placeholder).context("empty", &placeholder)?;
+    guard::lift(disk, dir)?;
+    remove_if_there(disk, &placeholder)
+}
+
+/// Renames the journal, if there is one.
+fn rename(disk: &dyn Disk, dir: &Path, name: &str) -> Result<(), LogError> {
+    match disk.rename(&dir.join(FILE), &dir.join(name)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        renamed => Ok(renamed.context("rename", &dir.join(FILE))?),
+    }
 }
 
 fn open(disk: &dyn Disk, path: &Path) -> Result<Option<Arc<dyn DiskFile>>, LogError> {
@@ -135,7 +150,11 @@ impl<'a> Replay<'a> {
     fn run(mut self, file: &dyn DiskFile, header: Header) -> Result<Replayed, LogError> {
         let path = self.dir.join(FILE);
         let volume = self.disk.volume(self.dir).context("open the volume of", self.dir)?;
-        let end = header.tail + header.capacity.min(file.len().context("measure", &path)?);
+        let length = file.len().context("measure", &path)?;
+        if length.saturating_sub(RING_START) < header.prepared {
+            self.result.damage = Some(format!("the file is cut short at {length} bytes"));
+        }
+        let end = header.tail + header.capacity.min(length);
         let (mut sequence, mut first_invalid, mut frame) = (header.tail, None, Vec::new());
         while sequence < end {
             let Some(round) = header.read_frame(file, &mut frame, sequence).context("read", &path)? else {
