@@ -74,6 +74,12 @@ def test_replicas_that_could_not_form_one_cluster_are_refused(settings, missing)
     assert made.returncode == 1 and missing in made.stderr
 
 
+@pytest.mark.parametrize("setting, kind", [("clusterId=7", "text"), ("rack.names=a", "a list"), ("config.log.dir=a", "a single value")])
+def test_a_value_of_the_wrong_type_is_refused(setting, kind):
+    made = helm(setting)
+    assert made.returncode == 1 and f"must be {kind}" in made.stderr
+
+
 @pytest.mark.parametrize("preset, rule", [("hard", "required"), ("soft", "preferred")])
 def test_replicas_are_spread_and_disrupted_one_at_a_time(preset, rule):
     made = objects(*SECURED[:-1], "replicaCount=5,clusterId=a,rack.topologyKey=topology.kubernetes.io/zone", f"podAntiAffinityPreset={preset}")

@@ -58,6 +58,17 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- if not (has .Values.podAntiAffinityPreset (list "hard" "soft" "")) }}
 {{- fail "podAntiAffinityPreset must be hard, soft or empty" }}
 {{- end }}
+{{- if and .Values.clusterId (not (kindIs "string" .Values.clusterId)) }}
+{{- fail "clusterId must be text: put it in quotes, or use --set-string" }}
+{{- end }}
+{{- if and .Values.rack.names (not (kindIs "slice" .Values.rack.names)) }}
+{{- fail "rack.names must be a list, such as --set 'rack.names={a,b,c}'" }}
+{{- end }}
+{{- range $key, $value := .Values.config }}
+{{- if or (kindIs "map" $value) (kindIs "slice" $value) }}
+{{- fail (printf "config.%s must be a single value: with --set, put a backslash before each dot of the key" $key) }}
+{{- end }}
+{{- end }}
 {{- if and .Values.rack.topologyKey .Values.rack.names }}
 {{- fail "set rack.topologyKey or rack.names, not both" }}
 {{- end }}

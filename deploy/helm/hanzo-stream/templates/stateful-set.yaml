@@ -65,6 +65,8 @@ spec:
           args:
             - server
             {{- range $key, $value := . }}
+            {{- /* A values file gives every number as a float, which would be printed as 6.048e+08. */}}
+            {{- if and (kindIs "float64" $value) (eq (floor $value) $value) }}{{ $value = int64 $value }}{{ end }}
             - --set
             - {{ printf "%s=%v" $key $value | quote }}
             {{- end }}
