@@ -221,6 +221,17 @@ impl Plan {
             found.changes.extend(changes);
             found.notes.extend(notes);
         }
+        let skips_schemas = wanted.only.contains(&Kind::Topics) && !wanted.only.contains(&Kind::Schemas);
+        let is_created =
+            |name: &str| found.changes.iter().any(|change| change.action == Action::Create && change.name == name);
+        if skips_schemas
+            && catalog.topics.iter().any(|topic| topic.validation_subject().is_some() && is_created(&topic.name))
+        {
+            found.notes.push(
+                "--only leaves out schemas: a topic that validates rejects all records until its schema is registered"
+                    .to_owned(),
+            );
+        }
         found.notes.extend(trial::add(&context, &mut found.changes).await);
         let (undeclared, mut changes): (Vec<Change>, Vec<Change>) =
             found.changes.into_iter().partition(|change| change.is_undeclared && !wanted.prune);

@@ -123,7 +123,7 @@ impl UserWork {
     pub(super) fn check(&self) -> Result<(), CliError> {
         match self {
             UserWork::Set { password: Err(problem), .. } => Err(CliError::usage(format!(
-                "{problem}; nothing was changed: set it, or leave users out with --only topics,groups,quotas,acls"
+                "{problem}; nothing was changed: set it, or leave users out with --only schemas,topics,groups,quotas (and acls, with an authorizer)"
             ))),
             _ => Ok(()),
         }
