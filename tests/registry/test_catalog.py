@@ -268,3 +268,9 @@ def test_every_topic_and_group_of_the_standard_has_a_user():
     assert {group: user["read"] for user in users for group in user.get("groups", [])} == {
         name: group["topics"] for name, group in standard["groups"].items()
     }
+
+
+def test_leaving_out_the_schemas_of_a_validating_topic_is_pointed_out(node):
+    note = "--only leaves out schemas"
+    assert note in node.cli("plan", CONFIG / "topics.yaml", "--only", "topics", "--replication", "1")
+    assert note not in node.cli("plan", CONFIG / "topics.yaml", "--only", "schemas,topics", "--replication", "1")
