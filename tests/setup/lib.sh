@@ -3,7 +3,7 @@ set -euo pipefail
 export LC_ALL=C.UTF-8
 setup_dir=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 repository=$(cd "$setup_dir/../.." && pwd)
-tools=$repository/.tools
+tools=$(realpath "$repository/.tools") # a git worktree may link to the tools of another checkout
 mkdir -p "$tools"
 
 # stamp NAME FILE...: prints the state that the pinned files ask for. Part of it is the place: what is installed knows its own path.
