@@ -10,6 +10,12 @@ use crate::record::MetadataRecord;
 /// Kafka's name of the version of the metadata records.
 pub const METADATA_VERSION: &str = "metadata.version";
 
+/// Kafka's name of the version of the transaction protocol. Unlike in Kafka, level 0 disables all transactions.
+pub const TRANSACTION_VERSION: &str = "transaction.version";
+
+/// Kafka's name of the version of the group protocols. Level 1 enables consumer groups (KIP-848).
+pub const GROUP_VERSION: &str = "group.version";
+
 /// The version of everything that nodes of this broker exchange and store beyond Kafka's formats.
 pub const HANZO_VERSION: &str = "hanzo.version";
 
@@ -24,11 +30,23 @@ const FEATURES: &[(&str, i16, i16, i16)] = &[
     // 4.0-IV3 to 4.3-IV0.
     (METADATA_VERSION, 25, 30, 30),
     (HANZO_VERSION, 0, HANZO_VERSION_LATEST, HANZO_VERSION_LATEST),
+    (TRANSACTION_VERSION, 0, 2, 2),
+    (GROUP_VERSION, 0, 1, 1),
 ];
 
 /// Whether every node supports safe recovery. Until then nothing may be written or sent that release 2ddb31d cannot read.
 pub fn is_recovery_enabled(image: &MetadataImage) -> bool {
     image.features().get(HANZO_VERSION).is_some_and(|level| *level >= RECOVERY_LEVEL)
+}
+
+/// Whether every node can lead and follow transactional data.
+pub fn are_transactions_enabled(image: &MetadataImage) -> bool {
+    image.features().get(TRANSACTION_VERSION).is_some_and(|level| *level >= 1)
+}
+
+/// Whether every node can coordinate consumer groups (KIP-848).
+pub fn are_consumer_groups_enabled(image: &MetadataImage) -> bool {
+    image.features().get(GROUP_VERSION).is_some_and(|level| *level >= 1)
 }
 
 /// The levels that this broker can work with, by name.
