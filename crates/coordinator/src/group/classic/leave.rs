@@ -6,12 +6,13 @@
 use stream_codec::Str;
 use stream_types::{ErrorCode, Now};
 
-use super::reply::{GroupReply, LeaveReply, LeftMember};
-use super::{Context, Group, GroupState, Groups};
+use super::{Group, GroupState};
+use crate::group::reply::{GroupReply, LeaveReply, LeftMember};
+use crate::group::{Context, Groups};
 use crate::{LeaveGroup, LeavingMember, Step};
 
 impl<Token> Groups<Token> {
-    pub(super) fn leave(&mut self, now: Now, leave: LeaveGroup, token: Token, step: &mut Step<Token>) {
+    pub(in crate::group) fn leave(&mut self, now: Now, leave: LeaveGroup, token: Token, step: &mut Step<Token>) {
         if leave.group_id.is_empty() {
             let reply = LeaveReply { error: ErrorCode::InvalidGroupId, members: Vec::new() };
             step.replies.push((token, GroupReply::Leave(reply)));

@@ -2,12 +2,13 @@
 
 use stream_types::{ErrorCode, Now};
 
-use super::reply::GroupReply;
-use super::{GroupState, Groups};
+use super::GroupState;
+use crate::group::Groups;
+use crate::group::reply::GroupReply;
 use crate::{Heartbeat, Step};
 
 impl<Token> Groups<Token> {
-    pub(super) fn heartbeat(&mut self, now: Now, heartbeat: Heartbeat, token: Token, step: &mut Step<Token>) {
+    pub(in crate::group) fn heartbeat(&mut self, now: Now, heartbeat: Heartbeat, token: Token, step: &mut Step<Token>) {
         let error = if heartbeat.group_id.is_empty() {
             ErrorCode::InvalidGroupId
         } else {

@@ -7,15 +7,16 @@ use bytes::Bytes;
 use stream_codec::Str;
 use stream_types::ErrorCode;
 
-use super::reply::{GroupReply, SyncReply};
-use super::{Context, Group, GroupState, InitialRebalance};
+use super::{Group, GroupState, InitialRebalance};
+use crate::group::Context;
+use crate::group::reply::{GroupReply, SyncReply};
 
 /// Shortest wait before a rebalance that nobody joined is looked at again.
 const NOBODY_JOINED_WAIT_MIN: Duration = Duration::from_millis(100);
 
 impl<Token> Group<Token> {
     /// Something changed in the group: begin a rebalance, or see whether the one that goes on is over.
-    pub(super) fn rebalance_or_complete_join(&mut self, context: &mut Context<'_, Token>) {
+    pub(in crate::group) fn rebalance_or_complete_join(&mut self, context: &mut Context<'_, Token>) {
         if self.state == GroupState::PreparingRebalance {
             self.complete_join_if_all_joined(context);
         } else {
@@ -24,7 +25,7 @@ impl<Token> Group<Token> {
     }
 
     /// Sends everybody back to JoinGroup.
-    pub(super) fn prepare_rebalance(&mut self, context: &mut Context<'_, Token>) {
+    pub(in crate::group) fn prepare_rebalance(&mut self, context: &mut Context<'_, Token>) {
         assert!(self.state != GroupState::PreparingRebalance);
         if self.state == GroupState::CompletingRebalance {
             self.refuse_waiting_syncs(context, ErrorCode::RebalanceInProgress);
@@ -46,14 +47,14 @@ impl<Token> Group<Token> {
     }
 
     /// Ends the wait if nobody is missing. The first rebalance of an empty group waits out its delay.
-    pub(super) fn complete_join_if_all_joined(&mut self, context: &mut Context<'_, Token>) {
+    pub(in crate::group) fn complete_join_if_all_joined(&mut self, context: &mut Context<'_, Token>) {
         if self.state == GroupState::PreparingRebalance && self.initial.is_none() && self.all_joined() {
             self.complete_join(context);
         }
     }
 
     /// The rebalance has waited long enough, or has to be extended because members are still arriving.
-    pub(super) fn rebalance_due(&mut self, context: &mut Context<'_, Token>) {
+    pub(in crate::group) fn rebalance_due(&mut self, context: &mut Context<'_, Token>) {
         assert!(self.state == GroupState::PreparingRebalance);
         if let Some(initial) = self.initial
             && initial.member_added
@@ -69,7 +70,7 @@ impl<Token> Group<Token> {
     }
 
     /// Begins the next generation with those that joined.
-    pub(super) fn complete_join(&mut self, context: &mut Context<'_, Token>) {
+    pub(in crate::group) fn complete_join(&mut self, context: &mut Context<'_, Token>) {
         assert!(self.state == GroupState::PreparingRebalance);
         context.timers.cancel(self.rebalance_key());
         self.evict_those_that_did_not_rejoin(context);
@@ -129,7 +130,7 @@ impl<Token> Group<Token> {
     }
 
     /// The assignment will not come: those that wait for it must join again.
-    pub(super) fn refuse_waiting_syncs(&mut self, context: &mut Context<'_, Token>, error: ErrorCode) {
+    pub(in crate::group) fn refuse_waiting_syncs(&mut self, context: &mut Context<'_, Token>, error: ErrorCode) {
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();
         }
@@ -144,7 +145,7 @@ impl<Token> Group<Token> {
         }
     }
 
-    pub(super) fn enter(&mut self, context: &Context<'_, Token>, state: GroupState) {
+    pub(in crate::group) fn enter(&mut self, context: &Context<'_, Token>, state: GroupState) {
         self.state = state;
         self.state_since = Some(context.now.wall);
     }

@@ -10,13 +10,14 @@ use stream_codec::stored::consumer_protocol::ConsumerProtocolSubscription;
 use stream_types::{ErrorCode, WallMillis};
 
 use super::protocols::ProtocolCounts;
-use super::reply::{GroupReply, JoinMember, JoinReply, SyncReply};
-use super::timers::TimerKey;
-use super::{CONSUMER_PROTOCOL_TYPE, Context, Group, GroupState, Member, milliseconds};
+use super::{Group, GroupState, Member};
+use crate::group::reply::{GroupReply, JoinMember, JoinReply, SyncReply};
+use crate::group::timers::TimerKey;
+use crate::group::{CONSUMER_PROTOCOL_TYPE, Context, milliseconds};
 use crate::{CoordinatorRecord, JoinGroup, JoinProtocol, record};
 
 impl<Token> Group<Token> {
-    pub(super) fn new(id: Str, now: WallMillis) -> Self {
+    pub(in crate::group) fn new(id: Str, now: WallMillis) -> Self {
         Group {
             id,
             state: GroupState::Empty,
@@ -36,7 +37,11 @@ impl<Token> Group<Token> {
     }
 
     /// Whether a request in the name of this member is to be heard.
-    pub(super) fn check_member(&self, member_id: &str, group_instance_id: Option<&Str>) -> Result<(), ErrorCode> {
+    pub(in crate::group) fn check_member(
+        &self,
+        member_id: &str,
+        group_instance_id: Option<&Str>,
+    ) -> Result<(), ErrorCode> {
         if let Some(instance_id) = group_instance_id {
             match self.static_members.get(instance_id) {
                 None => return Err(ErrorCode::UnknownMemberId),
@@ -47,7 +52,7 @@ impl<Token> Group<Token> {
         if self.members.contains_key(member_id) { Ok(()) } else { Err(ErrorCode::UnknownMemberId) }
     }
 
-    pub(super) fn add_member(&mut self, member: Member<Token>, protocol_type: &Str) {
+    pub(in crate::group) fn add_member(&mut self, member: Member<Token>, protocol_type: &Str) {
         if self.members.is_empty() {
             self.protocol_type = Some(protocol_type.detached());
         }
@@ -64,7 +69,7 @@ impl<Token> Group<Token> {
     }
 
     /// Takes a member, or an id that was given out, away. What it waits for is answered UNKNOWN_MEMBER_ID.
-    pub(super) fn remove_member(&mut self, context: &mut Context<'_, Token>, member_id: &Str) {
+    pub(in crate::group) fn remove_member(&mut self, context: &mut Context<'_, Token>, member_id: &Str) {
         context.timers.cancel(self.session_key(member_id));
         self.pending_members.remove(member_id);
         self.pending_sync.remove(member_id);
@@ -85,7 +90,7 @@ impl<Token> Group<Token> {
     }
 
     /// Whether somebody with these protocols can be among the members; with an empty group, whether it can be at all.
-    pub(super) fn supports(&self, protocol_type: &str, protocols: &[JoinProtocol]) -> bool {
+    pub(in crate::group) fn supports(&self, protocol_type: &str, protocols: &[JoinProtocol]) -> bool {
         if self.state == GroupState::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
@@ -98,7 +103,7 @@ impl<Token> Group<Token> {
     }
 
     /// The protocol that everybody has and most put first; of several the first by name.
-    pub(super) fn select_protocol(&self) -> Option<Str> {
+    pub(in crate::group) fn select_protocol(&self) -> Option<Str> {
         let mut votes: BTreeMap<&Str, usize> = BTreeMap::new();
         for member in self.members.values() {
             let vote = member.protocols.iter().find(|protocol| self.is_common(&protocol.name));
@@ -116,25 +121,25 @@ impl<Token> Group<Token> {
         selected.map(|(name, _)| name.detached())
     }
 
-    pub(super) fn all_joined(&self) -> bool {
+    pub(in crate::group) fn all_joined(&self) -> bool {
         self.pending_members.is_empty() && self.members.values().all(|member| member.joining.is_some())
     }
 
-    pub(super) fn joining_count(&self) -> usize {
+    pub(in crate::group) fn joining_count(&self) -> usize {
         self.members.values().filter(|member| member.joining.is_some()).count()
     }
 
-    pub(super) fn is_leader(&self, member_id: &str) -> bool {
+    pub(in crate::group) fn is_leader(&self, member_id: &str) -> bool {
         self.leader.as_deref() == Some(member_id)
     }
 
     /// The longest of the members.
-    pub(super) fn rebalance_timeout(&self) -> Duration {
+    pub(in crate::group) fn rebalance_timeout(&self) -> Duration {
         milliseconds(self.members.values().map(|member| member.rebalance_timeout_ms).max().unwrap_or(0))
     }
 
     /// The members as their leader needs them.
-    pub(super) fn members_for_leader(&self) -> Vec<JoinMember> {
+    pub(in crate::group) fn members_for_leader(&self) -> Vec<JoinMember> {
         let protocol = self.protocol_name.as_deref().unwrap_or_default();
         let members = self.members.values().map(|member| JoinMember {
             member_id: member.id.clone(),
@@ -145,7 +150,7 @@ impl<Token> Group<Token> {
     }
 
     /// What the group answers to a member that is part of its generation.
-    pub(super) fn joined_reply(&self, member_id: &Str) -> JoinReply {
+    pub(in crate::group) fn joined_reply(&self, member_id: &Str) -> JoinReply {
         JoinReply {
             error: ErrorCode::None,
             generation_id: self.generation,
@@ -158,19 +163,19 @@ impl<Token> Group<Token> {
         }
     }
 
-    pub(super) fn uses_consumer_protocol(&self) -> bool {
+    pub(in crate::group) fn uses_consumer_protocol(&self) -> bool {
         self.protocol_type.as_deref() == Some(CONSUMER_PROTOCOL_TYPE)
     }
 
     /// Where the subscription cannot be read, a group of consumers counts as subscribed to everything.
-    pub(super) fn is_subscribed_to(&self, topic: &str) -> bool {
+    pub(in crate::group) fn is_subscribed_to(&self, topic: &str) -> bool {
         match &self.subscribed_topics {
             Some(topics) => topics.contains(topic),
             None => self.uses_consumer_protocol(),
         }
     }
 
-    pub(super) fn read_subscriptions(&mut self) {
+    pub(in crate::group) fn read_subscriptions(&mut self) {
         self.subscribed_topics = self.subscriptions();
     }
 
@@ -192,7 +197,7 @@ impl<Token> Group<Token> {
     }
 
     /// The record that keeps generation, protocol, members and assignments.
-    pub(super) fn metadata_record(&self) -> CoordinatorRecord {
+    pub(in crate::group) fn metadata_record(&self) -> CoordinatorRecord {
         let protocol = self.protocol_name.as_deref().unwrap_or_default();
         let members = self.members.values().map(|member| MemberMetadata {
             member_id: member.id.clone(),
@@ -215,20 +220,20 @@ impl<Token> Group<Token> {
         record::group_metadata(&self.id, &value)
     }
 
-    pub(super) fn session_key(&self, member_id: &Str) -> TimerKey {
+    pub(in crate::group) fn session_key(&self, member_id: &Str) -> TimerKey {
         TimerKey::Session { group_id: self.id.clone(), member_id: member_id.clone() }
     }
 
-    pub(super) fn rebalance_key(&self) -> TimerKey {
+    pub(in crate::group) fn rebalance_key(&self) -> TimerKey {
         TimerKey::Rebalance { group_id: self.id.clone() }
     }
 
-    pub(super) fn sync_key(&self) -> TimerKey {
+    pub(in crate::group) fn sync_key(&self) -> TimerKey {
         TimerKey::Sync { group_id: self.id.clone() }
     }
 
     /// The member was heard of: its session starts anew.
-    pub(super) fn renew_session(&self, context: &mut Context<'_, Token>, member_id: &str) {
+    pub(in crate::group) fn renew_session(&self, context: &mut Context<'_, Token>, member_id: &str) {
         if let Some(member) = self.members.get(member_id) {
             context.set_timer(self.session_key(&member.id), milliseconds(member.session_timeout_ms));
         }
@@ -237,7 +242,7 @@ impl<Token> Group<Token> {
 
 impl<Token> Member<Token> {
     /// Somebody new. Texts and bytes are copied, so that the member does not keep the request in memory.
-    pub(super) fn new(id: Str, join: &JoinGroup) -> Self {
+    pub(in crate::group) fn new(id: Str, join: &JoinGroup) -> Self {
         let mut member = Member {
             id,
             group_instance_id: join.group_instance_id.as_ref().map(Str::detached),
@@ -256,24 +261,24 @@ impl<Token> Member<Token> {
     }
 
     /// Takes over what the member says about itself.
-    pub(super) fn update(&mut self, join: &JoinGroup) {
+    pub(in crate::group) fn update(&mut self, join: &JoinGroup) {
         self.rebalance_timeout_ms = join.rebalance_timeout_ms;
         self.session_timeout_ms = join.session_timeout_ms;
         self.protocols = copied(&join.protocols);
     }
 
     /// Whether an answer is parked for it.
-    pub(super) fn is_waiting(&self) -> bool {
+    pub(in crate::group) fn is_waiting(&self) -> bool {
         self.joining.is_some() || self.syncing.is_some()
     }
 
     /// What the member says about itself in a protocol, if it has it.
-    pub(super) fn metadata(&self, protocol: &str) -> Option<&Bytes> {
+    pub(in crate::group) fn metadata(&self, protocol: &str) -> Option<&Bytes> {
         self.protocols.iter().find(|known| *known.name == *protocol).map(|known| &known.metadata)
     }
 
     /// Lets a JoinGroup wait. One that waits already is from a connection that the client gave up, or hurried by.
-    pub(super) fn wait_for_join(&mut self, context: &mut Context<'_, Token>, token: Token) {
+    pub(in crate::group) fn wait_for_join(&mut self, context: &mut Context<'_, Token>, token: Token) {
         if let Some(earlier) = self.joining.replace(token) {
             let reply = JoinReply::failed(ErrorCode::RebalanceInProgress, self.id.clone());
             context.reply(earlier, GroupReply::Join(reply));
@@ -281,14 +286,14 @@ impl<Token> Member<Token> {
     }
 
     /// Lets a SyncGroup wait.
-    pub(super) fn wait_for_sync(&mut self, context: &mut Context<'_, Token>, token: Token) {
+    pub(in crate::group) fn wait_for_sync(&mut self, context: &mut Context<'_, Token>, token: Token) {
         if let Some(earlier) = self.syncing.replace(token) {
             context.reply(earlier, GroupReply::Sync(SyncReply::failed(ErrorCode::RebalanceInProgress)));
         }
     }
 
     /// Answers whatever the member waits for with an error.
-    pub(super) fn fail(&mut self, context: &mut Context<'_, Token>, error: ErrorCode, member_id: &Str) {
+    pub(in crate::group) fn fail(&mut self, context: &mut Context<'_, Token>, error: ErrorCode, member_id: &Str) {
         if let Some(token) = self.joining.take() {
             context.reply(token, GroupReply::Join(JoinReply::failed(error, member_id.clone())));
         }
@@ -315,7 +320,7 @@ fn copied(protocols: &[JoinProtocol]) -> Vec<JoinProtocol> {
 }
 
 impl JoinReply {
-    pub(super) fn failed(error: ErrorCode, member_id: Str) -> Self {
+    pub(in crate::group) fn failed(error: ErrorCode, member_id: Str) -> Self {
         JoinReply {
             error,
             generation_id: -1,
@@ -330,7 +335,7 @@ impl JoinReply {
 }
 
 impl SyncReply {
-    pub(super) fn failed(error: ErrorCode) -> Self {
+    pub(in crate::group) fn failed(error: ErrorCode) -> Self {
         SyncReply { error, ..SyncReply::default() }
     }
 }

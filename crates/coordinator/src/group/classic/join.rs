@@ -13,8 +13,9 @@ use std::time::Duration;
 use stream_codec::Str;
 use stream_types::{ErrorCode, Now};
 
-use super::reply::{GroupReply, JoinReply};
-use super::{Context, Group, GroupState, Groups, Member, milliseconds};
+use super::{Group, GroupState, Member};
+use crate::group::reply::{GroupReply, JoinReply};
+use crate::group::{Context, Groups, milliseconds};
 use crate::record::TEXT_BYTES_MAX;
 use crate::{GroupConfig, JoinGroup, JoinProtocol, Step};
 
@@ -22,7 +23,7 @@ use crate::{GroupConfig, JoinGroup, JoinProtocol, Step};
 const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 impl<Token> Groups<Token> {
-    pub(super) fn join(&mut self, now: Now, mut join: JoinGroup, token: Token, step: &mut Step<Token>) {
+    pub(in crate::group) fn join(&mut self, now: Now, mut join: JoinGroup, token: Token, step: &mut Step<Token>) {
         if let Err(error) = check(&self.config, &join) {
             let reply = JoinReply::failed(error, join.member_id.detached());
             step.replies.push((token, GroupReply::Join(reply)));

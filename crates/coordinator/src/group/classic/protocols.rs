@@ -8,11 +8,11 @@ use crate::JoinProtocol;
 
 /// Counted as members come, change and go, so that nobody searches through what all of them said.
 #[derive(Debug, Default)]
-pub(super) struct ProtocolCounts(BTreeMap<Str, usize>);
+pub(in crate::group) struct ProtocolCounts(BTreeMap<Str, usize>);
 
 impl ProtocolCounts {
     /// A member has these, each once.
-    pub(super) fn add(&mut self, protocols: &[JoinProtocol]) {
+    pub(in crate::group) fn add(&mut self, protocols: &[JoinProtocol]) {
         for protocol in protocols {
             match self.0.get_mut(&protocol.name) {
                 Some(count) => *count += 1,
@@ -25,7 +25,7 @@ impl ProtocolCounts {
     }
 
     /// A member that was added has them no longer.
-    pub(super) fn remove(&mut self, protocols: &[JoinProtocol]) {
+    pub(in crate::group) fn remove(&mut self, protocols: &[JoinProtocol]) {
         for protocol in protocols {
             let count = self.0.get_mut(&protocol.name).expect("what is removed was added");
             *count -= 1;
@@ -36,12 +36,12 @@ impl ProtocolCounts {
     }
 
     /// How many members have this one.
-    pub(super) fn of(&self, protocol: &str) -> usize {
+    pub(in crate::group) fn of(&self, protocol: &str) -> usize {
         self.0.get(protocol).copied().unwrap_or(0)
     }
 
     #[cfg(test)]
-    pub(super) fn total(&self) -> usize {
+    pub(in crate::group) fn total(&self) -> usize {
         self.0.values().sum()
     }
 }

@@ -2,10 +2,11 @@
 
 use stream_codec::Str;
 
-use super::{Context, Group, GroupState};
+use super::{Group, GroupState};
+use crate::group::Context;
 
 impl<Token> Group<Token> {
-    pub(super) fn session_expired(&mut self, context: &mut Context<'_, Token>, member_id: &Str) {
+    pub(in crate::group) fn session_expired(&mut self, context: &mut Context<'_, Token>, member_id: &Str) {
         let was_member = match self.members.get(member_id) {
             Some(member) if member.is_waiting() && !member.is_new => {
                 // The answer it waits for starts its session anew.

@@ -4,12 +4,13 @@
 use stream_codec::Str;
 use stream_types::ErrorCode;
 
-use super::reply::GroupReply;
-use super::{Context, Group, GroupState};
+use super::{Group, GroupState};
 use crate::JoinGroup;
+use crate::group::Context;
+use crate::group::reply::GroupReply;
 
 impl<Token> Group<Token> {
-    pub(super) fn rejoin_static(
+    pub(in crate::group) fn rejoin_static(
         &mut self,
         context: &mut Context<'_, Token>,
         earlier_id: &Str,

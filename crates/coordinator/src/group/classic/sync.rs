@@ -12,12 +12,13 @@ use bytes::Bytes;
 use stream_codec::Str;
 use stream_types::{ErrorCode, Now};
 
-use super::reply::{GroupReply, SyncReply};
-use super::{Context, Group, GroupState, Groups};
+use super::{Group, GroupState};
+use crate::group::reply::{GroupReply, SyncReply};
+use crate::group::{Context, Groups};
 use crate::{Step, SyncGroup};
 
 impl<Token> Groups<Token> {
-    pub(super) fn sync(&mut self, now: Now, sync: SyncGroup, token: Token, step: &mut Step<Token>) {
+    pub(in crate::group) fn sync(&mut self, now: Now, sync: SyncGroup, token: Token, step: &mut Step<Token>) {
         let error = if sync.group_id.is_empty() {
             Some(ErrorCode::InvalidGroupId)
         } else {
@@ -98,7 +99,7 @@ impl<Token> Group<Token> {
     }
 
     /// Members of the generation that never came for their assignment are gone.
-    pub(super) fn sync_expired(&mut self, context: &mut Context<'_, Token>) {
+    pub(in crate::group) fn sync_expired(&mut self, context: &mut Context<'_, Token>) {
         assert!(matches!(self.state, GroupState::CompletingRebalance | GroupState::Stable));
         assert!(!self.pending_sync.is_empty());
         for member_id in std::mem::take(&mut self.pending_sync) {
