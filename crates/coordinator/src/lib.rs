@@ -10,6 +10,7 @@ mod config;
 mod error;
 mod load;
 mod machine;
+mod marker;
 mod partition;
 mod random;
 mod record;
@@ -33,7 +34,8 @@ pub use group::reply::{
 };
 pub use load::{Load, LoadError, LoadId};
 pub use machine::Machine;
+pub use marker::{TxnMarker, TxnProducer};
 pub use partition::partition_for_group;
 pub use shard::Append;
 pub use shards::{Effects, Leadership, LogState, Notice, OpenLog, Replies, Shards};
-pub use step::{CoordinatorRecord, Step};
+pub use step::{CoordinatorRecord, Step, StepKind};

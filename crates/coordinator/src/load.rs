@@ -1,14 +1,12 @@
 //! Reading a coordinator's partition into its machine.
 
-use std::collections::HashMap;
 use std::fmt::Display;
 
-use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchError};
-use stream_types::{Offset, ProducerId, limits};
+use stream_types::{Offset, limits};
 use thiserror::Error;
 
-use crate::{CoordinatorError, Machine};
+use crate::{CoordinatorError, Machine, TxnMarker, TxnProducer};
 
 /// Identifies one load of a shard, and the state that results from it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -45,8 +43,6 @@ pub struct Load<M> {
     next_offset: Offset,
     end: Offset,
     error: Option<LoadError>,
-    /// Offsets that transactions commit, which Apache Kafka has left here: they count from the end of a transaction on.
-    pending: HashMap<ProducerId, Vec<(Offset, Bytes, Option<Bytes>)>>,
     /// Records that it has taken in.
     pub(crate) records: u64,
     /// Bytes of their batches.
@@ -56,7 +52,7 @@ pub struct Load<M> {
 impl<M: Machine> Load<M> {
     pub(crate) fn new(id: LoadId, machine: M) -> Load<M> {
         let (next_offset, end) = (Offset::ZERO, Offset::ZERO);
-        Load { id, machine, next_offset, end, error: None, pending: HashMap::new(), records: 0, bytes: 0 }
+        Load { id, machine, next_offset, end, error: None, records: 0, bytes: 0 }
     }
 
     /// Which load this is.
@@ -91,7 +87,8 @@ impl<M: Machine> Load<M> {
 
     fn replay(&mut self, batch: &Batch) -> Result<(), LoadError> {
         let header = batch.header();
-        let (attributes, producer, base) = (header.attributes, header.producer_id, header.base_offset);
+        let (attributes, base) = (header.attributes, header.base_offset);
+        let producer = TxnProducer { id: header.producer_id, epoch: header.producer_epoch };
         self.bytes += batch.bytes().len() as u64;
         self.records += u64::try_from(header.record_count).unwrap_or(0);
         let unreadable = |source| LoadError::Batch { offset: base, source };
@@ -100,12 +97,12 @@ impl<M: Machine> Load<M> {
             let offset = batch.offset_of(&record);
             let Some(key) = record.key else { continue };
             if attributes.is_control() {
-                let ended = self.pending.remove(&producer).unwrap_or_default();
-                for (offset, key, value) in ended.iter().filter(|_| commits(&key)) {
-                    self.machine.replay(*offset, key, value.as_ref())?;
+                let marker = TxnMarker::decode(producer, key, record.value.unwrap_or_default());
+                if let Some(marker) = marker.map_err(|source| CoordinatorError::Undecodable { offset, source })? {
+                    self.machine.replay_marker(offset, marker);
                 }
             } else if attributes.is_transactional() {
-                self.pending.entry(producer).or_default().push((offset, key, record.value));
+                self.machine.replay_transactional(offset, producer, &key, record.value.as_ref())?;
             } else {
                 self.machine.replay(offset, &key, record.value.as_ref())?;
             }
@@ -117,9 +114,4 @@ impl<M: Machine> Load<M> {
     pub(crate) fn finish(self) -> M {
         self.machine
     }
-}
-
-/// Whether a control record with this key ends a transaction by committing it: its version, and a type of 1.
-fn commits(key: &Bytes) -> bool {
-    key.get(2..4) == Some(&[0, 1])
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use stream_types::{Monotonic, Now, Offset};
 
-use crate::{CoordinatorError, Step};
+use crate::{CoordinatorError, Step, TxnMarker, TxnProducer};
 
 /// A state machine over the records of one partition. It changes durably only in [`Machine::replay`].
 pub trait Machine {
@@ -15,6 +15,8 @@ pub trait Machine {
     type Reply: fmt::Debug;
     /// Who is answered.
     type Token: fmt::Debug;
+    /// What it wants from other brokers. The response comes back as a command.
+    type Request: fmt::Debug;
 
     /// Takes in a record that was read from the log, or that is about to be appended at `offset`.
     ///
@@ -22,14 +24,37 @@ pub trait Machine {
     /// When the record cannot be read; nothing has changed then.
     fn replay(&mut self, offset: Offset, key: &Bytes, value: Option<&Bytes>) -> Result<(), CoordinatorError>;
 
+    /// Takes in a record of a transaction, which counts only if a later marker commits it. A machine that takes no part in
+    /// transactions ignores it.
+    ///
+    /// # Errors
+    /// As [`Machine::replay`].
+    fn replay_transactional(
+        &mut self,
+        _offset: Offset,
+        _producer: TxnProducer,
+        _key: &Bytes,
+        _value: Option<&Bytes>,
+    ) -> Result<(), CoordinatorError> {
+        Ok(())
+    }
+
+    /// Takes in the end of a transaction.
+    fn replay_marker(&mut self, _offset: Offset, _marker: TxnMarker) {}
+
     /// Everything is replayed: from now on commands may come.
-    fn loaded(&mut self, now: Now) -> Step<Self::Token, Self::Reply>;
+    fn loaded(&mut self, now: Now) -> Step<Self::Token, Self::Reply, Self::Request>;
 
     /// Decides a command. Its reply is in this step or in a later one.
-    fn handle(&mut self, now: Now, command: Self::Command, token: Self::Token) -> Step<Self::Token, Self::Reply>;
+    fn handle(
+        &mut self,
+        now: Now,
+        command: Self::Command,
+        token: Self::Token,
+    ) -> Step<Self::Token, Self::Reply, Self::Request>;
 
     /// Does what is due.
-    fn tick(&mut self, now: Now) -> Step<Self::Token, Self::Reply>;
+    fn tick(&mut self, now: Now) -> Step<Self::Token, Self::Reply, Self::Request>;
 
     /// When there is something to do next.
     fn next_deadline(&self) -> Option<Monotonic>;

@@ -1,10 +1,13 @@
 //! What the machine wants done.
 
+use std::convert::Infallible;
+
 use bytes::Bytes;
 
 use crate::group::reply::GroupReply;
+use crate::{TxnMarker, TxnProducer};
 
-/// A record for `__consumer_offsets` in Kafka's format, ready to append.
+/// A record for a coordinator's topic in Kafka's format, ready to append.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CoordinatorRecord {
     /// The kind's number and the key.
@@ -27,28 +30,53 @@ impl CoordinatorRecord {
 /// answered here comes back in a later step.
 #[derive(Debug)]
 #[must_use]
-pub struct Step<Token, Reply = GroupReply> {
+pub struct Step<Token, Reply = GroupReply, Request = Infallible> {
     /// To append, in this order.
     pub records: Vec<CoordinatorRecord>,
     /// To answer once the records are committed.
     pub replies: Vec<(Token, Reply)>,
     /// Whether the records go into one batch, so that a crash keeps all or none. Bulk deletions opt out.
     pub is_atomic: bool,
+    /// What kind of batch is appended.
+    pub kind: StepKind,
+    /// To send once the records are committed.
+    pub requests: Vec<Request>,
+    /// Whether the records may wait briefly for those of a later step, to share their sync. A reply or a request ends the wait.
+    pub can_linger: bool,
 }
 
-impl<Token, Reply> Step<Token, Reply> {
+/// What kind of batch a step appends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum StepKind {
+    /// Records that count at once. They may share a batch with those of other steps.
+    Plain,
+    /// Records of this producer's transaction, in a batch of their own.
+    Transactional(TxnProducer),
+    /// A marker. The step has no records.
+    Marker(TxnMarker),
+}
+
+impl<Token, Reply, Request> Step<Token, Reply, Request> {
     /// Nothing to do.
     pub fn new() -> Self {
-        Step { records: Vec::new(), replies: Vec::new(), is_atomic: true }
+        Step {
+            records: Vec::new(),
+            replies: Vec::new(),
+            is_atomic: true,
+            kind: StepKind::Plain,
+            requests: Vec::new(),
+            can_linger: false,
+        }
     }
 
     /// Whether there is nothing to do.
     pub fn is_empty(&self) -> bool {
-        self.records.is_empty() && self.replies.is_empty()
+        let has_marker = matches!(self.kind, StepKind::Marker(_));
+        self.records.is_empty() && self.replies.is_empty() && self.requests.is_empty() && !has_marker
     }
 }
 
-impl<Token, Reply> Default for Step<Token, Reply> {
+impl<Token, Reply, Request> Default for Step<Token, Reply, Request> {
     fn default() -> Self {
         Step::new()
     }

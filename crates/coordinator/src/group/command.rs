@@ -17,6 +17,8 @@ pub enum GroupCommand {
     Leave(LeaveGroup),
     /// Store offsets.
     CommitOffsets(CommitOffsets),
+    /// End a transaction that has committed offsets.
+    WriteMarker(crate::TxnMarker),
     /// Read committed offsets.
     FetchOffsets(FetchOffsets),
     /// Forget committed offsets of topics that nobody in the group consumes.
@@ -41,7 +43,7 @@ impl GroupCommand {
         match self {
             GroupCommand::Join(join) => join.protocols.len(),
             GroupCommand::Sync(sync) => sync.assignments.len(),
-            GroupCommand::Heartbeat(_) | GroupCommand::Describe(_) => 1,
+            GroupCommand::Heartbeat(_) | GroupCommand::Describe(_) | GroupCommand::WriteMarker(_) => 1,
             GroupCommand::Leave(leave) => leave.members.len(),
             GroupCommand::CommitOffsets(commit) => commit.topics.iter().map(|topic| topic.partitions.len()).sum(),
             GroupCommand::FetchOffsets(fetch) => match &fetch.topics {

@@ -72,6 +72,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
     type Command = GroupCommand;
     type Reply = GroupReply;
     type Token = Token;
+    type Request = std::convert::Infallible;
 
     /// Records of kinds that this coordinator does not know, or knows but does not serve, are passed over: they stay in the log.
     fn replay(&mut self, offset: Offset, key: &Bytes, value: Option<&Bytes>) -> Result<(), CoordinatorError> {
@@ -106,6 +107,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
             GroupCommand::Heartbeat(heartbeat) => self.heartbeat(now, heartbeat, token, &mut step),
             GroupCommand::Leave(leave) => self.leave(now, leave, token, &mut step),
             GroupCommand::CommitOffsets(commit) => self.commit_offsets(now, commit, token, &mut step),
+            GroupCommand::WriteMarker(marker) => self.write_marker(marker, token, &mut step),
             GroupCommand::FetchOffsets(fetch) => self.fetch_offsets(fetch, token, &mut step),
             GroupCommand::DeleteOffsets(delete) => self.delete_offsets(delete, token, &mut step),
             GroupCommand::Describe(describe) => self.describe_group(describe, token, &mut step),

@@ -24,6 +24,7 @@ mod partitions_emptied;
 mod replay;
 mod timers;
 mod topics_deleted;
+mod write_marker;
 
 #[cfg(test)]
 mod tests;

@@ -17,6 +17,8 @@ pub enum GroupReply {
     Leave(LeaveReply),
     /// To `CommitOffsets`.
     CommitOffsets(CommitReply),
+    /// To `WriteMarker`.
+    WriteMarker(ErrorCode),
     /// To `FetchOffsets`.
     FetchOffsets(FetchReply),
     /// To `DeleteOffsets`.

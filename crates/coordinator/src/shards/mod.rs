@@ -70,6 +70,8 @@ pub struct Effects<M: Machine> {
     pub reads: Vec<Load<M>>,
     /// Append these batches; call [`Shards::appended`] and [`Shards::committed`], or [`Shards::append_failed`].
     pub appends: Vec<(LoadId, Append)>,
+    /// Send these requests, with the coordinator epoch; report their responses with [`Shards::responded`].
+    pub requests: Vec<(LoadId, LeaderEpoch, M::Request)>,
     /// Send these replies.
     pub replies: Replies<M>,
     /// Log these events, each of one shard.
@@ -156,7 +158,7 @@ impl<M: Machine> Shards<M> {
     /// [unavailable](Shards::unavailable) shard changes. `log_state` is called only for such shards.
     pub fn poll(&mut self, now: Now, mut log_state: impl FnMut(i32) -> LogState) -> Effects<M> {
         let reads = self.advance_loads(now, &mut log_state);
-        let (mut appends, mut poisoned) = (Vec::new(), Vec::new());
+        let (mut appends, mut requests, mut poisoned) = (Vec::new(), Vec::new(), Vec::new());
         for led in self.led.values_mut() {
             let State::Active(shard) = &mut led.state else { continue };
             self.replies.extend(shard.take_replies());
@@ -164,6 +166,9 @@ impl<M: Machine> Shards<M> {
                 poisoned.push(led.id);
             } else {
                 appends.extend(shard.next_append(now, led.leadership.epoch).map(|append| (led.id, append)));
+                while let Some(request) = shard.next_request() {
+                    requests.push((led.id, led.leadership.epoch, request));
+                }
             }
         }
         for id in poisoned {
@@ -171,7 +176,7 @@ impl<M: Machine> Shards<M> {
             self.append_failed(now, id);
         }
         let (replies, notices) = (std::mem::take(&mut self.replies), std::mem::take(&mut self.notices));
-        Effects { reads, appends, replies, notices }
+        Effects { reads, appends, requests, replies, notices }
     }
 
     /// The machines that serve.

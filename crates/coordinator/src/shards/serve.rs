@@ -22,6 +22,15 @@ impl<M: Machine> Shards<M> {
         self.replies.push((token, Err(error)));
     }
 
+    /// Handles the response to a request. It is dropped if the shard has been loaded again since.
+    pub fn responded(&mut self, now: Now, id: LoadId, command: M::Command, token: M::Token) {
+        if !self.is_stopping
+            && let Some(shard) = self.active(id)
+        {
+            shard.handle(now, command, token);
+        }
+    }
+
     /// Gives a command to every shard. A shard that is loading handles it afterwards.
     pub fn tell_all(&mut self, now: Now, mut tell: impl FnMut() -> (M::Command, M::Token)) {
         for led in self.led.values_mut().filter(|_| !self.is_stopping) {

@@ -4,42 +4,62 @@ use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchBuilder};
 
 use super::*;
-use crate::{CoordinatorError, CoordinatorRecord, Step};
+use crate::{CoordinatorError, CoordinatorRecord, Step, StepKind, TxnMarker, TxnProducer};
 
 /// Three records fit a batch, four do not.
 const BATCH_BYTES_MAX: usize = 3_500;
 const RECORD: &[u8] = &[0; 1_000];
 
 #[derive(Debug, Default)]
-struct Counter(usize);
+struct Counter(usize, Vec<(Offset, StepKind)>);
 
 #[derive(Debug)]
 enum Write {
     Atomic(usize),
     Bulk(usize),
+    Step(Step<(), usize, u8>),
 }
 
 impl Machine for Counter {
     type Command = Write;
     type Reply = usize;
     type Token = ();
+    type Request = u8;
 
     fn replay(&mut self, _: Offset, _: &Bytes, _: Option<&Bytes>) -> Result<(), CoordinatorError> {
         self.0 += 1;
         Ok(())
     }
 
-    fn loaded(&mut self, _: Now) -> Step<(), usize> {
+    fn replay_transactional(
+        &mut self,
+        offset: Offset,
+        producer: TxnProducer,
+        _: &Bytes,
+        _: Option<&Bytes>,
+    ) -> Result<(), CoordinatorError> {
+        self.1.push((offset, StepKind::Transactional(producer)));
+        Ok(())
+    }
+
+    fn replay_marker(&mut self, offset: Offset, marker: TxnMarker) {
+        self.1.push((offset, StepKind::Marker(marker)));
+    }
+
+    fn loaded(&mut self, _: Now) -> Step<(), usize, u8> {
         Step::new()
     }
 
-    fn handle(&mut self, _: Now, command: Write, (): ()) -> Step<(), usize> {
-        let (Write::Atomic(count) | Write::Bulk(count)) = command;
-        let records = vec![CoordinatorRecord { key: Bytes::from_static(RECORD), value: None }; count];
-        Step { records, replies: vec![((), self.0)], is_atomic: matches!(command, Write::Atomic(_)) }
+    fn handle(&mut self, _: Now, command: Write, (): ()) -> Step<(), usize, u8> {
+        let replies = vec![((), self.0)];
+        match command {
+            Write::Atomic(count) => Step { replies, ..records(count) },
+            Write::Bulk(count) => Step { replies, is_atomic: false, ..records(count) },
+            Write::Step(step) => step,
+        }
     }
 
-    fn tick(&mut self, _: Now) -> Step<(), usize> {
+    fn tick(&mut self, _: Now) -> Step<(), usize, u8> {
         Step::new()
     }
 
@@ -52,6 +72,10 @@ impl Machine for Counter {
     fn can_reply_before_commit(_: &usize) -> bool {
         false
     }
+}
+
+fn records(count: usize) -> Step<(), usize, u8> {
+    Step { records: vec![CoordinatorRecord { key: Bytes::from_static(RECORD), value: None }; count], ..Step::new() }
 }
 
 struct Bench {
@@ -193,4 +217,67 @@ fn an_oversized_atomic_step_is_rejected_before_it_is_replayed() {
     assert_eq!((effects.appends.len(), effects.replies[0].1), (0, Err(ErrorCode::UnknownServerError)));
     bench.end_backoff();
     assert_eq!(bench.count(0), Ok(1));
+}
+
+#[test]
+fn transactional_records_and_markers_have_their_own_batches_and_load_as_they_were_replayed() {
+    let mut bench = Bench::new();
+    bench.lead(0, 1, log(1, 0, 0));
+    assert_eq!(bench.count(0), Ok(0));
+    let (first, second) = (TxnProducer::new(7, 1), TxnProducer::new(8, 0));
+    let marker =
+        StepKind::Marker(TxnMarker { producer: first, is_commit: true, coordinator_epoch: 4, bumps_epoch: false });
+    let (first, second) = (StepKind::Transactional(first), StepKind::Transactional(second));
+    for (kind, count) in [(StepKind::Plain, 1), (first, 1), (second, 1), (marker, 0), (StepKind::Plain, 1)] {
+        bench.shards.handle(bench.now, 0, Write::Step(Step { kind, ..records(count) }), ());
+    }
+    let mut batches = Vec::new();
+    while let Some((id, append)) = bench.poll().appends.pop() {
+        let base_offset = batches.len() as i64;
+        assert!(bench.shards.appended(bench.now, id, Offset(base_offset)));
+        batches.push(Batch::parse(&[&base_offset.to_be_bytes(), &append.batch[8..]].concat().into()).unwrap());
+    }
+    let expected = [(Offset(1), first), (Offset(2), second), (Offset(3), marker)];
+    assert_eq!(bench.shards.machines().next().unwrap().1, expected);
+    bench.lead(0, 2, log(2, 5, 5));
+    let mut load = bench.poll().reads.remove(0);
+    load.read(|_| Ok::<_, String>(batches));
+    bench.shards.read_finished(bench.now, load);
+    assert_eq!(bench.count(0), Ok(2));
+    assert_eq!(bench.shards.machines().next().unwrap().1, expected);
+}
+
+#[test]
+fn a_request_leaves_after_the_commit_and_a_stale_response_is_dropped() {
+    let mut bench = Bench::new();
+    bench.lead(0, 3, log(3, 0, 0));
+    assert_eq!(bench.count(0), Ok(0));
+    bench.shards.handle(bench.now, 0, Write::Step(Step { requests: vec![9], ..records(1) }), ());
+    let mut effects = bench.poll();
+    let (id, append) = effects.appends.remove(0);
+    assert!(effects.requests.is_empty());
+    bench.shards.committed(id, append.end);
+    assert_eq!(bench.poll().requests, [(id, LeaderEpoch(3), 9)]);
+    bench.lead(0, 5, log(5, 1, 1));
+    assert_eq!(bench.count(0), Ok(1));
+    bench.shards.responded(bench.now, id, Write::Atomic(1), ());
+    assert_eq!(bench.count(0), Ok(1));
+}
+
+#[test]
+fn lingering_records_leave_with_the_next_reply_or_after_a_while() {
+    let mut bench = Bench::new();
+    bench.lead(0, 1, log(1, 0, 0));
+    assert_eq!(bench.count(0), Ok(0));
+    let lingering = || Write::Step(Step { can_linger: true, ..records(1) });
+    bench.shards.handle(bench.now, 0, lingering(), ());
+    assert!(bench.poll().appends.is_empty());
+    bench.shards.handle(bench.now, 0, Write::Atomic(0), ());
+    let (id, append) = bench.poll().appends.remove(0);
+    assert_eq!(append.end, Offset(1));
+    assert!(bench.shards.appended(bench.now, id, Offset::ZERO));
+    bench.shards.handle(bench.now, 0, lingering(), ());
+    assert!(bench.poll().appends.is_empty());
+    bench.end_backoff();
+    assert_eq!(bench.poll().appends.remove(0).1.end, Offset(2));
 }

@@ -20,7 +20,9 @@ use std::sync::atomic::{AtomicI32, Ordering};
 
 use parking_lot::Mutex;
 use stream_codec::Str;
-use stream_coordinator::{GroupCommand, GroupConfig, GroupReply, Heartbeat, Leadership, partition_for_group};
+use stream_coordinator::{
+    GroupCommand, GroupConfig, GroupReply, Heartbeat, Leadership, TxnMarker, partition_for_group,
+};
 use stream_metadata::{MetadataImage, TopicChanges, TopicImage};
 use stream_types::{ErrorCode, Monotonic, NodeId, PartitionIndex, Uuid};
 use tokio::sync::oneshot;
@@ -82,6 +84,28 @@ impl GroupCoordinator {
         match self.partition_count.load(Ordering::Acquire) {
             0 => PendingReply(Err(ErrorCode::NotCoordinator)),
             count => self.submit_to(partition_for_group(group_id, count), command),
+        }
+    }
+
+    /// The partition of `__consumer_offsets` that keeps a group, once the topic exists.
+    pub(crate) fn partition_of(&self, group_id: &str) -> Option<PartitionIndex> {
+        let count = self.partition_count.load(Ordering::Acquire);
+        (count > 0).then(|| PartitionIndex(partition_for_group(group_id, count)))
+    }
+
+    /// Has the shard append a marker to its partition. The future is ready once the marker is committed.
+    pub(crate) fn write_marker(
+        &self,
+        partition: PartitionIndex,
+        marker: TxnMarker,
+    ) -> impl Future<Output = ErrorCode> + use<> {
+        let reply = self.submit_to(partition.get(), GroupCommand::WriteMarker(marker));
+        async move {
+            match reply.wait().await {
+                Ok(GroupReply::WriteMarker(error)) => error,
+                // Every transaction coordinator retries this code, and looks up the leader again.
+                Ok(_) | Err(_) => ErrorCode::NotLeaderOrFollower,
+            }
         }
     }
 

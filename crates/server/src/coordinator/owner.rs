@@ -176,7 +176,7 @@ impl Owner {
 
     /// Does what the shards want done.
     fn carry_out(&mut self, now: Now) {
-        let Effects { reads, appends, replies, notices } = self.shards.poll(now, |shard| {
+        let Effects { reads, appends, replies, notices, .. } = self.shards.poll(now, |shard| {
             self.partitions.get(&shard).map_or(LogState::Offline, |partition| watch_log(partition, &self.log_changed))
         });
         for (shard, notice) in notices {

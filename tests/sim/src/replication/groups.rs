@@ -90,7 +90,7 @@ impl Replication<'_> {
 
     pub(super) fn poll_coordinator(&mut self, process: &mut Process) -> Checked {
         let now = self.now(process);
-        let Effects { reads, appends, replies, notices } = process.shards.poll(now, |shard| {
+        let Effects { reads, appends, replies, notices, .. } = process.shards.poll(now, |shard| {
             let Some(hosted) = process.replicas.get(&Partition::OFFSETS[shard as usize]) else {
                 return LogState::Opening;
             };

@@ -129,7 +129,9 @@ pub(super) fn reply(names: &Names, reply: &GroupReply) -> Vec<String> {
             or_dash(sync.protocol_name.as_deref()),
             bytes(&sync.assignment)
         )),
-        GroupReply::Heartbeat(error) | GroupReply::Delete(error) => lines.push(error.to_string()),
+        GroupReply::Heartbeat(error) | GroupReply::Delete(error) | GroupReply::WriteMarker(error) => {
+            lines.push(error.to_string())
+        }
         GroupReply::Leave(leave) => {
             let mut text = leave.error.to_string();
             for member in &leave.members {
