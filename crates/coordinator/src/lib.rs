@@ -1,10 +1,11 @@
 //! Coordinators over the partitions of their topic.
 //!
-//! A [`Machine`], such as [`Groups`], is asked to handle commands, answers with records and replies, and changes durably only
+//! A [`Machine`], [`Groups`] or [`transaction::Transactions`], is asked to handle commands, answers with records and replies, and changes durably only
 //! where records are replayed. [`Shards`] runs machines over the partitions that a broker leads: it knows which offsets their
 //! records get, which replies wait for them, and when a partition has to be read again.
 
 pub mod group;
+pub mod transaction;
 
 mod config;
 mod error;
@@ -17,6 +18,7 @@ mod record;
 mod shard;
 mod shards;
 mod step;
+mod timers;
 
 pub use config::GroupConfig;
 pub use error::CoordinatorError;

@@ -21,6 +21,10 @@ pub(crate) enum Traffic {
     Lag,
     /// The broker's own records, such as dead letters, which wait for their commit.
     Produce,
+    /// Transaction markers, which wait for their commit.
+    Markers,
+    /// Requests for a transaction coordinator, which can wait for markers.
+    Verification,
     /// Long polls of `_schemas`.
     SchemaFetch,
     /// Registry requests for the leader of `_schemas`.

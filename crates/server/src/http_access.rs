@@ -169,6 +169,8 @@ impl HttpAccess {
         Session {
             listener: Arc::clone(&self.listener),
             peer,
+            number: 0,
+            opened: stream_types::Monotonic::default(),
             principal,
             by_token: false,
             closer: Closer::default(),

@@ -54,6 +54,8 @@ mod released_messages;
 mod replication;
 mod schemas;
 mod stopping;
+mod transactions;
+mod txn_markers;
 mod unread;
 mod unsecured;
 mod validation;

@@ -71,6 +71,18 @@ pub const COLD_FETCHES_MAX: usize = 16;
 pub const TAIL_CACHE_BYTES_PER_PARTITION_MAX: usize = 4 * 1024 * 1024;
 /// Batches of one idempotent producer that are remembered to recognise repeats (KIP-98).
 pub const PRODUCER_BATCHES_REMEMBERED: usize = 5;
+/// Longest transactional id (bytes), as in Kafka: its record counts it with 16 bits.
+pub const TRANSACTIONAL_ID_BYTES_MAX: usize = i16::MAX as usize;
+/// Memory of one partition of `__transaction_state` above which it takes no new id (bytes): some 110,000 ids of 40 bytes.
+pub const TRANSACTIONAL_IDS_BYTES_PER_PARTITION_MAX: usize = 32 * 1024 * 1024;
+/// The same, above which its transactions take no further partitions (bytes).
+pub const TRANSACTIONS_BYTES_PER_PARTITION_MAX: usize = 2 * TRANSACTIONAL_IDS_BYTES_PER_PARTITION_MAX;
+/// Requests of one transactional id that wait for the markers of its previous transaction.
+pub const TRANSACTION_WAITERS_MAX: usize = 64;
+/// Connections that are remembered for one transaction, to recognise a delayed EndTxn.
+pub const TRANSACTION_CONNECTIONS_MAX: usize = 8;
+/// Longest pattern of ListTransactions (bytes).
+pub const TRANSACTIONAL_ID_PATTERN_BYTES_MAX: usize = 4096;
 /// Fetch sessions kept, as Kafka's `max.incremental.fetch.session.cache.slots`.
 pub const FETCH_SESSIONS_MAX: usize = 1000;
 /// Partitions that one Fetch reads, whether it names them or its session does: some 800 bytes each while it is answered.

@@ -164,9 +164,9 @@ table! {
     21 DeleteRecords on BROKER, 0..=2, flexible 2, served 0..=2;
     22 InitProducerId on BROKER, 0..=6, flexible 2, served 0..=5;
     23 OffsetForLeaderEpoch on BROKER, 2..=4, flexible 4, served 2..=4;
-    24 AddPartitionsToTxn on BROKER, 0..=5, flexible 3;
-    25 AddOffsetsToTxn on BROKER, 0..=4, flexible 3;
-    26 EndTxn on BROKER, 0..=5, flexible 3;
+    24 AddPartitionsToTxn on BROKER, 0..=5, flexible 3, served 0..=5;
+    25 AddOffsetsToTxn on BROKER, 0..=4, flexible 3, served 0..=4;
+    26 EndTxn on BROKER, 0..=5, flexible 3, served 0..=5;
     27 WriteTxnMarkers on BROKER, 1..=2, flexible 1;
     28 TxnOffsetCommit on BROKER, 0..=6, flexible 3;
     29 DescribeAcls on BOTH, 1..=3, flexible 2, served 1..=3;
@@ -205,8 +205,8 @@ table! {
     62 BrokerRegistration on CONTROLLER, 0..=4, flexible 0;
     63 BrokerHeartbeat on CONTROLLER, 0..=2, flexible 0;
     64 UnregisterBroker on BOTH, 0..=0, flexible 0, served 0..=0;
-    65 DescribeTransactions on BROKER, 0..=0, flexible 0;
-    66 ListTransactions on BROKER, 0..=2, flexible 0;
+    65 DescribeTransactions on BROKER, 0..=0, flexible 0, served 0..=0;
+    66 ListTransactions on BROKER, 0..=2, flexible 0, served 0..=2;
     67 AllocateProducerIds on CONTROLLER, 0..=0, flexible 0;
     68 ConsumerGroupHeartbeat on BROKER, 0..=1, flexible 0;
     69 ConsumerGroupDescribe on BROKER, 0..=1, flexible 0;

@@ -14,13 +14,12 @@ use stream_types::{Now, PartitionIndex, WallMillis};
 use super::offsets::CommittedOffset;
 use super::timers::TimerKey;
 use super::{Group, GroupState, Groups};
+use crate::timers::wall_clock_jumped;
 use crate::{Step, record};
 
 /// Records that one search proposes before it lets others have their turn.
 const EXPIRY_RECORDS_MAX: usize = 10_000;
 const RESUME_AFTER: Duration = Duration::from_millis(10);
-/// How far the clocks may drift apart between two searches.
-const CLOCK_DRIFT_MAX: Duration = Duration::from_secs(60);
 
 impl<Token> Groups<Token> {
     pub(super) fn expire_offsets(&mut self, now: Now, step: &mut Step<Token>) {
@@ -73,12 +72,6 @@ impl<Token> Groups<Token> {
             self.remove_group(group_id);
         }
     }
-}
-
-fn wall_clock_jumped(earlier: Now, now: Now) -> bool {
-    let monotonic = i64::try_from(now.monotonic.since(earlier.monotonic).as_millis()).unwrap_or(i64::MAX);
-    let wall = now.wall.0.saturating_sub(earlier.wall.0);
-    u128::from(wall.abs_diff(monotonic)) > CLOCK_DRIFT_MAX.as_millis()
 }
 
 impl<Token> Group<Token> {

@@ -22,6 +22,9 @@ pub const SCHEMAS_REPLICATION_FACTOR: usize = 3;
 pub struct GrowInternalTopics {
     /// `offsets.topic.replication.factor`; fewer while there are fewer brokers.
     pub replication_factor: usize,
+    /// `transaction.state.log.replication.factor`. An older broker sends none, and an older controller ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transactions_replication_factor: Option<usize>,
     /// Whether partitions grow that have several replicas already. An older controller ignores it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub includes_replicated: bool,
@@ -29,7 +32,11 @@ pub struct GrowInternalTopics {
 
 impl GrowInternalTopics {
     fn target(&self, topic: &TopicImage, broker_count: usize) -> usize {
-        broker_count.min(if topic.is_internal() { self.replication_factor } else { SCHEMAS_REPLICATION_FACTOR })
+        broker_count.min(match &*topic.name {
+            SCHEMAS_TOPIC => SCHEMAS_REPLICATION_FACTOR,
+            "__transaction_state" => self.transactions_replication_factor.unwrap_or(self.replication_factor),
+            _ => self.replication_factor,
+        })
     }
 
     /// A reassignment that only adds replicas is extended: the next broker may join before it ends.
@@ -51,10 +58,21 @@ impl InternalTopicGrowth {
     /// Begins with the image at the broker's start. `joining` is the broker itself, if this is its first start.
     pub fn new(replication_factor: usize, image: &MetadataImage, joining: Option<NodeId>) -> InternalTopicGrowth {
         InternalTopicGrowth {
-            command: GrowInternalTopics { replication_factor, includes_replicated: false },
+            command: GrowInternalTopics {
+                replication_factor,
+                transactions_replication_factor: None,
+                includes_replicated: false,
+            },
             seen_brokers: image.brokers().map(|broker| broker.id).filter(|id| Some(*id) != joining).collect(),
             seen_topics: own_topics(image).map(|topic| topic.id).collect(),
         }
+    }
+
+    /// Gives `__transaction_state` a replication factor of its own.
+    #[must_use]
+    pub fn with_transactions(mut self, replication_factor: usize) -> InternalTopicGrowth {
+        self.command.transactions_replication_factor = Some(replication_factor);
+        self
     }
 
     /// The command that is due. It is repeated until [`InternalTopicGrowth::completed`].

@@ -21,9 +21,9 @@ use super::reader::{Reader, check_all};
 use super::settings::{Settings, Source};
 use super::{
     FlushPolicy, GroupSettings, Listener, LogFormat, LogSettings, MetricsSettings, NetworkSettings, OffsetsSettings,
-    QuotaSettings, SaslSettings, ServerConfig, TlsSettings, TokenSettings, TopicSettings, Warning, authorizer,
-    classify, cluster, connections, http, image, listener, login_file, network, placeholders, properties, registry,
-    relied_on, sasl, security, ssl,
+    QuotaSettings, SaslSettings, ServerConfig, TlsSettings, TokenSettings, TopicSettings, TransactionSettings, Warning,
+    authorizer, classify, cluster, connections, http, image, listener, login_file, network, placeholders, properties,
+    registry, relied_on, sasl, security, ssl,
 };
 
 /// What the command line says about the configuration.
@@ -284,6 +284,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         log_dirs: log_dirs(reader)?,
         topics: topic_settings(reader)?,
         offsets: offsets_settings(reader)?,
+        transactions: transaction_settings(reader)?,
         groups: group_settings(reader)?,
         network: connections_and_requests,
         sasl,
@@ -398,6 +399,21 @@ fn topic_settings(reader: Reader<'_>) -> Result<TopicSettings, ConfigError> {
         default_replication_factor: reader.int("default.replication.factor")? as i16,
         auto_create: reader.bool("auto.create.topics.enable")?,
         delete_enable: reader.bool("delete.topic.enable")?,
+    })
+}
+
+fn transaction_settings(reader: Reader<'_>) -> Result<TransactionSettings, ConfigError> {
+    Ok(TransactionSettings {
+        num_partitions: reader.int("transaction.state.log.num.partitions")?,
+        replication_factor: reader.int("transaction.state.log.replication.factor")? as i16,
+        min_isr: reader.int("transaction.state.log.min.isr")?,
+        segment_bytes: reader.int("transaction.state.log.segment.bytes")?,
+        coordinator: stream_coordinator::transaction::TransactionConfig {
+            timeout_max_ms: reader.int("transaction.max.timeout.ms")?,
+            wait_max: millis(reader, "add.partitions.to.txn.retry.backoff.max.ms")?,
+            id_expiration: millis(reader, "transactional.id.expiration.ms")?,
+            expiration_check_interval: millis(reader, "transaction.remove.expired.transaction.cleanup.interval.ms")?,
+        },
     })
 }
 

@@ -146,6 +146,21 @@ pub struct OffsetsSettings {
     pub metadata_bytes_max: usize,
 }
 
+/// Keys of `__transaction_state` and of the transaction coordinator.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TransactionSettings {
+    /// `transaction.state.log.num.partitions`
+    pub num_partitions: i32,
+    /// `transaction.state.log.replication.factor`
+    pub replication_factor: i16,
+    /// `transaction.state.log.min.isr`
+    pub min_isr: i32,
+    /// `transaction.state.log.segment.bytes`
+    pub segment_bytes: i32,
+    /// Timeouts and expiry.
+    pub coordinator: stream_coordinator::transaction::TransactionConfig,
+}
+
 /// Keys of the classic group coordinator.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupSettings {
@@ -242,6 +257,8 @@ pub struct ServerConfig {
     pub topics: TopicSettings,
     /// `__consumer_offsets`.
     pub offsets: OffsetsSettings,
+    /// Transactions.
+    pub transactions: TransactionSettings,
     /// The group coordinator.
     pub groups: GroupSettings,
     /// Connections and requests.

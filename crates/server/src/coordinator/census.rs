@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use stream_coordinator::Groups;
+use stream_coordinator::{GroupReply, Groups};
 use stream_types::{Offset, PartitionIndex, Uuid};
-use tokio::sync::oneshot;
 
-use super::GroupCoordinator;
-use super::owner::{Event, ReplyTo};
+use super::{GroupCoordinator, ReplyTo};
 
 /// What the groups of some shards have committed, and the states they are in.
 #[derive(Debug, Default)]
@@ -36,7 +34,7 @@ pub(crate) struct Committed {
 
 impl Census {
     /// Adds the groups of one shard.
-    pub(super) fn add(&mut self, machine: &Groups<ReplyTo>) {
+    pub(super) fn add(&mut self, machine: &Groups<ReplyTo<GroupReply>>) {
         for group in machine.groups() {
             *self.states.entry((&*group.state).into()).or_default() += 1;
         }
@@ -58,19 +56,13 @@ impl Census {
 impl GroupCoordinator {
     /// Asks every owner, which takes it as long as copying its committed offsets does. Blocks: not for tasks.
     pub(crate) fn census(&self) -> Census {
-        let asked: Vec<oneshot::Receiver<Census>> = self
-            .owners
-            .iter()
-            .map(|owner| {
-                let (to, census) = oneshot::channel();
-                owner.post(Event::Census { to });
-                census
-            })
-            .collect();
+        let parts = self.inspect(|shards| {
+            let mut census = Census::default();
+            shards.machines().for_each(|machine| census.add(machine));
+            census
+        });
         let mut whole = Census::default();
-        for census in asked {
-            // An owner that ended with the broker has no groups any more.
-            let Ok(part) = census.blocking_recv() else { continue };
+        for part in parts {
             whole.committed.extend(part.committed);
             whole.generations.extend(part.generations);
             whole.joining += part.joining;

@@ -4,21 +4,22 @@ use parking_lot::Mutex;
 use stream_types::{Monotonic, limits};
 use tokio::sync::Notify;
 
+use super::Kind;
 use super::owner::Event;
 
 /// The events of one owner. Commands of clients are refused while it is full; what the broker itself has to say is
-/// always taken: it is one load, one append under way and its end for each shard, and changes of the metadata.
-#[derive(Debug, Default)]
-pub(super) struct Mailbox {
-    state: Mutex<MailboxState>,
+/// always taken: it is one load, one append under way and its end for each shard, one response for each request, and changes of the metadata.
+#[derive(Debug)]
+pub(super) struct Mailbox<K: Kind> {
+    state: Mutex<MailboxState<K>>,
     arrived: Notify,
     /// Published by the owner: the shards that it does not serve yet, and since when.
     pub(super) unavailable: Mutex<Vec<(i32, Monotonic)>>,
 }
 
-#[derive(Debug, Default)]
-struct MailboxState {
-    events: Vec<Event>,
+#[derive(Debug)]
+struct MailboxState<K: Kind> {
+    events: Vec<Event<K>>,
     closed: bool,
 }
 
@@ -31,9 +32,14 @@ pub(super) enum Refusal {
     Closed,
 }
 
-impl Mailbox {
+impl<K: Kind> Mailbox<K> {
+    pub(super) fn new() -> Mailbox<K> {
+        let state = Mutex::new(MailboxState { events: Vec::new(), closed: false });
+        Mailbox { state, arrived: Notify::new(), unavailable: Mutex::default() }
+    }
+
     /// Leaves what the broker has to say. A closed mailbox drops it.
-    pub(super) fn post(&self, event: Event) {
+    pub(super) fn post(&self, event: Event<K>) {
         let mut state = self.state.lock();
         if !state.closed {
             state.events.push(event);
@@ -43,7 +49,7 @@ impl Mailbox {
     }
 
     /// Leaves a client's command.
-    pub(super) fn offer(&self, event: Event) -> Result<(), Refusal> {
+    pub(super) fn offer(&self, event: Event<K>) -> Result<(), Refusal> {
         let mut state = self.state.lock();
         if state.closed {
             return Err(Refusal::Closed);
@@ -63,7 +69,7 @@ impl Mailbox {
     }
 
     /// Takes everything, in the order of its arrival.
-    pub(super) fn take(&self, events: &mut Vec<Event>) {
+    pub(super) fn take(&self, events: &mut Vec<Event<K>>) {
         std::mem::swap(&mut self.state.lock().events, events);
     }
 

@@ -1,48 +1,72 @@
-//! The group coordinator's threads and timers: what lends `stream_coordinator::Shards` the partitions of `__consumer_offsets`
-//! that this broker leads.
+//! The threads and timers of the group coordinator and the transaction coordinator: what lends `stream_coordinator::Shards` the
+//! partitions of `__consumer_offsets` and `__transaction_state` that this broker leads.
 //!
-//! A shard, the groups of one partition, belongs to one of a few tasks, as a partition's log belongs to one of a few threads:
+//! A shard, the machine of one partition, belongs to one of a few tasks, as a partition's log belongs to one of a few threads:
 //! shard number modulo owners. An owner's bounded mailbox takes a closed set of events (`owner::Event`); it takes all that
 //! gathered, tells its shards, and does what they want done. It computes and never waits: reading a log is a blocking task's,
 //! one partition an owner at a time, and writing one is the partition's worker's.
 
 mod begin_anew;
 mod census;
+mod groups;
 mod mailbox;
-mod offsets_topic;
 mod owner;
 #[cfg(test)]
 mod tests;
+mod topics;
+mod transactions;
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 use parking_lot::Mutex;
-use stream_codec::Str;
-use stream_coordinator::{
-    GroupCommand, GroupConfig, GroupReply, Heartbeat, Leadership, TxnMarker, partition_for_group,
-};
-use stream_metadata::{MetadataImage, TopicChanges, TopicImage};
-use stream_types::{ErrorCode, Monotonic, NodeId, PartitionIndex, Uuid};
+use stream_coordinator::{GroupReply, Leadership, Machine, Shards, partition_for_group};
+use stream_metadata::{MetadataImage, TopicChanges};
+use stream_types::{ErrorCode, Monotonic, NodeId, PartitionIndex};
 use tokio::sync::oneshot;
 
 use crate::clock::Clock;
-use crate::config::ServerConfig;
 use crate::partitions::{Partition, PartitionTable};
 use mailbox::{Mailbox, Refusal};
-use owner::{Event, Owner};
+use owner::{Callback, Event, Owner};
 
 pub(crate) use census::{Census, Committed};
-pub(crate) use offsets_topic::{OFFSETS_TOPIC, ensure_offsets_topic, offsets_topic};
+pub(crate) use groups::GroupCoordinator;
+pub(crate) use owner::Outgoing;
+pub(crate) use topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, ensure_topic, offsets_topic, transactions_topic};
+pub(crate) use transactions::{TransactionCoordinator, TransactionKind};
 
 const OWNERS_MAX: usize = 4;
 
-/// How to reach the coordinators of this broker's groups.
+/// Where a reply goes. Dropped without one, it says NOT_COORDINATOR.
+pub(crate) type ReplyTo<Reply> = oneshot::Sender<Result<Reply, ErrorCode>>;
+
+/// What differs between coordinators.
+pub(crate) trait Kind: Debug + Sized + 'static {
+    /// What runs on each partition.
+    type Machine: Machine<Command = Self::Command, Reply = Self::Reply, Request = Self::Request, Token = ReplyTo<Self::Reply>>
+        + Debug
+        + Send;
+    type Command: Clone + Debug + Send;
+    type Reply: Debug + Send;
+    type Request: Debug + Send;
+
+    /// The topic of its records.
+    const TOPIC: &str;
+    /// What it coordinates, for log lines.
+    const NAME: &str;
+
+    /// About how many things the command looks at.
+    fn weight(command: &Self::Command) -> usize;
+}
+
+/// How to reach the shards of one coordinator on this broker.
 #[derive(Debug)]
-pub(crate) struct GroupCoordinator {
-    owners: Vec<Arc<Mailbox>>,
-    /// Of `__consumer_offsets`; 0 until it exists.
+pub(crate) struct Coordinator<K: Kind> {
+    owners: Vec<Arc<Mailbox<K>>>,
+    /// Of its topic; 0 until that exists.
     partition_count: AtomicI32,
     /// What was given to owners; only the metadata publisher changes it.
     led: Mutex<BTreeMap<i32, Leadership>>,
@@ -50,79 +74,81 @@ pub(crate) struct GroupCoordinator {
 
 /// A reply that will come.
 #[derive(Debug)]
-pub(crate) struct PendingReply(Result<oneshot::Receiver<Result<GroupReply, ErrorCode>>, ErrorCode>);
+pub(crate) struct PendingReply<Reply = GroupReply>(Result<oneshot::Receiver<Result<Reply, ErrorCode>>, ErrorCode>);
 
-impl PendingReply {
+impl<Reply> PendingReply<Reply> {
     /// Waits for it.
     ///
     /// # Errors
-    /// The code for the whole group: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE.
-    pub(crate) async fn wait(self) -> Result<GroupReply, ErrorCode> {
+    /// The code for the whole command: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE.
+    pub(crate) async fn wait(self) -> Result<Reply, ErrorCode> {
         // A shard that is dropped drops what it owes.
         self.0?.await.unwrap_or(Err(ErrorCode::NotCoordinator))
     }
 }
 
-impl GroupCoordinator {
-    /// Starts at most `owner_count` owners; they have nothing to do until [`GroupCoordinator::follow`].
-    pub(crate) fn start(clock: Clock, config: &ServerConfig, owner_count: usize) -> GroupCoordinator {
-        let config = Arc::new(group_config(config));
-        let owners = (0..owner_count.clamp(1, OWNERS_MAX)).map(|_| {
-            let mailbox = Arc::new(Mailbox::default());
-            tokio::spawn(Owner::new(clock, Arc::clone(&config), Arc::clone(&mailbox)).run());
+impl<K: Kind> Coordinator<K> {
+    fn with_owners(
+        clock: Clock,
+        count: usize,
+        new_machine: impl FnMut() -> K::Machine + Clone + Send + 'static,
+    ) -> Self {
+        let owners = (0..count.clamp(1, OWNERS_MAX)).map(|_| {
+            let mailbox = Arc::new(Mailbox::new());
+            tokio::spawn(Owner::new(clock, Shards::new(new_machine.clone()), Arc::clone(&mailbox)).run());
             mailbox
         });
-        GroupCoordinator {
-            owners: owners.collect(),
-            partition_count: AtomicI32::new(0),
-            led: Mutex::new(BTreeMap::new()),
-        }
+        Coordinator { owners: owners.collect(), partition_count: AtomicI32::new(0), led: Mutex::new(BTreeMap::new()) }
     }
 
-    /// Hands `command` to the owner of `group_id`. Commands of one caller are decided in the order of their calls.
-    pub(crate) fn submit(&self, group_id: &str, command: GroupCommand) -> PendingReply {
-        match self.partition_count.load(Ordering::Acquire) {
-            0 => PendingReply(Err(ErrorCode::NotCoordinator)),
-            count => self.submit_to(partition_for_group(group_id, count), command),
-        }
-    }
-
-    /// The partition of `__consumer_offsets` that keeps a group, once the topic exists.
-    pub(crate) fn partition_of(&self, group_id: &str) -> Option<PartitionIndex> {
+    /// The partition that keeps a group or a transactional id, once the topic exists.
+    pub(crate) fn partition_of(&self, key: &str) -> Option<PartitionIndex> {
         let count = self.partition_count.load(Ordering::Acquire);
-        (count > 0).then(|| PartitionIndex(partition_for_group(group_id, count)))
+        (count > 0).then(|| PartitionIndex(partition_for_group(key, count)))
     }
 
-    /// Has the shard append a marker to its partition. The future is ready once the marker is committed.
-    pub(crate) fn write_marker(
-        &self,
-        partition: PartitionIndex,
-        marker: TxnMarker,
-    ) -> impl Future<Output = ErrorCode> + use<> {
-        let reply = self.submit_to(partition.get(), GroupCommand::WriteMarker(marker));
-        async move {
-            match reply.wait().await {
-                Ok(GroupReply::WriteMarker(error)) => error,
-                // Every transaction coordinator retries this code, and looks up the leader again.
-                Ok(_) | Err(_) => ErrorCode::NotLeaderOrFollower,
-            }
+    /// Hands `command` to the owner of `key`. Commands of one caller are decided in the order of their calls.
+    pub(crate) fn submit(&self, key: &str, command: K::Command) -> PendingReply<K::Reply> {
+        match self.partition_of(key) {
+            Some(partition) => self.submit_to(partition.get(), command),
+            None => PendingReply(Err(ErrorCode::NotCoordinator)),
         }
-    }
-
-    /// Waits until all is decided that `group_id` was asked before: nothing of it is in the mailbox any more.
-    pub(crate) async fn has_decided(&self, group_id: &str) {
-        // The answer to a stranger's heartbeat changes nothing, and waits for no disk.
-        let heartbeat = Heartbeat { group_id: group_id.into(), ..Heartbeat::default() };
-        let _ = self.submit(group_id, GroupCommand::Heartbeat(heartbeat)).wait().await;
     }
 
     /// Hands `command` to every shard of this broker.
-    pub(crate) fn submit_to_all(&self, command: &GroupCommand) -> Vec<PendingReply> {
+    pub(crate) fn submit_to_all(&self, command: &K::Command) -> Vec<PendingReply<K::Reply>> {
         let shards: Vec<i32> = self.led.lock().keys().copied().collect();
         shards.into_iter().map(|shard| self.submit_to(shard, command.clone())).collect()
     }
 
-    fn submit_to(&self, shard: i32, command: GroupCommand) -> PendingReply {
+    /// Gives a command of the broker's own to every shard. One that is loading handles it afterwards.
+    pub(crate) fn tell_all(&self, command: &K::Command) {
+        for owner in &self.owners {
+            owner.post(Event::TellAll(Box::new(command.clone())));
+        }
+    }
+
+    /// Has `send` called with each request of a machine, on the task of its owner: it must not wait. Call this before any shard is led.
+    pub(crate) fn on_request(&self, send: impl Fn(Outgoing<K>) + Clone + Send + 'static) {
+        for owner in &self.owners {
+            owner.post(Event::OnRequest(Callback(Box::new(send.clone()))));
+        }
+    }
+
+    /// Has every owner call `look` with its shards, and returns the results. Blocks: not for tasks.
+    pub(crate) fn inspect<T: Send + 'static>(&self, look: fn(&Shards<K::Machine>) -> T) -> Vec<T> {
+        let ask = |owner: &Arc<Mailbox<K>>| {
+            let (to, result) = oneshot::channel();
+            // The caller may have given up.
+            owner.post(Event::Inspect(Callback(Box::new(move |shards| drop(to.send(look(shards)))))));
+            result
+        };
+        let results: Vec<_> = self.owners.iter().map(ask).collect();
+        // An owner that ended with the broker has no shards any more.
+        results.into_iter().filter_map(|result| result.blocking_recv().ok()).collect()
+    }
+
+    fn submit_to(&self, shard: i32, command: K::Command) -> PendingReply<K::Reply> {
         let (to, reply) = oneshot::channel();
         let event = Event::Command { shard, command: Box::new(command), to };
         PendingReply(match self.owner(shard).offer(event) {
@@ -132,32 +158,23 @@ impl GroupCoordinator {
         })
     }
 
-    fn owner(&self, shard: i32) -> &Arc<Mailbox> {
+    fn owner(&self, shard: i32) -> &Arc<Mailbox<K>> {
         &self.owners[usize::try_from(shard).unwrap_or(0) % self.owners.len()]
     }
 
-    /// Takes over what has changed with this image: partitions that this broker leads or leads no more, and deleted topics. The
-    /// partitions of the image are in the table already. Called by the metadata publisher only.
-    pub(crate) fn follow(
+    /// Takes over the partitions that this broker leads or leads no more. The partitions of the image are in the table already.
+    /// Called by the metadata publisher only.
+    pub(crate) fn follow_leadership(
         &self,
         node_id: NodeId,
         partitions: &PartitionTable,
         image: &MetadataImage,
         changes: &TopicChanges<'_>,
     ) {
-        let has_its_own = |topics: &[&Arc<TopicImage>]| topics.iter().any(|topic| &*topic.name == OFFSETS_TOPIC);
-        if has_its_own(&changes.changed) || has_its_own(&changes.gone) {
-            self.follow_leadership(node_id, partitions, image.topic(OFFSETS_TOPIC).map(|topic| &**topic));
+        if !changes.changed.iter().chain(&changes.gone).any(|topic| &*topic.name == K::TOPIC) {
+            return;
         }
-        let topics: Vec<(Str, Uuid)> = changes.gone.iter().map(|topic| (Str::from(&*topic.name), topic.id)).collect();
-        if !topics.is_empty() {
-            for owner in &self.owners {
-                owner.post(Event::TopicsDeleted { topics: topics.clone() });
-            }
-        }
-    }
-
-    fn follow_leadership(&self, node_id: NodeId, partitions: &PartitionTable, topic: Option<&TopicImage>) {
+        let topic = image.topic(K::TOPIC);
         let mut led = self.led.lock();
         let before = std::mem::take(&mut *led);
         for (topic, index, image) in
@@ -185,15 +202,15 @@ impl GroupCoordinator {
         self.partition_count.store(count, Ordering::Release);
     }
 
-    /// The partitions of `__consumer_offsets` that this broker leads but does not serve, and since when.
+    /// The partitions of its topic that this broker leads but does not serve, and since when.
     pub(crate) fn loading(&self) -> Vec<(PartitionIndex, Monotonic)> {
         let shards = self.owners.iter().flat_map(|owner| owner.unavailable.lock().clone());
         shards.map(|(shard, since)| (PartitionIndex(shard), since)).collect()
     }
 
-    /// The directory of these partitions has failed: whoever asks one of their groups is told NOT_COORDINATOR, now and later.
+    /// The directory of these partitions has failed: their clients get NOT_COORDINATOR, now and later.
     pub(crate) fn lose(&self, partitions: &[Arc<Partition>]) {
-        for partition in partitions.iter().filter(|partition| partition.id.topic == OFFSETS_TOPIC) {
+        for partition in partitions.iter().filter(|partition| partition.id.topic == K::TOPIC) {
             let shard = partition.id.partition.get();
             self.owner(shard).post(Event::LogFailed { shard });
         }
@@ -204,17 +221,5 @@ impl GroupCoordinator {
         for owner in &self.owners {
             owner.post(Event::Stop);
         }
-    }
-}
-
-fn group_config(config: &ServerConfig) -> GroupConfig {
-    GroupConfig {
-        session_timeout_min: config.groups.session_timeout_min,
-        session_timeout_max: config.groups.session_timeout_max,
-        initial_rebalance_delay: config.groups.initial_rebalance_delay,
-        size_max: config.groups.size_max,
-        offset_metadata_bytes_max: config.offsets.metadata_bytes_max,
-        offsets_retention: config.offsets.retention,
-        offsets_retention_check_interval: config.offsets.retention_check_interval,
     }
 }

@@ -1,61 +1,90 @@
 //! The task that owns some shards: it tells them what happens, and does what they want done.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 
-use stream_codec::Str;
-use stream_coordinator::{
-    Append, Effects, GroupCommand, GroupConfig, GroupReply, Groups, Leadership, Load, LoadId, LogState, Notice,
-    OpenLog, Shards, TopicsDeleted,
-};
+use stream_coordinator::{Append, Effects, Leadership, Load, LoadId, LogState, Notice, OpenLog, Shards};
 use stream_log::{CheckedBatch, ReadBound, ReadError};
-use stream_types::{ErrorCode, LeaderEpoch, Now, Offset, Uuid, limits};
+use stream_types::{ErrorCode, LeaderEpoch, Now, Offset, limits};
 use tokio::sync::oneshot;
 
-use super::census::Census;
 use super::mailbox::Mailbox;
-use crate::clock::{self, Clock};
+use super::{Kind, ReplyTo};
+use crate::clock::Clock;
 use crate::partitions::{Acks, AppendListener, AppendOutcome, AppendReply, AppendRequest, FetchWaiter, Partition};
 
 /// Read from a log at a time (bytes), as Kafka's `offsets.load.buffer.size`.
 const READ_BYTES: usize = 5 * 1024 * 1024;
 
-/// Where a reply goes. Dropped without one, it says NOT_COORDINATOR.
-pub(super) type ReplyTo = oneshot::Sender<Result<GroupReply, ErrorCode>>;
+/// A function in an event.
+pub(super) struct Callback<F: ?Sized>(pub(super) Box<F>);
+
+type SendRequest<K> = Callback<dyn Fn(Outgoing<K>) + Send>;
+type Inspection<M> = Callback<dyn FnOnce(&Shards<M>) + Send>;
+
+impl<F: ?Sized> fmt::Debug for Callback<F> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Callback")
+    }
+}
+
+/// A request of a machine, whose step is committed.
+#[derive(Debug)]
+pub(crate) struct Outgoing<K: Kind> {
+    pub(crate) request: K::Request,
+    /// The leader epoch of the shard's partition.
+    pub(crate) coordinator_epoch: LeaderEpoch,
+    id: LoadId,
+    mailbox: Arc<Mailbox<K>>,
+}
+
+impl<K: Kind> Outgoing<K> {
+    /// Gives the response to the machine, unless its shard has been dropped since.
+    pub(crate) fn respond(self, response: K::Command) {
+        self.mailbox.post(Event::Response { id: self.id, command: Box::new(response) });
+    }
+}
 
 /// Everything that can happen to an owner.
 #[derive(Debug)]
-pub(super) enum Event {
+pub(super) enum Event<K: Kind> {
     /// This broker leads the shard's partition.
     Elected { shard: i32, leadership: Leadership, partition: Arc<Partition> },
     /// A chunk of a log has been read.
-    ReadFinished(Box<Load<Groups<ReplyTo>>>),
+    ReadFinished(Box<Load<K::Machine>>),
     /// This broker does not lead the shard's partition any more.
     Resigned { shard: i32 },
     /// The shard's log is offline until restart.
     LogFailed { shard: i32 },
     /// A client asks.
-    Command { shard: i32, command: Box<GroupCommand>, to: ReplyTo },
+    Command { shard: i32, command: Box<K::Command>, to: ReplyTo<K::Reply> },
     /// Records have their place in the log.
     Appended { id: LoadId, base_offset: Offset },
     /// Records are committed.
     Committed { id: LoadId, end: Offset },
     /// Records are not stored, or not known to be.
     AppendFailed { id: LoadId, error: ErrorCode },
-    /// These topics are no more.
-    TopicsDeleted { topics: Vec<(Str, Uuid)> },
-    /// Somebody wants to know what the groups have committed.
-    Census { to: oneshot::Sender<Census> },
+    /// A command of the broker's own, for every shard.
+    TellAll(Box<K::Command>),
+    /// From now on this sends the requests of the machines.
+    OnRequest(SendRequest<K>),
+    /// The response to such a request.
+    Response { id: LoadId, command: Box<K::Command> },
+    /// Metrics or the console read the machines.
+    Inspect(Inspection<K::Machine>),
     /// The broker stops: answer what is stored and end.
     Stop,
 }
 
-impl Event {
+impl<K: Kind> Event<K> {
     /// About how many things are to be looked at.
     fn weight(&self) -> usize {
         match self {
-            Event::Command { command, .. } => command.weight(),
-            Event::TopicsDeleted { .. } | Event::ReadFinished(_) | Event::Census { .. } => usize::MAX,
+            Event::Command { command, .. } | Event::Response { command, .. } | Event::TellAll(command) => {
+                K::weight(command)
+            }
+            Event::ReadFinished(_) | Event::Inspect(_) => usize::MAX,
             _ => 1,
         }
     }
@@ -63,10 +92,11 @@ impl Event {
 
 /// The owner of some shards.
 #[derive(Debug)]
-pub(super) struct Owner {
+pub(super) struct Owner<K: Kind> {
     clock: Clock,
-    mailbox: Arc<Mailbox>,
-    shards: Shards<Groups<ReplyTo>>,
+    mailbox: Arc<Mailbox<K>>,
+    shards: Shards<K::Machine>,
+    send: Option<SendRequest<K>>,
     /// Those that this broker leads.
     partitions: BTreeMap<i32, Arc<Partition>>,
     /// Woken when the log of a loading shard opens, changes its role or commits records.
@@ -84,11 +114,10 @@ impl Drop for AbortOnPanic {
     }
 }
 
-impl Owner {
+impl<K: Kind> Owner<K> {
     /// An owner without shards.
-    pub(super) fn new(clock: Clock, config: Arc<GroupConfig>, mailbox: Arc<Mailbox>) -> Owner {
-        let shards = Shards::new(move || Groups::new(Arc::clone(&config), clock::random_u64()));
-        Owner { clock, mailbox, shards, partitions: BTreeMap::new(), log_changed: Arc::default() }
+    pub(super) fn new(clock: Clock, shards: Shards<K::Machine>, mailbox: Arc<Mailbox<K>>) -> Owner<K> {
+        Owner { clock, mailbox, shards, send: None, partitions: BTreeMap::new(), log_changed: Arc::default() }
     }
 
     /// Lets things happen until the broker stops.
@@ -125,7 +154,7 @@ impl Owner {
         }
     }
 
-    fn handle(&mut self, now: Now, event: Event) {
+    fn handle(&mut self, now: Now, event: Event<K>) {
         match event {
             Event::Elected { shard, leadership, partition } => {
                 self.partitions.insert(shard, partition);
@@ -142,24 +171,18 @@ impl Owner {
                 if !self.shards.appended(now, id, base_offset) {
                     tracing::error!(
                         shard = id.shard, %base_offset,
-                        "the group coordinator's records have other offsets than expected: somebody else wrote to its partition"
+                        "the {} coordinator's records have other offsets than expected: somebody else wrote to its partition",
+                        K::NAME
                     );
                 }
             }
             Event::Committed { id, end } => self.shards.committed(id, end),
             Event::AppendFailed { id, error } => self.append_failed(now, id, error),
-            Event::TopicsDeleted { topics } => {
-                // Nobody waits for the reply.
-                let tell =
-                    || (GroupCommand::TopicsDeleted(TopicsDeleted { topics: topics.clone() }), oneshot::channel().0);
-                self.shards.tell_all(now, tell);
-            }
-            Event::Census { to } => {
-                let mut census = Census::default();
-                self.shards.machines().for_each(|machine| census.add(machine));
-                // A scrape that was given up wants nothing.
-                let _ = to.send(census);
-            }
+            // Nobody waits for the replies to these two.
+            Event::TellAll(command) => self.shards.tell_all(now, || ((*command).clone(), oneshot::channel().0)),
+            Event::Response { id, command } => self.shards.responded(now, id, *command, oneshot::channel().0),
+            Event::OnRequest(send) => self.send = Some(send),
+            Event::Inspect(look) => look.0(&self.shards),
             Event::Stop => {
                 self.carry_out(now);
                 self.shards.stop();
@@ -176,7 +199,7 @@ impl Owner {
 
     /// Does what the shards want done.
     fn carry_out(&mut self, now: Now) {
-        let Effects { reads, appends, replies, notices, .. } = self.shards.poll(now, |shard| {
+        let Effects { reads, appends, requests, replies, notices } = self.shards.poll(now, |shard| {
             self.partitions.get(&shard).map_or(LogState::Offline, |partition| watch_log(partition, &self.log_changed))
         });
         for (shard, notice) in notices {
@@ -189,11 +212,15 @@ impl Owner {
         for (id, append) in appends {
             self.append(now, id, append);
         }
+        for (id, coordinator_epoch, request) in requests {
+            let send = self.send.as_ref().expect("a coordinator with requests has called on_request");
+            send.0(Outgoing { request, coordinator_epoch, id, mailbox: Arc::clone(&self.mailbox) });
+        }
         reads.into_iter().for_each(|load| self.read(load));
         *self.mailbox.unavailable.lock() = self.shards.unavailable().collect();
     }
 
-    fn read(&self, mut load: Load<Groups<ReplyTo>>) {
+    fn read(&self, mut load: Load<K::Machine>) {
         let reader = self.partitions.get(&load.id().shard).and_then(|partition| partition.reader().cloned());
         let mailbox = Arc::clone(&self.mailbox);
         tokio::task::spawn_blocking(move || {
@@ -208,15 +235,19 @@ impl Owner {
         let Some(partition) = self.partitions.get(&shard).filter(|partition| !partition.is_offline()) else { return };
         match notice {
             Notice::Loaded { records, bytes } => {
-                tracing::info!(partition = %partition.id, "loaded the groups of {records} records, {bytes} bytes");
+                tracing::info!(partition = %partition.id, "loaded the {}s of {records} records, {bytes} bytes", K::NAME);
             }
             Notice::LoadFailed(error) => tracing::error!(
                 shard,
-                "the groups of this partition of __consumer_offsets cannot be served until it can be read: {error}"
+                "the {}s of this partition of {} cannot be served until it can be read: {error}",
+                K::NAME,
+                K::TOPIC
             ),
             Notice::StepTooLarge => tracing::error!(
                 shard,
-                "the group coordinator rejected a change that exceeds segment.bytes of __consumer_offsets, and is loaded again"
+                "the {} coordinator rejected a change that exceeds segment.bytes of {}, and is loaded again",
+                K::NAME,
+                K::TOPIC
             ),
         }
     }
@@ -246,7 +277,8 @@ impl Owner {
         } else if error != ErrorCode::NotLeaderOrFollower {
             tracing::warn!(
                 shard = id.shard,
-                "the group coordinator could not write to its partition and is loaded again: {error}"
+                "the {} coordinator could not write to its partition and is loaded again: {error}",
+                K::NAME
             );
         }
     }
@@ -272,14 +304,14 @@ fn watch_log(partition: &Partition, waiter: &Arc<FetchWaiter>) -> LogState {
 
 /// Tells the owner how an append of its shard went.
 #[derive(Debug)]
-struct ShardAppend {
+struct ShardAppend<K: Kind> {
     id: LoadId,
     end: Offset,
     leader_epoch: LeaderEpoch,
-    mailbox: Arc<Mailbox>,
+    mailbox: Arc<Mailbox<K>>,
 }
 
-impl AppendListener for ShardAppend {
+impl<K: Kind> AppendListener for ShardAppend<K> {
     fn leader_epoch(&self) -> Option<LeaderEpoch> {
         Some(self.leader_epoch)
     }

@@ -17,8 +17,7 @@ use stream_replica::FlushPolicy;
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicPartition, Uuid};
 use tokio::sync::oneshot;
 
-use super::mailbox::Mailbox;
-use super::owner::{Event, Owner};
+use super::owner::Event;
 use super::{GroupCoordinator, OFFSETS_TOPIC, PendingReply};
 use crate::clock::Clock;
 use crate::partitions::{
@@ -79,15 +78,12 @@ impl Running {
         partition.worker.send(event).unwrap();
         opened.await.unwrap().unwrap();
 
-        let mailbox = Arc::new(Mailbox::default());
-        tokio::spawn(Owner::new(clock, Arc::new(config()), Arc::clone(&mailbox)).run());
+        let mut groups =
+            GroupCoordinator::with_owners(clock, 1, || stream_coordinator::Groups::new(Arc::new(config()), 1));
         let leadership = Leadership { topic_id: Uuid::ZERO, epoch: LeaderEpoch(0), is_sole_replica: true };
-        mailbox.post(Event::Elected { shard: 0, leadership, partition: Arc::clone(&partition) });
-        let groups = GroupCoordinator {
-            owners: vec![mailbox],
-            partition_count: 1.into(),
-            led: [(0, leadership)].into_iter().collect::<std::collections::BTreeMap<_, _>>().into(),
-        };
+        groups.owners[0].post(Event::Elected { shard: 0, leadership, partition: Arc::clone(&partition) });
+        groups.partition_count = 1.into();
+        groups.led.lock().insert(0, leadership);
         Running { groups, workers, partition }
     }
 
@@ -278,7 +274,9 @@ async fn offsets_of_deleted_topics_are_forgotten_durably() {
     let disk = empty_disk(5);
     let running = Running::start(&disk, false).await;
     assert_eq!(first_error(running.ask(commit(5)).await), ErrorCode::None);
-    running.groups.owners[0].post(Event::TopicsDeleted { topics: vec![("events".into(), Uuid::ZERO)] });
+    running.groups.tell_all(&GroupCommand::TopicsDeleted(stream_coordinator::TopicsDeleted {
+        topics: vec![("events".into(), Uuid::ZERO)],
+    }));
     assert_eq!(running.committed().await, -1);
     running.groups.stop();
     running.workers.stop();

@@ -1,10 +1,10 @@
 //! FindCoordinator (key 10), versions 0–6.
 //!
-//! - The first request for a group creates `__consumer_offsets`; the answer leaves when its partitions are open, and is
-//!   COORDINATOR_NOT_AVAILABLE, which clients retry, while that takes too long.
-//! - Needs Describe on each group.
-//! - v1: key types; 0 is a group. Coordinators of transactions (1) and of share groups (2, v6) do not exist yet: refused
-//!   with codes that clients do not retry.
+//! - The first request for a group creates `__consumer_offsets`, the first for a transactional id `__transaction_state`. The answer
+//!   leaves when its partitions are open, and is COORDINATOR_NOT_AVAILABLE, which clients retry, while that takes too long.
+//! - Needs Describe on each group or transactional id.
+//! - v1: key types; 0 is a group, 1 a transactional id. Coordinators of share groups (2, v6) do not exist: refused with a code
+//!   that clients do not retry, as are transactional ids until the cluster has transactions enabled.
 //! - v4: several keys at once (KIP-699).
 
 use std::sync::Arc;
@@ -18,8 +18,9 @@ use stream_wire::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoo
 
 use super::list_answer::ListAnswer;
 use super::request::{Request, Responder};
+use super::transactional;
 use crate::broker::Broker;
-use crate::coordinator::{OFFSETS_TOPIC, ensure_offsets_topic};
+use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, ensure_topic, offsets_topic, transactions_topic};
 use crate::net::{Answer, Pending, Session};
 
 const GROUP: i8 = 0;
@@ -27,56 +28,57 @@ const TRANSACTION: i8 = 1;
 /// Clients ask again after their own backoff.
 const CREATION_MAX: Duration = Duration::from_secs(5);
 
-/// Says who coordinates groups.
+/// A key, and why the client is refused, if it is.
+type Key = (Str, Option<(ErrorCode, &'static str)>);
+
+/// Says who coordinates groups or transactional ids.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let body: FindCoordinatorRequest = match request.decode() {
         Ok(body) => body,
         Err(pending) => return pending,
     };
     let keys = if request.version() < 4 { vec![body.key] } else { body.coordinator_keys };
-    let refusal = match body.key_type {
-        GROUP => None,
-        TRANSACTION => Some((ErrorCode::TransactionalIdAuthorizationFailed, "This broker has no transactions yet.")),
-        _ => Some((ErrorCode::InvalidRequest, "This broker coordinates consumer groups only.")),
+    let is_transaction = body.key_type == TRANSACTION;
+    let topic = if is_transaction { TRANSACTIONS_TOPIC } else { OFFSETS_TOPIC };
+    let with_refusal = |key: Str| {
+        let refusal = refusal(broker, &request.session, body.key_type, &key);
+        (key, refusal)
     };
-    if let Some((error, message)) = refusal {
-        return Pending::Ready(answer(request.responder, &keys, |key| nobody(key.clone(), error, message)));
-    }
-    let may_ask = |key: Str| {
-        let may = broker.may(&request.session, Operation::Describe, ResourceType::Group, &key);
-        (key, may)
-    };
-    let keys: Vec<(Str, bool)> = keys.into_iter().map(may_ask).collect();
+    let keys: Vec<Key> = keys.into_iter().map(with_refusal).collect();
     // A denied request creates nothing.
-    if broker.image().topic(OFFSETS_TOPIC).is_some() || !keys.iter().any(|(_, may)| *may) {
-        return Pending::Ready(answer(request.responder, &keys, |key| find_allowed(broker, &request.session, key)));
+    if broker.image().topic(topic).is_some() || keys.iter().all(|(_, refusal)| refusal.is_some()) {
+        return Pending::Ready(answer(request.responder, &keys, |key| find(broker, &request.session, topic, key)));
     }
-    let broker = Arc::clone(broker);
-    let session = request.session.clone();
-    let responder = request.responder;
+    let (broker, session, responder) = (Arc::clone(broker), request.session.clone(), request.responder);
+    let new_topic = if is_transaction { transactions_topic } else { offsets_topic }(&broker.config, &broker.image());
     Pending::later(async move {
         // Whether it came in time shows in the image.
-        let _ = tokio::time::timeout(
-            CREATION_MAX,
-            ensure_offsets_topic(&broker.config, &broker.controller, || broker.image()),
-        )
-        .await;
-        answer(responder, &keys, |key| find_allowed(&broker, &session, key))
+        let _ = tokio::time::timeout(CREATION_MAX, ensure_topic(&broker.controller, new_topic)).await;
+        answer(responder, &keys, |key| find(&broker, &session, topic, key))
     })
 }
 
-fn find_allowed(broker: &Broker, session: &Session, (group_id, may): &(Str, bool)) -> Coordinator {
-    if *may {
-        return find(broker, session, group_id.clone());
+fn refusal(broker: &Broker, session: &Session, key_type: i8, key: &str) -> Option<(ErrorCode, &'static str)> {
+    match key_type {
+        GROUP if broker.may(session, Operation::Describe, ResourceType::Group, key) => None,
+        GROUP => Some((ErrorCode::GroupAuthorizationFailed, "Group authorization failed.")),
+        TRANSACTION => {
+            let error = transactional::admit(broker, session, Operation::Describe, key).err()?;
+            let may = broker.would_let(session, Operation::Describe, ResourceType::TransactionalId, key);
+            Some((error, if may { transactional::DISABLED } else { "Transactional Id authorization failed." }))
+        }
+        _ => Some((ErrorCode::InvalidRequest, "This broker coordinates consumer groups and transactions only.")),
     }
-    nobody(group_id.clone(), ErrorCode::GroupAuthorizationFailed, "Group authorization failed.")
 }
 
-fn find(broker: &Broker, session: &Session, group_id: Str) -> Coordinator {
+fn find(broker: &Broker, session: &Session, topic: &str, (key, refusal): &Key) -> Coordinator {
+    if let Some((error, message)) = *refusal {
+        return nobody(key.clone(), error, message);
+    }
     let image = broker.image();
-    let endpoint = image.topic(OFFSETS_TOPIC).and_then(|topic| {
+    let endpoint = image.topic(topic).and_then(|topic| {
         let count = i32::try_from(topic.partition_count()).ok().filter(|count| *count > 0)?;
-        let index = PartitionIndex(partition_for_group(&group_id, count));
+        let index = PartitionIndex(partition_for_group(key, count));
         let leader = image.broker(topic.partition(index)?.leader?).filter(|broker| !broker.fenced)?;
         // The state of the local replica matters only if it is the leader.
         let held = broker.partitions.get(topic.id, index).filter(|_| leader.id == broker.node_id());
@@ -88,14 +90,14 @@ fn find(broker: &Broker, session: &Session, group_id: Str) -> Coordinator {
     });
     match endpoint {
         Some((node_id, host, port)) => Coordinator {
-            key: group_id,
+            key: key.clone(),
             node_id: node_id.get(),
             host,
             port,
             error_code: ErrorCode::None.code(),
             error_message: Some(Str::EMPTY),
         },
-        None => nobody(group_id, ErrorCode::CoordinatorNotAvailable, "The coordinator is not available."),
+        None => nobody(key.clone(), ErrorCode::CoordinatorNotAvailable, "The coordinator is not available."),
     }
 }
 

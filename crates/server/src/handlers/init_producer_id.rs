@@ -3,53 +3,74 @@
 //! - Without a transactional id: a fresh producer id with epoch 0, from a block that the controller
 //!   handed to this broker (KIP-98, KIP-730).
 //! - Whoever may write to some topic may have one (KIP-679), and whoever has IdempotentWrite on the cluster.
-//! - Transactions do not exist yet: a transactional id is refused with a fatal code, so that clients
-//!   fail at once instead of trying for ever.
+//! - With a transactional id, which needs Write: the next epoch. An open transaction is aborted first, with
+//!   CONCURRENT_TRANSACTIONS as the response.
+//! - v3: a producer bumps its own epoch (KIP-360). v4: PRODUCER_FENCED (KIP-588).
 //! - Version 6 is unstable in Kafka and not served.
 
 use std::sync::Arc;
 
+use stream_codec::Str;
+use stream_coordinator::TxnProducer;
+use stream_coordinator::transaction::{InitProducer, TxnCommand, TxnReply};
 use stream_security::acl::{Operation, ResourceType};
-use stream_types::{ErrorCode, ProducerId};
+use stream_types::{ErrorCode, ProducerEpoch, ProducerId};
 use stream_wire::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
 use super::request::Request;
+use super::transactional;
 use crate::broker::Broker;
-use crate::net::Pending;
+use crate::net::{Pending, Session};
 
-/// Gives out a producer id.
+/// Gives out a producer id and an epoch.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let body: InitProducerIdRequest = match request.decode() {
         Ok(body) => body,
         Err(pending) => return pending,
     };
-    match body.transactional_id.as_deref() {
-        None => {}
-        Some("") => return request.ready(&refused(ErrorCode::InvalidRequest)),
-        Some(_) => return request.ready(&refused(ErrorCode::TransactionalIdAuthorizationFailed)),
-    }
-    let session = &request.session;
-    if !broker.would_let_on_any(session, Operation::Write, ResourceType::Topic)
-        && !broker.may_on_cluster(session, Operation::IdempotentWrite)
-    {
-        return request.ready(&refused(ErrorCode::ClusterAuthorizationFailed));
-    }
-    let broker = Arc::clone(broker);
-    let responder = request.responder;
+    let (broker, responder) = (Arc::clone(broker), request.responder);
+    let admitted = admit(&broker, &request.session, &body);
     Pending::later(async move {
-        let response = match broker.producer_ids.next(&broker).await {
-            Ok(producer_id) => InitProducerIdResponse { producer_id: producer_id.get(), ..Default::default() },
-            Err(error) => refused(error),
+        let result = match (admitted, &body.transactional_id) {
+            (Err(error), _) => Err(error),
+            (Ok(()), Some(id)) => init_transactional(&broker, id, &body).await,
+            (Ok(()), None) => {
+                broker.producer_ids.next(&broker).await.map(|id| TxnProducer { id, epoch: ProducerEpoch(0) })
+            }
         };
-        responder.respond(&response)
+        let producer = result.unwrap_or(TxnProducer::NONE);
+        responder.respond(&InitProducerIdResponse {
+            error_code: transactional::code(result.err().unwrap_or(ErrorCode::None), responder.version >= 4),
+            producer_id: producer.id.get(),
+            producer_epoch: producer.epoch.get(),
+            ..Default::default()
+        })
     })
 }
 
-fn refused(error: ErrorCode) -> InitProducerIdResponse {
-    InitProducerIdResponse {
-        error_code: error.code(),
-        producer_id: ProducerId::NONE.get(),
-        producer_epoch: -1,
-        ..Default::default()
+fn admit(broker: &Broker, session: &Session, body: &InitProducerIdRequest) -> Result<(), ErrorCode> {
+    if let Some(id) = &body.transactional_id {
+        transactional::admit(broker, session, Operation::Write, id)?;
+    } else if !broker.would_let_on_any(session, Operation::Write, ResourceType::Topic)
+        && !broker.may_on_cluster(session, Operation::IdempotentWrite)
+    {
+        return Err(ErrorCode::ClusterAuthorizationFailed);
+    }
+    let has_only_one =
+        (body.producer_id == ProducerId::NONE.get()) != (body.producer_epoch == ProducerEpoch::NONE.get());
+    if has_only_one { Err(ErrorCode::InvalidRequest) } else { Ok(()) }
+}
+
+async fn init_transactional(broker: &Broker, id: &Str, body: &InitProducerIdRequest) -> Result<TxnProducer, ErrorCode> {
+    let init = InitProducer {
+        transactional_id: id.clone(),
+        timeout_ms: body.transaction_timeout_ms,
+        producer: Some(TxnProducer::new(body.producer_id, body.producer_epoch))
+            .filter(|known| *known != TxnProducer::NONE),
+        spare_id: broker.producer_ids.next(broker).await.ok(),
+    };
+    match broker.transactions.request(id, TxnCommand::InitProducer(init)).await? {
+        TxnReply::Initialized(producer) => Ok(producer),
+        _ => Err(ErrorCode::UnknownServerError),
     }
 }

@@ -40,7 +40,10 @@ pub(super) fn is_long(broker: &Broker, request: &Request) -> bool {
             frame_bytes > limits::QUICK_REQUEST_BYTES_MAX
                 || broker.image().topics().partition_count() > limits::QUICK_METADATA_PARTITIONS_MAX
         }
-        ApiKey::FindCoordinator
+        ApiKey::AddOffsetsToTxn
+        | ApiKey::AddPartitionsToTxn
+        | ApiKey::EndTxn
+        | ApiKey::FindCoordinator
         | ApiKey::Heartbeat
         | ApiKey::InitProducerId
         | ApiKey::JoinGroup
@@ -77,7 +80,9 @@ fn answers_much(api: ApiKey) -> bool {
             | ApiKey::DescribeLogDirs
             | ApiKey::DescribeProducers
             | ApiKey::DescribeTopicPartitions
+            | ApiKey::DescribeTransactions
             | ApiKey::ListGroups
+            | ApiKey::ListTransactions
             | ApiKey::OffsetFetch
     )
 }

@@ -28,7 +28,7 @@ use stream_wire::metadata::{
 use super::request::Request;
 use crate::broker::Broker;
 use crate::controller::LEADERLESS_MAX;
-use crate::coordinator::{OFFSETS_TOPIC, offsets_topic};
+use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, offsets_topic, transactions_topic};
 use crate::net::{Pending, Session};
 
 /// The first version that may ask for topics by id (the field is there from 10 on).
@@ -50,8 +50,11 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let missing = topics_to_create(broker, &request.session, request.version(), &body);
     let client = (&request.session, request.client_id.as_deref());
     let missing = broker.quotas.granted_changes(client, missing, |name| {
-        let topics = &broker.config.topics;
-        let count = if **name == *OFFSETS_TOPIC { broker.config.offsets.num_partitions } else { topics.num_partitions };
+        let count = match &**name {
+            OFFSETS_TOPIC => broker.config.offsets.num_partitions,
+            TRANSACTIONS_TOPIC => broker.config.transactions.num_partitions,
+            _ => broker.config.topics.num_partitions,
+        };
         count.unsigned_abs()
     });
     if missing.is_empty() {
@@ -126,6 +129,7 @@ fn topics_to_create(broker: &Broker, session: &Session, version: i16, body: &Met
 async fn create(broker: &Broker, names: Vec<Str>) {
     let topic = |name: &Str| match &**name {
         OFFSETS_TOPIC => offsets_topic(&broker.config, &broker.image()),
+        TRANSACTIONS_TOPIC => transactions_topic(&broker.config, &broker.image()),
         name => broker.default_topic(name),
     };
     let topics = names.iter().map(topic).collect();

@@ -11,7 +11,10 @@ mod leaders;
 mod list_answer;
 mod long;
 mod request;
+mod transactional;
 
+mod add_offsets_to_txn;
+mod add_partitions_to_txn;
 mod add_raft_voter;
 mod alter_client_quotas;
 mod alter_configs;
@@ -37,8 +40,10 @@ mod describe_log_dirs;
 mod describe_producers;
 mod describe_quorum;
 mod describe_topic_partitions;
+mod describe_transactions;
 mod describe_user_scram_credentials;
 mod elect_leaders;
+mod end_txn;
 mod expire_delegation_token;
 mod fetch;
 mod find_coordinator;
@@ -51,6 +56,7 @@ mod list_config_resources;
 mod list_groups;
 mod list_offsets;
 mod list_partition_reassignments;
+mod list_transactions;
 mod metadata;
 mod node_message;
 mod offset_commit;
@@ -241,6 +247,11 @@ fn answer(broker: &Arc<Broker>, request: &Request) -> Pending {
         ApiKey::CreateTopics => create_topics::handle(broker, request),
         ApiKey::DeleteTopics => delete_topics::handle(broker, request),
         ApiKey::InitProducerId => init_producer_id::handle(broker, request),
+        ApiKey::AddPartitionsToTxn => add_partitions_to_txn::handle(broker, request),
+        ApiKey::AddOffsetsToTxn => add_offsets_to_txn::handle(broker, request),
+        ApiKey::EndTxn => end_txn::handle(broker, request),
+        ApiKey::DescribeTransactions => describe_transactions::handle(broker, request),
+        ApiKey::ListTransactions => list_transactions::handle(broker, request),
         ApiKey::DescribeConfigs => describe_configs::handle(broker, request),
         ApiKey::OffsetCommit => offset_commit::handle(broker, request),
         ApiKey::OffsetFetch => offset_fetch::handle(broker, request),

@@ -1,4 +1,4 @@
-//! Partitions of `__consumer_offsets` that this broker leads and whose groups it does not serve.
+//! Partitions of `__consumer_offsets` and `__transaction_state` that this broker leads but does not serve.
 
 use std::time::Duration;
 
@@ -6,25 +6,36 @@ use stream_client::Finding;
 use stream_metadata::MetadataImage;
 
 use crate::broker::Broker;
-use crate::coordinator::OFFSETS_TOPIC;
+use crate::coordinator::{Coordinator, Kind};
 
 /// Loading after an election takes much less.
 const STUCK_AFTER: Duration = Duration::from_secs(10);
 
 pub(crate) fn stuck(broker: &Broker) -> Vec<String> {
-    let now = broker.clock.monotonic();
-    let stuck = broker.groups.loading().into_iter().filter(|(_, since)| now.since(*since) >= STUCK_AFTER);
-    stuck.map(|(index, _)| format!("{OFFSETS_TOPIC}-{index}")).collect()
+    [stuck_in(broker, &broker.groups), stuck_in(broker, &broker.transactions)].concat()
 }
 
 pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
-    let (node, stuck) = (broker.node_id(), stuck(broker));
-    let Some(first) = stuck.first() else { return Vec::new() };
+    let groups = finding(broker, &broker.groups, "these groups can neither join nor commit");
+    let transactions = finding(broker, &broker.transactions, "these transactions can neither begin nor end");
+    groups.into_iter().chain(transactions).collect()
+}
+
+fn stuck_in<K: Kind>(broker: &Broker, coordinator: &Coordinator<K>) -> Vec<String> {
+    let now = broker.clock.monotonic();
+    let stuck = coordinator.loading().into_iter().filter(|(_, since)| now.since(*since) >= STUCK_AFTER);
+    stuck.map(|(index, _)| format!("{}-{index}", K::TOPIC)).collect()
+}
+
+fn finding<K: Kind>(broker: &Broker, coordinator: &Coordinator<K>, consequence: &str) -> Option<Finding> {
+    let (node, stuck) = (broker.node_id(), stuck_in(broker, coordinator));
+    let first = stuck.first()?;
     let more = if stuck.len() > 1 { format!(" and {} more", stuck.len() - 1) } else { String::new() };
     let message = format!(
-        "the group coordinator of broker {node} is stuck: it has not loaded {first}{more} within {} s, so these groups can neither \
-         join nor commit; bring back missing replicas, and read the broker's log",
+        "the {} coordinator of broker {node} is stuck: it has not loaded {first}{more} within {} s, so {consequence}; bring back \
+         missing replicas, and read the broker's log",
+        K::NAME,
         STUCK_AFTER.as_secs()
     );
-    vec![Finding::problem("stuck-coordinator", node.to_string(), message).with_partitions(stuck)]
+    Some(Finding::problem("stuck-coordinator", node.to_string(), message).with_partitions(stuck))
 }

@@ -27,7 +27,7 @@ impl HealthGauges {
         let help = "Partitions led here that refuse acks=all: fewer replicas are in sync than min.insync.replicas.";
         families.gauge("kafka_under_min_isr_partitions", help, self.under_min_isr_partitions as f64);
         families.gauge("kafka_fenced_brokers", "Brokers that are registered and fenced.", self.fenced_brokers as f64);
-        let help = "Partitions of __consumer_offsets led here whose groups are still not loaded after 10 seconds.";
+        let help = "Partitions of __consumer_offsets or __transaction_state led here that are still not loaded after 10 seconds.";
         families.gauge("hanzo_stuck_coordinators", help, self.stuck_coordinators as f64);
     }
 }

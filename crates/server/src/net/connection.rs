@@ -7,6 +7,7 @@
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
@@ -65,6 +66,9 @@ pub(crate) struct ListenerInfo {
     pub(crate) is_inter_broker: bool,
 }
 
+/// The number of the next connection. Sessions of HTTP clients have 0.
+static NEXT_NUMBER: AtomicU64 = AtomicU64::new(1);
+
 /// What handlers may know of the connection that a request came by.
 #[derive(Debug, Clone)]
 pub(crate) struct Session {
@@ -72,6 +76,10 @@ pub(crate) struct Session {
     pub(crate) listener: Arc<ListenerInfo>,
     /// The client's address.
     pub(crate) peer: SocketAddr,
+    /// No other connection of this process has it.
+    pub(crate) number: u64,
+    /// When the connection was accepted.
+    pub(crate) opened: Monotonic,
     /// Who the client is.
     pub(crate) principal: Principal,
     /// Whether the client logged in with a delegation token.
@@ -181,6 +189,8 @@ pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut a
     let session = Session {
         listener,
         peer,
+        number: NEXT_NUMBER.fetch_add(1, Ordering::Relaxed),
+        opened: now,
         principal,
         by_token: false,
         closer,

@@ -2,7 +2,7 @@
 //!
 //! - Its logs refuse everything with KAFKA_STORAGE_ERROR; whoever waits for one of its syncs is told now.
 //! - The controller takes the leadership of its partitions away, so that clients are not sent here for them.
-//! - Groups of its `__consumer_offsets` partitions have no coordinator any more.
+//! - The groups and transactional ids that it stores have no coordinator any more.
 //! - With the directory of the metadata log, or the last one, the process ends with status 4, as Kafka halts.
 
 use std::sync::Arc;
@@ -64,6 +64,7 @@ fn give_up(broker: &Broker) {
         partition.refuse_waiting();
     }
     broker.groups.lose(&partitions);
+    broker.transactions.lose(&partitions);
 }
 
 /// Tells the controller until it has taken it: while the broker is not registered yet, or there is no controller, it does not.

@@ -13,7 +13,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Runs until the broker stops. `is_new`: this is the first start with its data directory.
 pub(super) async fn grow(broker: Arc<Broker>, is_new: bool) {
     let replication_factor = usize::try_from(broker.config.offsets.replication_factor).unwrap_or(1);
-    let mut growth = InternalTopicGrowth::new(replication_factor, &broker.image(), is_new.then(|| broker.node_id()));
+    let mut growth = InternalTopicGrowth::new(replication_factor, &broker.image(), is_new.then(|| broker.node_id()))
+        .with_transactions(usize::try_from(broker.config.transactions.replication_factor).unwrap_or(1));
     while broker.stopping.goes_on_after(INTERVAL).await {
         let image = broker.image();
         let Some(command) = growth.poll(&image) else { continue };

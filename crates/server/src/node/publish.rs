@@ -99,6 +99,7 @@ impl Publisher {
             self.broker.replication.has_joined.notify_one();
         }
         self.broker.groups.follow(self.broker.node_id(), &self.broker.partitions, image, &changes);
+        self.broker.transactions.follow_leadership(self.broker.node_id(), &self.broker.partitions, image, &changes);
         if !before.shares_topics_with(image) {
             self.broker.schemas.note_topics();
         }

@@ -35,7 +35,7 @@ use crate::clients::Clients;
 use crate::clock::Clock;
 use crate::config::{FlushPolicy, Listener, ServerConfig, TlsSettings};
 use crate::controller::{self, ControllerStart};
-use crate::coordinator::GroupCoordinator;
+use crate::coordinator::{GroupCoordinator, TransactionCoordinator};
 use crate::credentials::Credentials;
 use crate::data_dir::{self, DataDir, DataDirError};
 use crate::delegation_tokens::DelegationTokens;
@@ -144,6 +144,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
         controller,
         credentials: Arc::new(Credentials::new(&config, data_dir.directory_id, bearer_keys, &tokens)),
         groups: GroupCoordinator::start(clock, &config, cores),
+        transactions: TransactionCoordinator::start(clock, &config, cores),
         schemas: Schemas::default(),
         problems: Problems::default(),
         links: BrokerLinks::default(),
@@ -199,6 +200,7 @@ async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result<Option<Opt
 
 /// Has the broker do what the controller decides, and notice disks that fail.
 fn follow(broker: &Arc<Broker>, images: mpsc::Receiver<controller::Published>) -> JoinHandle<Publisher> {
+    crate::transactions::start(broker);
     tokio::spawn(super::dir_failures::watch(Arc::clone(broker)));
     tokio::spawn(Publisher::new(Arc::clone(broker)).run(images))
 }

@@ -6,11 +6,13 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("add.partitions.to.txn.retry.backoff.max.ms", "100")
         .from(0)
         .high()
-        .doc("The longest that the broker itself waits before it tries again to add a partition to a transaction."),
+        .honoured()
+        .doc("How long a request waits for the markers of its producer's previous transaction."),
     int("add.partitions.to.txn.retry.backoff.ms", "20")
         .from(1)
         .high()
-        .doc("How long the broker first waits before it tries again to add a partition to a transaction."),
+        .doc("How long the broker first waits before it tries again to add a partition to a transaction.")
+        .note("Not needed: the request continues as soon as the markers are written."),
     boolean("errors.deadletterqueue.auto.create.topics.enable", "false")
         .cluster_wide()
         .doc("Whether the topic for records that a share group gave up is created when it is missing."),
@@ -317,18 +319,22 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("transaction.abort.timed.out.transaction.cleanup.interval.ms", "10000")
         .from(1)
         .low()
-        .doc("How often the broker looks for transactions that took too long."),
+        .doc("How often the broker looks for transactions that took too long.")
+        .note("Not needed: each transaction is aborted at its timeout."),
     int("transaction.max.timeout.ms", "900000")
         .from(1)
         .high()
+        .honoured()
         .doc("The longest timeout that a transaction may ask for."),
     boolean("transaction.partition.verification.enable", "true")
         .cluster_wide()
         .low()
+        .live()
         .doc("Whether a partition asks the coordinator if a transaction is really open."),
     int("transaction.remove.expired.transaction.cleanup.interval.ms", "3600000")
         .from(1)
         .low()
+        .honoured()
         .doc("How often expired transactional ids are forgotten."),
     int("transaction.state.log.load.buffer.size", "5242880")
         .from(1)
@@ -337,18 +343,24 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("transaction.state.log.min.isr", "2")
         .from(1)
         .high()
-        .doc("How many replicas of the transaction state topic must be in sync."),
+        .honoured()
+        .doc("How many replicas of the transaction state topic must be in sync.")
+        .note("All of them, while the topic has fewer replicas."),
     int("transaction.state.log.num.partitions", "50")
         .from(1)
         .high()
+        .honoured()
         .doc("How many partitions the transaction state topic has."),
     short("transaction.state.log.replication.factor", "3")
         .from(1)
         .high()
-        .doc("How many replicas the transaction state topic has."),
+        .honoured()
+        .doc("How many replicas the transaction state topic has.")
+        .note("Fewer while there are fewer brokers; the topic grows when brokers join."),
     int("transaction.state.log.segment.bytes", "104857600")
         .from(1)
         .high()
+        .honoured()
         .doc("How large segments of the transaction state topic grow."),
     boolean("transaction.two.phase.commit.enable", "false")
         .low()
@@ -356,5 +368,6 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("transactional.id.expiration.ms", "604800000")
         .from(1)
         .high()
+        .honoured()
         .doc("How long a transactional id that is not used is kept."),
 ];

@@ -1,0 +1,70 @@
+//! AddPartitionsToTxn and AddOffsetsToTxn, and the verification that a partition's leader asks for (KIP-890).
+
+use stream_types::{ErrorCode, Now, limits};
+
+use super::{AddPartitions, LAST_CLIENT_EPOCH, Transaction, Transactions, TxnState, TxnStep};
+
+/// What the prepare record can take more than the record that added the last partition (bytes).
+const PREPARE_EXTRA_BYTES: usize = 32;
+
+impl<Token> Transactions<Token> {
+    pub(super) fn add_partitions(
+        &mut self,
+        now: Now,
+        add: &AddPartitions,
+        step: &mut TxnStep<Token>,
+    ) -> Result<(), ErrorCode> {
+        let id = &add.transactional_id;
+        let current = self.writable(add)?;
+        let begins = current.state != TxnState::Ongoing;
+        if begins || !add.partitions.iter().all(|partition| current.partitions.contains(partition)) {
+            let mut transaction = Transaction {
+                state: TxnState::Ongoing,
+                bumps_epoch: add.connection.is_none(),
+                started: if begins { now.wall } else { current.started },
+                updated: now.wall,
+                ..current.clone()
+            };
+            transaction.partitions.extend(add.partitions.iter().cloned());
+            let record = transaction.to_record(id);
+            // Open transactions have room of their own, so that a shard that is full of ids still serves them.
+            let stored_bytes = self.stored_bytes - current.memory_bytes(id) + transaction.memory_bytes(id);
+            if record.size() + PREPARE_EXTRA_BYTES > self.record_bytes_max
+                || stored_bytes > limits::TRANSACTIONS_BYTES_PER_PARTITION_MAX
+            {
+                return Err(ErrorCode::PolicyViolation);
+            }
+            step.records.push(record);
+            if begins {
+                self.schedule_timeout(now, id, &transaction);
+            }
+        }
+        let guard = &mut self.ids.get_mut(id).expect("it was just found").end_guard;
+        guard.added(add.connection, begins.then_some(now.monotonic));
+        Ok(())
+    }
+
+    pub(super) fn verify(&self, verify: &AddPartitions) -> Result<Vec<bool>, ErrorCode> {
+        let transaction = self.writable(verify)?;
+        let is_added = |partition| transaction.state == TxnState::Ongoing && transaction.partitions.contains(partition);
+        Ok(verify.partitions.iter().map(is_added).collect())
+    }
+
+    /// The state of the id, if this producer may write now.
+    fn writable(&self, add: &AddPartitions) -> Result<&Transaction, ErrorCode> {
+        if add.transactional_id.is_empty() {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        let transaction = &self.ids.get(&add.transactional_id).ok_or(ErrorCode::InvalidProducerIdMapping)?.transaction;
+        let successor = transaction.successor();
+        if add.producer.id != successor.id && add.producer.id != transaction.producer.id {
+            Err(ErrorCode::InvalidProducerIdMapping)
+        } else if add.producer != successor || successor.epoch > LAST_CLIENT_EPOCH {
+            Err(ErrorCode::ProducerFenced)
+        } else if transaction.state.is_prepared() {
+            Err(ErrorCode::ConcurrentTransactions)
+        } else {
+            Ok(transaction)
+        }
+    }
+}
