@@ -13,6 +13,7 @@ from lib.wire import Connection
 from lib.workload import SETTINGS, Workload
 
 pytestmark = pytest.mark.timeout(400)
+FEATURES = {"hanzo.version": 1, "transaction.version": 2, "group.version": 1}
 
 
 def patient(cluster):
@@ -80,22 +81,30 @@ def test_features_are_enabled_by_a_command_once_every_node_is_known(own_cluster)
         return cluster.command("cluster", "status", "--wait", "60s", broker=1)
 
     assert "can be raised from 0 to 1" in cluster.command("cluster", "upgrade", "--dry-run", broker=1)
-    assert "hanzo-stream cluster upgrade" in status()
+    (note,) = [line for line in status().splitlines() if "hanzo-stream cluster upgrade" in line]
+    assert all(name in note for name in FEATURES)
     cluster.command("cluster", "quorum", "--remove", "3", broker=1)
     wait_for(lambda: any(row["role"] == "observer" for row in describe(cluster, 1)["replicas"]), 60, "node 3 is an observer")
     cluster.kill(3)
     wait_for(lambda: cluster.run("cluster", "upgrade", "--dry-run", broker=1).returncode == 1, 60, "node 3 is missed")
     assert "node 3 does not respond" in cluster.refusal("cluster", "upgrade", broker=1)
+    with Connection(first.bootstrap) as connection:
+        for name, level in FEATURES.items():
+            update = {"feature": name, "max_version_level": level, "upgrade_type": 1}
+            response = connection.ask("UpdateFeatures", 2, timeout_ms=30_000, feature_updates=[update], validate_only=False)
+            assert "node 3 does not respond" in response.error_message
 
     cluster.command("cluster", "brokers", "--forget", "3", broker=1)
     raised = json.loads(cluster.command("cluster", "upgrade", "--output", "json", broker=1))
-    assert raised == {"feature": "hanzo.version", "from": 0, "to": 1, "dry_run": False}
+    features = [{"feature": name, "from": 0, "to": level} for name, level in FEATURES.items()]
+    assert raised == {"feature": "hanzo.version", "from": 0, "to": 1, "dry_run": False, "features": features}
     assert "cluster upgrade" not in status()
 
 
 def test_a_new_cluster_has_its_features_enabled(shared_cluster):
-    assert shared_cluster.command("cluster", "upgrade") == "hanzo.version is 1 already\n"
+    assert shared_cluster.command("cluster", "upgrade") == "".join(f"{name} is {level} already\n" for name, level in FEATURES.items())
     with Connection(shared_cluster.brokers[1].bootstrap) as connection:
         for version, is_listed in [(3, False), (4, True)]:
             response = connection.ask("ApiVersions", version, client_software_name="test", client_software_version="1")
-            assert ("hanzo.version" in {feature.name for feature in response.supported_features}) == is_listed
+            assert FEATURES.keys() & {feature.name for feature in response.supported_features} == (FEATURES.keys() if is_listed else set())
+            assert FEATURES.items() <= {feature.name: feature.max_version_level for feature in response.finalized_features}.items()

@@ -49,6 +49,37 @@ pub fn are_consumer_groups_enabled(image: &MetadataImage) -> bool {
     image.features().get(GROUP_VERSION).is_some_and(|level| *level >= 1)
 }
 
+/// The features that an upgraded cluster has not enabled yet, by name.
+pub fn disabled(image: &MetadataImage) -> Vec<&'static str> {
+    let enabled = [
+        (HANZO_VERSION, is_recovery_enabled(image)),
+        (TRANSACTION_VERSION, are_transactions_enabled(image)),
+        (GROUP_VERSION, are_consumer_groups_enabled(image)),
+    ];
+    enabled.into_iter().filter_map(|(name, is_enabled)| (!is_enabled).then_some(name)).collect()
+}
+
+/// The level of [`HANZO_VERSION`] that a node supports at least if it supports this level of a feature. Controller-only nodes report
+/// no other feature.
+pub fn required_hanzo_version(name: &str, level: i16) -> i16 {
+    match name {
+        HANZO_VERSION => level,
+        TRANSACTION_VERSION | GROUP_VERSION if level > 0 => RECOVERY_LEVEL,
+        _ => 0,
+    }
+}
+
+/// Why a feature cannot be lowered to `level`; `None` if it can.
+pub fn downgrade_obstacle(name: &str, level: i16) -> Option<&'static str> {
+    match (name, level) {
+        // Only clients act on the difference: the version of each request selects its protocol.
+        (TRANSACTION_VERSION, 1) => None,
+        (TRANSACTION_VERSION, _) => Some("open transactions would never end, and older releases serve aborted records"),
+        (GROUP_VERSION, _) => Some("consumer groups would lose their members and assignments"),
+        _ => Some("metadata would be lost"),
+    }
+}
+
 /// The levels that this broker can work with, by name.
 pub fn supported() -> BTreeMap<String, SupportedVersions> {
     FEATURES

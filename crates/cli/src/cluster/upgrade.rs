@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use serde_json::json;
-use stream_client::{Client, ClientError, Target};
+use serde_json::{Value, json};
+use stream_client::{Client, ClientError, OfferedVersions, Target};
 use stream_types::ErrorCode;
 use tokio::time::{Instant, sleep};
 
@@ -19,7 +19,8 @@ Examples:
   hanzo-stream cluster upgrade
       enables its features; nodes cannot be rolled back afterwards";
 
-const HANZO_VERSION: &str = "hanzo.version";
+/// What the command raises. `metadata.version` stays as it is.
+const FEATURES: [&str; 3] = ["hanzo.version", "transaction.version", "group.version"];
 const TRIED: &str = "upgrading the cluster";
 /// How long a refusal is retried: the controller may not yet have heard a node that has just started.
 const RETRY_MAX: Duration = Duration::from_secs(2);
@@ -29,48 +30,77 @@ const BACKOFF: Duration = Duration::from_millis(500);
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct UpgradeArguments {
-    /// Check that every node supports the new level, and change nothing
+    /// Check that every node supports the new levels, and change nothing
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
 
+/// The level that a feature has, and the highest that this release supports.
+#[derive(Clone, Copy, Debug)]
+struct Upgrade {
+    feature: &'static str,
+    from: i16,
+    to: i16,
+}
+
 pub(crate) async fn run(arguments: UpgradeArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
     let offered = client.offered_versions(Target::Any).await.tried(|| TRIED.to_owned())?;
-    let from = offered.finalized.iter().find(|(name, _)| name == HANZO_VERSION).map_or(0, |(_, level)| *level);
-    let Some(&(_, _, to)) = offered.features.iter().find(|(name, _, _)| name == HANZO_VERSION) else {
-        return Err(CliError::refused(
-            TRIED,
-            format!("a broker does not support {HANZO_VERSION}: upgrade every node first"),
-        ));
-    };
-    if from < to {
-        match raise(&client, to, arguments.dry_run).await {
+    let upgrades = FEATURES.iter().map(|feature| Upgrade::of(&offered, feature)).collect::<Result<Vec<_>, _>>()?;
+    let raised = upgrades.iter().filter(|upgrade| upgrade.from < upgrade.to);
+    let levels: Vec<(&str, i16)> = raised.map(|upgrade| (upgrade.feature, upgrade.to)).collect();
+    if let Some((feature, level)) = levels.first() {
+        match raise(&client, &levels, arguments.dry_run).await {
             // The wording of a controller that predates the feature.
             Err(error) if error.to_string().contains("there is no feature") => {
                 let reason =
-                    format!("the active controller does not support {HANZO_VERSION} {to}: upgrade every node first");
+                    format!("the active controller does not support {feature} {level}: upgrade every node first");
                 return Err(CliError::refused(TRIED, reason));
             }
             raised => raised.tried(|| TRIED.to_owned())?,
         }
     }
     if arguments.connection.is_json() {
-        return print_json(&json!({"feature": HANZO_VERSION, "from": from, "to": to, "dry_run": arguments.dry_run}));
+        // The fields at the top level describe `hanzo.version`.
+        let mut object = upgrades[0].as_json();
+        object["dry_run"] = arguments.dry_run.into();
+        object["features"] = upgrades.iter().map(Upgrade::as_json).collect();
+        return print_json(&object);
     }
-    print(&match (from < to, arguments.dry_run) {
-        (false, _) => format!("{HANZO_VERSION} is {to} already\n"),
-        (true, true) => format!("{HANZO_VERSION} can be raised from {from} to {to}; nothing was changed\n"),
-        (true, false) => format!("{HANZO_VERSION} raised from {from} to {to}\n"),
-    })
+    print(&upgrades.iter().map(|upgrade| upgrade.line(arguments.dry_run)).collect::<String>())
 }
 
-async fn raise(client: &Client, level: i16, validate_only: bool) -> Result<(), ClientError> {
+impl Upgrade {
+    fn of(offered: &OfferedVersions, feature: &'static str) -> Result<Upgrade, CliError> {
+        let from = offered.finalized.iter().find(|(name, _)| name == feature).map_or(0, |(_, level)| *level);
+        match offered.features.iter().find(|(name, _, _)| name == feature) {
+            Some(&(_, _, to)) => Ok(Upgrade { feature, from, to }),
+            None => {
+                Err(CliError::refused(TRIED, format!("a broker does not support {feature}: upgrade every node first")))
+            }
+        }
+    }
+
+    fn as_json(&self) -> Value {
+        json!({"feature": self.feature, "from": self.from, "to": self.to})
+    }
+
+    fn line(&self, dry_run: bool) -> String {
+        let Upgrade { feature, from, to } = self;
+        match (from < to, dry_run) {
+            (false, _) => format!("{feature} is {to} already\n"),
+            (true, true) => format!("{feature} can be raised from {from} to {to}; nothing was changed\n"),
+            (true, false) => format!("{feature} raised from {from} to {to}\n"),
+        }
+    }
+}
+
+async fn raise(client: &Client, levels: &[(&str, i16)], validate_only: bool) -> Result<(), ClientError> {
     let deadline = Instant::now() + RETRY_MAX;
     loop {
-        match client.raise_feature(HANZO_VERSION, level, validate_only).await {
+        match client.raise_features(levels, validate_only).await {
             Err(error) if error.code() == Some(ErrorCode::InvalidUpdateVersion) && Instant::now() < deadline => {
                 sleep(BACKOFF).await;
             }

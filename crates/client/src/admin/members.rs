@@ -37,16 +37,20 @@ impl Client {
         ClientError::check(format!("node {id}"), response.error_code, response.error_message.as_deref())
     }
 
-    /// Raises the level of a feature (KIP-584).
+    /// Raises the levels of features, all or none (KIP-584).
     ///
     /// # Errors
     /// Kafka's error, or when no broker answers in time.
-    pub async fn raise_feature(&self, name: &str, level: i16, validate_only: bool) -> Result<(), ClientError> {
-        let update = FeatureUpdateKey { feature: name.into(), max_version_level: level, ..Default::default() };
-        let request =
-            UpdateFeaturesRequest { timeout_ms: self.timeout_ms(), feature_updates: vec![update], validate_only };
+    pub async fn raise_features(&self, levels: &[(&str, i16)], validate_only: bool) -> Result<(), ClientError> {
+        let update = |(name, level): &(&str, i16)| FeatureUpdateKey {
+            feature: (*name).into(),
+            max_version_level: *level,
+            ..Default::default()
+        };
+        let feature_updates = levels.iter().map(update).collect();
+        let request = UpdateFeaturesRequest { timeout_ms: self.timeout_ms(), feature_updates, validate_only };
         let response = self.call(Target::Any, &request).await?;
-        ClientError::check(format!("feature {name}"), response.error_code, response.error_message.as_deref())
+        ClientError::check("features", response.error_code, response.error_message.as_deref())
     }
 
     /// Forgets a broker that is gone for good.

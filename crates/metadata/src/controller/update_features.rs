@@ -72,14 +72,15 @@ impl Controller {
                 None => {}
             }
         }
-        if *level < now {
-            return Err(if *may_lower {
-                format!("{name} cannot go back from {now} to {level}: metadata would be lost")
-            } else {
-                format!("{name} is at {now}, and {level} is lower: only a downgrade may lower it")
-            });
+        if *level < now && !*may_lower {
+            return Err(format!("{name} is at {now}, and {level} is lower: only a downgrade may lower it"));
         }
-        Ok(*level > now)
+        if *level < now
+            && let Some(obstacle) = features::downgrade_obstacle(name, *level)
+        {
+            return Err(format!("{name} cannot go back from {now} to {level}: {obstacle}"));
+        }
+        Ok(*level != now)
     }
 
     /// Whether a broker with these features can read what the cluster writes.

@@ -1,7 +1,7 @@
 //! UpdateFeatures (key 57), versions 0–2.
 //!
 //! - Raises feature levels (KIP-584), all or none. A level that a broker of the cluster does not know is INVALID_UPDATE_VERSION, and so is a
-//!   lower one than today's.
+//!   lower one than today's. The only safe downgrade is `transaction.version` 2 to 1.
 //! - v0 says whether a downgrade is allowed; v1 names the kind of change and can only validate. Up to v1 the answer repeats the features.
 //! - Needs Alter on the cluster.
 

@@ -2,19 +2,27 @@
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
-use stream_metadata::features::{HANZO_VERSION, HANZO_VERSION_LATEST};
+use stream_metadata::features::{self, GROUP_VERSION, HANZO_VERSION, TRANSACTION_VERSION};
 
 use crate::broker::Broker;
 
 /// A note, not a problem: a rolling upgrade waits for a healthy cluster after each node.
 pub(super) fn findings(_: &Broker, image: &MetadataImage) -> Vec<Finding> {
-    let level = image.features().get(HANZO_VERSION).copied().unwrap_or(0);
-    if level >= HANZO_VERSION_LATEST {
-        return Vec::new();
-    }
+    let disabled = features::disabled(image);
+    let Some(first) = disabled.first() else { return Vec::new() };
+    let named: Vec<String> = disabled.iter().map(|name| format!("{} ({name})", title(name))).collect();
     let message = format!(
-        "{HANZO_VERSION} is {level}, and this release supports {HANZO_VERSION_LATEST}; when every node is upgraded and no rollback is \
-         needed, run: hanzo-stream cluster upgrade"
+        "not enabled yet: {}; when every node is upgraded and no rollback is needed, run: hanzo-stream cluster upgrade",
+        named.join(", ")
     );
-    vec![Finding::note("upgrade-pending", HANZO_VERSION, message)]
+    vec![Finding::note("upgrade-pending", *first, message)]
+}
+
+fn title(feature: &str) -> &str {
+    match feature {
+        HANZO_VERSION => "safe recovery",
+        TRANSACTION_VERSION => "transactions",
+        GROUP_VERSION => "group.protocol=consumer",
+        other => other,
+    }
 }

@@ -181,7 +181,10 @@ fn register(words: &[&str]) -> RegisterBroker {
             port: 9092,
             security_protocol: SecurityProtocol::Plaintext,
         }],
-        features: options.get("knows").into_iter().map(|range| known_levels(range)).collect(),
+        features: match options.get("knows") {
+            Some(&"all") => stream_metadata::features::supported(),
+            range => range.into_iter().map(|range| known_levels(range)).collect(),
+        },
         rack: options.get("rack").map(|rack| (*rack).to_owned()),
         log_dirs: dirs.split(',').map(|dir| Uuid([dir.as_bytes()[0]; 16])).collect(),
         fenced: options.contains_key("fenced"),
