@@ -12,7 +12,7 @@ RUN target=$(rustc -vV | sed -n 's/^host: //p') \
 # Runbooks run these inside of the container, some of them by the paths of the images that this one replaces.
 RUN for tool in kafka-topics kafka-consumer-groups kafka-configs kafka-acls kafka-log-dirs kafka-get-offsets \
       kafka-reassign-partitions kafka-console-producer kafka-console-consumer kafka-delete-records kafka-leader-election \
-      kafka-metadata-quorum kafka-features kafka-cluster kafka-broker-api-versions kafka-run-class; do \
+      kafka-metadata-quorum kafka-features kafka-transactions kafka-cluster kafka-broker-api-versions kafka-run-class; do \
       ln -s hanzo-stream "/image/usr/local/bin/$tool" && ln -s hanzo-stream "/image/usr/local/bin/$tool.sh"; \
     done \
  && mkdir -p /image/opt/bitnami/kafka /image/opt/kafka /image/etc/ssl/certs /image/bitnami/kafka /image/var/lib/kafka/data \

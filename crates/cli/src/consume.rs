@@ -189,6 +189,10 @@ impl ConsumeArguments {
         }
     }
 
+    fn end(&self) -> OffsetSpec {
+        OffsetSpec::end(self.read_committed)
+    }
+
     fn wants(&self, record: &RecordView) -> bool {
         is_wanted(self.key.as_deref(), &self.wheres, record)
     }
@@ -298,7 +302,7 @@ async fn alone(
     let tried = || format!("consuming {}", what(topics));
     let partitions = partitions(topics, &arguments.partition)?;
     let ends = match arguments.exit_at_end {
-        true => Some(offsets(client, &partitions, OffsetSpec::Latest).await?),
+        true => Some(offsets(client, &partitions, arguments.end()).await?),
         false => None,
     };
     let options = ConsumerOptions { read_committed: arguments.read_committed, ..ConsumerOptions::default() };

@@ -19,7 +19,7 @@ mod groups;
 mod kafka_tools;
 mod man;
 mod moving;
-mod not_there;
+mod open_transactions;
 mod output;
 mod perf;
 mod produce;

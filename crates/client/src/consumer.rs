@@ -16,7 +16,7 @@ use crate::error::ClientError;
 use crate::retry::Retry;
 
 /// The first version that names topics by id.
-const BY_ID: i16 = 13;
+pub(crate) const BY_ID: i16 = 13;
 
 /// How a consumer reads.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -139,7 +139,7 @@ impl Consumer {
                     continue;
                 }
                 StartAt::Earliest => OffsetSpec::Earliest,
-                StartAt::Latest => OffsetSpec::Latest,
+                StartAt::Latest => self.end(),
                 StartAt::Time(time) => OffsetSpec::At(*time),
             };
             lookups.entry(topic).or_default().push((*partition, spec));
@@ -149,7 +149,7 @@ impl Consumer {
             let beyond: Vec<_> = wanted
                 .iter()
                 .filter(|(partition, _)| found.get(partition).is_some_and(|found| found.offset < 0))
-                .map(|(partition, _)| (*partition, OffsetSpec::Latest))
+                .map(|(partition, _)| (*partition, self.end()))
                 .collect();
             if !beyond.is_empty() {
                 found.extend(self.client.list_offsets(topic, &beyond).await?);
@@ -159,6 +159,10 @@ impl Consumer {
             }
         }
         Ok(())
+    }
+
+    fn end(&self) -> OffsetSpec {
+        OffsetSpec::end(self.options.read_committed)
     }
 
     fn set_position(&mut self, topic: &str, partition: i32, offset: i64) {
@@ -308,7 +312,7 @@ impl Consumer {
             }
         }
         for ((topic, partition), reset) in gone {
-            let spec = if reset == StartAt::Latest { OffsetSpec::Latest } else { OffsetSpec::Earliest };
+            let spec = if reset == StartAt::Latest { self.end() } else { OffsetSpec::Earliest };
             for (partition, found) in self.client.list_offsets(&topic, &[(partition, spec)]).await? {
                 self.set_position(&topic, partition, found.offset);
             }
@@ -349,10 +353,10 @@ fn batches(records: Bytes) -> impl Iterator<Item = Result<Batch, String>> {
 }
 
 /// Aborted transactions of an answer: producer, first offset, and the offset of the marker that ended each.
-struct Aborted(Vec<(i64, i64, i64)>);
+pub(crate) struct Aborted(Vec<(i64, i64, i64)>);
 
 impl Aborted {
-    fn of(data: &PartitionData) -> Aborted {
+    pub(crate) fn of(data: &PartitionData) -> Aborted {
         let mut open: Vec<(i64, i64, i64)> = data
             .aborted_transactions
             .iter()
@@ -378,7 +382,7 @@ impl Aborted {
         Aborted(open)
     }
 
-    fn holds(&self, batch: &Batch) -> bool {
+    pub(crate) fn holds(&self, batch: &Batch) -> bool {
         let header = batch.header();
         header.attributes.is_transactional()
             && self.0.iter().any(|(producer, first, end)| {

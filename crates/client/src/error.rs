@@ -222,6 +222,7 @@ fn is_retriable(code: ErrorCode) -> bool {
             | OffsetNotAvailable
             | PreferredLeaderNotAvailable
             | UnstableOffsetCommit
+            | ConcurrentTransactions
             | ThrottlingQuotaExceeded
             | UnknownTopicId
             | InconsistentTopicId

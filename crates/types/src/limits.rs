@@ -93,6 +93,8 @@ pub const FETCH_SESSION_PARTITIONS_MAX: usize = 400_000;
 pub const CONNECTION_IDLE_MILLIS: u64 = 600_000;
 /// Deleted topics whose ids are remembered, so that what a crash leaves of their files is known as theirs.
 pub const DELETED_TOPICS_MAX: usize = 10_000;
+/// How long a transaction is open before `cluster status` and `groups describe` name it (milliseconds).
+pub const OPEN_TRANSACTION_REPORT_MILLIS: i64 = 10_000;
 /// Largest file of topics as code (bytes).
 pub const CATALOG_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Lists and mappings in each other in a file of topics as code.

@@ -8,16 +8,17 @@ mod problems;
 mod quorum;
 mod reassign;
 mod status;
+mod transactions;
 mod unread;
 mod upgrade;
 
 use clap::Subcommand;
 
 use crate::error::CliError;
-use crate::not_there::{NotThereArguments, refuse};
 
 pub(crate) use problems::{Sizes, sizes};
 pub(crate) use reassign::set_replication;
+pub(crate) use transactions::shown as shown_transactional_id;
 pub(crate) use unread::{Committed, committed};
 
 /// Commands about the cluster.
@@ -37,14 +38,14 @@ pub enum ClusterCommand {
     Reassign(reassign::ReassignArguments),
     /// Enable the features of this release once every node runs it
     Upgrade(upgrade::UpgradeArguments),
-    /// Not in this release yet
-    #[command(hide = true)]
-    Transactions(NotThereArguments),
+    /// List, describe and abort transactions
+    #[command(subcommand)]
+    Transactions(transactions::TransactionsCommand),
 }
 
 pub(crate) async fn run(command: ClusterCommand) -> Result<(), CliError> {
     match command {
-        ClusterCommand::Transactions(_) => refuse("cluster transactions", "brokers cannot list transactions either"),
+        ClusterCommand::Transactions(command) => transactions::run(command).await,
         ClusterCommand::Status(arguments) => status::run(arguments).await,
         ClusterCommand::Brokers(arguments) => brokers::run(arguments).await,
         ClusterCommand::Quorum(arguments) => quorum::run(arguments).await,

@@ -128,6 +128,8 @@ async fn look(client: &Client) -> Result<Status, CliError> {
     status.problems = of_nodes(&status.cluster, &status.topics, &brokers.unreached, &quorum);
     status.problems.extend(brokers.problems);
     status.reported = add_findings(&mut status.problems, [brokers.findings, of_fenced].concat());
+    let findings = status.problems.iter_mut().chain(&mut status.reported.notes);
+    let _ = timeout(patience, super::transactions::add_ids(client, findings)).await;
     status.unseen = brokers.unseen;
     if let Err(error) = quorum
         && error.is_unreachable()

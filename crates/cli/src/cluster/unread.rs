@@ -75,8 +75,12 @@ pub(super) async fn about_to_be_deleted(
         };
         let mut unread: BTreeMap<&str, i64> = BTreeMap::new();
         for (group, partition, offset) in behind {
-            if let Some(log) = log(*partition).filter(|log| log.soon_deletes(*offset, retention)) {
-                *unread.entry(group).or_default() += log.end - log.start.max(*offset);
+            let Some(log) = log(*partition).filter(|log| log.soon_deletes(*offset, retention)) else { continue };
+            // Only transaction markers may be left. Without permission to read, every offset counts as a record.
+            let position = log.start.max(*offset);
+            let next = client.next_record(&topic.name, *partition, position, false).await.unwrap_or(Some(position));
+            if next.is_some_and(|next| log.soon_deletes(next, retention)) {
+                *unread.entry(group).or_default() += log.end - position;
             }
         }
         problems.extend(unread.into_iter().map(|(group, count)| problem(group, &topic.name, count)));

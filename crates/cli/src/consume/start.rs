@@ -53,7 +53,7 @@ pub(super) async fn starts(
             true if arguments.offset.is_none() => everywhere(StartAt::Earliest),
             _ => everywhere(StartAt::Latest),
         },
-        Some(Start::BeforeEnd(count)) => before_end(client, partitions, count).await?,
+        Some(Start::BeforeEnd(count)) => before_end(client, partitions, count, arguments.end()).await?,
     })
 }
 
@@ -62,9 +62,10 @@ pub(super) async fn before_end(
     client: &Client,
     partitions: &[Partition],
     count: i64,
+    end: OffsetSpec,
 ) -> Result<Vec<(String, i32, StartAt)>, CliError> {
     let earliest = offsets(client, partitions, OffsetSpec::Earliest).await?;
-    let latest = offsets(client, partitions, OffsetSpec::Latest).await?;
+    let latest = offsets(client, partitions, end).await?;
     let start = |partition: &Partition| {
         let first = earliest.get(partition).copied().unwrap_or(0);
         let end = latest.get(partition).copied().unwrap_or(0);

@@ -23,12 +23,12 @@ pub(super) async fn print(
     count: u64,
     printer: &mut Printer<'_>,
 ) -> Result<Vec<(String, i32, StartAt)>, CliError> {
-    let ends = offsets(client, partitions, OffsetSpec::Latest).await?;
+    let ends = offsets(client, partitions, printer.arguments.end()).await?;
     let earliest = offsets(client, partitions, OffsetSpec::Earliest).await?;
     let count = usize::try_from(count).unwrap_or(usize::MAX);
     let mut back = count as i64;
     let lines = loop {
-        let starts = before_end(client, partitions, back).await?;
+        let starts = before_end(client, partitions, back, printer.arguments.end()).await?;
         let is_all = starts.iter().all(|(topic, index, start)| {
             let first = earliest.get(&(topic.clone(), *index)).copied().unwrap_or(0);
             !matches!(start, StartAt::Offset(offset) if *offset > first)

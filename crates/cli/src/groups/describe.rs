@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use stream_client::{Client, DescribedGroup, GroupMember};
 use tokio::time::Instant;
 
+use super::blocked::Blockers;
 use super::progress::{PartitionRow, confirm_losses, partitions};
 use super::speed::Speed;
 use crate::completions;
@@ -61,9 +62,11 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
         let committed = client.committed_offsets(group).await.tried(tried)?;
         let mut rows = partitions(client, &described, &committed).await.tried(tried)?;
         confirm_losses(client, &described, &mut rows).await;
+        let blockers = Blockers::find(client, &rows).await;
         let pace = speeds.get_mut(place).map(|speed| speed.note(Instant::now(), &rows));
         if arguments.connection.is_json() {
             let mut object = as_json(&described, &rows);
+            object["blocked_by"] = blockers.as_json();
             if let Some(pace) = pace {
                 pace.add_to(&mut object);
             }
@@ -75,7 +78,7 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
             true => member_rows(&described).render_or("no members"),
             false => offset_rows(&described, &rows).render_or("no committed offsets"),
         };
-        texts.push(format!("{}\n{pace}{}{}", summary(&described, &rows), table, offline(&rows)));
+        texts.push(format!("{}\n{pace}{table}{}{}", summary(&described, &rows), offline(&rows), blockers.lines()));
     }
     Ok(match (arguments.connection.is_json(), speeds.is_empty()) {
         (true, true) => format!("{:#}\n", Value::from(objects)),

@@ -1,5 +1,6 @@
 //! `groups`: one file a command.
 
+mod blocked;
 mod delete;
 mod describe;
 mod list;

@@ -53,6 +53,8 @@ pub(super) fn words(code: ErrorCode) -> &'static str {
         ErrorCode::GroupAuthorizationFailed => "Group authorization failed.",
         ErrorCode::TopicAuthorizationFailed => "Topic authorization failed.",
         ErrorCode::ClusterAuthorizationFailed => "Cluster authorization failed.",
+        ErrorCode::TransactionalIdAuthorizationFailed => "Transactional Id authorization failed.",
+        ErrorCode::TransactionalIdNotFound => "The transactionalId could not be found.",
         ErrorCode::OffsetOutOfRange => {
             "The requested offset is not within the range of offsets maintained by the server."
         }

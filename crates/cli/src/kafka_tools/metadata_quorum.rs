@@ -166,7 +166,7 @@ fn rows(quorum: &Quorum, now: Option<i64>) -> Vec<Vec<String>> {
 }
 
 /// Columns as wide as their widest cell, a tab after each.
-fn table(rows: &[Vec<String>]) -> String {
+pub(super) fn table(rows: &[Vec<String>]) -> String {
     let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(String::len).max().unwrap_or(0);
     let widths: Vec<usize> = (0..rows.first().map_or(0, Vec::len)).map(width).collect();
     let cell = |(cell, width): (&String, &usize)| format!("{cell:<width$}\t");

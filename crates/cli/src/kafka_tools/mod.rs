@@ -26,6 +26,7 @@ mod run_class;
 mod server;
 mod topic_filter;
 mod topics;
+mod transactions;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -116,6 +117,7 @@ const TOOLS: &[Tool] = &[
         start: start::<metadata_quorum::MetadataQuorum>,
     },
     Tool { name: "kafka-features", classes: &["FeatureCommand"], start: start::<features::Features> },
+    Tool { name: "kafka-transactions", classes: &["TransactionsCommand"], start: start::<transactions::Transactions> },
     Tool { name: "kafka-cluster", classes: &["ClusterTool"], start: start::<cluster::Cluster> },
     Tool {
         name: "kafka-broker-api-versions",

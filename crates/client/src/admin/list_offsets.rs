@@ -18,6 +18,8 @@ pub enum OffsetSpec {
     Earliest,
     /// The end: the offset of the next record.
     Latest,
+    /// The end for `read_committed` consumers: the last stable offset.
+    LastStable,
     /// The record with the largest timestamp.
     MaxTimestamp,
     /// The first record at or after a time (milliseconds since 1970).
@@ -25,9 +27,14 @@ pub enum OffsetSpec {
 }
 
 impl OffsetSpec {
+    /// Where a partition ends for a consumer with this isolation level.
+    pub fn end(read_committed: bool) -> OffsetSpec {
+        if read_committed { OffsetSpec::LastStable } else { OffsetSpec::Latest }
+    }
+
     fn timestamp(self) -> i64 {
         match self {
-            OffsetSpec::Latest => -1,
+            OffsetSpec::Latest | OffsetSpec::LastStable => -1,
             OffsetSpec::Earliest => -2,
             OffsetSpec::MaxTimestamp => -3,
             OffsetSpec::At(time) => time.max(0),
@@ -115,6 +122,7 @@ impl Client {
                 };
                 let request = ListOffsetsRequest {
                     replica_id: -1,
+                    isolation_level: (spec == OffsetSpec::LastStable).into(),
                     topics: some.chunk_by(|left, right| left.0 == right.0).map(topic).collect(),
                     timeout_ms: self.timeout_ms(),
                     ..ListOffsetsRequest::default()
@@ -177,6 +185,7 @@ impl Client {
             let indexes: Vec<i32> = partitions.iter().map(|partition| partition.partition_index).collect();
             let request = ListOffsetsRequest {
                 replica_id: -1,
+                isolation_level: wanted.iter().any(|(_, spec)| *spec == OffsetSpec::LastStable).into(),
                 topics: vec![ListOffsetsTopic { name: topic.into(), partitions }],
                 timeout_ms: self.timeout_ms(),
                 ..ListOffsetsRequest::default()

@@ -1,0 +1,111 @@
+//! `cluster transactions abort`.
+//!
+//! A transaction that has a coordinator is aborted by it, in all partitions. A marker from here would abort it in one partition, and its
+//! producer could still commit the rest. So only a hanging transaction gets one.
+
+use clap::{ArgGroup, Args};
+use serde_json::json;
+use stream_client::{Client, DescribedTransaction};
+
+use super::shown;
+use crate::confirm::confirm;
+use crate::connection::ConnectionArguments;
+use crate::error::{CliError, Tried};
+use crate::open_transactions::{OpenTransaction, with_owners};
+use crate::output::{print, print_json};
+
+const EXAMPLES: &str = "\
+Examples:
+  hanzo-stream cluster transactions abort billing-1
+  hanzo-stream cluster transactions abort \\
+      --topic orders --partition 3 --start-offset 1500
+      the transaction that begins there, in all its partitions";
+
+const TRIED: &str = "aborting a transaction";
+
+/// Arguments of `cluster transactions abort`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES, group = ArgGroup::new("transaction").required(true).args(["id", "topic"]))]
+pub struct AbortArguments {
+    /// The transactional id
+    id: Option<String>,
+    /// A topic in which the transaction is open
+    #[arg(long, value_name = "NAME", allow_hyphen_values = true, requires_all = ["partition", "start_offset"])]
+    topic: Option<String>,
+    /// The partition of that topic
+    #[arg(long, value_name = "N", conflicts_with = "id")]
+    partition: Option<i32>,
+    /// The transaction's first offset in that partition
+    #[arg(long, value_name = "OFFSET", conflicts_with = "id")]
+    start_offset: Option<i64>,
+    /// If no coordinator knows the transaction, write an abort marker to this partition
+    #[arg(long, conflicts_with = "id")]
+    hanging: bool,
+    #[command(flatten)]
+    connection: ConnectionArguments,
+}
+
+pub(super) async fn run(arguments: AbortArguments) -> Result<(), CliError> {
+    let client = arguments.connection.client()?;
+    let owner = match (&arguments.id, &arguments.topic, arguments.partition.zip(arguments.start_offset)) {
+        (Some(id), ..) => client.describe_transaction(id).await.tried(|| TRIED.to_owned())?,
+        (None, Some(topic), Some((partition, start_offset))) => {
+            match find(&client, topic, partition, start_offset).await? {
+                OpenTransaction { owner: Some(owner), .. } => owner,
+                hanging => return abort_hanging(&client, &hanging, &arguments).await,
+            }
+        }
+        _ => return Err(CliError::usage("name a transactional id, or --topic, --partition and --start-offset")),
+    };
+    check_abortable(&owner)?;
+    let id = shown(&owner.transactional_id);
+    confirm(&format!("abort the transaction of '{id}' and fence its producer"))?;
+    client.fence_producer(&owner.transactional_id).await.tried(|| TRIED.to_owned())?;
+    if arguments.connection.is_json() {
+        let DescribedTransaction { transactional_id, producer_id, .. } = owner;
+        return print_json(
+            &json!({"transactional_id": transactional_id, "producer_id": producer_id, "hanging": false}),
+        );
+    }
+    print(&format!("fenced the producer of '{id}'; what it had not committed is aborted\n"))
+}
+
+async fn find(client: &Client, topic: &str, partition: i32, start_offset: i64) -> Result<OpenTransaction, CliError> {
+    let mut producers = client.describe_producers(topic, partition, None).await.tried(|| TRIED.to_owned())?;
+    producers.retain(|producer| producer.transaction_start_offset == Some(start_offset));
+    with_owners(client, producers).await.tried(|| TRIED.to_owned())?.pop().ok_or_else(|| {
+        CliError::refused(TRIED, format!("no open transaction begins at offset {start_offset} of {topic}-{partition}"))
+    })
+}
+
+fn check_abortable(transaction: &DescribedTransaction) -> Result<(), CliError> {
+    let id = shown(&transaction.transactional_id);
+    let reason = match transaction.state.as_str() {
+        "PrepareCommit" => {
+            format!(
+                "'{id}' has committed, and its markers are being written; if that lasts, run: hanzo-stream cluster status"
+            )
+        }
+        _ if transaction.is_open() => return Ok(()),
+        state => format!("'{id}' has no open transaction: its state is {state}"),
+    };
+    Err(CliError::refused(TRIED, reason))
+}
+
+async fn abort_hanging(client: &Client, hanging: &OpenTransaction, arguments: &AbortArguments) -> Result<(), CliError> {
+    let producer = &hanging.producer;
+    let (producer_id, partition) = (producer.producer_id, format!("{}-{}", producer.topic, producer.partition));
+    if !arguments.hanging {
+        let reason = format!(
+            "no coordinator lists a transaction of producer {producer_id} in {partition}; if you may describe all transactional ids, \
+             it is hanging: repeat with --hanging"
+        );
+        return Err(CliError::refused(TRIED, reason));
+    }
+    confirm(&format!("abort the hanging transaction of producer {producer_id} in {partition}"))?;
+    client.write_abort_marker(producer).await.tried(|| TRIED.to_owned())?;
+    if arguments.connection.is_json() {
+        return print_json(&json!({"transactional_id": null, "producer_id": producer_id, "hanging": true}));
+    }
+    print(&format!("aborted the hanging transaction of producer {producer_id} in {partition}\n"))
+}

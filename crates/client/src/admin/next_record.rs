@@ -1,0 +1,64 @@
+//! The next record that a consumer would get. Markers, aborted records and compaction leave offsets without one.
+
+use stream_codec::batch::BatchIter;
+use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+
+use crate::client::{Client, Target};
+use crate::consumer::{Aborted, BY_ID};
+use crate::error::ClientError;
+
+const FETCH_BYTES: i32 = 64 * 1024;
+/// After so many fetches without a record, the search reports where it stands.
+const FETCHES_MAX: usize = 16;
+
+impl Client {
+    /// The offset at which a consumer at `from` gets its next batch of records; `None` if it has to wait.
+    ///
+    /// # Errors
+    /// Kafka's error for the partition, or when its leader does not respond in time.
+    pub async fn next_record(
+        &self,
+        topic: &str,
+        partition: i32,
+        mut from: i64,
+        read_committed: bool,
+    ) -> Result<Option<i64>, ClientError> {
+        for _ in 0..FETCHES_MAX {
+            let fetch = FetchPartition {
+                partition,
+                fetch_offset: from,
+                partition_max_bytes: FETCH_BYTES,
+                ..FetchPartition::default()
+            };
+            let request = FetchRequest {
+                max_bytes: FETCH_BYTES,
+                isolation_level: read_committed.into(),
+                topics: vec![FetchTopic { topic: topic.into(), partitions: vec![fetch], ..FetchTopic::default() }],
+                ..FetchRequest::default()
+            };
+            let what = format!("partition {topic}-{partition}");
+            let data = self.on_leader(topic, partition, |leader| self.fetch_one(leader, &request, &what)).await?;
+            let (aborted, started) = (Aborted::of(&data), from);
+            let records = data.records.and_then(|records| records.to_bytes()).unwrap_or_default();
+            for batch in BatchIter::new(records).map_while(Result::ok) {
+                let header = batch.header();
+                if header.record_count > 0 && !header.attributes.is_control() && !aborted.holds(&batch) {
+                    return Ok(Some(from.max(header.base_offset.get())));
+                }
+                from = header.next_offset().get();
+            }
+            if from == started {
+                return Ok(None);
+            }
+        }
+        Ok(Some(from))
+    }
+
+    async fn fetch_one(&self, leader: i32, request: &FetchRequest, what: &str) -> Result<PartitionData, ClientError> {
+        let response = self.call_versioned(Target::Node(leader), BY_ID - 1, |_| request.clone()).await?;
+        ClientError::check(what, response.error_code, None)?;
+        let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
+        ClientError::check(what, data.error_code, None)?;
+        Ok(data)
+    }
+}
