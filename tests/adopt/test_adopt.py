@@ -205,10 +205,11 @@ def test_a_server_adopts_what_it_is_started_on(kafka_data, tmp_path):
 def test_an_unclean_stop_is_said_and_recovered(kafka_data, tmp_path):
     data = kafka_data()
     (data / ".kafka_cleanshutdown").unlink()
-    with_transactions = adopt(data)
-    assert with_transactions.returncode == 2 and "did not stop cleanly and has transactions" in with_transactions.stderr
-    for log in data.glob("__transaction_state-*/*.log"):
-        log.write_bytes(b"")
+    # The crash took the indexes of aborted transactions.
+    indexes = list(data.glob("ledger-*/*.txnindex"))
+    assert indexes
+    for index in indexes:
+        index.unlink()
     (data / "recovery-point-offset-checkpoint").unlink()
     with open(data / "orders-0" / "00000000000000000000.log", "ab") as log:
         log.write(bytes(40))

@@ -20,7 +20,7 @@ NAMES = ["__cluster_metadata-0"]
 
 
 def write_something(broker: HanzoStream) -> None:
-    """What nobody may lose: a topic, records, offsets, a user, an ACL and a quota; and a topic that is gone."""
+    """What nobody may lose: a topic, records, transactions, offsets, a user, an ACL and a quota; and a topic that is gone."""
     login = record.login(broker.ports["CLIENTS"])
     admin = AdminClient(login)
     record.finish(admin.create_topics([NewTopic("since", 2, 1, config={"retention.ms": "-1"})]))
@@ -32,6 +32,15 @@ def write_something(broker: HanzoStream) -> None:
         producer.produce("since", key=str(number), value=f"since {number}", partition=number % 2)
         producer.produce("orders", key=str(number), value=f"more {number}", partition=number % 3)
     assert producer.flush(SECONDS) == 0
+    producer = Producer({**login, "transactional.id": "ledger-writer"})
+    producer.init_transactions(SECONDS)
+    for end in (producer.abort_transaction, producer.commit_transaction):
+        producer.begin_transaction()
+        producer.produce("ledger", value=end.__name__, partition=0)
+        assert producer.flush(SECONDS) == 0
+        end(SECONDS)
+    # Returns once the markers are written.
+    Producer({**login, "transactional.id": "ledger-writer"}).init_transactions(SECONDS)
     record.commit(broker.ports["CLIENTS"], "billing", [TopicPartition("orders", 0, 21, metadata="here"), TopicPartition("since", 1, 9)])
     for command in (
         ["acls", "add", "--principal", "User:carol", "--consumer", "--topic", "since", "--group", "carols"],

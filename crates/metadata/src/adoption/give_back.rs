@@ -19,7 +19,7 @@ use super::KafkaMetadata;
 use super::carry::list;
 use super::read::{DynamicQuorum, KRAFT_VERSION, SNAPSHOT_FOOTER, SNAPSHOT_HEADER, VOTERS};
 use crate::error::MetadataError;
-use crate::features::METADATA_VERSION;
+use crate::features::{GROUP_VERSION, METADATA_VERSION, TRANSACTION_VERSION};
 use crate::image::{ConfigResourceType, MetadataImage, register_broker};
 use crate::record::MetadataRecord;
 
@@ -87,6 +87,15 @@ impl WayBack {
         self.end
     }
 
+    /// The level that Kafka will have of a feature.
+    pub fn feature_level(&self, name: &str) -> i16 {
+        let level = |record: &MetadataRecord| match record {
+            MetadataRecord::FeatureLevel(feature) if feature.name.as_str() == name => Some(feature.feature_level),
+            _ => None,
+        };
+        self.records.iter().find_map(level).unwrap_or(0)
+    }
+
     /// What Kafka will read from the snapshot.
     ///
     /// # Errors
@@ -133,8 +142,15 @@ impl WayBack {
         // Kafka wants this one first.
         self.records.push(FeatureLevelRecord { name: METADATA_VERSION.into(), feature_level: level }.into());
         for (name, level) in levels {
-            self.changed.push(format!("feature {name} is {level} again"));
+            if image.features().get(&name) != Some(&level) {
+                self.changed.push(format!("feature {name} is {level} again"));
+            }
             self.records.push(FeatureLevelRecord { name: name.as_str().into(), feature_level: level }.into());
+        }
+        for name in [TRANSACTION_VERSION, GROUP_VERSION] {
+            if image.features().contains_key(name) && self.feature_level(name) == 0 {
+                self.changed.push(format!("feature {name} is 0 again"));
+            }
         }
         level
     }

@@ -208,7 +208,8 @@ fn kafka_reads_what_it_is_given_back() {
             "the configuration of groups, which this release of Apache Kafka may not have: g",
         ]
     );
-    assert_eq!(way.changed, ["feature metadata.version 30 becomes 19", "feature group.version is 1 again"]);
+    assert_eq!(way.changed, ["feature metadata.version 30 becomes 19", "feature transaction.version is 0 again"]);
+    assert_eq!((way.feature_level("group.version"), way.feature_level("transaction.version")), (1, 0));
     // Beyond the broker's epoch, in an epoch of its own.
     assert_eq!(way.file_name(), "00000000000000000071-0000000001.checkpoint");
     let mut read = KafkaMetadata::new("cluster");
@@ -228,7 +229,14 @@ fn without_kafkas_old_log_every_release_can_read_the_new_one() {
     let (_, image) = adopted(&[data(0, &[topic("orders", ORDERS), partition(&[3], &[3], None)])]);
     let way = WayBack::decide(&image, NodeId(3), 50, None);
     assert_eq!(way.image("cluster").unwrap().features().get(METADATA_VERSION), Some(&19));
-    assert_eq!(way.changed, ["feature metadata.version 30 becomes 19"]);
+    assert_eq!(
+        way.changed,
+        [
+            "feature metadata.version 30 becomes 19",
+            "feature transaction.version is 0 again",
+            "feature group.version is 0 again"
+        ]
+    );
     let registered = RegisterBrokerRecord { broker_id: 4, broker_epoch: 9, ..Default::default() };
     let mut shared = image.clone();
     shared.replay(&registered.into()).unwrap();

@@ -11,8 +11,9 @@ use stream_codec::stored::transaction::{TransactionLogKey, TransactionLogValue};
 use stream_codec::stored::{GroupRecord, decode_key, decode_versioned};
 use stream_codec::{Decoder, Message};
 use stream_log::disk::Disk;
-use stream_metadata::adoption::Adoption;
-use stream_types::{ProducerId, TopicPartition, limits};
+use stream_metadata::adoption::{Adoption, WayBack};
+use stream_metadata::features::{GROUP_VERSION, TRANSACTION_VERSION};
+use stream_types::{PartitionIndex, ProducerId, TopicPartition, limits};
 
 use super::error::{AdoptError, io_error};
 use super::survey::KafkaDir;
@@ -23,6 +24,8 @@ const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 const SEGMENT_BYTES_MAX: usize = 2 * 1024 * 1024 * 1024;
 /// The control record that commits a transaction.
 const COMMIT_MARKER: i16 = 1;
+/// The transaction version whose markers and epochs older releases of Kafka do not know (KIP-890).
+const EPOCH_BUMP_VERSION: i16 = 2;
 /// Names listed in one line.
 const NAMES_MAX: usize = 5;
 
@@ -41,25 +44,27 @@ pub(crate) struct StateTopics {
     offsets: BTreeSet<(String, String, i32)>,
     classic: BTreeSet<String>,
     others: BTreeMap<String, Protocol>,
+    /// The members of consumer groups (KIP-848), by group.
+    members: BTreeMap<String, BTreeSet<String>>,
     transactional_ids: BTreeSet<String>,
-    /// Transactional ids whose transaction is open, or not ended everywhere.
-    open: BTreeSet<String>,
-    /// Partitions with records of an open transaction.
-    open_in: BTreeSet<TopicPartition>,
+    /// Transactions that are open, or not ended everywhere, by transactional id.
+    open: BTreeMap<String, TransactionLogValue>,
+    /// Producer ids with an open transaction in a partition. Known only after a clean stop.
+    open_in: BTreeSet<(i64, TopicPartition)>,
     unreadable: u64,
 }
 
 impl StateTopics {
     pub(super) fn read(disk: &dyn Disk, dirs: &[KafkaDir]) -> Result<StateTopics, AdoptError> {
         let mut state = StateTopics::default();
-        for (place, path) in dirs.iter().flat_map(|dir| &dir.partitions) {
+        for (dir, (place, path)) in dirs.iter().flat_map(|dir| dir.partitions.iter().map(move |one| (dir, one))) {
             match place.topic.as_str() {
                 OFFSETS_TOPIC => each_record(disk, path, |key, value| state.group_record(key, value))?,
                 TRANSACTIONS_TOPIC => each_record(disk, path, |key, value| state.transaction(key, value))?,
                 _ => {}
             }
-            if has_open_transaction(disk, path)? {
-                state.open_in.insert(place.clone());
+            if dir.clean {
+                state.open_in.extend(open_producers(disk, path)?.into_iter().map(|id| (id, place.clone())));
             }
         }
         Ok(state)
@@ -84,40 +89,81 @@ impl StateTopics {
 
     pub(super) fn judge(&self, adoption: &mut Adoption) {
         if !self.open.is_empty() {
-            adoption.refused.push(format!(
-                "transactions are open: {}; start Kafka, let them end or time out, and stop it again",
-                list(&self.open),
-            ));
-        } else if !self.open_in.is_empty() {
-            adoption.refused.push(format!(
-                "transactions that nobody will end hang in {}; start Kafka and abort them with kafka-transactions.sh",
-                list(&self.open_in.iter().map(ToString::to_string).collect()),
+            adoption.changed.push(format!(
+                "transactions are open; they go on, or time out: {}",
+                list(&self.open.keys().cloned().collect()),
             ));
         }
-        let of = |protocol| self.others.iter().filter(move |(_, its)| **its == protocol).map(|(name, _)| name.clone());
-        let share: BTreeSet<String> = of(Protocol::Share).collect();
+        let hanging = self.hanging();
+        if !hanging.is_empty() {
+            adoption.changed.push(format!(
+                "transactions hang in {}; after the start, 'hanzo-stream cluster transactions list' shows how to abort them",
+                list(&hanging),
+            ));
+        }
+        let share = self.groups_of(Protocol::Share);
         if !share.is_empty() {
             adoption.not_carried.push(format!("the positions of share groups: {}", list(&share)));
         }
-        for (protocol, name) in [(Protocol::Consumer, "consumer"), (Protocol::Streams, "streams")] {
-            let groups: BTreeSet<String> = of(protocol).collect();
-            if !groups.is_empty() {
-                adoption.changed.push(format!(
-                    "groups of the {name} protocol, which this broker does not have, keep their offsets and have to use the \
-                     classic one: {}",
-                    list(&groups),
-                ));
-            }
-        }
-        if !self.transactional_ids.is_empty() {
+        let streams = self.groups_of(Protocol::Streams);
+        if !streams.is_empty() {
             adoption.changed.push(format!(
-                "transactional producers cannot go on, this broker has no transactions yet; their records stay: {}",
-                list(&self.transactional_ids),
+                "groups of the streams protocol, which this broker does not have, keep their offsets and have to use the \
+                 classic one: {}",
+                list(&streams),
             ));
         }
         if self.unreadable > 0 {
             adoption.not_carried.push(format!("{} records of coordinators that cannot be read", self.unreadable));
         }
+    }
+
+    /// Refuses what Kafka cannot continue at the feature levels that it gets back.
+    pub(super) fn check_way_back(&self, way: &mut WayBack) {
+        let level = way.feature_level(TRANSACTION_VERSION);
+        let too_new = self.open.iter().filter(|(_, open)| open.client_transaction_version >= EPOCH_BUMP_VERSION);
+        let too_new: BTreeSet<String> = too_new.map(|(id, _)| id.clone()).collect();
+        if level < EPOCH_BUMP_VERSION && !too_new.is_empty() {
+            way.refused.push(format!(
+                "Kafka has {TRANSACTION_VERSION} {level}, and transactions of version {EPOCH_BUMP_VERSION} are unfinished: {}; \
+                 start hanzo-stream, let them end or abort them, and stop it again",
+                list(&too_new),
+            ));
+        }
+        if way.feature_level(GROUP_VERSION) > 0 {
+            return;
+        }
+        let has_members = |group: &String| self.members.get(group).is_some_and(|members| !members.is_empty());
+        let (active, empty): (BTreeSet<String>, _) =
+            self.groups_of(Protocol::Consumer).into_iter().partition(has_members);
+        if !active.is_empty() {
+            way.refused.push(format!(
+                "Kafka has {GROUP_VERSION} 0, and groups have members with group.protocol=consumer: {}; start hanzo-stream, stop \
+                 these consumers, and stop it again",
+                list(&active),
+            ));
+        }
+        if !empty.is_empty() {
+            way.changed
+                .push(format!("groups keep their offsets and have to use group.protocol=classic: {}", list(&empty)));
+        }
+    }
+
+    fn groups_of(&self, protocol: Protocol) -> BTreeSet<String> {
+        self.others.iter().filter(|(_, its)| **its == protocol).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Partitions with an open transaction that no coordinator will end.
+    fn hanging(&self) -> BTreeSet<String> {
+        let mut hanging = self.open_in.clone();
+        for open in self.open.values() {
+            for topic in open.transaction_partitions.iter().flatten() {
+                for partition in &topic.partition_ids {
+                    hanging.remove(&(open.producer_id, TopicPartition::new(&*topic.topic, PartitionIndex(*partition))));
+                }
+            }
+        }
+        hanging.into_iter().map(|(_, partition)| partition.to_string()).collect()
     }
 
     fn group_record(&mut self, key: Bytes, value: Option<Bytes>) {
@@ -145,6 +191,9 @@ impl StateTopics {
             GroupRecord::GroupMetadata(key, value) => {
                 let group = key.group.to_string();
                 if value.is_some() {
+                    // The later type wins: releases without consumer groups wrote no tombstones for them.
+                    self.others.remove(&group);
+                    self.members.remove(&group);
                     self.classic.insert(group)
                 } else {
                     self.classic.remove(&group)
@@ -152,6 +201,14 @@ impl StateTopics {
             }
             GroupRecord::ConsumerGroupMetadata(key, value) => {
                 self.other(key.group_id.to_string(), Protocol::Consumer, value.is_some());
+            }
+            GroupRecord::ConsumerGroupMemberMetadata(key, value) => {
+                let members = self.members.entry(key.group_id.to_string()).or_default();
+                if value.is_some() {
+                    members.insert(key.member_id.to_string())
+                } else {
+                    members.remove(key.member_id.as_str())
+                };
             }
             GroupRecord::ShareGroupMetadata(key, value) => {
                 self.other(key.group_id.to_string(), Protocol::Share, value.is_some());
@@ -185,7 +242,7 @@ impl StateTopics {
         match decode_versioned::<TransactionLogValue>(value) {
             // Ongoing, about to commit, about to abort, about to be fenced.
             Ok(value) if matches!(value.transaction_status, 1 | 2 | 3 | 7) => {
-                self.open.insert(id.clone());
+                self.open.insert(id.clone(), value);
                 self.transactional_ids.insert(id);
             }
             Ok(_) => {
@@ -237,15 +294,16 @@ fn is_commit(batch: &Batch) -> bool {
     key.i16().is_ok() && key.i16() == Ok(COMMIT_MARKER)
 }
 
-/// Whether the producers' newest snapshot, which Kafka writes when it stops cleanly, knows of an open transaction.
-fn has_open_transaction(disk: &dyn Disk, dir: &Path) -> Result<bool, AdoptError> {
-    let Some(newest) = files(disk, dir, ".snapshot")?.pop() else { return Ok(false) };
+/// The producers with an open transaction in the newest snapshot, which is written at a clean stop.
+fn open_producers(disk: &dyn Disk, dir: &Path) -> Result<Vec<i64>, AdoptError> {
+    let Some(newest) = files(disk, dir, ".snapshot")?.pop() else { return Ok(Vec::new()) };
     let path = dir.join(newest);
     let bytes = disk.read(&path, SEGMENT_BYTES_MAX).map_err(io_error("read", &path))?;
     let mut decoder = Decoder::new(Bytes::from(bytes));
-    let Ok(1) = decoder.i16() else { return Ok(false) };
-    let Ok(snapshot) = ProducerSnapshot::decode(&mut decoder, 1) else { return Ok(false) };
-    Ok(snapshot.producer_entries.iter().any(|entry| entry.current_txn_first_offset >= 0))
+    let Ok(1) = decoder.i16() else { return Ok(Vec::new()) };
+    let Ok(snapshot) = ProducerSnapshot::decode(&mut decoder, 1) else { return Ok(Vec::new()) };
+    let open = snapshot.producer_entries.iter().filter(|entry| entry.current_txn_first_offset >= 0);
+    Ok(open.map(|entry| entry.producer_id).collect())
 }
 
 /// The files whose names are 20 digits and `suffix`, in order.

@@ -71,7 +71,7 @@ impl Survey {
         let mut adoption = Adoption::decide(&read.metadata, &holdings);
         let state = StateTopics::read(disk, &dirs)?;
         state.judge(&mut adoption);
-        judge(&dirs, &read, &state, &mut adoption);
+        judge(&dirs, &read, &mut adoption);
         if adoption.refused.is_empty() {
             let contradiction = |source| AdoptError::Contradiction { dir: dirs[0].path.clone(), source };
             adoption.image(&cluster_id).map_err(contradiction)?;
@@ -86,19 +86,12 @@ impl Survey {
 }
 
 /// What the directories themselves say about an adoption.
-fn judge(dirs: &[KafkaDir], read: &ReadMetadata, state: &StateTopics, adoption: &mut Adoption) {
+fn judge(dirs: &[KafkaDir], read: &ReadMetadata, adoption: &mut Adoption) {
     for dir in dirs.iter().filter(|dir| !dir.clean) {
         adoption.changed.push(format!(
             "Kafka did not stop cleanly in {}: the first start reads its logs again and cuts off what a crash tore",
             dir.path.display(),
         ));
-    }
-    if dirs.iter().any(|dir| !dir.clean) && state.transactional_ids() > 0 {
-        adoption.refused.push(
-            "Kafka did not stop cleanly and has transactions, of which the last may not be noted in the indexes; start and \
-             stop it once more"
-                .to_owned(),
-        );
     }
     for name in dirs.iter().flat_map(|dir| &dir.moves) {
         adoption.changed.push(format!("the move of a log to another directory ends: {name}"));

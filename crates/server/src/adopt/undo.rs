@@ -90,6 +90,7 @@ impl Undo {
         }
         judge(&dirs, &image, &mut way);
         let state = StateTopics::read(disk, &dirs)?;
+        state.check_way_back(&mut way);
         Ok(Undo { cluster_id, node_id, dirs, image, state, way, _locks: locks })
     }
 
