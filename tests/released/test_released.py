@@ -16,8 +16,11 @@ import pytest
 
 from lib import released, seen
 from lib.broker import HanzoStream, release_binary
+from lib.commands import run
 from lib.prometheus import scrape
 from lib.rest import Rest
+from lib.router import TRANSACTION, Router
+from lib.transactional import TransactionalProducer
 
 HERE = Path(__file__).resolve().parent
 RELEASES = sorted(path.name for path in HERE.iterdir() if (path / "interface.json").exists())
@@ -56,6 +59,25 @@ def test_its_data_directory_opens_whole(release, broker_on_its_data, killed):
     if UPDATE:
         (release / "seen.json").write_text(json.dumps(now, indent=1, sort_keys=True) + "\n")
     assert now == json.loads((release / "seen.json").read_text())
+
+
+def test_transactions_and_consumer_groups_wait_for_the_upgrade_command(broker_on_its_data):
+    broker = broker_on_its_data()
+    before = cluster(broker)
+    with Router.of_address(broker.bootstrap) as router:
+        found = router.ask(1, "FindCoordinator", 3, key="writer", key_type=TRANSACTION)
+        join = {"member_id": "m", "member_epoch": 0, "rebalance_timeout_ms": 1000, "subscribed_topic_names": ["t"], "topic_partitions": []}
+        joined = router.ask(1, "ConsumerGroupHeartbeat", 1, group_id="readers", **join)
+        for response in (found, joined):
+            assert response.error_code != 0 and "hanzo-stream cluster upgrade" in response.error_message, response
+        assert "transaction.version raised from 0 to 2" in run([release_binary(), "cluster", "upgrade", "--bootstrap-server", broker.bootstrap])
+        assert cluster(broker) == before
+        router.create_internal_topics()
+        producer = TransactionalProducer(router, "writer")
+        producer.must(producer.init)
+        producer.must(producer.produce, *router.create_topic("after-the-upgrade", 1), b"record")
+        producer.must(producer.end, True)
+        assert router.query(lambda: router.ask(1, "ConsumerGroupHeartbeat", 1, group_id="readers", **join)).error_code == 0
 
 
 def test_its_flags_are_taken(release):

@@ -7,6 +7,8 @@ import subprocess
 import pytest
 
 from lib.broker import REPOSITORY, release_binary
+from lib.router import Router
+from lib.transactional import TransactionalProducer
 
 
 def run(*arguments: str, stdin: str = "") -> str:
@@ -91,6 +93,9 @@ COMMANDS = [
     "cluster brokers",
     "cluster quorum",
     "cluster upgrade",
+    "cluster transactions list",
+    "cluster transactions describe ledger",
+    "cluster transactions abort ledger",
     "cluster elect-leaders --topic usage",
     "cluster reassign --replication-factor 1 --dry-run",
     "cluster log-dirs",
@@ -114,6 +119,11 @@ def test_json_is_what_the_table_says(own_broker, tmp_path):
     catalog.write_text("topics: {usage: {retention: 1h}}\n")
     schema = tmp_path / "schema.json"
     schema.write_text('{"type": "object"}')
+    with Router.of_address(broker.bootstrap) as router:
+        producer = TransactionalProducer(router, "ledger")
+        router.create_internal_topics()
+        producer.must(producer.init)
+        producer.must(producer.produce, *router.create_topic("ledger", 1), b"open")
     for command in COMMANDS:
         words = command.format(password=password, catalog=catalog, schema=schema).split()
         row = next(" ".join(words[:count]) for count in (3, 2, 1) if " ".join(words[:count]) in shapes)

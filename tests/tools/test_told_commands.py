@@ -43,6 +43,8 @@ LEFT_OUT = {
     ".index": "needs more records",
     "reassign --replication-factor 3": "needs three brokers: the suite cluster",
     "orders --replication-factor 2": "needs two brokers",
+    "transactions abort": "needs an open transaction: test_transactions.py",
+    "transactions describe": "needs a transactional id: test_transactions.py",
     "--remove-broker": "needs several brokers",
     "cluster quorum --": "needs several brokers: the suite cluster",
 }
