@@ -29,6 +29,7 @@ pub use group::command::{
     SyncAssignment, SyncGroup, TopicPartitions, TopicsDeleted,
 };
 pub use group::logs_truncated::TruncatedLog;
+pub use group::producers::TxnGuard;
 pub use group::reply::{
     CommitReply, CommittedTopic, DeleteOffsetsReply, DescribeReply, DescribedMember, FetchReply, FetchedPartition,
     FetchedTopic, GroupReply, JoinMember, JoinReply, LeaveReply, LeftMember, ListedGroup, PartitionResult, SyncReply,

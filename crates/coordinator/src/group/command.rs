@@ -17,6 +17,8 @@ pub enum GroupCommand {
     Leave(LeaveGroup),
     /// Store offsets.
     CommitOffsets(CommitOffsets),
+    /// Take the guard for a transactional commit, before the transaction is verified.
+    GuardTransaction(crate::TxnProducer),
     /// End a transaction that has committed offsets.
     WriteMarker(crate::TxnMarker),
     /// Read committed offsets.
@@ -44,6 +46,7 @@ impl GroupCommand {
             GroupCommand::Join(join) => join.protocols.len(),
             GroupCommand::Sync(sync) => sync.assignments.len(),
             GroupCommand::Heartbeat(_) | GroupCommand::Describe(_) | GroupCommand::WriteMarker(_) => 1,
+            GroupCommand::GuardTransaction(_) => 1,
             GroupCommand::Leave(leave) => leave.members.len(),
             GroupCommand::CommitOffsets(commit) => commit.topics.iter().map(|topic| topic.partitions.len()).sum(),
             GroupCommand::FetchOffsets(fetch) => match &fetch.topics {
@@ -172,6 +175,8 @@ pub struct CommitOffsets {
     pub group_instance_id: Option<Str>,
     /// How long to keep the offsets (versions 2 to 4, milliseconds); -1: as the broker is configured.
     pub retention_time_ms: i64,
+    /// With TxnOffsetCommit: the offsets count only when this transaction commits.
+    pub transaction: Option<crate::TxnGuard>,
     /// What to store.
     pub topics: Vec<CommitTopic>,
 }
@@ -184,6 +189,7 @@ impl Default for CommitOffsets {
             member_id: Str::EMPTY,
             group_instance_id: None,
             retention_time_ms: -1,
+            transaction: None,
             topics: Vec::new(),
         }
     }

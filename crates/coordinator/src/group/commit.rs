@@ -1,4 +1,4 @@
-//! OffsetCommit 2 to 10: the group goes on from here.
+//! OffsetCommit 2 to 10 and TxnOffsetCommit 0 to 6: the group goes on from here.
 //!
 //! - A member commits in its generation, also while the others join again, but not between JoinGroup and SyncGroup.
 //! - Without a generation anybody may commit for a group that has no members; the group is made if it is not there.
@@ -6,18 +6,21 @@
 //!   GROUP_ID_NOT_FOUND from version 9, which ends some clients of classic groups.
 //! - Of several offsets for one partition the last is stored; each is answered.
 //! - The offsets of one request are stored in one batch. If they do not fit, all get INVALID_COMMIT_OFFSET_SIZE.
+//! - A transactional commit needs a valid guard. It may name no member, may come during a rebalance, and renews no session. Only
+//!   accepted offsets become pending (KAFKA-16371).
 //! - Versions: 2 to 4 say how long to keep the offsets, 6 leader epochs (KIP-320), 7 static members, 10 topic ids.
 
 use std::collections::BTreeMap;
 
 use stream_codec::Str;
+use stream_codec::stored::offset_commit::OffsetCommitKey;
 use stream_types::{ErrorCode, LeaderEpoch, Now, Uuid, WallMillis};
 
 use super::offsets::CommittedOffset;
 use super::reply::{CommitReply, CommittedTopic, GroupReply, PartitionResult};
 use super::{Group, GroupState, Groups};
-use crate::record::TEXT_BYTES_MAX;
-use crate::{CommitOffsets, CommitPartition, CommitTopic, Step};
+use crate::record::{self, TEXT_BYTES_MAX};
+use crate::{CommitOffsets, CommitPartition, CommitTopic, Step, StepKind};
 
 /// What a committed offset takes beside its texts, at most.
 const OFFSET_BYTES: usize = 96;
@@ -31,7 +34,8 @@ impl<Token> Groups<Token> {
         if allowed.is_ok() {
             self.group_or_new(now, &commit.group_id);
             self.with_group(&commit.group_id, now, step, |group, context| {
-                if matches!(group.state, GroupState::Stable | GroupState::PreparingRebalance) {
+                let is_active = matches!(group.state, GroupState::Stable | GroupState::PreparingRebalance);
+                if is_active && commit.transaction.is_none() {
                     group.renew_session(context, &commit.member_id);
                 }
             });
@@ -67,8 +71,14 @@ impl<Token> Groups<Token> {
         let expire_timestamp = expire_timestamp(now.wall, commit.retention_time_ms);
         for (topic, partition) in accepted {
             let committed = committed_offset(now.wall, expire_timestamp, topic, partition);
-            let record = self.offsets.propose(&commit.group_id, &topic.name, partition.partition, Some(committed));
-            step.records.push(record);
+            let (group, name) = (&commit.group_id, &topic.name);
+            let Some(guard) = &commit.transaction else {
+                step.records.push(self.offsets.propose(group, name, partition.partition, Some(committed)));
+                continue;
+            };
+            let key = OffsetCommitKey { group: group.clone(), topic: name.clone(), partition: partition.partition.0 };
+            step.records.push(record::offset_commit(&key, &committed.to_record()));
+            step.kind = StepKind::Transactional(guard.producer);
         }
         step.replies.push((token, GroupReply::CommitOffsets(CommitReply { topics })));
     }
@@ -77,9 +87,13 @@ impl<Token> Groups<Token> {
         if commit.group_id.len() > TEXT_BYTES_MAX {
             return Err(ErrorCode::InvalidGroupId);
         }
+        if let Some(guard) = &commit.transaction {
+            self.producers.check_guard(guard)?;
+        }
         match self.groups.get(&commit.group_id) {
             Some(group) => group.check_commit(commit),
             None if commit.generation_id_or_member_epoch < 0 => Ok(()),
+            None if commit.transaction.is_some() => Err(ErrorCode::GroupIdNotFound),
             None => Err(ErrorCode::IllegalGeneration),
         }
     }
@@ -140,13 +154,13 @@ impl<Token> Group<Token> {
             return Ok(());
         }
         if generation < 0 && commit.member_id.is_empty() && commit.group_instance_id.is_none() {
-            return Err(ErrorCode::UnknownMemberId);
+            return if commit.transaction.is_some() { Ok(()) } else { Err(ErrorCode::UnknownMemberId) };
         }
         self.check_member(&commit.member_id, commit.group_instance_id.as_ref())?;
         if generation != self.generation {
             return Err(ErrorCode::IllegalGeneration);
         }
-        if self.state == GroupState::CompletingRebalance {
+        if self.state == GroupState::CompletingRebalance && commit.transaction.is_none() {
             return Err(ErrorCode::RebalanceInProgress);
         }
         Ok(())

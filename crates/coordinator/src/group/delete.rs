@@ -1,7 +1,6 @@
 //! DeleteGroups 0 to 3: forgets a group without members, and its offsets.
 
-use stream_codec::Str;
-use stream_types::{ErrorCode, PartitionIndex};
+use stream_types::ErrorCode;
 
 use super::reply::GroupReply;
 use super::{GroupState, Groups};
@@ -15,9 +14,7 @@ impl<Token> Groups<Token> {
             Some(_) => ErrorCode::None,
         };
         if error.is_none() {
-            let offsets = self.offsets.of_group(&delete.group_id);
-            let offsets: Vec<(Str, PartitionIndex)> = offsets.map(|(topic, index, _)| (topic.clone(), index)).collect();
-            for (topic, partition) in offsets {
+            for (topic, partition) in self.offsets.keys_of_group(&delete.group_id) {
                 step.records.push(self.offsets.propose(&delete.group_id, &topic, partition, None));
             }
             step.records.push(record::group_tombstone(&delete.group_id));

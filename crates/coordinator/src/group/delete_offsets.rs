@@ -22,7 +22,9 @@ impl<Token> Groups<Token> {
                 let is_subscribed = group.is_some_and(|group| group.is_subscribed_to(&topic.name));
                 let error = if is_subscribed { ErrorCode::GroupSubscribedToTopic } else { ErrorCode::None };
                 for partition in &topic.partitions {
-                    if error.is_none() && self.offsets.get(&delete.group_id, &topic.name, *partition).is_some() {
+                    let exists = self.offsets.get(&delete.group_id, &topic.name, *partition).is_some()
+                        || self.offsets.is_pending(&delete.group_id, &topic.name, *partition);
+                    if error.is_none() && exists {
                         step.records.push(self.offsets.propose(&delete.group_id, &topic.name, *partition, None));
                     }
                 }

@@ -4,6 +4,7 @@
 //! - Of a group that never had members: that long after each commit.
 //! - Of a stable group of consumers: that long after the commit, if nobody subscribes to the topic.
 //! - An offset that came with its own expiry time keeps to that.
+//! - A pending offset keeps its partition's committed offset, and its group.
 //! - A wall clock that jumped deletes nothing at this search.
 
 use std::time::Duration;
@@ -27,6 +28,7 @@ impl<Token> Groups<Token> {
         if resume_at.is_none() {
             let jumped = wall_clock_jumped(self.retention.checked, now);
             self.retention.checked = now;
+            self.producers.expire(now.monotonic);
             if jumped {
                 self.schedule_expiry(now, self.config.offsets_retention_check_interval);
                 return;
@@ -57,7 +59,9 @@ impl<Token> Groups<Token> {
         let mut expired: Vec<(Str, PartitionIndex)> = Vec::new();
         let mut kept_count = 0usize;
         for (topic, partition, committed) in self.offsets.of_group(group_id) {
-            if group.has_expired(topic, committed, now.wall, self.config.offsets_retention) {
+            if group.has_expired(topic, committed, now.wall, self.config.offsets_retention)
+                && !self.offsets.is_pending(group_id, topic, partition)
+            {
                 expired.push((topic.clone(), partition));
             } else {
                 kept_count += 1;
@@ -67,7 +71,7 @@ impl<Token> Groups<Token> {
         for (topic, partition) in expired {
             step.records.push(self.offsets.propose(group_id, &topic, partition, None));
         }
-        if is_over {
+        if is_over && !self.offsets.has_pending(group_id) {
             step.records.push(record::group_tombstone(group_id));
             self.remove_group(group_id);
         }

@@ -2,7 +2,7 @@
 //!
 //! - A partition without a committed offset is -1 and no error, and so is every partition of an unknown group.
 //! - Without a list of topics everything the group has is told (version 2 and later).
-//! - `require_stable` (version 7, KIP-447) holds by itself: no offset waits for a transaction.
+//! - `require_stable` (version 7, KIP-447) makes a partition with a pending offset UNSTABLE_OFFSET_COMMIT.
 
 use stream_codec::Str;
 use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid};
@@ -14,12 +14,24 @@ use crate::{FetchOffsets, FetchTopic, Step};
 
 impl<Token> Groups<Token> {
     pub(super) fn fetch_offsets(&mut self, fetch: FetchOffsets, token: Token, step: &mut Step<Token>) {
-        let topics = match &fetch.topics {
+        let mut topics: Vec<FetchedTopic> = match &fetch.topics {
             Some(topics) => topics.iter().map(|topic| self.fetch_topic(&fetch.group_id, topic)).collect(),
             None => self.fetch_everything(&fetch.group_id),
         };
+        if fetch.require_stable {
+            topics.iter_mut().for_each(|topic| self.hide_unstable(&fetch.group_id, topic));
+        }
         let reply = FetchReply { error: ErrorCode::None, topics };
         step.replies.push((token, GroupReply::FetchOffsets(reply)));
+    }
+
+    fn hide_unstable(&self, group_id: &str, topic: &mut FetchedTopic) {
+        for found in &mut topic.partitions {
+            if self.offsets.is_pending(group_id, &topic.name, found.partition) {
+                let error = ErrorCode::UnstableOffsetCommit;
+                *found = FetchedPartition { error, ..FetchedPartition::none(found.partition) };
+            }
+        }
     }
 
     fn fetch_topic(&self, group_id: &str, topic: &FetchTopic) -> FetchedTopic {

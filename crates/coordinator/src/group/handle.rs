@@ -9,7 +9,7 @@ use stream_types::{Monotonic, Now, Offset};
 
 use super::timers::{TimerKey, Timers};
 use super::*;
-use crate::{CoordinatorError, GroupCommand, GroupConfig, GroupReply, Machine, Step};
+use crate::{CoordinatorError, GroupCommand, GroupConfig, GroupReply, Machine, Step, TxnMarker, TxnProducer};
 
 impl<Token> Groups<Token> {
     /// A machine that knows nothing yet: [`Machine::replay`] every record of the log, then call [`Machine::loaded`]. `seed` makes
@@ -20,6 +20,7 @@ impl<Token> Groups<Token> {
             random: Random::new(seed),
             stored: BTreeMap::new(),
             offsets: Offsets::default(),
+            producers: Producers::new(seed),
             foreign: BTreeSet::new(),
             groups: BTreeMap::new(),
             timers: Timers::default(),
@@ -76,8 +77,24 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
 
     /// Records of kinds that this coordinator does not know, or knows but does not serve, are passed over: they stay in the log.
     fn replay(&mut self, offset: Offset, key: &Bytes, value: Option<&Bytes>) -> Result<(), CoordinatorError> {
-        let replayed = self.replay_record(key, value);
+        let replayed = self.replay_record(offset, key, value);
         replayed.map_err(|source| CoordinatorError::Undecodable { offset, source })
+    }
+
+    fn replay_transactional(
+        &mut self,
+        offset: Offset,
+        producer: TxnProducer,
+        key: &Bytes,
+        value: Option<&Bytes>,
+    ) -> Result<(), CoordinatorError> {
+        let replayed = self.replay_pending_offset(offset, producer, key, value);
+        replayed.map_err(|source| CoordinatorError::Undecodable { offset, source })
+    }
+
+    fn replay_marker(&mut self, _: Offset, marker: TxnMarker) {
+        self.producers.replay_marker(&marker);
+        self.offsets.replay_marker(marker.producer.id, marker.is_commit);
     }
 
     fn loaded(&mut self, now: Now) -> Step<Token> {
@@ -107,6 +124,9 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
             GroupCommand::Heartbeat(heartbeat) => self.heartbeat(now, heartbeat, token, &mut step),
             GroupCommand::Leave(leave) => self.leave(now, leave, token, &mut step),
             GroupCommand::CommitOffsets(commit) => self.commit_offsets(now, commit, token, &mut step),
+            GroupCommand::GuardTransaction(producer) => {
+                step.replies.push((token, GroupReply::GuardTransaction(self.producers.guard(producer))));
+            }
             GroupCommand::WriteMarker(marker) => self.write_marker(marker, token, &mut step),
             GroupCommand::FetchOffsets(fetch) => self.fetch_offsets(fetch, token, &mut step),
             GroupCommand::DeleteOffsets(delete) => self.delete_offsets(delete, token, &mut step),
@@ -147,7 +167,8 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
     }
 
     /// A heartbeat tells of sessions and rebalances: a slow disk must not let members believe that their coordinator is gone.
+    /// A guard holds only in the load that issued it.
     fn can_reply_before_commit(reply: &GroupReply) -> bool {
-        matches!(reply, GroupReply::Heartbeat(_))
+        matches!(reply, GroupReply::Heartbeat(_) | GroupReply::GuardTransaction(_))
     }
 }

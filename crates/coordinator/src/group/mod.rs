@@ -8,6 +8,7 @@
 
 pub mod command;
 pub mod logs_truncated;
+pub mod producers;
 pub mod reply;
 
 mod classic;
@@ -39,6 +40,7 @@ use stream_types::Now;
 
 use crate::group::classic::{Group, GroupState, Member};
 use crate::group::offsets::Offsets;
+use crate::group::producers::Producers;
 use crate::group::reply::GroupReply;
 use crate::group::timers::{TimerKey, Timers};
 use crate::random::Random;
@@ -53,6 +55,8 @@ pub struct Groups<Token> {
     stored: BTreeMap<Str, GroupMetadataValue>,
     /// Durable, with what is proposed on top.
     offsets: Offsets,
+    /// Durable: the producers of transactional offsets.
+    producers: Producers,
     /// Durable: groups with metadata of a kind that this coordinator only keeps (KIP-848, KIP-932, KIP-1071).
     foreign: BTreeSet<Str>,
     groups: BTreeMap<Str, Group<Token>>,

@@ -2,12 +2,15 @@
 //!
 //! Decisions see the newest proposal, so that a deletion that is decided right behind a commit deletes what the commit
 //! stores. That is sound because every reply waits for everything that was proposed before it.
+//!
+//! An offset of an open transaction is *pending* until the producer's marker. Of two commits for a partition, the one whose record is
+//! later in the log wins, wherever the markers are: that is what compaction keeps. A tombstone also removes pending offsets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stream_codec::Str;
 use stream_codec::stored::offset_commit::{OffsetCommitKey, OffsetCommitValue};
-use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid, WallMillis};
+use stream_types::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Uuid, WallMillis};
 
 use crate::{CoordinatorRecord, record};
 
@@ -34,7 +37,7 @@ impl CommittedOffset {
         }
     }
 
-    fn to_record(&self) -> OffsetCommitValue {
+    pub(super) fn to_record(&self) -> OffsetCommitValue {
         OffsetCommitValue {
             offset: self.offset.0,
             leader_epoch: self.leader_epoch.0,
@@ -46,11 +49,15 @@ impl CommittedOffset {
     }
 }
 
-/// One partition's offset. At least one of the two is there, or the slot is not.
+/// One partition's offset. A slot is never empty.
 #[derive(Debug, Default)]
 struct Slot {
     replayed: Option<CommittedOffset>,
+    /// Where the record of `replayed` is in the log.
+    record_offset: Offset,
     proposed: Option<Box<Proposed>>,
+    /// With where each record is in the log.
+    pending: BTreeMap<ProducerId, (Offset, Box<CommittedOffset>)>,
 }
 
 #[derive(Debug)]
@@ -62,6 +69,10 @@ struct Proposed {
 }
 
 impl Slot {
+    fn is_empty(&self) -> bool {
+        self.replayed.is_none() && self.proposed.is_none() && self.pending.is_empty()
+    }
+
     fn newest(&self) -> Option<&CommittedOffset> {
         match &self.proposed {
             Some(proposed) => proposed.value.as_ref(),
@@ -75,6 +86,8 @@ type Partitions = BTreeMap<i32, Slot>;
 #[derive(Debug, Default)]
 pub(crate) struct Offsets {
     groups: BTreeMap<Str, BTreeMap<Str, Partitions>>,
+    /// Group, topic and partition of each producer's pending offsets, including those that a tombstone has removed.
+    pending_keys: BTreeMap<ProducerId, BTreeSet<(Str, Str, i32)>>,
 }
 
 impl Offsets {
@@ -95,7 +108,43 @@ impl Offsets {
         })
     }
 
-    /// Groups that have, or had until a proposal is replayed, an offset.
+    /// Whether an open transaction has committed an offset for the partition.
+    pub(crate) fn is_pending(&self, group_id: &str, topic: &str, partition: PartitionIndex) -> bool {
+        let slot = self.groups.get(group_id).and_then(|topics| topics.get(topic)?.get(&partition.0));
+        slot.is_some_and(|slot| !slot.pending.is_empty())
+    }
+
+    /// Whether an open transaction has committed an offset for the group.
+    pub(crate) fn has_pending(&self, group_id: &str) -> bool {
+        let mut slots = self.groups.get(group_id).into_iter().flat_map(BTreeMap::values).flat_map(BTreeMap::values);
+        slots.any(|slot| !slot.pending.is_empty())
+    }
+
+    /// The partitions for which a group has an offset, committed or pending, sorted.
+    pub(crate) fn keys_of_group(&self, group_id: &str) -> Vec<(Str, PartitionIndex)> {
+        self.keys_where(group_id, |_, _| true)
+    }
+
+    /// As [`Offsets::keys_of_group`], where every offset of the partition passes the test, which also gets the topic.
+    pub(crate) fn keys_where(
+        &self,
+        group_id: &str,
+        test: impl Fn(&Str, &CommittedOffset) -> bool,
+    ) -> Vec<(Str, PartitionIndex)> {
+        let mut keys = Vec::new();
+        for (topic, partitions) in self.groups.get(group_id).into_iter().flatten() {
+            for (partition, slot) in partitions {
+                let pending = slot.pending.values().map(|(_, pending)| &**pending);
+                let mut offsets = slot.newest().into_iter().chain(pending).peekable();
+                if offsets.peek().is_some() && offsets.all(|offset| test(topic, offset)) {
+                    keys.push((topic.clone(), PartitionIndex(*partition)));
+                }
+            }
+        }
+        keys
+    }
+
+    /// Groups that have, or had until a proposal is replayed, an offset, committed or pending.
     pub(crate) fn group_ids(&self) -> impl Iterator<Item = &Str> {
         self.groups.keys()
     }
@@ -136,9 +185,12 @@ impl Offsets {
     }
 
     /// Takes in a record of the log.
-    pub(crate) fn replay(&mut self, key: &OffsetCommitKey, value: Option<CommittedOffset>) {
+    pub(crate) fn replay(&mut self, record_offset: Offset, key: &OffsetCommitKey, value: Option<CommittedOffset>) {
         let slot = self.slot(key);
-        slot.replayed = value;
+        if value.is_none() {
+            slot.pending.clear();
+        }
+        (slot.replayed, slot.record_offset) = (value, record_offset);
         if let Some(proposed) = &mut slot.proposed {
             assert!(proposed.record_count > 0);
             proposed.record_count -= 1;
@@ -148,8 +200,38 @@ impl Offsets {
                 slot.proposed = None;
             }
         }
-        if slot.replayed.is_none() && slot.proposed.is_none() {
+        if slot.is_empty() {
             self.remove(key);
+        }
+    }
+
+    /// Takes in a record of an open transaction.
+    pub(crate) fn replay_pending(
+        &mut self,
+        record_offset: Offset,
+        producer_id: ProducerId,
+        key: &OffsetCommitKey,
+        value: CommittedOffset,
+    ) {
+        self.slot(key).pending.insert(producer_id, (record_offset, Box::new(value)));
+        let keys = self.pending_keys.entry(producer_id).or_default();
+        keys.insert((key.group.detached(), key.topic.detached(), key.partition));
+    }
+
+    /// Commits or drops a producer's pending offsets.
+    pub(crate) fn replay_marker(&mut self, producer_id: ProducerId, is_commit: bool) {
+        for (group, topic, partition) in self.pending_keys.remove(&producer_id).unwrap_or_default() {
+            let key = OffsetCommitKey { group, topic, partition };
+            let slot = self.slot(&key);
+            if let Some((record_offset, value)) = slot.pending.remove(&producer_id)
+                && is_commit
+                && (slot.replayed.is_none() || slot.record_offset < record_offset)
+            {
+                (slot.replayed, slot.record_offset) = (Some(*value), record_offset);
+            }
+            if slot.is_empty() {
+                self.remove(&key);
+            }
         }
     }
 

@@ -8,14 +8,19 @@ use stream_codec::stored::share_group::ShareGroupMetadataKey;
 use stream_codec::stored::streams_group::StreamsGroupMetadataKey;
 use stream_codec::stored::{CoordinatorKey, GroupRecord, decode_key, record_type};
 use stream_codec::{DecodeError, Str};
-use stream_types::{Now, WallMillis};
+use stream_types::{Now, Offset, WallMillis};
 
 use super::offsets::CommittedOffset;
 use super::{Group, GroupState, Groups, Member};
-use crate::{JoinProtocol, Step};
+use crate::{JoinProtocol, Step, TxnProducer};
 
 impl<Token> Groups<Token> {
-    pub(super) fn replay_record(&mut self, key: &Bytes, value: Option<&Bytes>) -> Result<(), DecodeError> {
+    pub(super) fn replay_record(
+        &mut self,
+        offset: Offset,
+        key: &Bytes,
+        value: Option<&Bytes>,
+    ) -> Result<(), DecodeError> {
         const OFFSET_COMMITS_AND_CLASSIC_GROUPS: std::ops::RangeInclusive<i16> = 0..=2;
         if !OFFSET_COMMITS_AND_CLASSIC_GROUPS.contains(&record_type(key)?) {
             self.note_foreign_group(key, value.is_some());
@@ -23,11 +28,11 @@ impl<Token> Groups<Token> {
         }
         match GroupRecord::decode(key.clone(), value.cloned())? {
             GroupRecord::OffsetCommit(key, value) => {
-                self.offsets.replay(&key, value.map(|value| CommittedOffset::from_record(&value)));
+                self.offsets.replay(offset, &key, value.map(|value| CommittedOffset::from_record(&value)));
             }
             GroupRecord::LegacyOffsetCommit(key, value) => {
                 let key = OffsetCommitKey { group: key.group, topic: key.topic, partition: key.partition };
-                self.offsets.replay(&key, value.map(|value| CommittedOffset::from_record(&modern(*value))));
+                self.offsets.replay(offset, &key, value.map(|value| CommittedOffset::from_record(&modern(*value))));
             }
             GroupRecord::GroupMetadata(key, value) => match value {
                 Some(value) => {
@@ -39,6 +44,23 @@ impl<Token> Groups<Token> {
             },
             _ => {}
         }
+        Ok(())
+    }
+
+    /// Transactions write nothing but offsets.
+    pub(super) fn replay_pending_offset(
+        &mut self,
+        offset: Offset,
+        producer: TxnProducer,
+        key: &Bytes,
+        value: Option<&Bytes>,
+    ) -> Result<(), DecodeError> {
+        if record_type(key)? == OffsetCommitKey::RECORD_TYPE
+            && let GroupRecord::OffsetCommit(key, Some(value)) = GroupRecord::decode(key.clone(), value.cloned())?
+        {
+            self.offsets.replay_pending(offset, producer.id, &key, CommittedOffset::from_record(&value));
+        }
+        self.producers.replay_record(producer);
         Ok(())
     }
 

@@ -17,6 +17,8 @@ pub enum GroupReply {
     Leave(LeaveReply),
     /// To `CommitOffsets`.
     CommitOffsets(CommitReply),
+    /// To `GuardTransaction`.
+    GuardTransaction(Result<crate::TxnGuard, ErrorCode>),
     /// To `WriteMarker`.
     WriteMarker(ErrorCode),
     /// To `FetchOffsets`.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use stream_codec::Str;
-use stream_types::{PartitionIndex, Uuid};
+use stream_types::Uuid;
 
 use super::Groups;
 use super::reply::GroupReply;
@@ -23,9 +23,7 @@ impl<Token> Groups<Token> {
             false => gone.contains(&(&**topic, topic_id)),
         };
         for group_id in &group_ids {
-            let offsets = self.offsets.of_group(group_id).filter(|(topic, _, found)| is_gone(topic, found.topic_id));
-            let offsets: Vec<(Str, PartitionIndex)> = offsets.map(|(topic, index, _)| (topic.clone(), index)).collect();
-            for (topic, partition) in offsets {
+            for (topic, partition) in self.offsets.keys_where(group_id, |topic, found| is_gone(topic, found.topic_id)) {
                 step.records.push(self.offsets.propose(group_id, &topic, partition, None));
             }
         }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use stream_codec::Str;
 use stream_coordinator::{CommitOffsets, CommitPartition, CommitTopic, GroupCommand, GroupReply};
-use stream_metadata::{MetadataImage, TopicImage};
+use stream_metadata::TopicImage;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid};
 use stream_wire::offset_commit::{
@@ -23,7 +23,7 @@ use stream_wire::offset_commit::{
 use super::by_topic::ByTopic;
 use super::request::{Request, Responder};
 use crate::broker::Broker;
-use crate::net::{Answer, Pending};
+use crate::net::{Answer, Pending, Session};
 
 /// The first version that names topics by id.
 const ID_VERSION: i16 = 10;
@@ -42,20 +42,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         let topics = body.topics.into_iter().map(refuse).collect();
         return request.ready(&OffsetCommitResponse { throttle_time_ms: 0, topics });
     }
-    let image = broker.image();
-    let (mut known, mut refused) =
-        (Vec::new(), Answers { by_id: request.version() >= ID_VERSION, topics: ByTopic::new() });
-    for topic in body.topics {
-        let found = found(&image, request.version(), &topic);
-        let name = found.map_or(&*topic.name, |found| &found.name);
-        // What is not known by its id has no name to be denied by.
-        let has_name = found.is_some() || request.version() < ID_VERSION;
-        if has_name && !broker.may(&request.session, Operation::Read, ResourceType::Topic, name) {
-            refused.add(refuse(topic, ErrorCode::TopicAuthorizationFailed));
-        } else {
-            sort_out(found, request.version(), topic, &mut known, &mut refused);
-        }
-    }
+    let (known, refused) = check_topics(broker, &request.session, request.version() >= ID_VERSION, body.topics);
     if known.is_empty() {
         return request.ready(&OffsetCommitResponse { throttle_time_ms: 0, topics: refused.topics.into_topics() });
     }
@@ -65,6 +52,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         member_id: body.member_id,
         group_instance_id: body.group_instance_id,
         retention_time_ms: body.retention_time_ms,
+        transaction: None,
         topics: Vec::new(),
     };
     let responder = request.responder;
@@ -82,6 +70,29 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         let topics = merged(refused, results);
         Pending::Ready(responder.respond(&OffsetCommitResponse { throttle_time_ms: 0, topics }))
     })
+}
+
+/// The offsets that may be committed, and the responses for the others.
+pub(super) fn check_topics(
+    broker: &Broker,
+    session: &Session,
+    by_id: bool,
+    topics: Vec<OffsetCommitRequestTopic>,
+) -> (Vec<CommitTopic>, Answers) {
+    let image = broker.image();
+    let (mut known, mut refused) = (Vec::new(), Answers { by_id, topics: ByTopic::new() });
+    for topic in topics {
+        let found = if by_id { image.topics().by_id(topic.topic_id) } else { image.topic(&topic.name) };
+        let name = found.map_or(&*topic.name, |found| &found.name);
+        // What is not known by its id has no name to be denied by.
+        let has_name = found.is_some() || !by_id;
+        if has_name && !broker.may(session, Operation::Read, ResourceType::Topic, name) {
+            refused.add(refuse(topic, ErrorCode::TopicAuthorizationFailed));
+        } else {
+            sort_out(found, topic, &mut known, &mut refused);
+        }
+    }
+    (known, refused)
 }
 
 /// Has the group that `command` names store the offsets of `topics`, and answers for them and for what was refused.
@@ -125,7 +136,7 @@ fn store(
 }
 
 /// The same topics in lists of at most [`PARTITIONS_AT_A_TIME`] partitions, in their order.
-fn pieces(topics: Vec<CommitTopic>) -> Vec<Vec<CommitTopic>> {
+pub(super) fn pieces(topics: Vec<CommitTopic>) -> Vec<Vec<CommitTopic>> {
     let mut pieces = Vec::new();
     let (mut piece, mut room) = (Vec::new(), PARTITIONS_AT_A_TIME);
     for mut topic in topics {
@@ -144,7 +155,7 @@ fn pieces(topics: Vec<CommitTopic>) -> Vec<Vec<CommitTopic>> {
 }
 
 /// Takes over what a group answered for these partitions.
-fn note<'a>(
+pub(super) fn note<'a>(
     reply: Result<GroupReply, ErrorCode>,
     partitions: impl Iterator<Item = &'a mut OffsetCommitResponsePartition>,
 ) {
@@ -160,11 +171,7 @@ fn note<'a>(
     }
 }
 
-fn found<'a>(image: &'a MetadataImage, version: i16, topic: &OffsetCommitRequestTopic) -> Option<&'a Arc<TopicImage>> {
-    if version >= ID_VERSION { image.topics().by_id(topic.topic_id) } else { image.topic(&topic.name) }
-}
-
-fn refuse(topic: OffsetCommitRequestTopic, error: ErrorCode) -> OffsetCommitResponseTopic {
+pub(super) fn refuse(topic: OffsetCommitRequestTopic, error: ErrorCode) -> OffsetCommitResponseTopic {
     let partition = |partition: OffsetCommitRequestPartition| OffsetCommitResponsePartition {
         partition_index: partition.partition_index,
         error_code: error.code(),
@@ -176,12 +183,11 @@ fn refuse(topic: OffsetCommitRequestTopic, error: ErrorCode) -> OffsetCommitResp
 /// Parts a topic into what can be committed and what is refused.
 fn sort_out(
     found: Option<&Arc<TopicImage>>,
-    version: i16,
     topic: OffsetCommitRequestTopic,
     known: &mut Vec<CommitTopic>,
     refused: &mut Answers,
 ) {
-    let by_id = version >= ID_VERSION;
+    let by_id = refused.by_id;
     let error = if by_id && found.is_none() { ErrorCode::UnknownTopicId } else { ErrorCode::UnknownTopicOrPartition };
     let (mut commits, mut refusals) = (Vec::new(), Vec::new());
     for partition in topic.partitions {
@@ -208,7 +214,7 @@ fn sort_out(
     }
 }
 
-fn unanswered(topic: &CommitTopic) -> OffsetCommitResponseTopic {
+pub(super) fn unanswered(topic: &CommitTopic) -> OffsetCommitResponseTopic {
     let partition = |partition: &CommitPartition| OffsetCommitResponsePartition {
         partition_index: partition.partition.get(),
         error_code: ErrorCode::UnknownServerError.code(),
@@ -221,7 +227,7 @@ fn unanswered(topic: &CommitTopic) -> OffsetCommitResponseTopic {
 }
 
 /// The answer's topics, each once.
-struct Answers {
+pub(super) struct Answers {
     /// Versions that name topics by id have no names in their answers.
     by_id: bool,
     topics: ByTopic<(Str, Uuid), OffsetCommitResponseTopic>,
@@ -237,7 +243,7 @@ impl Answers {
 }
 
 /// What was refused first, then the group's results; each topic once, unless nothing was refused, as in Kafka's answers.
-fn merged(mut refused: Answers, results: Vec<OffsetCommitResponseTopic>) -> Vec<OffsetCommitResponseTopic> {
+pub(super) fn merged(mut refused: Answers, results: Vec<OffsetCommitResponseTopic>) -> Vec<OffsetCommitResponseTopic> {
     if refused.topics.is_empty() {
         return results;
     }

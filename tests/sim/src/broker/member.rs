@@ -233,6 +233,7 @@ impl Member {
             member_id: self.member_id.clone(),
             group_instance_id: None,
             retention_time_ms: -1,
+            transaction: None,
             topics: vec![CommitTopic { name: TOPIC.into(), partitions, ..CommitTopic::default() }],
         })
     }

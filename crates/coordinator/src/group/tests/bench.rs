@@ -7,10 +7,27 @@ use std::time::Duration;
 use stream_types::{Monotonic, Now, Offset, WallMillis};
 
 use super::invariants;
-use crate::{CoordinatorRecord, GroupCommand, GroupConfig, Groups, Machine, Step};
+use crate::{CoordinatorRecord, GroupCommand, GroupConfig, Groups, Machine, Step, StepKind};
 
 /// A token is the number of its command.
 pub(super) type Token = u32;
+
+/// What takes one offset of the log: a record, or a marker, which has none.
+#[derive(Clone, Debug)]
+pub(super) struct Entry(StepKind, Option<CoordinatorRecord>);
+
+impl Entry {
+    fn replay(&self, groups: &mut Groups<Token>, offset: Offset) {
+        match self {
+            Entry(StepKind::Marker(marker), _) => groups.replay_marker(offset, *marker),
+            Entry(StepKind::Transactional(producer), Some(record)) => {
+                groups.replay_transactional(offset, *producer, &record.key, record.value.as_ref()).unwrap();
+            }
+            Entry(_, Some(record)) => groups.replay(offset, &record.key, record.value.as_ref()).unwrap(),
+            Entry(_, None) => unreachable!("only a marker has no record"),
+        }
+    }
+}
 
 pub(super) struct Bench {
     pub(super) config: Arc<GroupConfig>,
@@ -19,9 +36,9 @@ pub(super) struct Bench {
     /// A replica that only replays.
     mirror: Groups<Token>,
     /// What was replayed.
-    pub(super) log: Vec<CoordinatorRecord>,
+    pub(super) log: Vec<Entry>,
     /// What was proposed and not replayed yet.
-    held: VecDeque<CoordinatorRecord>,
+    held: VecDeque<Entry>,
     pub(super) holds: bool,
     next_token: Token,
     loads: u64,
@@ -96,7 +113,10 @@ impl Bench {
     }
 
     fn take_in(&mut self, step: &Step<Token>) {
-        self.held.extend(step.records.iter().cloned());
+        self.held.extend(step.records.iter().map(|record| Entry(step.kind, Some(record.clone()))));
+        if matches!(step.kind, StepKind::Marker(_)) {
+            self.held.push_back(Entry(step.kind, None));
+        }
         if !self.holds {
             self.replay_held();
         }
@@ -106,8 +126,8 @@ impl Bench {
     fn replay_held(&mut self) {
         for record in self.held.drain(..) {
             let offset = Offset(i64::try_from(self.log.len()).unwrap());
-            self.shard.replay(offset, &record.key, record.value.as_ref()).unwrap();
-            self.mirror.replay(offset, &record.key, record.value.as_ref()).unwrap();
+            record.replay(&mut self.shard, offset);
+            record.replay(&mut self.mirror, offset);
             self.log.push(record);
         }
     }
@@ -116,7 +136,7 @@ impl Bench {
         let mut rebuilt = Groups::new(self.config.clone(), self.loads);
         for (position, record) in self.log.iter().enumerate() {
             let offset = Offset(i64::try_from(position).unwrap());
-            rebuilt.replay(offset, &record.key, record.value.as_ref()).unwrap();
+            record.replay(&mut rebuilt, offset);
         }
         rebuilt
     }

@@ -45,7 +45,7 @@ fn records_are_those_of_kafka() {
                 expiring_count +=
                     usize::from(committed.as_ref().is_some_and(|committed| committed.expire_timestamp.is_some()));
                 let written = shard.offsets.propose(&key.group, &key.topic, partition, committed.clone());
-                shard.offsets.replay(&key, committed);
+                shard.offsets.replay(stream_types::Offset::ZERO, &key, committed);
                 written
             }
             other => panic!("{other:?}"),

@@ -61,6 +61,11 @@ fn offsets_are_committed() {
 }
 
 #[test]
+fn offsets_are_committed_in_transactions() {
+    check("transactions");
+}
+
+#[test]
 fn offsets_are_fetched() {
     check("fetch");
 }

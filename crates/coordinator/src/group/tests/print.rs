@@ -132,6 +132,11 @@ pub(super) fn reply(names: &Names, reply: &GroupReply) -> Vec<String> {
         GroupReply::Heartbeat(error) | GroupReply::Delete(error) | GroupReply::WriteMarker(error) => {
             lines.push(error.to_string())
         }
+        GroupReply::GuardTransaction(guard) => lines.push(match guard {
+            Ok(guard) if guard.needs_verification => "verify".to_owned(),
+            Ok(_) => "open".to_owned(),
+            Err(error) => error.to_string(),
+        }),
         GroupReply::Leave(leave) => {
             let mut text = leave.error.to_string();
             for member in &leave.members {
@@ -150,6 +155,9 @@ pub(super) fn reply(names: &Names, reply: &GroupReply) -> Vec<String> {
             for topic in &fetch.topics {
                 for partition in &topic.partitions {
                     write!(text, " {}-{}={}", topic.name, partition.partition, partition.offset).unwrap();
+                    if !partition.error.is_none() {
+                        write!(text, " {}", partition.error).unwrap();
+                    }
                     if partition.leader_epoch.0 != -1 {
                         write!(text, " epoch {}", partition.leader_epoch).unwrap();
                     }

@@ -157,6 +157,7 @@ impl World {
             member_id: if simple { Str::EMPTY } else { state.member_id.clone() },
             group_instance_id: None,
             retention_time_ms,
+            transaction: None,
             topics: vec![CommitTopic { name: "t".into(), partitions, ..CommitTopic::default() }],
         };
         let error = match self.ask(group, client, GroupCommand::CommitOffsets(command)) {

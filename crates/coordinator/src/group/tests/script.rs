@@ -1,7 +1,8 @@
 //! Scripts: `> command` lines, and below each what came of it. `+` and `-` are records, `=` replies, `@` says when.
 //!
 //! A member goes by an alias (`A`); the ids it is given are called `A1`, `A2`, ... Without `id=` it uses its newest one,
-//! without `gen=` the generation it was last told. Times are since the beginning.
+//! without `gen=` the generation it was last told. Times are since the beginning. A producer is `ID/EPOCH`; `commit txn=` uses the
+//! latest guard that it took.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -70,6 +71,7 @@ struct Script {
     clients: BTreeMap<String, Client>,
     /// Who asked what.
     tokens: BTreeMap<Token, (String, String)>,
+    guards: BTreeMap<String, TxnGuard>,
     started: WallMillis,
     output: String,
 }
@@ -90,8 +92,8 @@ pub(super) fn run(script: &str) -> String {
     }
     let bench = Bench::new(config, 1);
     let started = bench.now.wall;
-    let (names, clients, tokens) = Default::default();
-    let mut script = Script { bench, names, clients, tokens, started, output };
+    let (names, clients, tokens, guards) = Default::default();
+    let mut script = Script { bench, names, clients, tokens, guards, started, output };
     for line in lines {
         if line.starts_with('#') || line.is_empty() {
             script.line(line);
@@ -132,6 +134,11 @@ fn partition(word: &str) -> (Str, PartitionIndex, Option<&str>) {
     let (name, value) = word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value)));
     let (topic, index) = name.rsplit_once('-').unwrap();
     (Str::from(topic), PartitionIndex(index.parse().unwrap()), value)
+}
+
+fn producer(word: &str) -> TxnProducer {
+    let (id, epoch) = word.split_once('/').unwrap();
+    TxnProducer::new(id.parse().unwrap(), epoch.parse().unwrap())
 }
 
 fn subscription(topics: &[Str]) -> Bytes {
@@ -183,6 +190,9 @@ impl Script {
 
     fn outcome(&mut self, step: Step<Token>) {
         for (token, reply) in &step.replies {
+            if let GroupReply::GuardTransaction(Ok(guard)) = reply {
+                self.guards.insert(self.tokens[token].0.clone(), *guard);
+            }
             if let GroupReply::Join(join) = reply {
                 let (alias, _) = &self.tokens[token];
                 if join.error != ErrorCode::UnknownMemberId {
@@ -199,7 +209,10 @@ impl Script {
         }
         for record in &step.records {
             let line = print::record(&self.names, self.started, record);
-            self.line(&line);
+            self.line(&if step.kind == StepKind::Plain { line } else { format!("{line} pending") });
+        }
+        if let StepKind::Marker(marker) = step.kind {
+            self.line(if marker.is_commit { "+ COMMIT" } else { "+ ABORT" });
         }
         for (token, reply) in step.replies {
             let (alias, verb) = self.tokens.remove(&token).expect("a token is answered once");
@@ -264,13 +277,26 @@ impl Script {
                 GroupCommand::Leave(LeaveGroup { group_id: words.group(), members: members.collect() })
             }
             "commit" => GroupCommand::CommitOffsets(self.parse_commit(words, alias)),
+            "guard" => GroupCommand::GuardTransaction(producer(alias)),
+            "marker" => GroupCommand::WriteMarker(TxnMarker {
+                producer: producer(alias),
+                is_commit: words.plain[2] == "commit",
+                coordinator_epoch: i32::try_from(words.number("coordinator").unwrap_or(0)).unwrap(),
+                bumps_epoch: words.text("v") == Some("2"),
+            }),
             "fetch" => {
                 let mut topics: Vec<FetchTopic> = Vec::new();
                 for (name, partition, _) in words.plain[1..].iter().map(|word| partition(word)) {
                     topics.push(FetchTopic { name, partitions: vec![partition], ..Default::default() });
                 }
                 let topics = (!topics.is_empty()).then_some(topics);
-                GroupCommand::FetchOffsets(FetchOffsets { group_id: words.group(), topics, ..Default::default() })
+                let require_stable = words.text("stable").is_some();
+                GroupCommand::FetchOffsets(FetchOffsets {
+                    group_id: words.group(),
+                    require_stable,
+                    topics,
+                    ..Default::default()
+                })
             }
             "delete-offsets" => {
                 let topics = words.plain[1..].iter().map(|word| {
@@ -347,6 +373,7 @@ impl Script {
             member_id: if simple { Str::EMPTY } else { self.member_id(words, alias) },
             group_instance_id: words.instance(),
             retention_time_ms: words.number("retention").unwrap_or(-1),
+            transaction: words.text("txn").map(|producer| self.guards[producer]),
             topics: topics.collect(),
         }
     }
