@@ -225,3 +225,5 @@ def test_kafkas_tool_and_our_link_print_the_same(own_broker, tools):
     assert markers == ["commit", "abort", "abort", "commit"]
     index = run([release_binary(), "dump", "--output", "json", log.with_suffix(".txnindex")])
     assert [(entry["first_offset"], entry["last_offset"]) for entry in map(json.loads, index.splitlines())] == [(2, 4), (3, 5)]
+    states = run([release_binary(), "dump", "--records", *(path for path in broker.data.glob("__transaction_state-*/*.log") if path.stat().st_size)])
+    assert re.search(r'"open-1" Some\(TransactionLogValue .*transaction_status: 1,', states)

@@ -3,9 +3,11 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use stream_codec::DecodeError;
 use stream_codec::batch::RecordView;
 use stream_codec::stored::control::{ControlRecordTypeSchema, EndTxnMarker};
-use stream_codec::stored::{GroupRecord, decode_versioned};
+use stream_codec::stored::transaction::{TransactionLogKey, TransactionLogValue};
+use stream_codec::stored::{GroupRecord, decode_key, decode_versioned};
 
 use super::metadata;
 
@@ -20,6 +22,8 @@ pub(super) enum Kind {
     KafkaMetadata,
     /// The group coordinators'.
     ConsumerOffsets,
+    /// The transaction coordinators'.
+    TransactionState,
 }
 
 impl Kind {
@@ -30,6 +34,7 @@ impl Kind {
             Some("hanzo-metadata") => Kind::RaftMetadata,
             Some("__cluster_metadata-0") => Kind::KafkaMetadata,
             Some(name) if name.starts_with("__consumer_offsets-") => Kind::ConsumerOffsets,
+            Some(name) if name.starts_with("__transaction_state-") => Kind::TransactionState,
             _ => Kind::Topic,
         }
     }
@@ -43,11 +48,20 @@ pub(super) fn meaning(kind: Kind, is_control: bool, record: &RecordView) -> Opti
         Kind::Topic => None,
         Kind::RaftMetadata => Some(metadata::entry(record)),
         Kind::KafkaMetadata => Some(vec![metadata::record(value.unwrap_or_default())]),
+        Kind::TransactionState => {
+            Some(vec![transaction(record).unwrap_or_else(|error| format!("unreadable: {error}"))])
+        }
         Kind::ConsumerOffsets => {
             let decoded = GroupRecord::decode(record.key.clone().unwrap_or_default(), value);
             Some(vec![decoded.map_or_else(|error| format!("unreadable: {error}"), |record| format!("{record:?}"))])
         }
     }
+}
+
+fn transaction(record: &RecordView) -> Result<String, DecodeError> {
+    let key = decode_key::<TransactionLogKey>(record.key.clone().unwrap_or_default())?;
+    let value = record.value.clone().map(decode_versioned::<TransactionLogValue>).transpose()?;
+    Ok(format!("{:?} {value:?}", key.transactional_id))
 }
 
 fn control(record: &RecordView) -> String {
