@@ -119,6 +119,12 @@ def _offset_commit(world: World) -> bytes:
     return text(world.group) + i32(-1) + text("") + NULL + array(40_000, topics)
 
 
+def _txn_offset_commit(world: World) -> bytes:
+    partition = array(1, struct.pack(">iqi", 0, 5, -1) + NULL)
+    topics = (text(world.topic) + partition) * 20_000 + each(20_000, SIX, partition)
+    return text("costly-offsets") + text(world.group) + struct.pack(">qh", 1, 0) + array(40_000, topics)
+
+
 def _offset_delete(world: World) -> bytes:
     topics = (text(world.topic) + array(1, i32(1))) * 20_000 + each(20_000, SIX, array(1, i32(1)))
     return text(world.group) + array(40_000, topics)
@@ -181,6 +187,7 @@ REQUESTS = {
     "Heartbeat": (3, lambda _: text("g" * 32_767) + i32(1) + text("m" * 32_767) + text("i" * 32_767)),
     "LeaveGroup": (3, lambda world: text(world.rebalancing) + array(60_000, each(60_000, SIX, NULL))),
     "OffsetCommit": (7, _offset_commit),
+    "TxnOffsetCommit": (2, _txn_offset_commit),
     "OffsetFetch": (8, lambda _: compact_array(30_000, each(30_000, COMPACT_SIX, b"\0\0")) + FALSE + b"\0"),
     "OffsetDelete": (0, _offset_delete),
     "DescribeGroups": (4, lambda _: array(200_000, each(200_000, SIX)) + TRUE),

@@ -52,7 +52,8 @@ pub(super) fn is_long(broker: &Broker, request: &Request) -> bool {
         | ApiKey::OffsetCommit
         | ApiKey::OffsetFetch
         | ApiKey::OffsetForLeaderEpoch
-        | ApiKey::SyncGroup => frame_bytes > limits::QUICK_REQUEST_BYTES_MAX,
+        | ApiKey::SyncGroup
+        | ApiKey::TxnOffsetCommit => frame_bytes > limits::QUICK_REQUEST_BYTES_MAX,
         _ => true,
     }
 }

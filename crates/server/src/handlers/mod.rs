@@ -12,6 +12,7 @@ mod list_answer;
 mod long;
 mod request;
 mod transactional;
+mod txn_offset_commit;
 
 mod add_offsets_to_txn;
 mod add_partitions_to_txn;
@@ -249,6 +250,7 @@ fn answer(broker: &Arc<Broker>, request: &Request) -> Pending {
         ApiKey::InitProducerId => init_producer_id::handle(broker, request),
         ApiKey::AddPartitionsToTxn => add_partitions_to_txn::handle(broker, request),
         ApiKey::AddOffsetsToTxn => add_offsets_to_txn::handle(broker, request),
+        ApiKey::TxnOffsetCommit => txn_offset_commit::handle(broker, request),
         ApiKey::EndTxn => end_txn::handle(broker, request),
         ApiKey::DescribeTransactions => describe_transactions::handle(broker, request),
         ApiKey::ListTransactions => list_transactions::handle(broker, request),
