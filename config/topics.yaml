@@ -65,6 +65,8 @@ credentials:
     read: [llm_usage]
     write: [billing_events]
     groups: [billing-agg]
+    # One for each member of the group: it commits its bills and its offsets in one transaction.
+    transactional_ids: [billing-agg-0, billing-agg-1]
 
   - username: audit-archiver
     password_env: AUDIT_ARCHIVER_PASSWORD

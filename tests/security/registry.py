@@ -21,6 +21,7 @@ class Principal:
     reads: str | None = None
     writes: str | None = None
     group: str | None = None
+    transactional_ids: tuple[str, ...] = ()
 
     @property
     def variable(self) -> str:
@@ -42,7 +43,7 @@ TABLE = (
     Principal("llm-gateway", writes="llm_usage"),
     Principal("iam-service", writes="audit_log"),
     Principal("analytics-ingest", reads="events_plugin_ingestion", group="analytics-ingest"),
-    Principal("billing-aggregator", reads="llm_usage", writes="billing_events", group="billing-agg"),
+    Principal("billing-aggregator", "llm_usage", "billing_events", "billing-agg", transactional_ids=("billing-agg-0", "billing-agg-1")),
     Principal("audit-archiver", reads="audit_log", group="audit-archive"),
 )
 BY_NAME = {principal.name: principal for principal in TABLE}

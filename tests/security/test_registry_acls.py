@@ -106,6 +106,7 @@ def table() -> set[str]:
                 expected |= {f"{user} {operation} TOPIC {topic}", f"{user} DESCRIBE TOPIC {topic}"}
         if principal.group:
             expected.add(f"{user} READ GROUP {principal.group}")
+        expected |= {f"{user} WRITE TRANSACTIONAL_ID {name}" for name in principal.transactional_ids}
         expected.add(f"{user} WRITE TOPIC dead_letter")
     return expected
 

@@ -1,7 +1,7 @@
 //! What the credentials come to: ACLs, each for one principal, one resource by its whole name, and one operation.
 //!
 //! - `read` is Read and Describe on the topic, `write` is Write and Describe, `groups` is Read on the group, which
-//!   includes seeing it.
+//!   includes seeing it. `transactional_ids` is Write on the id, which includes Describe.
 //! - `dead_letter` with `writers: authenticated` is one Write for each declared principal, on the one topic, or with
 //!   `{topic}` on those of the topics that the principal names.
 //! - Never `User:*`, never a pattern, never anything for whoever did not authenticate.
@@ -31,6 +31,8 @@ pub enum AccessResource {
     Topic,
     /// A group.
     Group,
+    /// A producer's `transactional.id`.
+    TransactionalId,
 }
 
 /// What an ACL of a catalog allows.
@@ -38,7 +40,7 @@ pub enum AccessResource {
 pub enum DeclaredOperation {
     /// Reading records; being in a group.
     Read,
-    /// Writing records.
+    /// Writing records; running transactions.
     Write,
     /// Seeing that it is there.
     Describe,
@@ -68,6 +70,9 @@ impl Catalog {
             }
             for group in &credential.groups {
                 allow(AccessResource::Group, group, &[DeclaredOperation::Read]);
+            }
+            for transactional_id in &credential.transactional_ids {
+                allow(AccessResource::TransactionalId, transactional_id, &[DeclaredOperation::Write]);
             }
             let Some(dead_letter) = self.dead_letter.as_ref().filter(|part| part.writers_authenticated) else {
                 continue;

@@ -22,6 +22,8 @@ pub struct Credential {
     pub write: Vec<String>,
     /// Groups to be a member of.
     pub groups: Vec<String>,
+    /// The `transactional.id`s that its producers use.
+    pub transactional_ids: Vec<String>,
 }
 
 /// Where a password is found. It is never in the catalog.
@@ -35,7 +37,8 @@ pub enum PasswordSource {
 
 impl Credential {
     pub(crate) fn parse(node: &Node) -> Result<Credential, CatalogError> {
-        const KEYS: &[&str] = &["username", "password_env", "password_file", "read", "write", "groups"];
+        const KEYS: &[&str] =
+            &["username", "password_env", "password_file", "read", "write", "groups", "transactional_ids"];
         // People write a password where they are used to; it must not be quoted in the error.
         let fields = Fields::of(node, "a credential", KEYS)?;
         let Some(username) = fields.text("username")? else {
@@ -68,6 +71,7 @@ impl Credential {
             read: names("read")?,
             write: names("write")?,
             groups: names("groups")?,
+            transactional_ids: transactional_ids(fields)?,
         })
     }
 
@@ -80,6 +84,19 @@ impl Credential {
     pub fn topics(&self) -> impl Iterator<Item = &str> {
         self.read.iter().chain(&self.write).map(String::as_str)
     }
+}
+
+fn transactional_ids(fields: Fields<'_>) -> Result<Vec<String>, CatalogError> {
+    let mut ids = Vec::new();
+    for (at, id) in fields.texts("transactional_ids")? {
+        // In an ACL, `*` matches every id: the user could fence any other producer.
+        if id.is_empty() || id.contains('*') {
+            let problem = format!("{id:?} is not a whole transactional id; grant a prefix under acls");
+            return Err(CatalogError::new(at, problem));
+        }
+        ids.push(id.to_owned());
+    }
+    Ok(ids)
 }
 
 fn check_username(name: &str) -> Result<(), String> {

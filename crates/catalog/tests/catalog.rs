@@ -35,6 +35,7 @@ fn acls(text: &str) -> Vec<String> {
             let resource = match acl.resource {
                 AccessResource::Topic => "topic",
                 AccessResource::Group => "group",
+                AccessResource::TransactionalId => "transactional_id",
             };
             let operation = match acl.operation {
                 DeclaredOperation::Read => "read",
@@ -107,6 +108,8 @@ fn the_standards_registry_gives_each_principal_what_its_table_says() {
         expected.extend(group.map(|group| format!("User:{user} read group {group}")));
         expected.push(format!("User:{user} write topic dead_letter"));
     }
+    expected
+        .extend([0, 1].map(|member| format!("User:billing-aggregator write transactional_id billing-agg-{member}")));
     expected.sort();
     assert_eq!(acls(text), expected);
     assert_eq!(warnings(text), Vec::<String>::new());
@@ -117,6 +120,15 @@ fn the_standards_registry_gives_each_principal_what_its_table_says() {
         .map(|topic| (topic.partitions.unwrap(), topic.retention_ms.unwrap() / 86_400_000))
         .collect();
     assert_eq!(shape, [(16, 7), (8, 14), (4, 30), (4, 90), (8, 7), (1, 30)]);
+}
+
+#[test]
+fn a_transactional_id_is_a_whole_name() {
+    let text = |id: &str| format!("credentials: [{{username: a, transactional_ids: ['{id}']}}]");
+    assert_eq!(acls(&text("ledger")), ["User:a write transactional_id ledger"]);
+    for id in ["", "*", "ledger-*"] {
+        assert!(refused(&text(id)).contains("is not a whole transactional id"), "{id}");
+    }
 }
 
 #[test]

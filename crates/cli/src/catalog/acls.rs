@@ -45,6 +45,7 @@ fn of_credential(acl: DeclaredAcl) -> Acl {
         resource_type: match acl.resource {
             AccessResource::Topic => ResourceType::Topic,
             AccessResource::Group => ResourceType::Group,
+            AccessResource::TransactionalId => ResourceType::TransactionalId,
         },
         name: acl.name,
         pattern_type: PatternType::Literal,

@@ -258,6 +258,7 @@ fn declared_acl(acl: stream_catalog::DeclaredAcl) -> DeclaredAcl {
         resource_type: match acl.resource {
             AccessResource::Topic => ResourceType::Topic.code(),
             AccessResource::Group => ResourceType::Group.code(),
+            AccessResource::TransactionalId => ResourceType::TransactionalId.code(),
         },
         resource_name: acl.name,
         operation: match acl.operation {
