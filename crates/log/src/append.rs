@@ -3,20 +3,21 @@
 //! What was written is published to readers at once; that it is committed is for others to say.
 
 use bytes::Bytes;
-use stream_codec::batch::{Batch, BatchHeader, HEADER_BYTES, TimestampType, check_checksum};
+use stream_codec::batch::{Batch, BatchHeader, HEADER_BYTES, Marker, TimestampType, check_checksum};
 use stream_types::{LeaderEpoch, Now, Offset, ProducerId, WallMillis, planted};
 
-use crate::check::CheckedBatch;
+use crate::check::{CheckedBatch, Transactional};
 use crate::error::AppendError;
 use crate::log::Log;
 use crate::producer::{Entry, Verdict};
+use crate::transaction::Ended;
 
 /// Who appends as leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AppendOrigin {
     /// A producer: its sequence numbers are checked.
     Client,
-    /// A coordinator or the broker itself.
+    /// A coordinator or the broker itself. Only [`CheckedBatch::marker`] is checked.
     Coordinator,
 }
 
@@ -49,14 +50,20 @@ impl Placed {
     pub(crate) fn size(&self) -> usize {
         HEADER_BYTES + self.body.len()
     }
+
+    fn marker(&self) -> Option<Marker> {
+        if !self.header.attributes.is_control() {
+            return None;
+        }
+        Marker::of(&Batch::parse(&[&self.header.to_bytes()[..], &self.body].concat().into()).ok()?)
+    }
 }
 
 /// Producers as they were before a group of batches.
 pub(crate) type Undo = Vec<(ProducerId, Option<Entry>)>;
 
 impl Log {
-    /// Appends batches as the leader of epoch `epoch`, in order, each independently of the others: one
-    /// answer for each. Offsets and the epoch are set here.
+    /// As [`Log::append_each`], for batches of one origin.
     pub fn append_as_leader(
         &mut self,
         now: Now,
@@ -64,10 +71,21 @@ impl Log {
         batches: Vec<CheckedBatch>,
         origin: AppendOrigin,
     ) -> Vec<Result<Appended, AppendError>> {
+        self.append_each(now, epoch, batches.into_iter().map(|batch| (batch, origin)))
+    }
+
+    /// Appends batches as the leader of epoch `epoch`, in order, each independently of the others: one
+    /// answer for each. Offsets and the epoch are set here.
+    pub fn append_each(
+        &mut self,
+        now: Now,
+        epoch: LeaderEpoch,
+        batches: impl ExactSizeIterator<Item = (CheckedBatch, AppendOrigin)>,
+    ) -> Vec<Result<Appended, AppendError>> {
         let mut answers = Vec::with_capacity(batches.len());
         let mut group = Group::new(self.log_end(), self.reader.log_start());
         let mut failure = None;
-        for batch in batches {
+        for (batch, origin) in batches {
             let size = batch.size() as u64;
             if size > self.config.segment_bytes_max {
                 let segment_bytes_max = self.config.segment_bytes_max;
@@ -123,7 +141,7 @@ impl Log {
                 self.write_as_it_came(&mut group, &mut rest, now.wall)?;
                 group = Group::new(self.log_end(), log_start);
             }
-            self.apply(&mut group.undo, &placed.header, now.wall);
+            self.apply(&mut group, &placed, now.wall);
             group.push(placed);
         }
         self.write_as_it_came(&mut group, &mut rest, now.wall)?;
@@ -169,13 +187,14 @@ impl Log {
         now: WallMillis,
         index: usize,
     ) -> Result<Appended, AppendError> {
-        let CheckedBatch { mut header, body, buffer_bytes } = batch;
+        let guard = batch.guard();
+        let CheckedBatch { mut header, body, buffer_bytes, transactional } = batch;
         let append_time = match header.attributes.timestamp_type() {
             TimestampType::CreateTime => WallMillis(-1),
             TimestampType::LogAppendTime => WallMillis(header.max_timestamp),
         };
         if origin == AppendOrigin::Client
-            && let Verdict::Duplicate(first) = self.reader.producers.lock().check(&header)?
+            && let Verdict::Duplicate(first) = self.reader.producers.lock().check(&header, guard)?
         {
             return Ok(Appended {
                 first_offset: first.base_offset,
@@ -187,8 +206,16 @@ impl Log {
         }
         header.base_offset = group.next_offset;
         header.partition_leader_epoch = epoch;
-        self.apply(&mut group.undo, &header, now);
-        group.push(Placed { header, body, buffer_bytes, index });
+        let placed = Placed { header, body, buffer_bytes, index };
+        if let (Transactional::Marker { bumps_epoch }, Some(marker)) = (transactional, placed.marker()) {
+            self.reader.producers.lock().check_marker(&header, marker, bumps_epoch)?;
+        }
+        self.apply(group, &placed, now);
+        // A marker that bumps the epoch fences the batches of its transaction. Batches of its own epoch belong to the next one.
+        if let Transactional::Marker { bumps_epoch: false } = transactional {
+            self.reader.producers.lock().void_guards(header.producer_id, header.base_offset);
+        }
+        group.push(placed);
         Ok(Appended {
             first_offset: header.base_offset,
             last_offset: header.last_offset(),
@@ -198,11 +225,12 @@ impl Log {
         })
     }
 
-    fn apply(&self, undo: &mut Undo, header: &BatchHeader, now: WallMillis) {
+    fn apply(&self, group: &mut Group, placed: &Placed, now: WallMillis) {
+        let header = &placed.header;
         if header.has_producer_id() {
             let mut producers = self.reader.producers.lock();
-            undo.push((header.producer_id, producers.get(header.producer_id).copied()));
-            producers.apply(header, now);
+            group.undo.push((header.producer_id, producers.get(header.producer_id).copied()));
+            group.ended.extend(producers.apply(header, placed.marker(), now));
         }
     }
 
@@ -234,6 +262,8 @@ pub(crate) struct Group {
     pub(crate) next_offset: Offset,
     pub(crate) bytes: u64,
     pub(crate) undo: Undo,
+    /// The transactions that its markers end.
+    pub(crate) ended: Vec<Ended>,
     /// All batches as their leader has them. Consumers read there, so that nothing of it stays in memory here.
     pub(crate) as_it_came: Option<Bytes>,
     /// Which of the call's batches were answered by the state that this group leaves behind.
@@ -249,6 +279,7 @@ impl Group {
             log_start,
             bytes: 0,
             undo: Vec::new(),
+            ended: Vec::new(),
             as_it_came: None,
             judged: Vec::new(),
         }

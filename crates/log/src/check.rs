@@ -8,12 +8,14 @@
 
 use bytes::Bytes;
 use stream_codec::batch::{
-    Batch, BatchBuilder, BatchError, BatchHeader, BodyFacts, HEADER_BYTES, OpenedRecords, RecordView, TimestampType,
-    check_body, check_checksum, check_counts, check_small_body,
+    Batch, BatchBuilder, BatchError, BatchHeader, BodyFacts, HEADER_BYTES, Marker, OpenedRecords, RecordView,
+    TimestampType, check_body, check_checksum, check_counts, check_small_body,
 };
 use stream_codec::compression::Compression;
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use stream_types::{WallMillis, planted};
+
+use crate::producer::VerificationGuard;
 
 const NO_TIMESTAMP: i64 = -1;
 /// A refusal names at most so many records.
@@ -81,6 +83,9 @@ pub enum CheckError {
         /// The producer.
         producer_id: i64,
     },
+    /// A transactional batch has no producer id.
+    #[error("transactional batch without a producer id")]
+    NoProducer,
     /// Only the leader numbers records: a producer's batch begins at 0.
     #[error("base offset {base_offset} from a client")]
     BaseOffset {
@@ -115,6 +120,18 @@ pub struct CheckedBatch {
     pub(crate) body: Bytes,
     /// Size of the buffer that `body` keeps in memory (bytes).
     pub(crate) buffer_bytes: usize,
+    pub(crate) transactional: Transactional,
+}
+
+/// What the log checks a batch against, beside its header.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Transactional {
+    No,
+    Verified(VerificationGuard),
+    /// A marker whose epochs are to be checked.
+    Marker {
+        bumps_epoch: bool,
+    },
 }
 
 impl CheckedBatch {
@@ -164,7 +181,8 @@ impl CheckedBatch {
             let (bytes, bytes_max) = (facts.record_bytes_max, rules.record_bytes_max);
             return Err(CheckError::RecordTooLarge { bytes, bytes_max });
         }
-        let mut batch = CheckedBatch { header, buffer_bytes: records.len(), body: records.slice(HEADER_BYTES..) };
+        let body = records.slice(HEADER_BYTES..);
+        let mut batch = CheckedBatch { header, body, buffer_bytes: records.len(), transactional: Transactional::No };
         if rules.keys_required && facts.first_keyless.is_some() {
             return Err(CheckError::Keyless { records: batch.places(|record| record.key.is_none())? });
         }
@@ -180,7 +198,28 @@ impl CheckedBatch {
     /// Takes a batch that this process has built itself: only its header is looked at.
     pub fn trusted(records: Bytes) -> Result<CheckedBatch, BatchError> {
         let batch = Batch::parse(&records)?;
-        Ok(CheckedBatch { header: *batch.header(), buffer_bytes: batch.bytes().len(), body: batch.stored_body() })
+        let (header, body, buffer_bytes) = (*batch.header(), batch.stored_body(), batch.bytes().len());
+        Ok(CheckedBatch { header, body, buffer_bytes, transactional: Transactional::No })
+    }
+
+    /// A marker that the log rejects if its producer epoch or coordinator epoch is stale. With `bumps_epoch` (transaction version 2)
+    /// its epoch is above that of the transaction that it ends.
+    pub fn marker(marker: Marker, bumps_epoch: bool, now: WallMillis) -> CheckedBatch {
+        let batch = CheckedBatch::trusted(marker.to_batch(now)).expect("a marker is a batch");
+        CheckedBatch { transactional: Transactional::Marker { bumps_epoch }, ..batch }
+    }
+
+    /// Adds the guard without which the log takes no transactional batch from a client.
+    pub fn set_guard(&mut self, guard: VerificationGuard) {
+        self.transactional = Transactional::Verified(guard);
+    }
+
+    /// The guard of a verified batch.
+    pub fn guard(&self) -> Option<VerificationGuard> {
+        match self.transactional {
+            Transactional::Verified(guard) => Some(guard),
+            Transactional::No | Transactional::Marker { .. } => None,
+        }
     }
 
     /// Says how large the buffer is that the batch came in, so that a small batch is copied into the
@@ -307,6 +346,9 @@ fn check_frame(records: &Bytes, rules: &CheckRules) -> Result<BatchHeader, Check
     }
     if header.base_offset.0 != 0 {
         return Err(CheckError::BaseOffset { base_offset: header.base_offset.0 });
+    }
+    if header.attributes.is_transactional() && !header.has_producer_id() {
+        return Err(CheckError::NoProducer);
     }
     if header.has_producer_id() && header.base_sequence.0 < 0 {
         return Err(CheckError::NoSequence { producer_id: header.producer_id.0 });

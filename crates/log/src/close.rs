@@ -55,6 +55,9 @@ impl Log {
             self.dirty.files.push(snapshot);
             self.dirty.active = false;
             self.dirty.name_changed();
+        } else if self.is_changed {
+            // An empty segment has no entries: a file that outlives a crash names only offsets beyond the log's end.
+            self.save_txn_index().map_err(|error| self.storage_failed(error))?;
         }
         Ok(end)
     }

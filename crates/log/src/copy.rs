@@ -24,6 +24,7 @@ use crate::partition_metadata;
 use crate::reader::LogReader;
 use crate::segment::Segment;
 use crate::sync::Dirty;
+use crate::transaction::encode;
 
 /// Bytes that are copied at once.
 const PIECE_BYTES: u64 = 1024 * 1024;
@@ -104,7 +105,7 @@ impl LogCopy {
                 progress.reached.store(segment.base_offset.get() + records - missing, Ordering::Relaxed);
                 go_on(bytes)
             };
-            match self.copy_segment(segment, next.is_some(), &mut tell) {
+            match self.copy_segment(reader, segment, next, &mut tell) {
                 Ok(Some(copied)) => bytes += copied,
                 Ok(None) => return Ok(None),
                 Err(error) if is_of_the_past(segment, &error) => {}
@@ -127,13 +128,15 @@ impl LogCopy {
         };
         self.forget_others(&segments)?;
         for (index, segment) in segments.iter().enumerate() {
-            self.copy_segment(segment, index + 1 < segments.len(), &mut |_| true)?;
+            let next = segments.get(index + 1).map(|next| next.base_offset);
+            self.copy_segment(&log.reader, segment, next, &mut |_| true)?;
         }
         if let Some(active) = segments.last() {
-            self.copy_beside(active)?;
+            self.copy_beside(&log.reader, active, end)?;
         }
         let moves = moves(&*self.disk, log.dir()) + 1;
-        let producers = log.reader.producers.lock().to_snapshot();
+        let unreplicated = log.reader.view.read().transactions.unreplicated();
+        let producers = log.reader.producers.lock().to_snapshot(&unreplicated);
         self.write(&name::file(end, name::SNAPSHOT), &producers)?;
         self.write(name::EPOCH_CHECKPOINT, epochs.as_bytes())?;
         self.write(name::MOVES, moves.to_string().as_bytes())?;
@@ -167,11 +170,13 @@ impl LogCopy {
         Ok(())
     }
 
-    /// Copies what is new of a segment, and syncs it; how many bytes that was, `None` when told to stop.
+    /// Copies what is new of a segment, and syncs it; how many bytes that was, `None` when told to stop. A closed segment has
+    /// a `next` one.
     fn copy_segment(
         &mut self,
+        reader: &LogReader,
         segment: &Arc<Segment>,
-        is_closed: bool,
+        next: Option<Offset>,
         go_on: &mut dyn FnMut(u64) -> bool,
     ) -> Result<Option<u64>, LogError> {
         let path = name::path(&self.dir, segment.base_offset, name::LOG);
@@ -201,8 +206,8 @@ impl LogCopy {
         if new > 0 {
             target.sync_data().context("sync", &path)?;
         }
-        if is_closed {
-            self.copy_beside(segment)?;
+        if let Some(end) = next {
+            self.copy_beside(reader, segment, end)?;
             if let Some(copied) = self.segments.get_mut(&segment.base_offset) {
                 copied.is_whole = true;
             }
@@ -211,26 +216,25 @@ impl LogCopy {
     }
 
     /// Copies what stands beside a segment: its indexes, and the state of producers before it.
-    fn copy_beside(&self, segment: &Segment) -> Result<(), LogError> {
+    fn copy_beside(&self, reader: &LogReader, segment: &Segment, end: Offset) -> Result<(), LogError> {
+        let aborted = encode(reader.view.read().transactions.aborted.get(segment.base_offset..end));
+        if !aborted.is_empty() {
+            self.write(&name::file(segment.base_offset, name::TXN_INDEX), &aborted)?;
+        }
         let indexes = [
             (name::INDEX, segment.offset_index.to_bytes()),
             (name::TIME_INDEX, segment.time_index.to_bytes()),
-            (name::TXN_INDEX, self.read_beside(segment, name::TXN_INDEX)),
-            (name::SNAPSHOT, self.read_beside(segment, name::SNAPSHOT)),
+            (name::SNAPSHOT, self.disk.read(&segment.path(name::SNAPSHOT), BESIDE_BYTES_MAX)),
         ];
         for (suffix, bytes) in indexes {
             match bytes {
                 Ok(bytes) => self.write(&name::file(segment.base_offset, suffix), &bytes)?,
-                // Most segments have no index of transactions, and the first one no state before it.
+                // The first segment has no state before it.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(error).context("read", &segment.path(suffix))?,
             }
         }
         Ok(())
-    }
-
-    fn read_beside(&self, segment: &Segment, suffix: &str) -> io::Result<Vec<u8>> {
-        self.disk.read(&segment.path(suffix), BESIDE_BYTES_MAX)
     }
 
     fn write(&self, name: &str, content: &[u8]) -> Result<(), LogError> {

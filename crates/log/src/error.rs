@@ -195,6 +195,32 @@ pub enum AppendError {
         /// The batch's epoch.
         found: ProducerEpoch,
     },
+    /// A marker comes from a coordinator that has been replaced.
+    #[error("producer {producer_id}: coordinator epoch {found}, current is {current}")]
+    CoordinatorFenced {
+        /// The producer.
+        producer_id: ProducerId,
+        /// That of the producer's last marker.
+        current: i32,
+        /// The marker's.
+        found: i32,
+    },
+    /// A transactional batch was not verified, or its transaction has ended since (KIP-890).
+    #[error("producer {producer_id}: the batch is not part of an open transaction")]
+    NotInTransaction {
+        /// The producer.
+        producer_id: ProducerId,
+    },
+    /// A batch is not transactional, though its producer has an open transaction.
+    #[error(
+        "producer {producer_id}: a non-transactional batch within the transaction that began at offset {first_offset}"
+    )]
+    TransactionOpen {
+        /// The producer.
+        producer_id: ProducerId,
+        /// Where the transaction began.
+        first_offset: Offset,
+    },
     /// A follower was given a batch that begins before its log ends.
     #[error("batch begins at {base_offset}, the log ends at {log_end}")]
     OffsetGoesBack {

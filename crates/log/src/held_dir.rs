@@ -30,11 +30,6 @@ impl HeldDir {
         self.path.join(name)
     }
 
-    /// Whether there is such a file and it is not empty.
-    pub(crate) fn has_content(&self, name: &str) -> bool {
-        self.dir.open(name).and_then(|file| file.len()).is_ok_and(|len| len > 0)
-    }
-
     pub(crate) fn create(&self, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
         self.dir.create(name).context("create", &self.path(name))
     }

@@ -12,7 +12,6 @@ use std::sync::{Arc, Weak};
 use parking_lot::{Mutex, RwLock};
 use stream_types::{Now, Offset, PartitionIndex, Uuid, WallMillis};
 
-use crate::aborted::AbortedTransaction;
 use crate::config::LogConfig;
 use crate::dir_health::DirHealth;
 use crate::disk::{Disk, DiskFile};
@@ -31,6 +30,7 @@ use crate::segment::{MaxTimestamp, Segment};
 use crate::set_aside::SetAside;
 use crate::sync::Dirty;
 use crate::tail::Tail;
+use crate::transaction::Transactions;
 
 /// The writer's half of a log.
 #[derive(Debug)]
@@ -108,6 +108,10 @@ pub struct Recovery {
     pub high_watermark: Offset,
     /// From cleaner-offset-checkpoint: gaps below are left by compaction.
     pub first_dirty: Offset,
+    /// Release 2ddb31d may have copied abort markers into this log. If it wrote the log last, all of it is read to complete its indexes.
+    pub may_lack_txn_indexes: bool,
+    /// The cluster has not enabled transactions, so open ones have no coordinator and count as aborted.
+    pub abandons_transactions: bool,
 }
 
 pub(crate) struct Parts {
@@ -121,7 +125,7 @@ pub(crate) struct Parts {
     pub(crate) synced: Offset,
     pub(crate) epochs: Epochs,
     pub(crate) producers: Producers,
-    pub(crate) aborted: Vec<AbortedTransaction>,
+    pub(crate) transactions: Transactions,
 }
 
 impl Log {
@@ -164,7 +168,7 @@ impl Log {
                 synced: log_start,
                 epochs: Epochs::default(),
                 producers: Producers::default(),
-                aborted: Vec::new(),
+                transactions: Transactions::default(),
             },
             config,
             now,
@@ -176,13 +180,15 @@ impl Log {
     pub(crate) fn from_parts(parts: Parts, config: LogConfig, now: WallMillis) -> Log {
         let active = parts.segments.last().map(Arc::clone).expect("a log has at least one segment");
         let end = Place { offset: parts.log_end, segment: active.base_offset, position: active.size() };
-        let first_unstable = parts.producers.first_unstable(parts.log_end);
+        let mut transactions = parts.transactions;
+        transactions.set_open(parts.producers.open_state());
+        transactions.advance_high_watermark(parts.log_start);
         let view = View {
             log_start: parts.log_start,
             segments: parts.segments,
             end,
             high_watermark: Mark::Offset(parts.log_start),
-            first_unstable,
+            transactions,
             synced: parts.synced,
             generation: 0,
             ends: VecDeque::new(),
@@ -197,7 +203,6 @@ impl Log {
             disk: parts.disk,
             topic_id: parts.topic_id,
             opened_at: parts.log_end,
-            aborted: parts.aborted,
             view: RwLock::new(view),
             empty_offsets: EmptyOffsets::default(),
             tombstone_horizon: Arc::new(OffsetFile::new(name::TOMBSTONE_HORIZON)),

@@ -41,6 +41,11 @@ impl OffsetFile {
         Ok(())
     }
 
+    /// Takes over what another has loaded from the same file.
+    pub(crate) fn copy_from(&self, loaded: &OffsetFile) {
+        self.offset.store(loaded.get().get(), Ordering::Release);
+    }
+
     pub(crate) fn get(&self) -> Offset {
         Offset(self.offset.load(Ordering::Acquire))
     }

@@ -7,7 +7,8 @@
 //!   before and compaction does not explain it (`gaps.rs`). The rest is truncated, last segment first, so that a crash on the way
 //!   leaves it to be truncated again. It is set aside if it has whole segments or begins below the high watermark.
 //!   Below the recovery point nothing is cut off: what is bad there had been synced, and is reported.
-//! - The state of producers is the newest snapshot's before the walk, and then what is walked over.
+//! - The state of producers is the newest snapshot's before the walk, and then what is walked over. The same goes for aborted
+//!   transactions, whose `.txnindex` files count only for the segments before the walk.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +16,6 @@ use std::sync::Arc;
 use stream_codec::batch::BatchHeader;
 use stream_types::{Offset, Uuid, WallMillis, planted};
 
-use crate::aborted;
 use crate::compact;
 use crate::config::LogConfig;
 use crate::disk::{Disk, DiskFile};
@@ -26,11 +26,12 @@ use crate::log::{Active, Log, Parts, Recovery};
 use crate::name;
 use crate::offset_file::OffsetFile;
 use crate::partition_metadata;
-use crate::producer::{self, Producers};
+use crate::producer::{Replay, Snapshots};
 use crate::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
 use crate::set_aside::{SetAside, SetAsideReason, SetAsideWriter};
 use crate::sync::UNSYNCED_FILES_MAX;
+use crate::transaction::{load_indexes, rebuild_indexes, save_index};
 
 /// What a directory holds, by name.
 struct Contents {
@@ -44,6 +45,7 @@ struct Contents {
     compacted_end: Offset,
     /// Where the log ended when it was last restored from a backup.
     restored_at: Offset,
+    tombstone_horizon: Offset,
 }
 
 /// What a recovery has cut off: a batch that is not whole was not reached by any sync, and nothing after it was.
@@ -68,7 +70,8 @@ struct Opening<'a> {
     txn_indexes: Vec<Offset>,
     segments: Vec<Arc<Segment>>,
     epochs: Epochs,
-    producers: Producers,
+    replay: Replay,
+    tombstone_horizon: Offset,
     /// Files to sync, because what was read of them may be in memory only.
     dirty: Vec<Arc<dyn DiskFile>>,
     cut: Option<Cut>,
@@ -91,7 +94,10 @@ impl Log {
         let had_topic_id = check_topic_id(&*disk, dir, topic_id)?;
         let compacted_end = OffsetFile::new(name::COMPACTED_END);
         compacted_end.load(&*disk, dir)?;
-        let contents = list(&*disk, dir, recovery, &compacted_end)?;
+        let tombstone_horizon = OffsetFile::new(name::TOMBSTONE_HORIZON);
+        tombstone_horizon.load(&*disk, dir)?;
+        let contents =
+            Contents { tombstone_horizon: tombstone_horizon.get(), ..list(&*disk, dir, recovery, &compacted_end)? };
         let mut log = Log::open_contents(disk, dir, topic_id, config, recovery, contents, now)?;
         compacted_end.lower_to(&**log.disk(), log.dir(), log.log_end())?;
         log.compacted_end = compacted_end;
@@ -100,7 +106,7 @@ impl Log {
             log.dirty.creation();
         }
         log.reader.empty_offsets.load(&**log.disk(), dir, log.log_end())?;
-        log.reader.tombstone_horizon.load(&**log.disk(), dir)?;
+        log.reader.tombstone_horizon.copy_from(&tombstone_horizon);
         Ok(log)
     }
 
@@ -141,7 +147,8 @@ impl Log {
             txn_indexes: contents.txn_indexes,
             segments,
             epochs: Epochs::load(&*disk, &dir)?,
-            producers: Producers::default(),
+            replay: Replay::new(now),
+            tombstone_horizon: contents.tombstone_horizon,
             dirty: Vec::new(),
             cut: None,
             topic_id,
@@ -170,6 +177,7 @@ impl Log {
 
 impl Opening<'_> {
     fn finish(mut self, restored_at: Offset) -> Result<Log, LogError> {
+        let is_rebuilt = self.rebuild_txn_indexes()?;
         let is_clean = self.recovery.clean || planted::is("a-torn-tail-is-believed");
         let clean_end = if is_clean { self.clean_end()? } else { None };
         let (log_end, active) = match clean_end {
@@ -191,12 +199,18 @@ impl Opening<'_> {
             });
         }
         let first = self.segments.first().map_or(Offset::ZERO, |segment| segment.base_offset);
-        let mut aborted = aborted::load(&**self.disk, self.dir, &self.txn_indexes)?;
-        // This broker ends no transactions, and adopts no log with open ones: what is open was sent by clients that nobody
-        // coordinated, to a version that took it. It must not hold up readers for ever.
-        aborted.extend(self.producers.given_up());
-        aborted.sort_by_key(|transaction| transaction.last_offset);
-        self.producers.forget_before(restored_at);
+        if self.recovery.abandons_transactions {
+            self.replay.producers.abandon_before(log_end);
+        }
+        if is_rebuilt {
+            // Says that it is done. Without room for it, the next start reads the log again.
+            let path = name::path(self.dir, log_end, name::SNAPSHOT);
+            match self.disk.replace(&path, &self.replay.to_snapshot()).context("replace", &path) {
+                Err(error) if !error.is_no_space() => return Err(error.into()),
+                _ => {}
+            }
+        }
+        self.replay.producers.forget_before(restored_at);
         let synced = if active.is_some() { self.recovery.recovery_point.min(log_end) } else { log_end };
         let log_start = self.recovery.log_start.max(first).min(log_end);
         // The epoch checkpoint may be older than the log start.
@@ -206,13 +220,13 @@ impl Opening<'_> {
                 disk: Arc::clone(self.disk),
                 dir: Arc::clone(self.dir),
                 topic_id: self.topic_id,
-                aborted,
+                transactions: self.replay.transactions,
                 log_start,
                 segments: self.segments,
                 log_end,
                 synced,
                 epochs: self.epochs,
-                producers: self.producers,
+                producers: self.replay.producers,
             },
             self.config.clone(),
             self.now,
@@ -264,10 +278,32 @@ impl Opening<'_> {
         Ok(end.filter(|end| *end > last.base_offset))
     }
 
+    fn snapshots(&self) -> Snapshots<'_> {
+        let (disk, tombstone_horizon) = (&**self.disk, self.tombstone_horizon);
+        Snapshots { disk, dir: self.dir, offsets: &self.snapshots, tombstone_horizon }
+    }
+
+    /// Loads the producers and the aborted transactions as they were at `offset`.
     fn load_producers(&mut self, offset: Offset) -> Result<(), LogError> {
-        let (disk, segments, snapshots) = (&**self.disk, &self.segments, &self.snapshots);
-        self.producers = producer::load(disk, self.dir, segments, snapshots, offset, self.now)?;
+        self.replay = self.snapshots().load(&self.segments, offset, self.now)?;
+        self.txn_indexes.retain(|base_offset| *base_offset < offset);
+        let mut aborted = load_indexes(&**self.disk, self.dir, &self.txn_indexes)?;
+        aborted.remove(offset..Offset(i64::MAX));
+        self.replay.transactions.aborted = aborted;
         Ok(())
+    }
+
+    /// Completes the `.txnindex` files if an older release wrote the log last; whether it had to read the log for that.
+    fn rebuild_txn_indexes(&mut self) -> Result<bool, LogError> {
+        let Some(first) = self.segments.first().filter(|_| self.recovery.may_lack_txn_indexes) else {
+            return Ok(false);
+        };
+        if self.segments.iter().all(|segment| segment.size() == 0) || self.snapshots().vouch_for_txn_indexes()? {
+            return Ok(false);
+        }
+        let replay = self.snapshots().load(&self.segments, first.base_offset, self.now)?;
+        self.txn_indexes.extend(rebuild_indexes(&**self.disk, &self.segments, replay)?);
+        Ok(true)
     }
 
     /// Walks the segments that reach above the recovery point; the log's end and the active segment.
@@ -293,7 +329,7 @@ impl Opening<'_> {
                 break;
             }
             if let Some(finished) = active.take() {
-                self.close_recovered(finished)?;
+                self.close_recovered(finished, segment.base_offset)?;
                 self.write_snapshot(segment.base_offset)?;
             }
             let (recovered, end, is_cut) = self.recover_segment(index, &segment)?;
@@ -332,7 +368,7 @@ impl Opening<'_> {
                         break Some(reason.to_owned());
                     }
                     active.index(&header, position, self.config.index_interval_bytes);
-                    self.producers.apply(&header, self.now);
+                    self.replay.apply(&mut scanner, &header).context("read", &path)?;
                     self.epochs.assign(header.partition_leader_epoch, header.base_offset);
                     next_offset = header.next_offset();
                     scanner.skip(&header);
@@ -368,7 +404,7 @@ impl Opening<'_> {
     }
 
     /// Completes the indexes of a recovered segment that is not the last.
-    fn close_recovered(&mut self, mut active: Active) -> Result<(), LogError> {
+    fn close_recovered(&mut self, mut active: Active, end: Offset) -> Result<(), LogError> {
         active.index_time();
         let segment = &active.segment;
         let indexes = [
@@ -376,6 +412,8 @@ impl Opening<'_> {
             segment.time_index.finish().context("write", segment.time_index.path())?,
         ];
         self.dirty.extend(indexes);
+        let aborted = self.replay.transactions.aborted.get(segment.base_offset..end);
+        self.dirty.extend(save_index(&**self.disk, &segment.path(name::TXN_INDEX), aborted)?);
         self.dirty.push(segment.file().context("open", &segment.log_path())?);
         segment.close_files();
         if self.dirty.len() >= UNSYNCED_FILES_MAX {
@@ -390,7 +428,7 @@ impl Opening<'_> {
     fn write_snapshot(&mut self, offset: Offset) -> Result<(), LogError> {
         let path = name::path(self.dir, offset, name::SNAPSHOT);
         let file = self.disk.create(&path).context("create", &path)?;
-        file.write_at(&self.producers.to_snapshot(), 0).context("write", &path)?;
+        file.write_at(&self.replay.to_snapshot(), 0).context("write", &path)?;
         self.dirty.push(file);
         Ok(())
     }
@@ -493,6 +531,7 @@ fn list(disk: &dyn Disk, dir: &Path, recovery: Recovery, compacted_end: &OffsetF
         txn_indexes: Vec::new(),
         compacted_end,
         restored_at: Offset::ZERO,
+        tombstone_horizon: Offset::ZERO,
     };
     for (offset, suffix) in names.iter().filter_map(|name| name::parse(name)) {
         match suffix {

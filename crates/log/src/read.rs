@@ -31,6 +31,8 @@ pub struct LogSlice {
     pub len: usize,
     /// The size limit or the end of a segment stopped the read before its bound: waiting would not make it larger.
     pub has_more: bool,
+    /// The offset after its last batch, where that is known without reading them.
+    pub(crate) end: Option<Offset>,
 }
 
 /// A piece of a [`LogSlice`].
@@ -99,8 +101,8 @@ impl LogSlice {
         }
     }
 
-    fn of_file(file: Arc<dyn DiskFile>, position: u64, len: usize, has_more: bool) -> LogSlice {
-        LogSlice { parts: vec![SlicePart::File { file, position, len }], len, has_more }
+    fn of_file(file: Arc<dyn DiskFile>, position: u64, len: usize, has_more: bool, end: Option<Offset>) -> LogSlice {
+        LogSlice { parts: vec![SlicePart::File { file, position, len }], len, has_more, end }
     }
 }
 
@@ -201,10 +203,11 @@ impl LogReader {
             if let Some(next) = end_offset {
                 self.remember(Hint { segment: Arc::downgrade(segment), offset: next, position: end, batch_size: None });
             }
-            return Ok(Some(LogSlice::of_file(file, start, (end - start) as usize, false)));
+            return Ok(Some(LogSlice::of_file(file, start, (end - start) as usize, false, end_offset)));
         }
         let cut = self.cut_at_batch(segment, &*file, start, first_size, wanted)?;
-        Ok(Some(LogSlice::of_file(file, start, cut.unwrap_or(wanted) as usize, true)))
+        let (len, end_offset) = cut.unzip();
+        Ok(Some(LogSlice::of_file(file, start, len.unwrap_or(wanted) as usize, true, end_offset)))
     }
 
     /// Where reading has to stop in `segment`, and the offset there if it is known.
@@ -256,7 +259,7 @@ impl LogReader {
     }
 
     /// Length of a range from `start` that ends with a whole batch, at most `wanted` bytes and not much
-    /// less, if the index knows one. Remembers where the next reader will go on.
+    /// less, if the index knows one; and the offset after it. Remembers where the next reader will go on.
     fn cut_at_batch(
         &self,
         segment: &Arc<Segment>,
@@ -264,7 +267,7 @@ impl LogReader {
         start: u64,
         first_size: usize,
         wanted: u64,
-    ) -> io::Result<Option<u64>> {
+    ) -> io::Result<Option<(u64, Offset)>> {
         let target = u32::try_from(start + wanted).unwrap_or(u32::MAX);
         let entry = segment.offset_index.last_where(|entry| entry.position <= target)?;
         let position = match entry.map(|entry| u64::from(entry.position)) {
@@ -277,7 +280,7 @@ impl LogReader {
         let Some(header) = header_at(file, position)? else { return Ok(None) };
         let batch_size = Some(header.size());
         self.remember(Hint { segment: Arc::downgrade(segment), offset: header.base_offset, position, batch_size });
-        Ok(Some(position - start))
+        Ok(Some((position - start, header.base_offset)))
     }
 
     fn remember(&self, hint: Hint) {
@@ -320,10 +323,11 @@ fn read_tail(view: &View, offset: Offset, max_bytes: usize, limit: Offset, min_o
         count += 1;
     }
     if pieces <= TAIL_PIECES_MAX {
-        let mut slice = LogSlice { parts: Vec::with_capacity(pieces), len: 0, has_more };
+        let mut slice = LogSlice { parts: Vec::with_capacity(pieces), len: 0, has_more, end: None };
         for batch in batches.take(count) {
             slice.push(&batch.head);
             slice.push(&batch.body);
+            slice.end = Some(batch.next_offset);
         }
         return Some(slice);
     }
@@ -333,7 +337,13 @@ fn read_tail(view: &View, offset: Offset, max_bytes: usize, limit: Offset, min_o
     let segment = view.segments.get(view.segment_index(first.segment))?;
     let file = segment.file().ok()?;
     let len = last.position + last.len() as u64 - first.position;
-    Some(LogSlice::of_file(file, first.position, len as usize, has_more || len < slice_len as u64))
+    Some(LogSlice::of_file(
+        file,
+        first.position,
+        len as usize,
+        has_more || len < slice_len as u64,
+        Some(last.next_offset),
+    ))
 }
 
 impl From<DiskError> for io::Error {

@@ -14,7 +14,6 @@ use parking_lot::{Mutex, RwLock};
 use stream_codec::batch::BatchHeader;
 use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Uuid};
 
-use crate::aborted::AbortedTransaction;
 use crate::dir_health::DirHealth;
 use crate::disk::Disk;
 use crate::empty_offsets::EmptyOffsets;
@@ -25,6 +24,7 @@ use crate::producer::{ActiveProducer, Producers, Verdict};
 use crate::read::Hint;
 use crate::segment::Segment;
 use crate::tail::Tail;
+use crate::transaction::Transactions;
 
 /// Ends of appends that are remembered until the high watermark has passed them.
 const ENDS_MAX: usize = 1024;
@@ -63,8 +63,7 @@ pub(crate) struct View {
     pub(crate) segments: Vec<Arc<Segment>>,
     pub(crate) end: Place,
     pub(crate) high_watermark: Mark,
-    /// First offset of the oldest transaction that is open.
-    pub(crate) first_unstable: Option<Offset>,
+    pub(crate) transactions: Transactions,
     pub(crate) synced: Offset,
     /// See [`LogReader::generation`].
     pub(crate) generation: u64,
@@ -122,10 +121,8 @@ pub struct LogSize {
 pub struct LogReader {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) topic_id: Uuid,
-    /// The log's end when it was opened: transactions that were open then were given up.
+    /// The log's end when it was opened.
     pub(crate) opened_at: Offset,
-    /// Sorted by their last offsets; the log as it was opened has them, and none come after.
-    pub(crate) aborted: Vec<AbortedTransaction>,
     pub(crate) view: RwLock<View>,
     pub(crate) empty_offsets: EmptyOffsets,
     /// See `compact/horizon.rs`.
@@ -143,7 +140,7 @@ impl View {
     }
 
     pub(crate) fn last_stable(&self) -> Mark {
-        match self.first_unstable {
+        match self.transactions.first_unstable() {
             // What was deleted from the log's start holds nobody up.
             Some(first) if first < self.high_watermark.offset() => Mark::Offset(first.max(self.log_start)),
             _ => self.high_watermark,
@@ -198,6 +195,7 @@ impl View {
             _ if offset == self.high_watermark.offset() => self.high_watermark,
             _ => Mark::Offset(offset),
         };
+        self.transactions.advance_high_watermark(offset);
         offset
     }
 }
@@ -237,20 +235,16 @@ impl LogReader {
             Mark::Offset(offset) if offset == view.end.offset => view.end,
             Mark::Offset(_) => return None,
         };
-        view.first_unstable.is_none().then_some(CommitPosition { log_start: view.log_start, segment, position })
+        view.transactions.first_unstable().is_none().then_some(CommitPosition {
+            log_start: view.log_start,
+            segment,
+            position,
+        })
     }
 
-    /// The offset up to which no transaction is open, at most the high watermark.
+    /// The offset below which every transaction has a committed marker, at most the high watermark.
     pub fn last_stable_offset(&self) -> Offset {
         self.view.read().last_stable().offset()
-    }
-
-    /// Transactions that were aborted and have records from `offset` on, as far as `read_committed` reads.
-    pub fn aborted_from(&self, offset: Offset) -> Vec<AbortedTransaction> {
-        let end = self.last_stable_offset();
-        let begin = self.aborted.partition_point(|transaction| transaction.last_offset < offset);
-        let later = self.aborted.iter().skip(begin);
-        later.filter(|transaction| transaction.first_offset < end).copied().collect()
     }
 
     /// The offset up to which everything is durable: what the recovery point checkpoint says.
@@ -299,7 +293,7 @@ impl LogReader {
 
     /// Whether a producer's batch was appended before.
     pub fn is_repeat(&self, header: &BatchHeader) -> bool {
-        matches!(self.producers.lock().check(header), Ok(Verdict::Duplicate(_)))
+        matches!(self.producers.lock().check(header, None), Ok(Verdict::Duplicate(_)))
     }
 
     /// What the producer's next batch begins with; `None` where any is right, as of a producer that is not known.

@@ -145,6 +145,7 @@ impl Log {
             let taken: Vec<_> = view.segments.drain(..count).collect();
             let first = view.segments.first().map_or(view.log_start, |segment| segment.base_offset);
             view.log_start = view.log_start.max(first);
+            view.transactions.aborted.remove(Offset::ZERO..first);
             let log_start = view.log_start;
             view.set_high_watermark_at_least(log_start);
             self.dirty.epochs_changed |= view.epochs.truncate_start(log_start);

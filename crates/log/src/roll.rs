@@ -14,6 +14,7 @@ use crate::log::{Active, Log};
 use crate::name;
 use crate::reader::Place;
 use crate::segment::Segment;
+use crate::transaction::{IndexEntry, save_index};
 
 impl Log {
     /// Whether the active segment has to be closed before `bytes` more bytes, up to `next_offset`, are
@@ -142,20 +143,29 @@ impl Log {
         let offset_index = segment.offset_index.finish().context("write", segment.offset_index.path())?;
         let time_index = segment.time_index.finish().context("write", segment.time_index.path())?;
         file.set_len(segment.size()).context("trim", &segment.log_path())?;
-        Ok(vec![file, offset_index, time_index])
+        Ok([file, offset_index, time_index].into_iter().chain(self.save_txn_index()?).collect())
+    }
+
+    /// Writes the active segment's `.txnindex`, or removes one that a truncation has outdated.
+    pub(crate) fn save_txn_index(&self) -> Result<Option<Arc<dyn DiskFile>>, DiskError> {
+        let segment = &self.active.segment;
+        let entries: Vec<IndexEntry> =
+            self.reader.view.read().transactions.aborted.get(segment.base_offset..Offset(i64::MAX)).to_vec();
+        save_index(&**self.disk(), &segment.path(name::TXN_INDEX), &entries)
     }
 
     /// Writes the producers' state before `offset`.
     pub(crate) fn write_snapshot(&self, offset: Offset, undo: &Undo) -> Result<Arc<dyn DiskFile>, DiskError> {
         let path = name::path(self.dir(), offset, name::SNAPSHOT);
+        let unreplicated = self.reader.view.read().transactions.unreplicated();
         let content = if undo.is_empty() {
-            self.reader.producers.lock().to_snapshot()
+            self.reader.producers.lock().to_snapshot(&unreplicated)
         } else {
             let mut producers = self.reader.producers.lock().clone();
             for (id, entry) in undo.iter().rev() {
                 producers.restore(*id, *entry);
             }
-            producers.to_snapshot()
+            producers.to_snapshot(&unreplicated)
         };
         let file = self.disk().create(&path).context("create", &path)?;
         file.write_at(&content, 0).context("write", &path)?;

@@ -4,7 +4,8 @@ use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
 
-use stream_codec::batch::{BatchError, BatchHeader, HEADER_BYTES, check_checksum};
+use bytes::Bytes;
+use stream_codec::batch::{Batch, BatchError, BatchHeader, HEADER_BYTES, Marker, check_checksum};
 
 use crate::disk::{DiskFile, read_up_to};
 
@@ -107,6 +108,15 @@ impl Scanner {
     /// The bytes of the batch that is looked at.
     pub(crate) fn batch(&mut self, header: &BatchHeader) -> io::Result<&[u8]> {
         self.peek(header.size())
+    }
+
+    /// The transaction marker in the batch that is looked at, if it has one.
+    pub(crate) fn marker(&mut self, header: &BatchHeader) -> io::Result<Option<Marker>> {
+        if !header.attributes.is_control() {
+            return Ok(None);
+        }
+        let bytes = Bytes::copy_from_slice(self.batch(header)?);
+        Ok(Batch::parse(&bytes).ok().as_ref().and_then(Marker::of))
     }
 
     /// Goes on to the batch after `header`.

@@ -11,7 +11,7 @@ use crate::error::{Context, LogError};
 use crate::log::{Active, Log};
 use crate::name;
 use crate::open::remove_segment;
-use crate::producer;
+use crate::producer::{self, Replay, Snapshots};
 use crate::reader::{Mark, Place};
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
@@ -183,6 +183,12 @@ impl Log {
         self.active = Active::new(Arc::clone(&segment), now);
         self.reader.view.write().segments.push(segment);
         self.reader.view.write().log_start = offset;
+        self.reader.view.write().transactions.aborted.remove(Offset::ZERO..offset);
+        // The old log's snapshots would bring back transactions whose markers this log skips.
+        for snapshot in producer::list_snapshots(&**self.disk(), self.dir())? {
+            let path = name::path(self.dir(), snapshot, name::SNAPSHOT);
+            self.disk().remove(&path).context("remove", &path)?;
+        }
         self.settle(offset, now)
     }
 
@@ -272,8 +278,13 @@ impl Log {
             self.disk().remove(&path).context("remove", &path)?;
         }
         let segments = self.reader.view.read().segments.clone();
-        let producers = producer::load(&**self.disk(), &dir, &segments, &snapshots, end, now)?;
-        let first_unstable = producers.first_unstable(self.reader.opened_at);
+        let tombstone_horizon = self.reader.tombstone_horizon.get();
+        let snapshots = Snapshots { disk: &**self.disk(), dir: &dir, offsets: &snapshots, tombstone_horizon };
+        let Replay { mut producers, transactions, .. } = snapshots.load(&segments, end, now)?;
+        if let Some(last) = self.reader.abandoned_transactions().iter().rfind(|last| last.first_offset < end) {
+            producers.abandon_before(last.first_offset.plus(1));
+        }
+        let open = producers.open_state();
         *self.reader.producers.lock() = producers;
         let epochs = {
             let mut view = self.reader.view.write();
@@ -286,7 +297,8 @@ impl Log {
             view.generation += u64::from(end < view.high_watermark.offset());
             let high_watermark = view.high_watermark.offset().clamp(view.log_start, end);
             view.high_watermark = Mark::Offset(high_watermark);
-            view.first_unstable = first_unstable;
+            view.transactions.truncate(end, transactions, open);
+            view.transactions.advance_high_watermark(high_watermark);
             view.epochs.truncate_end(end);
             view.epochs.to_text()
         };

@@ -200,8 +200,7 @@ impl Log {
         self.active.is_idle = false;
         let is_transactional =
             group.batches.iter().any(|placed| placed.header.attributes.0 & TRANSACTIONAL_OR_CONTROL != 0);
-        let first_unstable =
-            is_transactional.then(|| self.reader.producers.lock().first_unstable(self.reader.opened_at));
+        let open = is_transactional.then(|| self.reader.producers.lock().open_state());
         let (evicted, is_new_keeper) = {
             let mut view = self.reader.view.write();
             for placed in &group.batches {
@@ -209,8 +208,9 @@ impl Log {
                 self.dirty.epochs_changed |= view.epochs.assign(epoch, placed.header.base_offset);
             }
             view.advance_end(Place { offset: group.next_offset, segment: segment.base_offset, position });
-            if let Some(first_unstable) = first_unstable {
-                view.first_unstable = first_unstable;
+            if let Some(open) = open {
+                group.ended.iter().for_each(|ended| view.transactions.end(*ended));
+                view.transactions.set_open(open);
             }
             if recent.is_empty() {
                 // It holds the newest batches, or none.

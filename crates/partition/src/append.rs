@@ -13,6 +13,8 @@ use crate::sync::next_sync;
 pub struct Append<Token> {
     /// What to append.
     pub batch: CheckedBatch,
+    /// Whose rules the log applies.
+    pub origin: AppendOrigin,
     /// When it is answered.
     pub acks: Acks,
     /// A coordinator's epoch: the batch is rejected unless the replica leads in it.
@@ -71,8 +73,8 @@ pub(crate) struct Waiting<Token> {
 }
 
 impl<Token: Appender> Writer<'_, Token> {
-    /// Appends batches, in this order and all of one origin, with one write.
-    pub fn append(&mut self, now: Now, origin: AppendOrigin, appends: Vec<Append<Token>>) -> Effects<Token> {
+    /// Appends batches, in this order, with one write.
+    pub fn append(&mut self, now: Now, appends: Vec<Append<Token>>) -> Effects<Token> {
         let mut effects = Effects::default();
         let leading =
             self.replica.standing.lock().leader().map(|leader| (leader.epoch(), leader.has_enough_replicas()));
@@ -83,14 +85,20 @@ impl<Token: Appender> Writer<'_, Token> {
         let mut gaps = self.replica.gaps.lock();
         let (mut batches, mut waiting) = (Vec::with_capacity(appends.len()), Vec::with_capacity(appends.len()));
         let reader = log.reader();
-        for Append { batch, acks, leader_epoch, token } in appends {
+        for Append { batch, origin, acks, leader_epoch, token } in appends {
             let header = batch.header();
+            // A transaction must not commit without a batch that was acknowledged.
+            let acks = if acks == Acks::Leader && header.attributes.is_transactional() { Acks::All } else { acks };
+            let leader_epoch = leader_epoch.or(batch.guard().map(|guard| guard.leader_epoch));
             let next_sequence = || reader.next_sequence(header.producer_id, header.producer_epoch);
             let refusal = if leader_epoch.is_some_and(|expected| expected != epoch) {
+                gaps.note(now.monotonic, header, &Refusal::NotLeader);
                 Some(Refusal::NotLeader)
             } else if acks == Acks::All && !has_enough_replicas {
                 gaps.note(now.monotonic, header, &Refusal::TooFewReplicas);
                 Some(Refusal::TooFewReplicas)
+            } else if origin == AppendOrigin::Coordinator {
+                None
             } else {
                 gaps.check(now.monotonic, header, next_sequence).err().map(Refusal::EarlierBatchRejected)
             };
@@ -99,10 +107,10 @@ impl<Token: Appender> Writer<'_, Token> {
                 continue;
             }
             waiting.push((acks, token, *batch.header()));
-            batches.push(batch);
+            batches.push((batch, origin));
         }
         drop(gaps);
-        let results = log.append_as_leader(now, epoch, batches, origin);
+        let results = log.append_each(now, epoch, batches.into_iter());
         let log_end = reader.log_end();
         assert!(results.len() == waiting.len(), "every batch has its own result");
         let mut standing = self.replica.standing.lock();

@@ -78,7 +78,7 @@ impl Gaps {
 
     /// Adds a gap of the producer of `header`.
     pub(crate) fn insert(&mut self, now: Monotonic, header: &BatchHeader, gap: Gap) {
-        if !header.has_producer_id() || planted::is("a-refused-batch-is-not-missed") {
+        if !header.has_producer_id() || header.attributes.is_control() || planted::is("a-refused-batch-is-not-missed") {
             return;
         }
         self.sweep(now);

@@ -21,6 +21,7 @@ mod reject;
 mod replica;
 mod role;
 mod sync;
+mod transaction;
 
 pub use append::{Acks, Append, Appender, Outcome, Refusal};
 pub use dirs::{Caretaker, FailedDir, GiveUpError, HeldDir, KnownDir, LogDirs, Place, Relocation, RunFacts};
@@ -29,3 +30,4 @@ pub use open::{OpenPlan, Opened, Shared, Unsynced};
 pub use reject::{EarlyRejections, TopicRef};
 pub use replica::{Effects, Replica, Writer};
 pub use role::Assignment;
+pub use transaction::{TransactionProtocol, Verification};

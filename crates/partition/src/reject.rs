@@ -126,10 +126,14 @@ fn is_tracked(header: &BatchHeader) -> bool {
 fn is_final(error: ErrorCode) -> bool {
     matches!(
         error,
-        ErrorCode::InvalidRecord
+        ErrorCode::InvalidProducerEpoch
+            | ErrorCode::InvalidProducerIdMapping
+            | ErrorCode::InvalidRecord
             | ErrorCode::InvalidTimestamp
             | ErrorCode::InvalidTopicException
+            | ErrorCode::InvalidTxnState
             | ErrorCode::MessageTooLarge
+            | ErrorCode::TransactionAbortable
             | ErrorCode::TopicAuthorizationFailed
             | ErrorCode::TransactionalIdAuthorizationFailed
             | ErrorCode::UnsupportedCompressionType

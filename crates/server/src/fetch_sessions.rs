@@ -51,7 +51,7 @@ struct Remembered {
     topic: Arc<Topic>,
     partition: FetchPartition,
     /// High watermark and log start of the last answer.
-    told: Option<(i64, i64)>,
+    told: Option<(i64, i64, i64)>,
 }
 
 /// What one client reads.
@@ -285,7 +285,7 @@ impl FetchSession {
     pub(crate) fn told_less(&mut self, asked: &Asked, high_watermark: i64) -> bool {
         let place = self.places.get(&topic(asked)).and_then(|places| places.get(&asked.partition.partition));
         let told = place.and_then(|place| self.order.get(place)).and_then(|remembered| remembered.told);
-        told.is_none_or(|(told, _)| told < high_watermark)
+        told.is_none_or(|(told, ..)| told < high_watermark)
     }
 
     /// Notes what an answer says of a partition; whether an incremental answer has to say it.
@@ -294,7 +294,7 @@ impl FetchSession {
         let places = self.places.get_mut(&topic(asked));
         let Some(place) = places.and_then(|places| places.get_mut(&asked.partition.partition)) else { return true };
         let Some(remembered) = self.order.get_mut(place) else { return true };
-        let told = Some((data.high_watermark, data.log_start_offset));
+        let told = Some((data.high_watermark, data.last_stable_offset, data.log_start_offset));
         let has_error = data.error_code != ErrorCode::None.code();
         let is_diverging = data.diverging_epoch.end_offset >= 0;
         let is_news = has_records || has_error || is_diverging || remembered.told != told;

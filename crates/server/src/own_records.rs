@@ -37,20 +37,22 @@ pub(crate) async fn append(partition: &Arc<Partition>, builder: BatchBuilder) ->
         tracing::error!(partition = %partition.id, "cannot encode records of the broker's own: {error}");
         ErrorCode::UnknownServerError
     })?;
+    submit(partition, batch).await
+}
+
+/// Queues a batch at once. The future is ready when it is committed; dropping it does not cancel the append.
+pub(crate) fn submit(
+    partition: &Arc<Partition>,
+    batch: CheckedBatch,
+) -> impl Future<Output = Result<Offset, ErrorCode>> + use<> {
     let (done, appended) = oneshot::channel();
-    let listener = Arc::new(Written(Mutex::new(Some(done))));
-    let request = AppendRequest {
-        partition: Arc::clone(partition),
-        batch,
-        acks: Acks::All,
-        reply: AppendReply::Coordinator(listener),
-    };
-    if !partition.worker.append(request) {
-        return Err(ErrorCode::NotLeaderOrFollower);
+    let reply = AppendReply::Coordinator(Arc::new(Written(Mutex::new(Some(done)))));
+    partition.worker.append(AppendRequest { partition: Arc::clone(partition), batch, acks: Acks::All, reply });
+    async move {
+        // A stopping worker drops the request.
+        let outcome = appended.await.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
+        if outcome.error == ErrorCode::None { Ok(outcome.base_offset) } else { Err(outcome.error) }
     }
-    // A stopping worker answers nothing.
-    let outcome = appended.await.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
-    if outcome.error == ErrorCode::None { Ok(outcome.base_offset) } else { Err(outcome.error) }
 }
 
 /// Writes dead letters of `source` to `topic`, whichever broker leads their partition, and returns once they are committed. The topic is

@@ -1,24 +1,87 @@
-//! Appends transaction markers to partitions that this broker leads.
+//! Writing transaction markers to partitions that this broker leads.
+//!
+//! Markers skip validation and recompression, and may use the disk reserve: a full disk must not keep transactions open.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
+use stream_codec::batch::Marker;
 use stream_coordinator::TxnMarker;
-use stream_types::{ErrorCode, TopicPartition};
+use stream_log::CheckedBatch;
+use stream_metadata::features::are_transactions_enabled;
+use stream_metadata::image::{SCHEMAS_TOPIC, is_internal_topic};
+use stream_types::{ErrorCode, LeaderEpoch, TopicPartition};
 
 use crate::broker::Broker;
 use crate::coordinator::OFFSETS_TOPIC;
+use crate::own_records;
+use crate::partitions::Partition;
 
-/// Ready once the marker is committed. Data partitions take no transactional records yet, and so no markers.
+/// How long a marker's sender waits for it to be committed.
+const COMMIT_WAIT_MAX: Duration = Duration::from_secs(30);
+
+type Write = Pin<Box<dyn Future<Output = ErrorCode> + Send>>;
+
+/// Queues a marker at once. The future is ready when it is committed.
+///
+/// INVALID_PRODUCER_EPOCH and TRANSACTION_COORDINATOR_FENCED say that the marker is stale. After any other error a coordinator
+/// retries. UNSUPPORTED_VERSION means that transactions are not enabled, as far as this broker knows.
 pub(crate) fn write(
     broker: &Arc<Broker>,
     partition: &TopicPartition,
     marker: TxnMarker,
-) -> impl Future<Output = ErrorCode> + use<> {
-    let written = (partition.topic == OFFSETS_TOPIC).then(|| broker.groups.write_marker(partition.partition, marker));
+) -> impl Future<Output = ErrorCode> + Send + use<> {
+    let (begun, deadline) = (begin(broker, partition, marker), broker.clock.deadline(COMMIT_WAIT_MAX));
     async move {
-        match written {
-            Some(written) => written.await,
-            None => ErrorCode::UnsupportedForMessageFormat,
+        match begun {
+            Ok(Some(write)) => tokio::time::timeout_at(deadline, write).await.unwrap_or(ErrorCode::RequestTimedOut),
+            Ok(None) => ErrorCode::None,
+            Err(error) => error,
+        }
+    }
+}
+
+/// `None` if there is nothing to write.
+fn begin(broker: &Broker, id: &TopicPartition, marker: TxnMarker) -> Result<Option<Write>, ErrorCode> {
+    let image = broker.image();
+    let topic = image.topic(&id.topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let partition = broker.partition(topic, id.partition.get())?;
+    partition.check_leader_epoch(LeaderEpoch::NONE)?;
+    if !are_transactions_enabled(&image) {
+        return Err(ErrorCode::UnsupportedVersion);
+    }
+    let TxnMarker { producer, is_commit, coordinator_epoch, bumps_epoch } = marker;
+    if producer.id.get() < 0 || producer.epoch.get() < 0 {
+        return Err(ErrorCode::InvalidProducerEpoch);
+    }
+    if id.topic == OFFSETS_TOPIC {
+        return Ok(Some(Box::pin(broker.groups.write_marker(id.partition, marker))));
+    }
+    if has_only_broker_records(broker, &partition) {
+        return Ok(None);
+    }
+    let marker = Marker { producer_id: producer.id, producer_epoch: producer.epoch, is_commit, coordinator_epoch };
+    let committed = own_records::submit(&partition, CheckedBatch::marker(marker, bumps_epoch, broker.clock.wall()));
+    Ok(Some(Box::pin(async move { committed.await.err().unwrap_or(ErrorCode::None) })))
+}
+
+/// A producer can add such a partition to its transaction, but not write to it. Its readers do not expect markers.
+fn has_only_broker_records(broker: &Broker, partition: &Partition) -> bool {
+    let topic = &partition.id.topic;
+    (is_internal_topic(topic) || topic == SCHEMAS_TOPIC || broker.audit.is_trail(topic))
+        && partition.reader().is_some_and(|reader| reader.oldest_open_transaction().is_none())
+}
+
+/// Writes abort markers for transactions that release f9cd4f0 accepted without a coordinator. A marker that fails is written again by
+/// the next call.
+pub(crate) fn abort_abandoned(broker: &Broker) {
+    if !are_transactions_enabled(&broker.image()) {
+        return;
+    }
+    for partition in broker.partitions.all() {
+        for marker in partition.markers_for_abandoned() {
+            drop(own_records::submit(&partition, CheckedBatch::marker(marker, false, broker.clock.wall())));
         }
     }
 }

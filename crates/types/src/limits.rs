@@ -4,6 +4,9 @@
 pub const REQUEST_BYTES_MAX: usize = 100 * 1024 * 1024;
 /// Largest request of an API that carries no records (bytes).
 pub const OTHER_REQUEST_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// Markers of one WriteTxnMarkers request that wait for their commit at a time.
+pub const TXN_MARKERS_IN_FLIGHT_MAX: usize = 1024;
 /// Memory that the lists of one request may take once they are decoded (bytes): some 100,000 things that it names.
 pub const REQUEST_LISTS_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Largest request that is begun on the thread that polls its connection (bytes).

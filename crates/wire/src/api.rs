@@ -167,7 +167,7 @@ table! {
     24 AddPartitionsToTxn on BROKER, 0..=5, flexible 3, served 0..=5;
     25 AddOffsetsToTxn on BROKER, 0..=4, flexible 3, served 0..=4;
     26 EndTxn on BROKER, 0..=5, flexible 3, served 0..=5;
-    27 WriteTxnMarkers on BROKER, 1..=2, flexible 1;
+    27 WriteTxnMarkers on BROKER, 1..=2, flexible 1, served 1..=2;
     28 TxnOffsetCommit on BROKER, 0..=6, flexible 3, served 0..=6;
     29 DescribeAcls on BOTH, 1..=3, flexible 2, served 1..=3;
     30 CreateAcls on BOTH, 1..=3, flexible 2, served 1..=3;

@@ -15,6 +15,7 @@ mod check;
 mod error;
 mod find;
 mod header;
+mod marker;
 mod open;
 mod read;
 mod records;
@@ -26,6 +27,7 @@ pub use check::{BodyFacts, check_body, check_checksum, check_counts, check_small
 pub use error::BatchError;
 pub use find::RecordPlace;
 pub use header::{Attributes, BATCH_OVERHEAD_BYTES, BatchHeader, HEADER_BYTES, TimestampType};
+pub use marker::Marker;
 pub use open::{OPENED_WHOLE_BYTES_MAX, OpenedRecords};
 pub use read::{Batch, BatchIter};
 pub use records::{RecordIter, RecordView};

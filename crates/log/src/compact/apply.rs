@@ -8,7 +8,7 @@ use super::run::{Group, Replacement};
 use crate::error::{Context, LogError};
 use crate::log::Log;
 use crate::name;
-use crate::open::{remove_if_there, remove_segment};
+use crate::open::remove_if_there;
 use crate::segment::Segment;
 
 /// What a compaction has done.
@@ -79,6 +79,8 @@ impl Log {
             let Some(first) = group.old.first() else { continue };
             let index = view.segment_index(first.base_offset);
             let new = Arc::new(Segment::swapped_in(self.disk(), self.dir(), &group.files));
+            let end = view.segments.get(index + group.old.len()).map_or(view.end.offset, |next| next.base_offset);
+            view.transactions.aborted.replace(first.base_offset..end, &group.aborted);
             view.segments.splice(index..index + group.old.len(), [new]);
         }
         view.forget_places();
@@ -89,10 +91,21 @@ impl Log {
 
     fn swap_files(&self, groups: &[Group]) -> Result<(), LogError> {
         let (disk, dir) = (&**self.disk(), self.dir());
+        let has_aborts = |group: &&Group| !group.aborted.is_empty();
+        if groups.iter().any(|group| has_aborts(&group)) {
+            // These cannot be rebuilt from their segment alone, so they are in place before the old ones go.
+            groups.iter().filter(has_aborts).try_for_each(|group| group.files.install_txn_index())?;
+            disk.sync_dir(dir).context("sync", dir)?;
+        }
         for group in groups {
             for old in &group.old {
-                remove_segment(disk, dir, old.base_offset)?;
-                if old.base_offset != group.files.base_offset {
+                let is_first = old.base_offset == group.files.base_offset;
+                for suffix in name::SEGMENT_SUFFIXES {
+                    if !(is_first && suffix == name::TXN_INDEX && has_aborts(&group)) {
+                        remove_if_there(disk, &name::path(dir, old.base_offset, suffix))?;
+                    }
+                }
+                if !is_first {
                     remove_if_there(disk, &name::path(dir, old.base_offset, name::SNAPSHOT))?;
                 }
             }

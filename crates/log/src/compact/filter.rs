@@ -21,8 +21,8 @@ pub(crate) struct Filter<'a> {
     pub(crate) removed_end: &'a Cell<Offset>,
     pub(crate) now: WallMillis,
     pub(crate) delete_retention_ms: i64,
-    /// Older values may be in segments or batches that stay whole: without its tombstone a key would come back. Batches
-    /// come oldest first, and the first one of a transaction sets it.
+    /// Older values may be in an unreadable batch, which stays whole: without its tombstone a key would come back. Batches come
+    /// oldest first, and the first such batch sets it.
     pub(crate) keeps_tombstones: &'a Cell<bool>,
 }
 
@@ -38,12 +38,9 @@ pub(crate) enum Kept {
 }
 
 impl Filter<'_> {
+    /// For batches that are neither control batches nor aborted.
     pub(crate) fn apply(&self, batch: &Batch) -> Result<Kept, BatchError> {
         let header = batch.header();
-        if header.attributes.is_control() || header.attributes.is_transactional() {
-            self.keeps_tombstones.set(self.keeps_tombstones.get() || !header.attributes.is_control());
-            return Ok(Kept::Whole);
-        }
         let horizon = header.attributes.has_delete_horizon().then_some(header.base_timestamp);
         let may_drop_tombstones = !self.keeps_tombstones.get() && horizon.is_some_and(|horizon| horizon < self.now.0);
         // One for each record: which stay. The records themselves may be too many to hold.
@@ -127,6 +124,11 @@ fn rebuild(
         builder = builder.max_timestamp(header.max_timestamp);
     }
     builder.build()
+}
+
+/// A marker with the time from which it may be removed.
+pub(crate) fn with_delete_horizon(marker: &Batch, horizon: i64) -> Result<Bytes, BatchError> {
+    rebuild(marker, &marker.opened(DECOMPRESSED_BATCH_BYTES_MAX)?, &[true], Some(horizon))
 }
 
 /// `batch` without its records: what stays so that the last offset or sequence number is not forgotten.

@@ -4,6 +4,8 @@
 //!
 //! A follower whose log ends below its leader's horizon may hold values whose tombstones it will never receive. It may continue only
 //! if its own horizon is as high: then it copied what it has after those values were removed.
+//!
+//! Removing a transaction marker raises the horizon too. A follower that missed it would apply the next marker to the wrong records.
 
 use stream_types::Offset;
 
@@ -20,10 +22,12 @@ impl LogReader {
 }
 
 impl Log {
-    /// Whether this log may hold values whose tombstones are gone from a leader with this horizon and log start.
+    /// Whether this log may hold values whose tombstones or markers are gone from a leader with this horizon and log start.
     pub fn has_missed_tombstones(&self, leader_horizon: Offset, leader_start: Offset) -> bool {
         let end = self.log_end();
-        leader_horizon > end.max(self.reader.tombstone_horizon.get()) && end > leader_start.max(self.reader.log_start())
+        let has_records = end > leader_start.max(self.reader.log_start());
+        leader_horizon > end.max(self.reader.tombstone_horizon.get())
+            && (has_records || self.reader.oldest_open_transaction().is_some())
     }
 
     /// Stores the leader's horizon before its records are appended: this log will lack the same tombstones.

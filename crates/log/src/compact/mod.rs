@@ -11,9 +11,9 @@
 //!   leader it needs their exact starts to tell where a follower's log diverges.
 //! - A tombstone stays until `delete.retention.ms` after it was first seen here; the batch remembers when
 //!   that is (KIP-534). Removing it raises the log's tombstone horizon.
-//! - Records without a key go. Control batches stay. Records of transactions stay and supersede nothing. A segment
-//!   with records of aborted transactions stays whole, and with it the index that says so; so do tombstones then.
-//! - Only what is committed and synced takes part.
+//! - Records without a key go. Records of committed transactions are like all others; those of aborted ones go and supersede nothing.
+//!   Markers go last (`transactions.rs`).
+//! - Only what is synced and below the last stable offset takes part.
 //!
 //! Files of a new segment are `.cleaned` while they are written, then synced and renamed to `.swap`. From the
 //! moment that `.log.swap` is durable the old segments of its range are superfluous: they are removed, and
@@ -27,6 +27,7 @@ mod origin;
 mod plan;
 mod run;
 mod swap;
+mod transactions;
 
 pub use apply::Compacted;
 pub use plan::CompactionPlan;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use stream_types::{Offset, WallMillis};
 
 use super::run::CompactionError;
+use super::transactions::Aborted;
 use crate::error::Context;
 use crate::held_dir::HeldDir;
 use crate::log::Log;
@@ -30,6 +31,7 @@ pub struct CompactionPlan {
     /// The latest that a record without a timestamp can have come.
     pub(crate) closed: WallMillis,
     pub(crate) producers: Producers,
+    pub(super) aborted: Aborted,
     pub(crate) segment_bytes_max: u64,
     pub(crate) index_interval_bytes: u32,
     pub(crate) delete_retention_ms: i64,
@@ -118,6 +120,7 @@ impl Log {
             return None;
         }
         let log_start = view.log_start;
+        let aborted = Aborted::below(&view.transactions, end);
         drop(view);
         // Too many open files: the next look at the log may find fewer.
         let dir = HeldDir::open(&**self.disk(), self.dir()).ok()?;
@@ -135,6 +138,7 @@ impl Log {
             log_start,
             closed: self.active.created,
             producers: self.reader.producers.lock().clone(),
+            aborted,
             segment_bytes_max: self.config.segment_bytes_max,
             index_interval_bytes: self.config.index_interval_bytes,
             delete_retention_ms: self.config.delete_retention_ms,

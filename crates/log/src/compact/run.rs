@@ -12,12 +12,13 @@ use super::filter::{Filter, Kept, each_record, emptied};
 use super::key_map::KeyMap;
 use super::plan::CompactionPlan;
 use super::swap::{Files, IndexBuilder};
-use crate::aborted;
+use super::transactions::{Aborted, Progress};
 use crate::disk::DiskFile;
 use crate::error::{Context, DiskError};
 use crate::name;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
+use crate::transaction::IndexEntry;
 
 /// The memory for keys is reported in steps of this size (bytes).
 const KEY_STEP_BYTES: usize = 1024 * 1024;
@@ -58,6 +59,8 @@ pub struct Replacement {
 pub(crate) struct Group {
     pub(crate) old: Vec<Arc<Segment>>,
     pub(crate) files: Files,
+    /// The abort markers that the new segment has.
+    pub(crate) aborted: Vec<IndexEntry>,
 }
 
 impl CompactionPlan {
@@ -85,9 +88,10 @@ impl CompactionPlan {
         let keys = self.read_keys(key_bytes_max, account)?;
         let first_dirty = if keys.is_full() { keys.end() } else { self.end };
         let mut replacement = Replacement { groups: Vec::new(), first_dirty, bytes_before: 0, bytes_after: 0 };
-        let keeps_tombstones = Cell::new(self.segments.iter().any(|segment| self.stays_whole(segment)));
+        let keeps_tombstones = Cell::new(false);
         let removed_end = Cell::new(Offset::ZERO);
         let mut epoch = LeaderEpoch(0);
+        let mut transactions = Progress::default();
         for mut old in self.groups() {
             old.retain(|segment| segment.base_offset < first_dirty);
             if old.is_empty() {
@@ -102,10 +106,10 @@ impl CompactionPlan {
                 delete_retention_ms: self.delete_retention_ms,
                 keeps_tombstones: &keeps_tombstones,
             };
-            let files = self.write_group(&old, filter, &mut epoch)?;
+            let (files, aborted) = self.write_group(&old, filter, &mut epoch, &mut transactions)?;
             replacement.bytes_before += old.iter().map(|segment| segment.size()).sum::<u64>();
             replacement.bytes_after += files.size;
-            replacement.groups.push(Group { old, files });
+            replacement.groups.push(Group { old, files, aborted });
         }
         if !self.is_obsolete() {
             // Before the renames: from then on recovery completes the compaction.
@@ -127,7 +131,7 @@ impl CompactionPlan {
         for group in self.groups() {
             let base_offset = group.first().map_or(Offset::ZERO, |segment| segment.base_offset);
             for state in [name::CLEANED, name::SWAP] {
-                for suffix in [name::LOG, name::INDEX, name::TIME_INDEX] {
+                for suffix in name::SEGMENT_SUFFIXES {
                     let _ = self.dir.remove_if_there(&name::file(base_offset, &format!("{suffix}{state}")));
                 }
             }
@@ -145,7 +149,7 @@ impl CompactionPlan {
                     return Ok(true);
                 }
                 if header.next_offset() > self.first_dirty {
-                    add_keys(&mut keys, batch, self.log_start.max(self.first_dirty));
+                    add_keys(&mut keys, batch, &self.aborted, self.log_start.max(self.first_dirty));
                 }
                 if keys.bytes() - accounted >= KEY_STEP_BYTES {
                     accounted = keys.bytes();
@@ -161,32 +165,21 @@ impl CompactionPlan {
     }
 
     /// Neighbours that together are not larger than one segment.
-    /// What its index says of aborted transactions is not carried to a new segment.
-    fn stays_whole(&self, segment: &Segment) -> bool {
-        aborted::has_any(&self.dir, segment.base_offset)
-    }
-
     fn groups(&self) -> Vec<Vec<Arc<Segment>>> {
         let mut groups: Vec<Vec<Arc<Segment>>> = Vec::new();
         let mut bytes = 0;
-        let mut is_split = true;
         let ends = self.segments.iter().skip(1).map(|segment| segment.base_offset).chain([self.end]);
         for (segment, end) in self.segments.iter().zip(ends) {
-            if self.stays_whole(segment) {
-                is_split = true;
-                continue;
-            }
             bytes += segment.size();
             let limit = self.segment_bytes_max.min(i32::MAX as u64);
             match groups.last_mut().filter(|group| {
                 let base = group.first().map_or(end, |first| first.base_offset);
-                !is_split && bytes <= limit && end.0 - base.0 <= i64::from(i32::MAX)
+                bytes <= limit && end.0 - base.0 <= i64::from(i32::MAX)
             }) {
                 Some(group) => group.push(Arc::clone(segment)),
                 None => {
                     bytes = segment.size();
                     groups.push(vec![Arc::clone(segment)]);
-                    is_split = false;
                 }
             }
         }
@@ -199,9 +192,11 @@ impl CompactionPlan {
         old: &[Arc<Segment>],
         filter: Filter<'_>,
         epoch: &mut LeaderEpoch,
-    ) -> Result<Files, CompactionError> {
+        transactions: &mut Progress,
+    ) -> Result<(Files, Vec<IndexEntry>), CompactionError> {
         let base_offset = old.first().map_or(Offset::ZERO, |segment| segment.base_offset);
         let mut writer = Writer::create(self, base_offset)?;
+        let mut aborted = Vec::new();
         let last_segment = old.iter().rev().find(|segment| segment.size() > 0);
         for segment in old {
             let is_last_segment = last_segment.is_some_and(|last| Arc::ptr_eq(last, segment));
@@ -215,10 +210,21 @@ impl CompactionPlan {
                     header.has_producer_id() && self.producers.is_last_batch(header.producer_id, header.last_offset());
                 let begins_epoch = header.partition_leader_epoch > *epoch;
                 *epoch = header.partition_leader_epoch.max(*epoch);
-                match filter.apply(batch)? {
+                let stays_empty = is_last || is_producers_last || begins_epoch;
+                let kept = if header.attributes.is_control() {
+                    transactions.filter_marker(self, batch, &filter)?
+                } else if self.aborted.contains(header) {
+                    Kept::Nothing
+                } else {
+                    filter.apply(batch)?
+                };
+                let has_records = !matches!(kept, Kept::Nothing);
+                transactions.record_batch(header, has_records || stays_empty);
+                aborted.extend(self.aborted.entry_of(header).filter(|_| has_records));
+                match kept {
                     Kept::Whole => writer.push(batch.bytes()),
                     Kept::Part(bytes) => writer.push(&bytes),
-                    Kept::Nothing if is_last || is_producers_last || begins_epoch => writer.push(&emptied(batch)?),
+                    Kept::Nothing if stays_empty => writer.push(&emptied(batch)?),
                     Kept::Nothing => {}
                 }
                 if writer.is_due() {
@@ -227,14 +233,16 @@ impl CompactionPlan {
                 Ok(false)
             })?;
         }
-        Ok(writer.finish()?)
+        let files = writer.finish()?;
+        files.write_txn_index(&aborted)?;
+        Ok((files, aborted))
     }
 }
 
 /// Adds the batch's keys from `first` on, as many as there is memory for and at least one.
-fn add_keys(keys: &mut KeyMap, batch: &Batch, first: Offset) {
+fn add_keys(keys: &mut KeyMap, batch: &Batch, aborted: &Aborted, first: Offset) {
     let header = batch.header();
-    if header.attributes.is_control() || header.attributes.is_transactional() {
+    if header.attributes.is_control() || aborted.contains(header) {
         keys.pass(header.next_offset());
         return;
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -17,6 +18,7 @@ use crate::name;
 use crate::open::remove_if_there;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::MaxTimestamp;
+use crate::transaction::{AbortedIndex, IndexEntry, encode, read_index};
 
 /// Suffixes of a new segment's files; the log is the last, so that where it has a name, all have.
 const SUFFIXES: [&str; 3] = [name::INDEX, name::TIME_INDEX, name::LOG];
@@ -36,6 +38,21 @@ pub(crate) struct Files {
 }
 
 impl Files {
+    /// Writes and syncs the segment's `.txnindex`, if it needs one. It stays `.cleaned` until [`Files::install_txn_index`].
+    pub(crate) fn write_txn_index(&self, entries: &[IndexEntry]) -> Result<(), DiskError> {
+        if entries.is_empty() {
+            return Ok(());
+        }
+        let name = self.name(name::TXN_INDEX, name::CLEANED);
+        let (file, path) = (self.dir.create(&name)?, self.dir.path(&name));
+        file.write_at(&encode(entries), 0).context("write", &path)?;
+        file.sync_data().context("sync", &path)
+    }
+
+    pub(crate) fn install_txn_index(&self) -> Result<(), DiskError> {
+        self.dir.rename(&self.name(name::TXN_INDEX, name::CLEANED), &self.name(name::TXN_INDEX, ""))
+    }
+
     pub(crate) fn rename_to_swap(&self) -> Result<(), DiskError> {
         SUFFIXES
             .iter()
@@ -49,7 +66,8 @@ impl Files {
     /// Takes back what [`Files::rename_to_swap`] has done: the log first, because the others mean nothing
     /// without it.
     pub(crate) fn remove(&self) -> Result<(), DiskError> {
-        SUFFIXES.iter().rev().try_for_each(|suffix| self.dir.remove_if_there(&self.name(suffix, name::SWAP)))
+        SUFFIXES.iter().rev().try_for_each(|suffix| self.dir.remove_if_there(&self.name(suffix, name::SWAP)))?;
+        self.dir.remove_if_there(&self.name(name::TXN_INDEX, name::CLEANED))
     }
 
     fn name(&self, suffix: &str, state: &str) -> String {
@@ -153,6 +171,7 @@ pub(crate) fn finish_swaps(disk: &dyn Disk, dir: &Path, names: &[String]) -> Res
     }
     for base_offset in swapped {
         finish_swap(disk, dir, names, base_offset)?;
+        remove_if_there(disk, &name::path(dir, base_offset, &format!("{}{}", name::TXN_INDEX, name::SWAP)))?;
     }
     Ok(has_leftovers)
 }
@@ -180,10 +199,12 @@ fn finish_swap(disk: &dyn Disk, dir: &Path, names: &[String], base_offset: Offse
     if !origin::is_made_from_what_is_here(disk, dir, names, &log, base_offset..end)? {
         return remove_if_there(disk, &swap_path);
     }
+    let replaced = base_offset..end.max(base_offset.plus(1));
+    let has_aborts = merge_txn_indexes(disk, dir, names, &log, &replaced)?;
     for file_name in names {
         let Some((offset, suffix)) = name::parse(file_name) else { continue };
-        let is_replaced = offset >= base_offset && offset < end.max(Offset(base_offset.0 + 1));
-        if is_replaced && name::SEGMENT_SUFFIXES.contains(&suffix) {
+        let is_merged = has_aborts && offset == base_offset && suffix == name::TXN_INDEX;
+        if replaced.contains(&offset) && name::SEGMENT_SUFFIXES.contains(&suffix) && !is_merged {
             remove_if_there(disk, &dir.join(file_name))?;
         }
     }
@@ -192,6 +213,39 @@ fn finish_swap(disk: &dyn Disk, dir: &Path, names: &[String], base_offset: Offse
     disk.rename(&swap_path, &log_path).context("rename", &swap_path)?;
     disk.sync_dir(dir).context("sync", dir)?;
     Ok(())
+}
+
+/// Durably gives a new segment the entries that the old `.txnindex` files have for its markers; whether there are any. Apache Kafka
+/// may have left them in a `.swap` file.
+fn merge_txn_indexes(
+    disk: &dyn Disk,
+    dir: &Path,
+    names: &[String],
+    log: &Arc<dyn DiskFile>,
+    replaced: &Range<Offset>,
+) -> Result<bool, LogError> {
+    let mut entries = Vec::new();
+    for (offset, suffix) in names.iter().filter_map(|name| name::parse(name)) {
+        if replaced.contains(&offset) && matches!(suffix.strip_prefix(name::TXN_INDEX), Some("" | name::SWAP)) {
+            entries.extend(read_index(disk, &name::path(dir, offset, suffix))?);
+        }
+    }
+    let (old, mut kept) = (AbortedIndex::new(entries), Vec::new());
+    if old.all().is_empty() {
+        return Ok(false);
+    }
+    let path = name::path(dir, replaced.start, name::TXN_INDEX);
+    let mut scanner = Scanner::new(Arc::clone(log), 0, log.len().context("measure", &path)?, WALK_CHUNK_BYTES);
+    while let Step::Batch(header) = scanner.step().context("read", &path)? {
+        if header.attributes.is_control() && header.record_count > 0 {
+            kept.extend_from_slice(old.get(header.base_offset..header.next_offset()));
+        }
+        scanner.skip(&header);
+    }
+    if !kept.is_empty() {
+        disk.replace(&path, &encode(&kept)).context("replace", &path)?;
+    }
+    Ok(!kept.is_empty())
 }
 
 fn end_of(log: &Arc<dyn DiskFile>, base_offset: Offset, path: &Path) -> Result<Offset, LogError> {

@@ -1,8 +1,9 @@
 //! May a producer's batch be appended?
 
-use stream_codec::batch::BatchHeader;
+use stream_codec::batch::{BatchHeader, Marker};
+use stream_types::Sequence;
 
-use super::{BatchRecord, Producers};
+use super::{BatchRecord, Producers, VerificationGuard};
 use crate::error::AppendError;
 
 /// What becomes of a batch that a producer sent.
@@ -15,23 +16,32 @@ pub(crate) enum Verdict {
 }
 
 impl Producers {
-    /// Compares a batch with what its producer sent before.
-    pub(crate) fn check(&self, header: &BatchHeader) -> Result<Verdict, AppendError> {
-        if !header.has_producer_id() || header.attributes.is_control() {
+    /// Compares a batch with what its producer sent before. A transactional batch needs a valid guard.
+    pub(crate) fn check(&self, header: &BatchHeader, guard: Option<VerificationGuard>) -> Result<Verdict, AppendError> {
+        if !header.has_producer_id() {
             return Ok(Verdict::Append);
         }
-        let Some(entry) = self.get(header.producer_id) else { return Ok(Verdict::Append) };
-        if let Some(batch) = entry.find_repeat(header) {
-            return Ok(Verdict::Duplicate(*batch));
+        let (producer_id, entry) = (header.producer_id, self.get(header.producer_id));
+        if let Some(entry) = entry {
+            if let Some(batch) = entry.find_repeat(header) {
+                return Ok(Verdict::Duplicate(*batch));
+            }
+            entry.check_epoch(header)?;
         }
-        if header.producer_epoch < entry.epoch {
-            return Err(AppendError::InvalidProducerEpoch {
-                producer_id: header.producer_id,
-                current: entry.epoch,
-                found: header.producer_epoch,
-            });
+        let open = entry.and_then(|entry| entry.transaction);
+        if header.attributes.is_transactional() {
+            if open.is_some_and(|open| open.is_abandoned)
+                || !guard.is_some_and(|guard| self.is_guard_valid(producer_id, guard))
+            {
+                return Err(AppendError::NotInTransaction { producer_id });
+            }
+        } else if let Some(open) = open.filter(|open| !open.is_abandoned) {
+            return Err(AppendError::TransactionOpen { producer_id, first_offset: open.first_offset });
         }
-        let Some(expected) = entry.next_sequence(header.producer_epoch) else { return Ok(Verdict::Append) };
+        let first = guard.filter(|guard| guard.bumps_epoch).map(|_| Sequence(0));
+        let Some(expected) = entry.and_then(|entry| entry.next_sequence(header.producer_epoch)).or(first) else {
+            return Ok(Verdict::Append);
+        };
         if header.base_sequence != expected {
             return Err(AppendError::OutOfOrderSequence {
                 producer_id: header.producer_id,
@@ -42,6 +52,28 @@ impl Producers {
         }
         Ok(Verdict::Append)
     }
+
+    /// Checks both epochs of a marker.
+    ///
+    /// A marker that `bumps_epoch` (transaction version 2) ends a transaction of a lower epoch. With the producer's current epoch it is a
+    /// retry: harmless while no transaction is open (KAFKA-19999), but it must not end the next one (KAFKA-19446).
+    pub(crate) fn check_marker(
+        &self,
+        header: &BatchHeader,
+        marker: Marker,
+        bumps_epoch: bool,
+    ) -> Result<(), AppendError> {
+        let Some(entry) = self.get(marker.producer_id) else { return Ok(()) };
+        entry.check_epoch(header)?;
+        if bumps_epoch && marker.producer_epoch == entry.epoch && entry.transaction.is_some() {
+            return Err(entry.invalid_epoch(header));
+        }
+        if marker.coordinator_epoch < entry.coordinator_epoch {
+            let (producer_id, found) = (marker.producer_id, marker.coordinator_epoch);
+            return Err(AppendError::CoordinatorFenced { producer_id, current: entry.coordinator_epoch, found });
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -49,7 +81,7 @@ mod tests {
     use super::super::Entry;
     use super::*;
     use stream_codec::batch::BatchBuilder;
-    use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
+    use stream_types::{Offset, ProducerEpoch, ProducerId, WallMillis};
 
     fn header(epoch: i16, sequence: i32, count: i32, offset: i64) -> BatchHeader {
         let mut builder = BatchBuilder::new().base_offset(Offset(offset)).producer(
@@ -68,15 +100,15 @@ mod tests {
         let mut offset = 0;
         for (epoch, sequence, count) in batches {
             let header = header(*epoch, *sequence, *count, offset);
-            assert_eq!(producers.check(&header).expect("accepted"), Verdict::Append);
-            producers.apply(&header, WallMillis(0));
+            assert_eq!(producers.check(&header, None).expect("accepted"), Verdict::Append);
+            producers.apply(&header, None, WallMillis(0));
             offset += i64::from(*count);
         }
         producers
     }
 
     fn answer(producers: &Producers, epoch: i16, sequence: i32, count: i32) -> String {
-        match producers.check(&header(epoch, sequence, count, 1000)) {
+        match producers.check(&header(epoch, sequence, count, 1000), None) {
             Ok(Verdict::Append) => "append".to_owned(),
             Ok(Verdict::Duplicate(batch)) => format!("duplicate {}", batch.base_offset),
             Err(AppendError::OutOfOrderSequence { expected, .. }) => format!("expected {expected}"),

@@ -1,8 +1,10 @@
 //! One producer's state in one log.
 
-use stream_codec::batch::BatchHeader;
+use stream_codec::batch::{BatchHeader, Marker};
 use stream_types::limits::PRODUCER_BATCHES_REMEMBERED;
 use stream_types::{Offset, ProducerEpoch, Sequence, WallMillis};
+
+use crate::error::AppendError;
 
 /// What is remembered of a batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -15,6 +17,15 @@ pub(crate) struct BatchRecord {
     pub(crate) timestamp: i64,
 }
 
+/// A producer's open transaction.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Transaction {
+    pub(crate) first_offset: Offset,
+    pub(crate) started: WallMillis,
+    /// See `transaction/mod.rs`.
+    pub(crate) is_abandoned: bool,
+}
+
 /// A producer's newest epoch and its last batches.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Entry {
@@ -24,7 +35,9 @@ pub(crate) struct Entry {
     pub(super) batch_count: usize,
     pub(crate) last_timestamp: WallMillis,
     pub(crate) coordinator_epoch: i32,
-    pub(crate) transaction_first_offset: Option<Offset>,
+    pub(crate) transaction: Option<Transaction>,
+    /// The last marker that voided verification guards. Only the leader that appended it knows.
+    pub(super) last_marker: Offset,
 }
 
 impl Default for Entry {
@@ -35,7 +48,8 @@ impl Default for Entry {
             batch_count: 0,
             last_timestamp: WallMillis(-1),
             coordinator_epoch: -1,
-            transaction_first_offset: None,
+            transaction: None,
+            last_marker: Offset::NONE,
         }
     }
 }
@@ -74,18 +88,33 @@ impl Entry {
             .find(|batch| batch.base_sequence == header.base_sequence && batch.last_sequence == header.last_sequence())
     }
 
-    pub(crate) fn apply(&mut self, header: &BatchHeader, seen: WallMillis) {
-        if header.producer_epoch != self.epoch {
+    /// Rejects a batch of a fenced producer.
+    pub(super) fn check_epoch(&self, header: &BatchHeader) -> Result<(), AppendError> {
+        if header.producer_epoch < self.epoch { Err(self.invalid_epoch(header)) } else { Ok(()) }
+    }
+
+    pub(super) fn invalid_epoch(&self, header: &BatchHeader) -> AppendError {
+        let (producer_id, found) = (header.producer_id, header.producer_epoch);
+        AppendError::InvalidProducerEpoch { producer_id, current: self.epoch, found }
+    }
+
+    pub(crate) fn apply(&mut self, header: &BatchHeader, marker: Option<Marker>, seen: WallMillis) {
+        if header.producer_epoch > self.epoch {
             self.epoch = header.producer_epoch;
             self.batch_count = 0;
         }
         self.last_timestamp = seen;
+        if let Some(marker) = marker {
+            self.transaction = None;
+            self.coordinator_epoch = self.coordinator_epoch.max(marker.coordinator_epoch);
+        }
         if header.attributes.is_control() {
-            self.transaction_first_offset = None;
             return;
         }
-        if header.attributes.is_transactional() && self.transaction_first_offset.is_none() {
-            self.transaction_first_offset = Some(header.base_offset);
+        // A batch that compaction has emptied is of a transaction that ended long ago.
+        if header.attributes.is_transactional() && header.record_count > 0 {
+            let first_offset = header.base_offset;
+            self.transaction.get_or_insert(Transaction { first_offset, started: seen, is_abandoned: false });
         }
         self.push(BatchRecord {
             base_sequence: header.base_sequence,

@@ -1,16 +1,21 @@
 //! The producers' state at an offset: the newest snapshot before it, and the batches since.
 
+use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
+use stream_codec::batch::BatchHeader;
 use stream_types::{Offset, WallMillis};
 
 use super::Producers;
+use super::snapshot::Snapshot;
 use crate::disk::Disk;
 use crate::error::{Context, LogError};
 use crate::name;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
+use crate::transaction::Transactions;
 
 /// Largest snapshot that is read (bytes).
 const SNAPSHOT_BYTES_MAX: usize = 1024 * 1024 * 1024;
@@ -27,51 +32,90 @@ pub(crate) fn list_snapshots(disk: &dyn Disk, dir: &Path) -> Result<Vec<Offset>,
     Ok(snapshots)
 }
 
-/// The state at `offset`. A snapshot that is damaged is passed over for an older one. Expiry counts from
-/// `now` for producers whose batches are read.
-pub(crate) fn load(
-    disk: &dyn Disk,
-    dir: &Path,
-    segments: &[Arc<Segment>],
-    snapshots: &[Offset],
-    offset: Offset,
-    now: WallMillis,
-) -> Result<Producers, LogError> {
-    let mut producers = Producers::default();
-    let mut from = segments.first().map_or(Offset::ZERO, |segment| segment.base_offset);
-    for snapshot in snapshots.iter().rev().filter(|snapshot| **snapshot <= offset) {
-        let path = name::path(dir, *snapshot, name::SNAPSHOT);
-        let bytes = disk.read(&path, SNAPSHOT_BYTES_MAX).context("read", &path)?;
-        if let Ok(read) = Producers::from_snapshot(&bytes, &path) {
-            producers = read;
-            from = *snapshot;
-            break;
-        }
-    }
-    if from < offset {
-        replay(&mut producers, segments, from, offset, now)?;
-    }
-    Ok(producers)
+/// The snapshots of a log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Snapshots<'a> {
+    pub(crate) disk: &'a dyn Disk,
+    pub(crate) dir: &'a Path,
+    /// Sorted.
+    pub(crate) offsets: &'a [Offset],
+    /// Below it, compaction may have removed the marker of a transaction that is open in a snapshot.
+    pub(crate) tombstone_horizon: Offset,
 }
 
-fn replay(
-    producers: &mut Producers,
-    segments: &[Arc<Segment>],
-    from: Offset,
-    to: Offset,
+impl Snapshots<'_> {
+    /// The state at `offset`. A snapshot that is damaged or outdated is passed over for an older one.
+    pub(crate) fn load(&self, segments: &[Arc<Segment>], offset: Offset, now: WallMillis) -> Result<Replay, LogError> {
+        let mut replay = Replay::new(now);
+        let start = segments.first().map_or(Offset::ZERO, |segment| segment.base_offset);
+        let mut from = start;
+        for at in self.offsets.iter().rev().filter(|at| **at <= offset) {
+            let Some(snapshot) = self.read(*at)? else { continue };
+            // The markers that follow it may be gone with their segments, too.
+            if *at >= self.tombstone_horizon.max(start) || snapshot.producers.open.is_empty() {
+                snapshot.unreplicated.into_iter().for_each(|range| replay.transactions.hold_back(range));
+                (replay.producers, from) = (snapshot.producers, *at);
+                break;
+            }
+        }
+        let first = segments.partition_point(|segment| segment.base_offset <= from).saturating_sub(1);
+        for segment in segments.iter().skip(first).take_while(|segment| from < offset && segment.base_offset < offset) {
+            replay.walk(segment, from..offset)?;
+        }
+        Ok(replay)
+    }
+
+    /// Whether the newest snapshot is from a version that writes `.txnindex` files.
+    pub(crate) fn vouch_for_txn_indexes(&self) -> Result<bool, LogError> {
+        let Some(newest) = self.offsets.last() else { return Ok(false) };
+        Ok(self.read(*newest)?.is_some_and(|snapshot| snapshot.has_transaction_state))
+    }
+
+    fn read(&self, offset: Offset) -> Result<Option<Snapshot>, LogError> {
+        let path = name::path(self.dir, offset, name::SNAPSHOT);
+        let bytes = self.disk.read(&path, SNAPSHOT_BYTES_MAX).context("read", &path)?;
+        Ok(Snapshot::parse(&bytes, &path).ok())
+    }
+}
+
+/// State that is rebuilt from stored batches.
+#[derive(Debug)]
+pub(crate) struct Replay {
+    pub(crate) producers: Producers,
+    /// Has only the aborts that were walked over.
+    pub(crate) transactions: Transactions,
+    /// Expiry counts from it for producers whose batches are read.
     now: WallMillis,
-) -> Result<(), LogError> {
-    let first = segments.partition_point(|segment| segment.base_offset <= from).saturating_sub(1);
-    for segment in segments.iter().skip(first).take_while(|segment| segment.base_offset < to) {
+}
+
+impl Replay {
+    pub(crate) fn new(now: WallMillis) -> Replay {
+        Replay { producers: Producers::default(), transactions: Transactions::default(), now }
+    }
+
+    /// Applies the batch at the scanner's position.
+    pub(crate) fn apply(&mut self, scanner: &mut Scanner, header: &BatchHeader) -> io::Result<()> {
+        if let Some(ended) = self.producers.apply(header, scanner.marker(header)?, self.now) {
+            self.transactions.end(ended);
+        }
+        Ok(())
+    }
+
+    /// Applies the segment's batches that begin in `offsets`.
+    pub(crate) fn walk(&mut self, segment: &Segment, offsets: Range<Offset>) -> Result<(), LogError> {
         let path = segment.log_path();
         let file = segment.file().context("open", &path)?;
         let mut scanner = Scanner::new(file, 0, segment.size(), WALK_CHUNK_BYTES);
         while let Step::Batch(header) = scanner.step().context("read", &path)? {
-            if header.base_offset >= from && header.base_offset < to {
-                producers.apply(&header, now);
+            if offsets.contains(&header.base_offset) {
+                self.apply(&mut scanner, &header).context("read", &path)?;
             }
             scanner.skip(&header);
         }
+        Ok(())
     }
-    Ok(())
+
+    pub(crate) fn to_snapshot(&self) -> Vec<u8> {
+        self.producers.to_snapshot(&self.transactions.unreplicated())
+    }
 }

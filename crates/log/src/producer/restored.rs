@@ -23,8 +23,7 @@ impl Producers {
     /// Drops producers whose last batch is below `offset`, unless they have an open transaction.
     pub(crate) fn forget_before(&mut self, offset: Offset) {
         self.entries.retain(|_, entry| {
-            entry.transaction_first_offset.is_some()
-                || entry.last_batch().is_none_or(|batch| batch.last_offset >= offset)
+            entry.transaction.is_some() || entry.last_batch().is_none_or(|batch| batch.last_offset >= offset)
         });
     }
 }

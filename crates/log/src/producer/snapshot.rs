@@ -9,21 +9,37 @@
 //! too, what this broker writes goes on after the entries, where Kafka's tools do not look: a marker,
 //! a count, and the older batches (producer id i64, then base sequence i32, last sequence i32, base
 //! offset i64, last offset i64, timestamp i64), oldest first.
+//!
+//! Then comes the state of transactions, which release 2ddb31d neither writes nor reads: a marker; a count, and for each open
+//! transaction its producer id i64, start time i64 and whether it is abandoned u8; a count, and for each transaction whose marker
+//! may not be committed its first offset i64 and the marker's i64.
 
+use std::ops::Range;
 use std::path::Path;
 
 use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 
+use super::entry::Transaction;
 use super::{BatchRecord, Entry, Producers};
 use crate::error::LogError;
 
 const VERSION: i16 = 1;
 const CRC_END: usize = 6;
 const OLDER_BATCHES: [u8; 4] = *b"HZPB";
+const TRANSACTIONS: [u8; 4] = *b"HZTX";
+
+/// The content of a snapshot file.
+#[derive(Debug, Default)]
+pub(super) struct Snapshot {
+    pub(super) producers: Producers,
+    pub(super) unreplicated: Vec<Range<Offset>>,
+    /// Whether a version that knows transactions wrote it.
+    pub(super) has_transaction_state: bool,
+}
 
 impl Producers {
     /// The content of a snapshot file.
-    pub(crate) fn to_snapshot(&self) -> Vec<u8> {
+    pub(crate) fn to_snapshot(&self, unreplicated: &[Range<Offset>]) -> Vec<u8> {
         let mut ids: Vec<_> = self.entries.keys().copied().collect();
         ids.sort();
         let entries = || ids.iter().filter_map(|id| self.entries.get(id).map(|entry| (*id, entry)));
@@ -41,7 +57,7 @@ impl Producers {
             out.extend_from_slice(&delta.to_be_bytes());
             out.extend_from_slice(&entry.last_timestamp.0.to_be_bytes());
             out.extend_from_slice(&entry.coordinator_epoch.to_be_bytes());
-            let first = entry.transaction_first_offset.unwrap_or(Offset::NONE);
+            let first = entry.transaction.map_or(Offset::NONE, |transaction| transaction.first_offset);
             out.extend_from_slice(&first.0.to_be_bytes());
         }
         let older: Vec<_> = entries()
@@ -62,13 +78,32 @@ impl Producers {
                 out.extend_from_slice(&batch.timestamp.to_be_bytes());
             }
         }
+        self.write_transactions(unreplicated, &mut out);
         let crc = crc(&out);
         out[2..CRC_END].copy_from_slice(&crc.to_be_bytes());
         out
     }
 
+    fn write_transactions(&self, unreplicated: &[Range<Offset>], out: &mut Vec<u8>) {
+        let open: Vec<_> = self.open.values().filter_map(|id| Some((id, self.get(*id)?.transaction?))).collect();
+        out.extend_from_slice(&TRANSACTIONS);
+        out.extend_from_slice(&(open.len() as i32).to_be_bytes());
+        for (id, transaction) in open {
+            out.extend_from_slice(&id.0.to_be_bytes());
+            out.extend_from_slice(&transaction.started.0.to_be_bytes());
+            out.push(u8::from(transaction.is_abandoned));
+        }
+        out.extend_from_slice(&(unreplicated.len() as i32).to_be_bytes());
+        for range in unreplicated {
+            out.extend_from_slice(&range.start.0.to_be_bytes());
+            out.extend_from_slice(&range.end.0.to_be_bytes());
+        }
+    }
+}
+
+impl Snapshot {
     /// Reads the content of a snapshot file at `path`.
-    pub(crate) fn from_snapshot(bytes: &[u8], path: &Path) -> Result<Producers, LogError> {
+    pub(super) fn parse(bytes: &[u8], path: &Path) -> Result<Snapshot, LogError> {
         let malformed = |reason: &str| LogError::Malformed { path: path.to_owned(), reason: reason.to_owned() };
         let mut fields = Fields(bytes);
         if fields.take().map(i16::from_be_bytes) != Some(VERSION) {
@@ -82,7 +117,7 @@ impl Producers {
         let count = fields.int().ok_or_else(|| malformed("no entry count"))?;
         for _ in 0..count {
             let (id, entry, last) = read_entry(&mut fields).ok_or_else(|| malformed("an entry is cut short"))?;
-            producers.entries.insert(id, entry);
+            producers.restore(id, Some(entry));
             newest.extend(last.map(|batch| (id, batch)));
         }
         if fields.0.first_chunk() == Some(&OLDER_BATCHES) {
@@ -100,7 +135,24 @@ impl Producers {
                 entry.push(batch);
             }
         }
-        Ok(producers)
+        let has_transaction_state = fields.take() == Some(TRANSACTIONS);
+        let mut snapshot = Snapshot { producers, unreplicated: Vec::new(), has_transaction_state };
+        if has_transaction_state {
+            snapshot.read_transactions(&mut fields).ok_or_else(|| malformed("a transaction is cut short"))?;
+        }
+        Ok(snapshot)
+    }
+
+    fn read_transactions(&mut self, fields: &mut Fields<'_>) -> Option<()> {
+        for _ in 0..fields.int()? {
+            let transaction = self.producers.entries.get_mut(&ProducerId(fields.long()?))?.transaction.as_mut()?;
+            transaction.started = WallMillis(fields.long()?);
+            transaction.is_abandoned = fields.take()? != [0];
+        }
+        for _ in 0..fields.int()? {
+            self.unreplicated.push(Offset(fields.long()?)..Offset(fields.long()?));
+        }
+        Some(())
     }
 }
 
@@ -113,11 +165,12 @@ fn read_entry(fields: &mut Fields<'_>) -> Option<(ProducerId, Entry, Option<Batc
     let timestamp = fields.long()?;
     let coordinator_epoch = fields.int()?;
     let first = Offset(fields.long()?);
+    let transaction = Transaction { first_offset: first, started: WallMillis(timestamp), is_abandoned: false };
     let entry = Entry {
         epoch,
         last_timestamp: WallMillis(timestamp),
         coordinator_epoch,
-        transaction_first_offset: (first.0 >= 0).then_some(first),
+        transaction: (first.0 >= 0).then_some(transaction),
         ..Entry::default()
     };
     let batch = BatchRecord {
@@ -190,32 +243,30 @@ mod tests {
             }
             producers.entries.insert(ProducerId(id), entry);
         }
-        producers.entries.insert(
-            ProducerId(6),
-            Entry { coordinator_epoch: 3, transaction_first_offset: Some(Offset(9)), ..Entry::default() },
-        );
+        let transaction = Some(Transaction { first_offset: Offset(9), started: WallMillis(55), is_abandoned: true });
+        producers.restore(ProducerId(6), Some(Entry { coordinator_epoch: 3, transaction, ..Entry::default() }));
         producers
     }
 
     #[test]
     fn a_snapshot_is_read_back_with_every_batch() {
         let producers = sample();
-        let bytes = producers.to_snapshot();
-        let read = Producers::from_snapshot(&bytes, Path::new("x")).expect("valid");
-        assert_eq!(read.entries, producers.entries);
-        let empty = Producers::default().to_snapshot();
-        assert_eq!(empty.len(), 10);
-        assert!(Producers::from_snapshot(&empty, Path::new("x")).expect("valid").entries.is_empty());
+        let unreplicated = [Offset(3)..Offset(5), Offset(4)..Offset(8)];
+        let read = Snapshot::parse(&producers.to_snapshot(&unreplicated), Path::new("x")).expect("valid");
+        assert_eq!((read.producers.entries, read.producers.open), (producers.entries, producers.open));
+        assert_eq!(read.unreplicated, unreplicated);
+        let empty = Snapshot::parse(&Producers::default().to_snapshot(&[]), Path::new("x")).expect("valid");
+        assert!(empty.producers.entries.is_empty() && empty.has_transaction_state);
     }
 
     #[test]
     fn damage_is_noticed() {
-        let bytes = sample().to_snapshot();
+        let bytes = sample().to_snapshot(&[]);
         for at in 0..bytes.len() {
             let mut damaged = bytes.clone();
             damaged[at] ^= 4;
-            assert!(Producers::from_snapshot(&damaged, Path::new("x")).is_err(), "byte {at}");
-            assert!(Producers::from_snapshot(&bytes[..at], Path::new("x")).is_err(), "cut at {at}");
+            assert!(Snapshot::parse(&damaged, Path::new("x")).is_err(), "byte {at}");
+            assert!(Snapshot::parse(&bytes[..at], Path::new("x")).is_err(), "cut at {at}");
         }
     }
 }

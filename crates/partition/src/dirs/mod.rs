@@ -289,6 +289,7 @@ impl LogDirs {
                 log_start: noted(Noted::LogStart),
                 high_watermark: noted(Noted::HighWatermark),
                 first_dirty: noted(Noted::FirstDirty),
+                ..Recovery::default()
             },
             high_watermark: noted(Noted::HighWatermark),
             health: Arc::clone(&dir.health),

@@ -67,6 +67,8 @@ pub fn recover_with<E: From<LogError>>(
             log_start: noted(Noted::LogStart),
             high_watermark: noted(Noted::HighWatermark),
             first_dirty: noted(Noted::FirstDirty),
+            may_lack_txn_indexes: true,
+            abandons_transactions: false,
         };
         let mut log = Log::open(Arc::clone(disk), &path, topic_id, CONFIG, recovery, now)?;
         visit(&id, &mut log)?;

@@ -36,6 +36,7 @@ pub(super) fn is_long(broker: &Broker, request: &Request) -> bool {
                 || fetch_session_id(request)
                     .is_some_and(|id| broker.fetch_sessions.has_more_than(QUICK_FETCH_PARTITIONS_MAX, id))
         }
+        ApiKey::WriteTxnMarkers => frame_bytes > limits::QUICK_REQUEST_BYTES_MAX,
         ApiKey::Metadata => {
             frame_bytes > limits::QUICK_REQUEST_BYTES_MAX
                 || broker.image().topics().partition_count() > limits::QUICK_METADATA_PARTITIONS_MAX

@@ -75,6 +75,7 @@ mod topic_problems;
 mod unregister_broker;
 mod unregister_controller;
 mod update_features;
+mod write_txn_markers;
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -296,6 +297,7 @@ fn answer(broker: &Arc<Broker>, request: &Request) -> Pending {
         ApiKey::UnregisterBroker => unregister_broker::handle(broker, request),
         ApiKey::UnregisterController => unregister_controller::handle(broker, request),
         ApiKey::UpdateFeatures => update_features::handle(broker, request),
+        ApiKey::WriteTxnMarkers => write_txn_markers::handle(broker, request),
         ApiKey::NodeMessage => node_message::handle(broker, request),
         ApiKey::TopicProblems => topic_problems::handle(broker, request),
         ApiKey::OffsetForLeaderEpoch => offset_for_leader_epoch::handle(broker, request),

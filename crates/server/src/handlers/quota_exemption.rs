@@ -29,6 +29,7 @@ pub(super) fn is_exempt(broker: &Broker, request: &Request) -> bool {
                     .is_ok_and(|body| !matches!(body.kind, Finding::MESSAGE_KIND | Client::LOST_RECORDS_MESSAGE_KIND))
         }
         ApiKey::AddPartitionsToTxn => request.version() >= 4 && is_authorized(),
+        ApiKey::WriteTxnMarkers => is_authorized(),
         // Every connection begins with it, and a pause would delay the request that follows.
         ApiKey::ApiVersions => {
             request.client_id.as_deref().is_some_and(|id| NODE_CLIENT_IDS.contains(&id)) && is_authorized()

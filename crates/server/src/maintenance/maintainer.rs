@@ -18,6 +18,7 @@ use super::set_aside::SetAsidePruner;
 use crate::broker::Broker;
 use crate::config::FlushPolicy;
 use crate::partitions::Partition;
+use crate::txn_markers;
 
 /// While a disk is full, old segments are looked for this often.
 const RETENTION_WHILE_FULL: Duration = Duration::from_secs(10);
@@ -109,7 +110,10 @@ impl Maintainer {
                             schedule.hasten(Task::Retention, clock.monotonic(), RETENTION_WHILE_FULL);
                         }
                     }
-                    Task::Idle => self.rest(),
+                    Task::Idle => {
+                        self.rest();
+                        txn_markers::abort_abandoned(&self.broker);
+                    }
                     Task::Syncs => self.sync_due(),
                     Task::AllSyncs => self.sync_all(),
                     Task::Checkpoints => self.write_checkpoints(),

@@ -6,12 +6,15 @@
 use std::sync::Arc;
 
 use stream_log::LogError;
+use stream_log::Recovery;
+use stream_metadata::features::are_transactions_enabled;
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_partition::OpenPlan;
 use stream_types::Uuid;
 use tokio::sync::oneshot;
 
 use super::publish::Publisher;
+use crate::coordinator::TRANSACTIONS_TOPIC;
 use crate::partitions::{Opened, Partition, WorkerEvent};
 
 /// A partition whose log is being opened.
@@ -65,13 +68,16 @@ impl Publisher {
             }
         };
         let settings = self.settings(image, topic);
+        let is_disabled = !are_transactions_enabled(image);
+        // Before transactions are enabled, only an adopted cluster has markers, and only if Apache Kafka created this topic.
+        let may_lack_txn_indexes = is_disabled && image.topic(TRANSACTIONS_TOPIC).is_some();
         let plan = OpenPlan {
             dir: place.dir,
             exists: place.exists,
             config: settings.log,
             flush_messages: settings.flush.messages,
             high_watermark: place.high_watermark,
-            recovery: place.recovery,
+            recovery: Recovery { may_lack_txn_indexes, abandons_transactions: is_disabled, ..place.recovery },
             health: place.health,
             journal: place.journal,
             with_many,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stream_log::{AppendError, AppendOrigin, Appended, SyncWork};
+use stream_log::{AppendError, Appended, SyncWork};
 use stream_partition::{Append, Appender, Outcome, Refusal, Writer};
 use stream_types::{ErrorCode, Monotonic};
 
@@ -47,11 +47,8 @@ pub(super) fn append(
     mut writer: Writer<'_, Producing>,
     requests: Vec<AppendRequest>,
 ) -> Option<SyncWork> {
-    // A dead letter can share a write with batches of clients, whose sequence numbers must still be checked.
-    let has_client = requests.iter().any(|request| request.reply.origin() == AppendOrigin::Client);
-    let origin = if has_client { AppendOrigin::Client } else { AppendOrigin::Coordinator };
     let appends = requests.into_iter().map(Producing::append).collect();
-    let effects = writer.append(clock.now(), origin, appends);
+    let effects = writer.append(clock.now(), appends);
     drop(writer);
     partition.carry_out(effects)
 }
@@ -87,7 +84,8 @@ impl Producing {
             AppendReply::Coordinator(listener) => listener.leader_epoch(),
             AppendReply::Produce { .. } => None,
         };
-        Append { batch, acks, leader_epoch, token: Producing { partition, reply, closer, records, bytes } }
+        let origin = reply.origin();
+        Append { batch, origin, acks, leader_epoch, token: Producing { partition, reply, closer, records, bytes } }
     }
 
     /// Tells how the append ended.

@@ -15,6 +15,8 @@ pub(crate) fn append_error(error: &AppendError) -> ErrorCode {
         }
         AppendError::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
         AppendError::InvalidProducerEpoch { .. } => ErrorCode::InvalidProducerEpoch,
+        AppendError::CoordinatorFenced { .. } => ErrorCode::TransactionCoordinatorFenced,
+        AppendError::NotInTransaction { .. } | AppendError::TransactionOpen { .. } => ErrorCode::InvalidTxnState,
         AppendError::LargerThanSegment { .. } => ErrorCode::RecordListTooLarge,
         AppendError::Batch(error) => batch_error(error),
         // Only followers and their leaders can see these; a client sees a broker in transition.
@@ -29,6 +31,7 @@ pub(crate) fn check_error(error: &CheckError) -> AppendOutcome {
         CheckError::NotOneBatch { .. }
         | CheckError::RecordTooLarge { .. }
         | CheckError::ControlBatch
+        | CheckError::NoProducer
         | CheckError::NoSequence { .. }
         | CheckError::BaseOffset { .. } => (ErrorCode::InvalidRecord, &[]),
         CheckError::TooLarge { .. } => (ErrorCode::MessageTooLarge, &[]),

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 
 use super::partition::Partition;
 use super::produce_job::{AppendOutcome, ProduceJob};
-use super::worker::{Acks, AppendRequest};
+use super::worker::AppendRequest;
 
 /// What of a request other brokers have to confirm.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(crate) struct OtherReplicas {
 impl OtherReplicas {
     /// Those that `appends`, which are not given to their logs yet, are going to wait for, `timeout_ms` at the most.
     pub(crate) fn of(appends: &[AppendRequest], job: &Arc<ProduceJob>, timeout_ms: i32) -> OtherReplicas {
-        let waits = |append: &&AppendRequest| matches!(append.acks, Acks::All) && append.partition.has_others_in_sync();
+        let waits = |append: &&AppendRequest| append.waits_for_commit() && append.partition.has_others_in_sync();
         OtherReplicas {
             wait: Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0)),
             job: Arc::downgrade(job),

@@ -44,6 +44,17 @@ pub(crate) struct AppendRequest {
     pub(crate) reply: AppendReply,
 }
 
+impl AppendRequest {
+    /// Whether the response waits for the high watermark. That to a transactional batch does so with acks=1 too.
+    pub(super) fn waits_for_commit(&self) -> bool {
+        match self.acks {
+            Acks::None(_) => false,
+            Acks::Leader => self.batch.header().attributes.is_transactional(),
+            Acks::All => true,
+        }
+    }
+}
+
 /// When a producer wants its answer.
 #[derive(Debug, Clone)]
 pub(crate) enum Acks {

@@ -3,6 +3,7 @@
 //! A batch whose records all fit passes as it is. Otherwise it is refused, with each record at fault, or these records are taken out
 //! and become dead letters, which are committed before the rest is appended. What its producer sends again after a lost answer makes
 //! no further letters, unless the broker's answer was lost before the append: readers know such repeats by their headers.
+//! A transactional batch is never divided.
 
 mod judge;
 mod letter;
@@ -83,7 +84,8 @@ pub(crate) fn conclude(
         Freshness::Unknown => is_replaying || validated.lacks_schema(),
     };
     let Validated { batch, rules, faults, replayed } = validated;
-    let validation = &*rules;
+    // A dead letter would stay if the transaction aborts, and a commit would lack the record.
+    let moves_away = rules.moves_away && !batch.header().attributes.is_transactional();
     let faults = match faults {
         Ok(faults) if faults.is_empty() => return Verdict::Append(batch, Vec::new()),
         // A replay can start over at any time.
@@ -111,9 +113,9 @@ pub(crate) fn conclude(
     // What was stored before is answered as then. Nothing else can be told yet: batches before this one may still be on their way.
     let is_new = !partition.reader().is_some_and(|reader| reader.is_repeat(batch.header()));
     if is_new {
-        note(broker, partition, validation, sender, &faults, now);
+        note(broker, partition, sender, &faults, moves_away, now);
     }
-    if !validation.moves_away {
+    if !moves_away {
         return Verdict::Refuse(refusal(&faults));
     }
     let letters = if is_new { letter::write(partition, &batch, &faults, sender, now) } else { Ok(Vec::new()) };
@@ -143,14 +145,7 @@ fn refusal(faults: &[Fault]) -> AppendOutcome {
     }
 }
 
-fn note(
-    broker: &Broker,
-    partition: &Partition,
-    validation: &TopicValidation,
-    sender: &Sender,
-    faults: &[Fault],
-    now: WallMillis,
-) {
+fn note(broker: &Broker, partition: &Partition, sender: &Sender, faults: &[Fault], is_moved: bool, now: WallMillis) {
     let problem = |fault: &Fault| Problem {
         at: now.0,
         partition: partition.id.partition.get(),
@@ -158,7 +153,7 @@ fn note(
         message: fault.message.clone(),
         schema_id: fault.schema_id,
         sender: sender.clone(),
-        is_moved: validation.moves_away,
+        is_moved,
     };
     broker.problems.note(&partition.id.topic, faults.len(), faults.iter().map(problem));
 }

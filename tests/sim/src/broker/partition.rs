@@ -99,7 +99,7 @@ impl Partition {
     /// Leaves a batch with acks=all for the thread that writes.
     pub(crate) fn gather(&mut self, batch: CheckedBatch, leader_epoch: Option<LeaderEpoch>, number: u64) {
         let token = Token { number, placed: Arc::clone(&self.placed) };
-        self.gathered.push(Append { batch, acks: Acks::All, leader_epoch, token });
+        self.gathered.push(Append { batch, origin: AppendOrigin::Client, acks: Acks::All, leader_epoch, token });
     }
 
     pub(crate) fn has_gathered(&self) -> bool {
@@ -108,9 +108,9 @@ impl Partition {
 
     /// Appends everything gathered, with one write.
     pub(crate) fn append(&mut self, now: Now, origin: AppendOrigin) {
-        let appends = std::mem::take(&mut self.gathered);
+        let appends: Vec<_> = self.gathered.drain(..).map(|append| Append { origin, ..append }).collect();
         if !appends.is_empty() {
-            let effects = self.replica.writer().append(now, origin, appends);
+            let effects = self.replica.writer().append(now, appends);
             self.carry_out(effects);
         }
     }

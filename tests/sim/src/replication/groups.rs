@@ -146,8 +146,14 @@ impl Replication<'_> {
         let base_offset = Rc::default();
         let token = Token::Coordinator { id, end: append.end, base_offset: Rc::clone(&base_offset) };
         let batch = CheckedBatch::trusted(append.batch).expect("the coordinator builds valid batches");
-        let append = Append { batch, acks: Acks::All, leader_epoch: Some(append.leader_epoch), token };
-        let effects = hosted.replica.writer().append(now, AppendOrigin::Coordinator, vec![append]);
+        let append = Append {
+            batch,
+            origin: AppendOrigin::Coordinator,
+            acks: Acks::All,
+            leader_epoch: Some(append.leader_epoch),
+            token,
+        };
+        let effects = hosted.replica.writer().append(now, vec![append]);
         self.carry_out(process, partition, effects);
         let is_expected = base_offset.get().is_none_or(|offset| process.shards.appended(now, id, offset));
         promise!(

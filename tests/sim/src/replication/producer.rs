@@ -172,8 +172,14 @@ impl Replication<'_> {
             self.trace.outcome("replication/rejected-before-append");
             return self.respond_to_producer(&request, false);
         }
-        let append = Append { batch, acks: Acks::All, leader_epoch: None, token: Token::Producer(request) };
-        let effects = replica.writer().append(now, AppendOrigin::Client, vec![append]);
+        let append = Append {
+            batch,
+            origin: AppendOrigin::Client,
+            acks: Acks::All,
+            leader_epoch: None,
+            token: Token::Producer(request),
+        };
+        let effects = replica.writer().append(now, vec![append]);
         self.carry_out(process, partition, effects);
     }
 

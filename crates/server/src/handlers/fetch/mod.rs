@@ -1,6 +1,7 @@
 //! Fetch (key 1), versions 4–18.
 //!
-//! - Readers see what is below the high watermark (read_uncommitted) or the last stable offset.
+//! - Readers see what is below the high watermark (read_uncommitted) or the last stable offset (read_committed). The
+//!   latter get the aborted transactions that overlap their records, by first offset.
 //! - Needs Read on each topic, a follower's Fetch ClusterAction; asked for anew by every Fetch of a session.
 //! - The first batch found is returned whole even above the size limits (KIP-74); a fetch offset
 //!   inside a batch returns that whole batch.
@@ -26,7 +27,7 @@ use std::time::Duration;
 
 use stream_codec::{RecordPart, Records, Str};
 use stream_log::disk::file::without_waiting;
-use stream_log::{LogReader, LogSlice, ReadBound, ReadError, SlicePart};
+use stream_log::{LogSlice, ReadBound, ReadError, SlicePart};
 use stream_replica::EpochEnd;
 use stream_security::quota::QuotaType;
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset, limits};
@@ -101,6 +102,13 @@ struct Pass {
     failed: bool,
     /// Something was not read, because it would have had to be waited for.
     is_cold: bool,
+}
+
+/// What was read of one partition.
+struct Read {
+    slice: LogSlice,
+    /// Only for read_committed.
+    aborted: Option<Vec<AbortedTransaction>>,
 }
 
 /// Why a partition was not read.
@@ -292,11 +300,12 @@ impl Plan {
             let room = self.bytes_max.saturating_sub(pass.bytes);
             let bytes_max = usize::try_from(wanted.asked.partition.partition_max_bytes).unwrap_or(0);
             let data = match self.read(wanted, room.min(bytes_max), pass.bytes == 0) {
-                Ok((slice, partition)) => {
+                Ok((Read { slice, aborted }, partition)) => {
                     pass.bytes += slice.len;
                     let available = if slice.has_more { slice.len.max(bytes_max) } else { slice.len };
                     pass.available_bytes = pass.available_bytes.saturating_add(available);
-                    partition_data(wanted, slice, partition, self.bound, &mut pass.files)
+                    let data = partition_data(wanted, slice, partition, self.bound, &mut pass.files);
+                    PartitionData { aborted_transactions: aborted, ..data }
                 }
                 Err((ReadFailure::WouldWait, _)) => {
                     pass.is_cold = true;
@@ -318,7 +327,7 @@ impl Plan {
         wanted: &'a Wanted,
         bytes_max: usize,
         first: bool,
-    ) -> Result<(LogSlice, &'a Partition), (ReadFailure, Option<&'a Partition>)> {
+    ) -> Result<(Read, &'a Partition), (ReadFailure, Option<&'a Partition>)> {
         let partition = match &wanted.partition {
             Ok(partition) => partition,
             Err(error) => return Err((ReadFailure::Answer(*error), None)),
@@ -333,8 +342,15 @@ impl Plan {
             false => partition.check_leader_epoch(epoch),
         };
         checked.map_err(|error| (ReadFailure::Answer(error), Some(&**partition)))?;
-        match reader.read(Offset(asked.fetch_offset), bytes_max, self.bound, first) {
-            Ok(slice) => Ok((slice, partition)),
+        let offset = Offset(asked.fetch_offset);
+        let read = match self.bound {
+            ReadBound::LastStable => reader
+                .read_committed(offset, bytes_max, first)
+                .map(|(slice, aborted)| Read { slice, aborted: Some(aborted.into_iter().map(to_wire).collect()) }),
+            bound => reader.read(offset, bytes_max, bound, first).map(|slice| Read { slice, aborted: None }),
+        };
+        match read {
+            Ok(read) => Ok((read, partition)),
             Err(error) if error.would_wait() => Err((ReadFailure::WouldWait, None)),
             Err(error) => {
                 if let ReadError::Corrupt { .. } = error {
@@ -445,7 +461,6 @@ fn partition_data(
     files: &mut Vec<FileRange>,
 ) -> PartitionData {
     let mut records = Records::empty();
-    let is_empty = slice.len == 0;
     for part in slice.parts {
         records.parts.push(match part {
             SlicePart::Bytes(bytes) => RecordPart::Bytes(bytes),
@@ -460,19 +475,11 @@ fn partition_data(
     if bound == ReadBound::LogEnd {
         data.tombstone_horizon = partition.reader().map_or(0, |reader| reader.tombstone_horizon().get());
     }
-    data.aborted_transactions = (bound == ReadBound::LastStable).then(|| match partition.reader() {
-        Some(reader) if !is_empty => aborted(reader, Offset(wanted.asked.partition.fetch_offset)),
-        _ => Vec::new(),
-    });
     data
 }
 
-fn aborted(reader: &LogReader, from: Offset) -> Vec<AbortedTransaction> {
-    let of = |transaction: stream_log::AbortedTransaction| AbortedTransaction {
-        producer_id: transaction.producer_id.get(),
-        first_offset: transaction.first_offset.get(),
-    };
-    reader.aborted_from(from).into_iter().map(of).collect()
+fn to_wire(aborted: stream_log::AbortedTransaction) -> AbortedTransaction {
+    AbortedTransaction { producer_id: aborted.producer_id.get(), first_offset: aborted.first_offset.get() }
 }
 
 fn diverging_data(wanted: &Wanted, diverging: EpochEnd) -> PartitionData {
@@ -495,8 +502,9 @@ fn offsets(wanted: &Wanted, partition: Option<&Partition>) -> PartitionData {
     };
     data.high_watermark = Offset::NONE.get();
     if let Some(reader) = partition.and_then(|partition| partition.reader()) {
-        data.high_watermark = reader.high_watermark().get();
+        // In this order the last stable offset is never above the high watermark.
         data.last_stable_offset = reader.last_stable_offset().get();
+        data.high_watermark = reader.high_watermark().get();
         data.log_start_offset = reader.log_start().get();
     }
     data

@@ -6,7 +6,8 @@
 //! - Stage 2: the answer leaves when every partition is appended (acks=1) or committed (acks=all), or when other in-sync replicas took longer
 //!   than `timeout_ms`.
 //! - Needs Write on each topic, and on the transactional id of transactional records.
-//! - Nobody coordinates transactions yet: their batches are refused with the code that ends a producer at once.
+//! - The first batch of a transaction in a partition waits for its coordinator, which verifies the partition, or from v12 adds it
+//!   (KIP-890). Transactional batches are acknowledged once committed, also with acks=1.
 //! - Where the topic asks for it, records have to fit their schema (`validation`).
 //! - Every rejection is reported to the partition, so that no later batch of the producer overtakes one that will be retried.
 //! - acks=0: no answer; an error closes the connection.
@@ -15,13 +16,15 @@
 //!   v10: leader hints (KIP-951). v13: topics by id.
 //! - Versions 0–2 are advertised for old librdkafka (KAFKA-18659) and refused.
 
+mod peek;
+mod verify;
+
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_codec::batch::{Batch, BatchBuilder, BatchHeader};
-use stream_codec::compression::Compression;
-use stream_codec::{RecordPart, Records};
+use stream_codec::batch::{BatchBuilder, BatchHeader};
+use stream_codec::{Records, Str};
 use stream_log::CheckedBatch;
 use stream_metadata::image::is_internal_topic;
 use stream_partition::TopicRef;
@@ -36,6 +39,8 @@ use stream_wire::produce::{
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinError;
 
+use self::peek::{idempotent_header, is_intact, is_transactional, is_zstd};
+use self::verify::Unverified;
 use super::leaders::{LeaderEndpoint, Leaders};
 use super::request::{Request, Responder};
 use crate::broker::Broker;
@@ -60,7 +65,7 @@ static CHECKS: LazyLock<Semaphore> =
 /// Where each partition of the request stands in the answer.
 #[derive(Debug)]
 struct Place {
-    name: stream_codec::Str,
+    name: Str,
     topic_id: Uuid,
     partitions: Vec<i32>,
 }
@@ -110,17 +115,19 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         buffer_bytes: request.buffer_bytes,
         acks,
         timeout_ms: body.timeout_ms,
+        transactional_id: body.transactional_id.clone(),
         job: Arc::new(job),
         appends: Vec::new(),
         large: Vec::new(),
         invalid: Vec::new(),
         letters: Vec::new(),
+        unverified: Vec::new(),
     };
     let places = submission.fill(request, body);
     let listener = Arc::clone(&request.session.listener);
     let answering =
         Answering { broker: Arc::clone(broker), responder: request.responder, listener, asker, places, done };
-    if submission.large.is_empty() {
+    if submission.large.is_empty() && submission.unverified.is_empty() {
         let is_silent = submission.is_silent();
         let others = submission.append();
         return answering.answer(slot_count, is_silent, others);
@@ -128,24 +135,10 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let (session, client_id) = (request.session.clone(), request.client_id.clone());
     let sender = sender(request);
     // A task of its own: who leaves does not take back what was sent.
-    let checking = tokio::spawn(async move {
-        let (mut submission, mut spent) = submission.off_thread(Submission::check_large).await?;
-        if !submission.invalid.is_empty() {
-            let lacks_schema = submission.invalid.iter().any(|(.., validated)| validated.lacks_schema());
-            let freshness = registry::catch_up(&submission.broker, lacks_schema).await;
-            let (concluded, more) =
-                submission.off_thread(move |submission| submission.conclude_invalid(freshness, &sender)).await?;
-            (submission, spent) = (concluded, spent + more);
-        }
-        // One partition may be named twice: its batches keep their order.
-        submission.appends.sort_by_key(|append| append.reply.slot());
-        submission.deliver_letters().await;
-        let is_silent = submission.is_silent();
-        Ok::<_, JoinError>((is_silent, submission.append(), spent))
-    });
+    let checking = tokio::spawn(submission.complete(sender));
     Pending::beginning(async move {
         let Ok(Ok((is_silent, others, spent))) = checking.await else {
-            return Pending::Ready(Answer::Close("the check of a large batch ended early".to_owned()));
+            return Pending::Ready(Answer::Close("the check of a batch ended early".to_owned()));
         };
         let Answering { broker, responder, .. } = &answering;
         let (broker, api) = (Arc::clone(broker), (responder.api, responder.version));
@@ -211,39 +204,6 @@ fn may_be_transactional(broker: &Broker, request: &Request, body: &ProduceReques
         .is_some_and(|id| broker.may(&request.session, Operation::Write, ResourceType::TransactionalId, id))
 }
 
-/// Whether the first batch says so; that there is one batch, and a good one, is checked later.
-fn is_transactional(records: &Records) -> bool {
-    const TRANSACTIONAL: u8 = 0x10;
-    attributes(records) & TRANSACTIONAL != 0
-}
-
-fn is_zstd(records: &Records) -> bool {
-    const CODEC: u8 = 0x07;
-    attributes(records) & CODEC == Compression::Zstd as u8
-}
-
-/// Whether the bits that were looked at are those that were sent.
-fn is_intact(records: &Records) -> bool {
-    records.to_bytes().is_some_and(|bytes| Batch::parse_checked(&bytes).is_ok())
-}
-
-/// The lower byte of the first batch's attributes; 0 where there is none.
-fn attributes(records: &Records) -> u8 {
-    const ATTRIBUTES_LAST_BYTE: usize = 22;
-    match records.parts.first() {
-        Some(RecordPart::Bytes(bytes)) => bytes.get(ATTRIBUTES_LAST_BYTE).copied().unwrap_or(0),
-        _ => 0,
-    }
-}
-
-/// The header of the first batch, if an idempotent producer sent it.
-fn idempotent_header(records: &Records) -> Option<BatchHeader> {
-    match records.parts.first() {
-        Some(RecordPart::Bytes(bytes)) => BatchHeader::parse(bytes).ok().filter(|header| header.has_producer_id()),
-        _ => None,
-    }
-}
-
 /// A request's batches on their way to the logs.
 struct Submission {
     broker: Arc<Broker>,
@@ -251,6 +211,7 @@ struct Submission {
     buffer_bytes: usize,
     acks: Acks,
     timeout_ms: i32,
+    transactional_id: Option<Str>,
     job: Arc<ProduceJob>,
     /// What may be appended.
     appends: Vec<AppendRequest>,
@@ -260,6 +221,8 @@ struct Submission {
     invalid: Vec<(usize, Arc<Partition>, Validated)>,
     /// Records that were taken out of a batch, to be stored before it.
     letters: Vec<(usize, Arc<Partition>, Vec<BatchBuilder>)>,
+    /// Transactional batches that wait for their coordinator.
+    unverified: Vec<Unverified>,
 }
 
 /// A batch that has not been checked, and its place among the request's.
@@ -386,6 +349,26 @@ impl Submission {
         Ok(if is_fine { Look::Checked(batch) } else { Look::Large(records) })
     }
 
+    /// Does what has to wait, and appends. Returns whether there is no response, whom it waits for, and the time spent on checks.
+    async fn complete(mut self, sender: Sender) -> Result<(bool, OtherReplicas, Duration), JoinError> {
+        let mut spent = Duration::ZERO;
+        if !self.large.is_empty() {
+            (self, spent) = self.off_thread(Submission::check_large).await?;
+        }
+        if !self.invalid.is_empty() {
+            let lacks_schema = self.invalid.iter().any(|(.., validated)| validated.lacks_schema());
+            let freshness = registry::catch_up(&self.broker, lacks_schema).await;
+            let (concluded, more) =
+                self.off_thread(move |submission| submission.conclude_invalid(freshness, &sender)).await?;
+            (self, spent) = (concluded, spent + more);
+        }
+        self.deliver_letters().await;
+        self.verify().await;
+        // One partition may be named twice: its batches keep their order.
+        self.appends.sort_by_key(|append| append.reply.slot());
+        Ok((self.is_silent(), self.append(), spent))
+    }
+
     /// Runs a step that takes its time; returns how long it took.
     async fn off_thread(
         mut self,
@@ -435,6 +418,14 @@ impl Submission {
     }
 
     fn push(&mut self, slot: usize, partition: Arc<Partition>, batch: CheckedBatch) {
+        if batch.header().attributes.is_transactional() {
+            self.begin_verification(slot, partition, batch);
+        } else {
+            self.queue(slot, partition, batch);
+        }
+    }
+
+    fn queue(&mut self, slot: usize, partition: Arc<Partition>, batch: CheckedBatch) {
         let reply = AppendReply::Produce { job: Arc::clone(&self.job), slot };
         let batch = batch.in_buffer_of(self.buffer_bytes);
         self.appends.push(AppendRequest { partition, batch, acks: self.acks.clone(), reply });
@@ -484,11 +475,6 @@ fn may_append(broker: &Broker, partition: &Partition, records: Option<&Records>)
     if broker.audit.is_trail(&partition.id.topic) {
         let message = format!("{} is the audit trail, which the broker alone writes", partition.id.topic);
         return Err(AppendOutcome::refused(ErrorCode::TopicAuthorizationFailed, message));
-    }
-    if records.is_some_and(|records| is_transactional(records) && is_intact(records)) {
-        // Nobody would ever end the transaction. What FindCoordinator says too: producers do not try again after it.
-        let message = "this broker has no transactions yet".to_owned();
-        return Err(AppendOutcome::refused(ErrorCode::TransactionalIdAuthorizationFailed, message));
     }
     // The reserve is for Kafka's own topics and the metadata log.
     let bytes = records.map_or(0, Records::len);

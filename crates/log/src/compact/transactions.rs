@@ -1,0 +1,95 @@
+//! What compaction does with transactions.
+//!
+//! A marker goes in two steps, like a tombstone. It gets a delete horizon when no batch of its transaction is left. A later compaction
+//! removes it once that time has passed: by then the batches are durably gone, whichever new segments survive a crash. An abort's
+//! `.txnindex` entry stays exactly as long as its marker, because clients filter a producer's records until they see that marker.
+//!
+//! A follower that has a transaction's records needs its marker. So markers stay while a follower still copies the compacted part, and
+//! removing one raises the tombstone horizon to the end of that part: a replica that was offline then copies the log again.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use stream_codec::batch::{Batch, BatchError, BatchHeader, Marker};
+use stream_types::{Offset, ProducerId, planted};
+
+use super::filter::{Filter, Kept, with_delete_horizon};
+use super::plan::CompactionPlan;
+use crate::transaction::{AbortedIndex, IndexEntry, Transactions};
+
+/// The aborted transactions with records or markers in a plan's segments.
+#[derive(Debug)]
+pub(super) struct Aborted {
+    /// From the first record to the marker, ascending.
+    by_producer: HashMap<ProducerId, Vec<Range<Offset>>>,
+    index: AbortedIndex,
+}
+
+impl Aborted {
+    pub(super) fn below(transactions: &Transactions, end: Offset) -> Aborted {
+        let mut by_producer: HashMap<_, Vec<_>> = HashMap::new();
+        for aborted in transactions.aborted_in(Offset::ZERO..end) {
+            by_producer.entry(aborted.producer_id).or_default().push(aborted.first_offset..aborted.last_offset.plus(1));
+        }
+        Aborted { by_producer, index: AbortedIndex::new(transactions.aborted.get(Offset::ZERO..end).to_vec()) }
+    }
+
+    /// Whether a batch of records belongs to an aborted transaction.
+    pub(super) fn contains(&self, header: &BatchHeader) -> bool {
+        let ranges = self.by_producer.get(&header.producer_id).filter(|_| header.attributes.is_transactional());
+        ranges.is_some_and(|ranges| {
+            let index = ranges.partition_point(|range| range.end <= header.base_offset);
+            ranges.get(index).is_some_and(|range| range.contains(&header.base_offset))
+        })
+    }
+
+    /// The entry of an abort marker.
+    pub(super) fn entry_of(&self, header: &BatchHeader) -> Option<IndexEntry> {
+        self.index.get(header.base_offset..header.next_offset()).first().copied()
+    }
+}
+
+/// The transactions that a compaction has read batches of, and no marker yet.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    /// Whether one of the batches stays.
+    is_kept: HashMap<ProducerId, bool>,
+}
+
+impl Progress {
+    pub(super) fn record_batch(&mut self, header: &BatchHeader, is_kept: bool) {
+        if header.attributes.is_transactional() && !header.attributes.is_control() {
+            *self.is_kept.entry(header.producer_id).or_default() |= is_kept;
+        }
+    }
+
+    /// What becomes of a control batch.
+    pub(super) fn filter_marker(
+        &mut self,
+        plan: &CompactionPlan,
+        batch: &Batch,
+        filter: &Filter<'_>,
+    ) -> Result<Kept, BatchError> {
+        let header = batch.header();
+        if Marker::of(batch).is_none() {
+            let is_needed = header.record_count > 0 || plan.producers.is_last_marker(header);
+            return Ok(if is_needed { Kept::Whole } else { Kept::Nothing });
+        }
+        let has_kept_batch = self.is_kept.remove(&header.producer_id);
+        let has_kept_batch = has_kept_batch.filter(|_| !planted::is("a-marker-is-compacted-before-its-records"));
+        if has_kept_batch == Some(true) || plan.producers.is_last_marker(header) {
+            return Ok(Kept::Whole);
+        }
+        if !header.attributes.has_delete_horizon() {
+            return with_delete_horizon(batch, filter.now.0.saturating_add(filter.delete_retention_ms)).map(Kept::Part);
+        }
+        let is_expired = has_kept_batch.is_none() && header.base_timestamp < filter.now.0;
+        let is_copied = header.base_offset < plan.first_dirty && plan.removal_limit >= plan.first_dirty;
+        if !is_expired || !is_copied {
+            return Ok(Kept::Whole);
+        }
+        // Not only past the marker: a follower may have copied the records together with a horizon that was higher already.
+        filter.removed_end.set(filter.removed_end.get().max(plan.first_dirty));
+        Ok(Kept::Nothing)
+    }
+}

@@ -1,0 +1,87 @@
+//! The aborted transactions of a log, in memory.
+
+use std::ops::Range;
+
+use stream_types::{Offset, ProducerId};
+
+/// A transaction that was aborted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct AbortedTransaction {
+    /// Its producer.
+    pub producer_id: ProducerId,
+    /// Its first record.
+    pub first_offset: Offset,
+    /// The marker that ended it.
+    pub last_offset: Offset,
+}
+
+/// An entry of a `.txnindex` file.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct IndexEntry {
+    pub(crate) transaction: AbortedTransaction,
+    /// No transaction that ends later begins below this offset.
+    pub(crate) last_stable: Offset,
+}
+
+/// Sorted by the offsets of the markers, which all ranges here refer to.
+#[derive(Debug, Default)]
+pub(crate) struct AbortedIndex {
+    entries: Vec<IndexEntry>,
+    removals: u64,
+}
+
+impl AbortedIndex {
+    pub(crate) fn new(mut entries: Vec<IndexEntry>) -> AbortedIndex {
+        entries.sort_by_key(|entry| entry.transaction.last_offset);
+        entries.dedup_by_key(|entry| entry.transaction.last_offset);
+        AbortedIndex { entries, removals: 0 }
+    }
+
+    pub(crate) fn push(&mut self, entry: IndexEntry) {
+        self.entries.push(entry);
+    }
+
+    pub(crate) fn get(&self, markers: Range<Offset>) -> &[IndexEntry] {
+        &self.entries[self.positions(markers)]
+    }
+
+    pub(crate) fn all(&self) -> &[IndexEntry] {
+        &self.entries
+    }
+
+    pub(crate) fn remove(&mut self, markers: Range<Offset>) {
+        self.replace(markers, &[]);
+    }
+
+    /// Keeps only `kept` of the entries in a range.
+    pub(crate) fn replace(&mut self, markers: Range<Offset>, kept: &[IndexEntry]) {
+        let positions = self.positions(markers);
+        self.removals += u64::from(positions.len() != kept.len());
+        self.entries.splice(positions, kept.iter().copied());
+        self.entries.shrink_to(2 * self.entries.len());
+    }
+
+    /// Changes whenever entries are removed.
+    pub(crate) fn removals(&self) -> u64 {
+        self.removals
+    }
+
+    /// The transactions that have a record or their marker in `offsets`, or span them.
+    pub(crate) fn overlapping(&self, offsets: Range<Offset>) -> Vec<AbortedTransaction> {
+        let mut found = Vec::new();
+        for entry in self.get(offsets.start..Offset(i64::MAX)) {
+            if entry.transaction.first_offset < offsets.end {
+                found.push(entry.transaction);
+            }
+            if entry.last_stable >= offsets.end {
+                break;
+            }
+        }
+        found
+    }
+
+    fn positions(&self, markers: Range<Offset>) -> Range<usize> {
+        let position = |offset| self.entries.partition_point(|entry| entry.transaction.last_offset < offset);
+        position(markers.start)..position(markers.end.max(markers.start))
+    }
+}

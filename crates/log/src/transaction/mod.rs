@@ -1,0 +1,130 @@
+//! Open and aborted transactions of one log, and its last stable offset (KIP-98).
+//!
+//! ```text
+//! first_unstable = the lowest first offset of a transaction that is open, or whose marker is not below the high watermark
+//! last_stable    = first_unstable, clamped to log_start..=high_watermark
+//! ```
+//! The producer state knows which transactions are open, and turns a marker into an [`Ended`]. The leader, a follower and recovery all
+//! pass that to [`Transactions::end`].
+//!
+//! A transaction is *abandoned* if it was open when the log was opened in a cluster without transactions. It has no coordinator, so it
+//! counts as aborted at once and holds back no reader. Its leader writes a real abort marker when transactions are enabled.
+
+mod aborted;
+mod index_file;
+mod read;
+mod rebuild;
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use stream_types::{Offset, ProducerEpoch, ProducerId, WallMillis, planted};
+
+pub use aborted::AbortedTransaction;
+pub(crate) use aborted::{AbortedIndex, IndexEntry};
+pub(crate) use index_file::{encode, load_indexes, read_index, save_index};
+pub(crate) use rebuild::rebuild_indexes;
+
+/// A transaction without a marker.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct OpenTransaction {
+    /// Its producer.
+    pub producer_id: ProducerId,
+    /// The producer's epoch.
+    pub producer_epoch: ProducerEpoch,
+    /// That of the producer's last marker, -1 if it has none.
+    pub coordinator_epoch: i32,
+    /// Its first record.
+    pub first_offset: Offset,
+    /// When this broker appended or recovered its first batch.
+    pub started: WallMillis,
+}
+
+/// A transaction that a marker has ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Ended {
+    pub(crate) entry: IndexEntry,
+    pub(crate) is_aborted: bool,
+    pub(crate) was_abandoned: bool,
+}
+
+/// What readers need to know of transactions.
+#[derive(Debug, Default)]
+pub(crate) struct Transactions {
+    first_open: Option<Offset>,
+    abandoned: Vec<AbortedTransaction>,
+    /// From the first record to the marker, of transactions whose markers may not be committed. Both ends ascend: a transaction that
+    /// lies within a later one is left out.
+    unreplicated: VecDeque<Range<Offset>>,
+    pub(crate) aborted: AbortedIndex,
+}
+
+impl Transactions {
+    /// Records a marker that is in the log.
+    pub(crate) fn end(&mut self, ended: Ended) {
+        let AbortedTransaction { first_offset, last_offset, .. } = ended.entry.transaction;
+        if ended.is_aborted {
+            self.aborted.push(ended.entry);
+        }
+        if !ended.was_abandoned && !planted::is("a-marker-counts-before-it-is-replicated") {
+            self.hold_back(first_offset..last_offset);
+        }
+    }
+
+    /// Keeps the last stable offset at the start of `range` until the high watermark has passed the marker at its end.
+    pub(crate) fn hold_back(&mut self, range: Range<Offset>) {
+        while self.unreplicated.back().is_some_and(|earlier| earlier.start >= range.start) {
+            self.unreplicated.pop_back();
+        }
+        self.unreplicated.push_back(range);
+    }
+
+    /// Takes over which transactions are open.
+    pub(crate) fn set_open(&mut self, open: OpenState) {
+        (self.first_open, self.abandoned) = (open.first, open.abandoned);
+    }
+
+    /// Takes over the state that was loaded for a log that now ends at `end`.
+    pub(crate) fn truncate(&mut self, end: Offset, loaded: Transactions, open: OpenState) {
+        self.aborted.remove(end..Offset(i64::MAX));
+        self.unreplicated = loaded.unreplicated;
+        self.set_open(open);
+    }
+
+    pub(crate) fn advance_high_watermark(&mut self, high_watermark: Offset) {
+        let committed = self.unreplicated.partition_point(|range| range.end < high_watermark);
+        if committed > 0 {
+            self.unreplicated.drain(..committed);
+            // Recovery leaves as many as a segment has markers.
+            self.unreplicated.shrink_to(UNREPLICATED_CAPACITY);
+        }
+    }
+
+    pub(crate) fn first_unstable(&self) -> Option<Offset> {
+        self.first_open.into_iter().chain(self.unreplicated.front().map(|range| range.start)).min()
+    }
+
+    pub(crate) fn unreplicated(&self) -> Vec<Range<Offset>> {
+        self.unreplicated.iter().cloned().collect()
+    }
+
+    /// The aborted transactions that overlap `range`, by first offset.
+    pub(crate) fn aborted_in(&self, range: Range<Offset>) -> Vec<AbortedTransaction> {
+        let overlaps = |found: &AbortedTransaction| found.last_offset >= range.start && found.first_offset < range.end;
+        let mut aborted = self.aborted.overlapping(range.clone());
+        aborted.extend(self.abandoned.iter().copied().filter(overlaps));
+        aborted.sort_by_key(|transaction| transaction.first_offset);
+        aborted
+    }
+}
+
+/// Room that the list of unreplicated transactions keeps.
+const UNREPLICATED_CAPACITY: usize = 64;
+
+/// The open transactions, as far as readers care.
+#[derive(Debug, Default)]
+pub(crate) struct OpenState {
+    /// Of those that are not abandoned.
+    pub(crate) first: Option<Offset>,
+    pub(crate) abandoned: Vec<AbortedTransaction>,
+}

@@ -1,0 +1,75 @@
+//! Reading with `read_committed`.
+
+use std::sync::Arc;
+
+use stream_types::Offset;
+
+use super::{AbortedTransaction, OpenTransaction};
+use crate::error::{Context, ReadError};
+use crate::read::{LogSlice, SlicePart};
+use crate::reader::{LogReader, ReadBound};
+use crate::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step};
+
+impl LogReader {
+    /// As [`LogReader::read`] up to the last stable offset, with the aborted transactions that the client has to filter out.
+    pub fn read_committed(
+        &self,
+        offset: Offset,
+        max_bytes: usize,
+        min_one: bool,
+    ) -> Result<(LogSlice, Vec<AbortedTransaction>), ReadError> {
+        loop {
+            let removals = self.view.read().transactions.aborted.removals();
+            let slice = self.read(offset, max_bytes, ReadBound::LastStable, min_one)?;
+            if slice.is_empty() {
+                return Ok((slice, Vec::new()));
+            }
+            let has_aborts = self.view.read().transactions.has_aborted_from(offset);
+            let end = if has_aborts { self.end_of(&slice, offset)? } else { offset };
+            let view = self.view.read();
+            // Otherwise retention or compaction may have removed the entries of records that were just read.
+            if view.transactions.aborted.removals() == removals {
+                let aborted = if has_aborts { view.transactions.aborted_in(offset..end) } else { Vec::new() };
+                return Ok((slice, aborted));
+            }
+        }
+    }
+
+    /// The aborted transactions that overlap the offsets `from..end`, by first offset.
+    pub fn aborted_between(&self, from: Offset, end: Offset) -> Vec<AbortedTransaction> {
+        self.view.read().transactions.aborted_in(from..end)
+    }
+
+    /// The open transaction that holds back the last stable offset.
+    pub fn oldest_open_transaction(&self) -> Option<OpenTransaction> {
+        self.producers.lock().open_transactions(false).next()
+    }
+
+    /// The open transactions that have no coordinator and count as aborted.
+    pub fn abandoned_transactions(&self) -> Vec<OpenTransaction> {
+        if self.view.read().transactions.abandoned.is_empty() {
+            return Vec::new();
+        }
+        self.producers.lock().open_transactions(true).collect()
+    }
+
+    /// An offset above the whole batches of a slice that was read from `offset`.
+    fn end_of(&self, slice: &LogSlice, offset: Offset) -> Result<Offset, ReadError> {
+        let (None, [SlicePart::File { file, position, len }]) = (slice.end, slice.parts.as_slice()) else {
+            return Ok(slice.end.unwrap_or(Offset(i64::MAX)));
+        };
+        let mut scanner = Scanner::new(Arc::clone(file), *position, position + *len as u64, LOOKUP_CHUNK_BYTES);
+        let (mut end, dir) = (offset, self.dir());
+        while let Step::Batch(header) = scanner.step().context("read", &dir)? {
+            end = header.next_offset();
+            scanner.skip(&header);
+        }
+        Ok(end)
+    }
+}
+
+impl super::Transactions {
+    fn has_aborted_from(&self, offset: Offset) -> bool {
+        !self.abandoned.is_empty() || !self.aborted.get(offset..Offset(i64::MAX)).is_empty()
+    }
+}

@@ -1,0 +1,91 @@
+//! WriteTxnMarkers (key 27), versions 1–2.
+//!
+//! - Sent by transaction coordinators, which have ClusterAction, and by `kafka-transactions.sh abort`, for which Alter on the cluster
+//!   is enough (KIP-664).
+//! - The response leaves when every marker is committed or has failed; see `txn_markers` for the errors.
+//! - v2: a marker of transaction version 2 needs a higher epoch than the transaction that it ends.
+
+use std::sync::Arc;
+
+use stream_coordinator::{TxnMarker, TxnProducer};
+use stream_security::acl::Operation;
+use stream_types::{ErrorCode, PartitionIndex, TopicPartition, limits};
+use stream_wire::write_txn_markers::{
+    WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+    WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+};
+
+use super::request::Request;
+use crate::broker::Broker;
+use crate::net::Pending;
+use crate::txn_markers;
+
+/// Ends transactions in partitions that this broker leads.
+pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
+    let body: WriteTxnMarkersRequest = match request.decode() {
+        Ok(body) => body,
+        Err(pending) => return pending,
+    };
+    let session = &request.session;
+    if !broker.would_let_on_cluster(session, Operation::Alter)
+        && !broker.may_on_cluster(session, Operation::ClusterAction)
+    {
+        return request.ready(&response(body, std::iter::repeat(ErrorCode::ClusterAuthorizationFailed)));
+    }
+    let (broker, responder) = (Arc::clone(broker), request.responder);
+    Pending::later(async move {
+        let errors = write_all(&broker, &body).await;
+        responder.respond(&response(body, errors.into_iter()))
+    })
+}
+
+/// One code for each partition of each marker, in the request's order.
+async fn write_all(broker: &Arc<Broker>, body: &WriteTxnMarkersRequest) -> Vec<ErrorCode> {
+    let (mut errors, mut writes) = (Vec::new(), Vec::new());
+    for marker in &body.markers {
+        for topic in &marker.topics {
+            // No topic has a longer name, and it is copied for each partition.
+            let name = if topic.name.len() > limits::TOPIC_NAME_CHARS_MAX { "" } else { &topic.name };
+            for index in &topic.partition_indexes {
+                let partition = TopicPartition::new(name, PartitionIndex(*index));
+                writes.push(txn_markers::write(broker, &partition, to_marker(marker)));
+                if writes.len() == limits::TXN_MARKERS_IN_FLIGHT_MAX {
+                    for write in writes.drain(..) {
+                        errors.push(write.await);
+                    }
+                    tokio::task::yield_now().await;
+                }
+            }
+        }
+    }
+    for write in writes {
+        errors.push(write.await);
+    }
+    errors
+}
+
+fn to_marker(marker: &WritableTxnMarker) -> TxnMarker {
+    TxnMarker {
+        producer: TxnProducer::new(marker.producer_id, marker.producer_epoch),
+        is_commit: marker.transaction_result,
+        coordinator_epoch: marker.coordinator_epoch,
+        bumps_epoch: marker.transaction_version >= 2,
+    }
+}
+
+fn response(body: WriteTxnMarkersRequest, mut errors: impl Iterator<Item = ErrorCode>) -> WriteTxnMarkersResponse {
+    let mut markers = Vec::with_capacity(body.markers.len());
+    for marker in body.markers {
+        let mut topics = Vec::with_capacity(marker.topics.len());
+        for topic in marker.topics {
+            let result = |(partition_index, error): (i32, ErrorCode)| WritableTxnMarkerPartitionResult {
+                partition_index,
+                error_code: error.code(),
+            };
+            let partitions = topic.partition_indexes.into_iter().zip(errors.by_ref()).map(result).collect();
+            topics.push(WritableTxnMarkerTopicResult { name: topic.name, partitions });
+        }
+        markers.push(WritableTxnMarkerResult { producer_id: marker.producer_id, topics });
+    }
+    WriteTxnMarkersResponse { markers }
+}
