@@ -10,7 +10,7 @@ use stream_codec::batch::{BatchBuilder, BatchHeader, HEADER_BYTES};
 use stream_codec::compression::Compression;
 use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
-use stream_log::{AppendOrigin, CheckedBatch, Log, LogConfig, ReadBound};
+use stream_log::{AppendOrigin, CheckedBatch, Log, LogConfig, ReadBound, Recovery};
 use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 use support::*;
 
@@ -180,7 +180,8 @@ fn a_transaction_that_nobody_ends_holds_up_no_reader() {
     let mut open_for_ever =
         BatchBuilder::new().transactional(true).producer(ProducerId(9), ProducerEpoch(0), Sequence(0));
     open_for_ever.push(1000, None, Some(b"never committed"), &[]);
-    force(&mut log, &[open_for_ever.build().expect("builds")]);
+    let unverified = CheckedBatch::trusted(open_for_ever.build().expect("builds")).expect("a header");
+    log.append_one(now(0), EPOCH, unverified, AppendOrigin::Coordinator).expect("appended");
     append(&mut log, records("after", 2, 1000));
     let reader = log.reader();
     reader.set_high_watermark(Offset(5));
@@ -193,13 +194,16 @@ fn a_transaction_that_nobody_ends_holds_up_no_reader() {
     );
     log.close().expect("closes");
     for clean in [true, false] {
-        let log = open(&disk, &dir, config(), recovery(clean, 5));
+        let log = open(&disk, &dir, config(), Recovery { abandons_transactions: true, ..recovery(clean, 5) });
         let reader = log.reader();
         reader.set_high_watermark(Offset(5));
         assert_eq!(reader.last_stable_offset(), Offset(5));
         // It counts as aborted: who reads committed records only is told to leave it out.
-        let aborted: Vec<_> =
-            reader.aborted_from(Offset(0)).iter().map(|gone| (gone.first_offset, gone.last_offset)).collect();
+        let aborted: Vec<_> = reader
+            .aborted_between(Offset(0), Offset(5))
+            .iter()
+            .map(|gone| (gone.first_offset, gone.last_offset))
+            .collect();
         assert_eq!(aborted, [(Offset(2), Offset(2))]);
         log.close().expect("closes");
     }
