@@ -39,8 +39,10 @@ impl<Token> Transactions<Token> {
                 self.schedule_timeout(now, id, &transaction);
             }
         }
-        let guard = &mut self.ids.get_mut(id).expect("it was just found").end_guard;
-        guard.added(add.connection, begins.then_some(now.monotonic));
+        let entry = self.ids.get_mut(id).expect("it was just found");
+        // The producer has received its epoch. A late InitProducerId must not erase the outcome of this transaction.
+        entry.bumped_from = None;
+        entry.end_guard.added(add.connection, begins.then_some(now.monotonic));
         Ok(())
     }
 

@@ -31,8 +31,7 @@ impl<Token> Transactions<Token> {
             return Ok(transaction.producer);
         };
         let Transaction { producer: current, previous_id, state, .. } = entry.transaction;
-        // An open transaction shows that the bump was received.
-        let is_retry = init.producer.is_some() && init.producer == entry.bumped_from && state != TxnState::Ongoing;
+        let is_retry = init.producer.is_some() && init.producer == entry.bumped_from;
         // Unlike in Kafka, a fenced producer cannot abort the transaction of its successor.
         if !is_retry && init.producer.is_some_and(|producer| producer != entry.transaction.successor()) {
             return Err(ErrorCode::ProducerFenced);
