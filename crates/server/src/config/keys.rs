@@ -5,6 +5,7 @@ use stream_metadata::config_def::{self, ConfigKey};
 
 /// Keys that start-up reads into the configuration, sorted.
 pub(crate) const READ_KEYS: &[&str] = &[
+    "add.partitions.to.txn.retry.backoff.max.ms",
     "advertised.listeners",
     "allow.everyone.if.no.acl.found",
     "authorizer.class.name",
@@ -127,6 +128,13 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "ssl.truststore.password",
     "ssl.truststore.type",
     "super.users",
+    "transaction.max.timeout.ms",
+    "transaction.remove.expired.transaction.cleanup.interval.ms",
+    "transaction.state.log.min.isr",
+    "transaction.state.log.num.partitions",
+    "transaction.state.log.replication.factor",
+    "transaction.state.log.segment.bytes",
+    "transactional.id.expiration.ms",
 ];
 
 /// Whether this broker does what the key says.
