@@ -50,7 +50,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not serve the groups of {{ $value }} partitions of __consumer_offsets"
+          summary: "{{ $labels.instance }} has not loaded {{ $value }} partitions of __consumer_offsets or __transaction_state"
           action: "`hanzo-stream cluster status` names the partitions. Loading waits while one is under min ISR: bring its replicas back. Otherwise the broker's log says what it cannot read."
 
       - alert: KafkaOfflinePartitions
@@ -209,6 +209,17 @@ groups:
         annotations:
           summary: "the lag of group {{ $labels.group }} is unknown in {{ $value }} partitions, so lag alerts do not cover them"
           action: "They are offline, or the group's coordinator cannot reach their leaders. `hanzo-stream cluster status` shows both."
+
+      - alert: KafkaOpenTransaction
+        expr: max by (job, namespace, topic, partition) (hanzo_open_transaction_age_seconds) > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "a transaction has been open in {{ $labels.topic }}-{{ $labels.partition }} for {{ $value | humanizeDuration }}, and read_committed consumers wait for it"
+          action: >-
+            `hanzo-stream cluster transactions list` names its transactional id. If its producer is gone or stuck:
+            `hanzo-stream cluster transactions abort --topic {{ $labels.topic }} --partition {{ $labels.partition }} --start-offset
+            {{ with printf "hanzo_open_transaction_start_offset{job='%s',namespace='%s',topic='%s',partition='%s'}" $labels.job $labels.namespace $labels.topic $labels.partition | query }}{{ . | first | value | printf "%.0f" }}{{ end }}`.
 
       - alert: KafkaDeadLetters
         expr: sum by (job, namespace, topic) (increase(kafka_topic_messages_in_total{topic=~"dead_letter|.*[.]dlq"}[10m])) > 0

@@ -375,6 +375,35 @@ tests:
         eval_time: 6m
         exp_samples:
           - {labels: '{alertname="KafkaConsumerGroupLagUnknown"}', value: 1}
+  - name: "KafkaOpenTransaction: one transaction stays open, beside a partition with short ones"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_open_transaction_age_seconds{job="hanzo-stream",instance="kafka-0:8080",topic="orders",partition="3"}', values: '0+60x10 stale'}
+      - {series: 'hanzo_open_transaction_start_offset{job="hanzo-stream",instance="kafka-0:8080",topic="orders",partition="3"}', values: '15000000x10 stale'}
+      - {series: 'hanzo_open_transaction_age_seconds{job="hanzo-stream",instance="kafka-0:8080",topic="orders",partition="0"}', values: '0.1x20'}
+      - {series: 'hanzo_open_transaction_start_offset{job="hanzo-stream",instance="kafka-0:8080",topic="orders",partition="0"}', values: '0+500x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="KafkaOpenTransaction"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: KafkaOpenTransaction
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: hanzo-stream, topic: orders, partition: "3", severity: warning}
+            exp_annotations:
+              summary: "a transaction has been open in orders-3 for 8m 0s, and read_committed consumers wait for it"
+              action: >-
+                `hanzo-stream cluster transactions list` names its transactional id. If its producer is gone or stuck:
+                `hanzo-stream cluster transactions abort --topic orders --partition 3 --start-offset 15000000`.
   - name: "KafkaDeadLetters: a record that nobody could process"
     interval: 1m
     input_series:

@@ -7,6 +7,7 @@ import pytest
 
 from lib.broker import release_binary, wait_for
 from lib.commands import run
+from lib.rest import Rest
 from lib.router import GROUP, Coordinator, Partition, Router, error_name
 from lib.transactional import TransactionalProducer
 
@@ -96,6 +97,12 @@ def test_the_transaction_that_blocks_a_group_is_named_with_the_command_that_abor
     assert blocked_by("behind") == blocked_by("uncommitted") == []
     (note,) = wait_for(notes, SECONDS, "both leaders report the transaction", every=0.5)
     assert note["message"].startswith("transactional id 'stuck': ") and "hanzo-stream cluster transactions abort" in note["message"]
+    console = Rest(deployment.http_url(deployment.coordinator("waiting")), deployment.http_headers(), deployment.tls)
+    (position,) = console.get("/api/v1/groups/waiting")["positions"]
+    assert (position["open_transaction"]["producer_id"], position["open_transaction"]["start_offset"]) == (stuck.producer_id, 4)
+    console = Rest(deployment.http_url(deployment.leader_of(topic)), deployment.http_headers(), deployment.tls)
+    records = console.get(f"/api/v1/topics/{topic}/messages?partition=0")["records"]
+    assert {record["offset"]: record.get("transaction") for record in records} == {0: None, 2: "aborted", 4: "unstable"}
     found = gauges(deployment, topic)
     assert (found["start_offset", 0], found["producer_id", 0], found["age_seconds", 0] >= 10) == (4, stuck.producer_id, True)
 

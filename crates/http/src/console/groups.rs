@@ -13,6 +13,9 @@ use super::parts::figure::{count, duration, figure, many};
 use super::parts::table::{Column, Rows, choose, plain, table};
 use super::parts::text::foreign;
 
+/// Open transactions that a group's page names.
+const TRANSACTIONS_MAX: usize = 5;
+
 const COLUMNS: &[Column<GroupRow>] = &[
     Column {
         key: "group",
@@ -240,6 +243,7 @@ pub(crate) fn one(address: &Address, clients: &model::Address, group: &Group, hi
             @if row.lost > 0 { (figure("Lost", &count(row.lost), &html! { "deleted before they were read" })) }
         }
         p { "This group " (Course::of(row).text()) "." @if let Some(seconds) = row.kept_seconds { " " (until_lost(seconds)) } }
+        @for row in group.positions.iter().filter(|row| row.open_transaction.is_some()).take(TRANSACTIONS_MAX) { (open_transaction(clients, row)) }
         (history)
         h2 { "Members" }
         @if group.members.is_empty() { p.empty { "Nobody reads for this group now. Its offsets are kept, and a consumer that comes back goes on from there." } }
@@ -254,6 +258,19 @@ pub(crate) fn one(address: &Address, clients: &model::Address, group: &Group, hi
         (shown(&format!("{} --all-topics --to-earliest", command(clients, "groups reset-offsets", Some(&row.group)))))
     };
     Page { title: row.group.clone(), live, still }
+}
+
+fn open_transaction(clients: &model::Address, row: &Position) -> Markup {
+    let Some(open) = &row.open_transaction else { return Markup::default() };
+    let (topic, partition, start) = (&row.topic, row.partition, open.start_offset);
+    let abort = format!("cluster transactions abort --topic {topic} --partition {partition} --start-offset {start}");
+    html! {
+        p.warning role="status" {
+            "A transaction of producer " (open.producer_id) " has been open for " (duration(open.age_seconds)) ". Consumers of "
+            (topic) "-" (partition) " with read_committed stop at offset " (start) ". To abort it:"
+        }
+        (shown(&command(clients, &abort, None)))
+    }
 }
 
 /// What becomes of the records that it does not read.
@@ -293,6 +310,7 @@ mod tests {
             lag: Some(1200),
             age_seconds: Some(1380.0),
             kept_seconds: Some(-5.0),
+            open_transaction: Some(model::OpenTransaction { producer_id: 7, start_offset: 9, age_seconds: 60.0 }),
             ..Position::default()
         };
         let group = Group { row, members: vec![member], positions: vec![position], ..Group::default() };
@@ -304,6 +322,7 @@ mod tests {
             page.contains("This group falls behind by 120 records a minute. Retention deletes the first"),
             "{page}"
         );
+        assert!(page.contains("cluster transactions abort --topic orders --partition 0 --start-offset 9"), "{page}");
         assert!(page.contains("23 min") && page.contains("any minute"), "{page}");
         assert!(!page.contains("<b>") && page.contains("from=5&amp;limit=1"), "{page}");
     }

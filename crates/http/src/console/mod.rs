@@ -70,7 +70,8 @@ pub use history::{History, Past, PastOf, Track};
 pub use messages::Cursor;
 pub use model::{
     Address as ClientAddress, BrokerRow, Certificate, Cluster, DirState, Group, GroupRow, Log, LogDir, Member, Misfit,
-    Overview, Partition, Places, Position, Problem, Quorum, QuorumMember, Reader, Setting, Signs, Topic, TopicRow,
+    OpenTransaction, Overview, Partition, Places, Position, Problem, Quorum, QuorumMember, Reader, Setting, Signs,
+    Topic, TopicRow,
 };
 pub use record::{Fault, FileFormat, Form, Message, Messages, Payload, Search, Shown, Wanted};
 pub use schemas::{Schema, Subject};

@@ -353,6 +353,20 @@ pub struct Position {
     pub age_seconds: Option<f64>,
     /// When retention deletes it, at the earliest; none if it does not.
     pub kept_seconds: Option<f64>,
+    /// A transaction that has been open for a while, and that the group cannot pass with `read_committed`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub open_transaction: Option<OpenTransaction>,
+}
+
+/// The oldest open transaction of a partition.
+#[derive(Clone, PartialEq, Debug, JsonSchema, Serialize)]
+pub struct OpenTransaction {
+    /// Its producer id.
+    pub producer_id: i64,
+    /// Its first offset.
+    pub start_offset: i64,
+    /// How long it has been open.
+    pub age_seconds: f64,
 }
 
 /// The cluster.

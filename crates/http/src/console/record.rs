@@ -146,6 +146,10 @@ pub struct Message {
     pub headers: Vec<(String, Option<Payload>)>,
     /// Headers that are not shown.
     pub headers_left_out: usize,
+    /// Why `read_committed` consumers do not get this record of a transaction: `aborted`, or `unstable` while its own or an earlier
+    /// transaction is open.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transaction: Option<&'static str>,
 }
 
 /// Bytes that a client wrote.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use stream_codec::stored::consumer_protocol::ConsumerProtocolAssignment;
 use stream_coordinator::{DescribeGroup, DescribedMember, GroupCommand, GroupReply, ListGroups};
-use stream_http::console::{Group, GroupRow, Member, Position};
+use stream_http::console::{Group, GroupRow, Member, OpenTransaction, Position};
 use stream_types::PartitionIndex;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -84,6 +84,11 @@ pub(super) fn positions(broker: &Arc<Broker>, select: impl Fn(&Committed) -> boo
             lost: backlog.lost,
             age_seconds: backlog.age_seconds,
             kept_seconds: [backlog.margin_seconds, until_full].into_iter().flatten().reduce(f64::min),
+            open_transaction: backlog.open_transaction.map(|open| OpenTransaction {
+                producer_id: open.producer_id,
+                start_offset: open.start_offset.get(),
+                age_seconds: open.age_seconds,
+            }),
         };
         Some((lag.group.into(), position))
     };

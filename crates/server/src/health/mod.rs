@@ -7,6 +7,7 @@ pub(crate) mod inter_broker;
 mod journal;
 pub(crate) mod known_nodes;
 pub(crate) mod min_isr;
+pub(crate) mod open_transactions;
 pub(crate) mod readiness;
 mod recovery;
 mod set_aside;
@@ -27,6 +28,7 @@ const SOURCES: &[Source] = &[
     set_aside::findings,
     journal::findings,
     coordinators::findings,
+    open_transactions::findings,
     feature_level::findings,
 ];
 

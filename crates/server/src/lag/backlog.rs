@@ -10,6 +10,7 @@ use stream_log::disk::file::without_waiting;
 use stream_log::{Kept, ReadError};
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def;
+use stream_types::limits::OPEN_TRANSACTION_REPORT_MILLIS;
 use stream_types::{Offset, PartitionIndex, Uuid, WallMillis};
 
 use crate::broker::Broker;
@@ -43,6 +44,17 @@ pub(crate) struct Backlog {
     pub(crate) margin_seconds: Option<f64>,
     /// Bytes that may be appended until `retention.bytes` deletes it; `None` likewise.
     pub(crate) margin_bytes: Option<i64>,
+    /// The transaction at which `read_committed` consumers will stop, if it has been open for a while.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) open_transaction: Option<OpenTransaction>,
+}
+
+/// The oldest open transaction of a partition. Sent between nodes.
+#[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
+pub(crate) struct OpenTransaction {
+    pub(crate) producer_id: i64,
+    pub(crate) start_offset: Offset,
+    pub(crate) age_seconds: f64,
 }
 
 impl Backlog {
@@ -103,7 +115,17 @@ fn offsets(broker: &Broker, position: &Position) -> Option<(Backlog, Unread)> {
     let left = position.offset.max(log_start)..high_watermark;
     let deleted = position.offset.max(Offset::ZERO)..log_start.min(high_watermark);
     let lag = u64::try_from(left.end.get().saturating_sub(left.start.get())).unwrap_or(0);
-    let backlog = Backlog { is_leader, log_start, high_watermark, lag, ..Backlog::default() };
+    let now = broker.clock.wall().0;
+    let open_transaction = reader
+        .oldest_open_transaction()
+        .filter(|open| left.start <= open.first_offset.max(log_start))
+        .filter(|open| now.saturating_sub(open.started.0) >= OPEN_TRANSACTION_REPORT_MILLIS)
+        .map(|open| OpenTransaction {
+            producer_id: open.producer_id.0,
+            start_offset: open.first_offset,
+            age_seconds: seconds_between(open.started.0, now),
+        });
+    let backlog = Backlog { is_leader, log_start, high_watermark, lag, open_transaction, ..Backlog::default() };
     Some((backlog, Unread { reader, partition: position.partition, deleted, left }))
 }
 

@@ -2,7 +2,7 @@
 //! much of it.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::families::{Families, Family, Kind};
 
@@ -10,6 +10,7 @@ use super::scrape::{ClusterState, PartitionState};
 use super::series::Series;
 use super::state::partitions_by_topic;
 use crate::config::MetricsSettings;
+use crate::health::open_transactions::Blocker;
 use crate::lag::{self, Backlog, GroupLag};
 use crate::telemetry::metrics::{Metrics, RateValues, TrafficCount};
 
@@ -27,6 +28,10 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     };
     write_lags(&mut series, &lags);
     write_groups(&mut series, state);
+    let mut topics = BTreeSet::new();
+    let blockers = state.open_transactions.iter();
+    let blockers = blockers.filter(|blocker| settings.partition_labels || topics.insert(&blocker.partition.topic));
+    write_open_transactions(&mut series, &blockers.collect::<Vec<_>>());
     series.finish();
 }
 
@@ -71,6 +76,28 @@ fn write_partitions(series: &mut Series<'_>, partitions: &[PartitionState]) {
     family("kafka_log_segments", "Segments of the partition on this broker.", |p| p.segment_count as i64);
     family("kafka_log_start_offset", "The partition's first offset.", |p| p.log_start);
     family("kafka_high_watermark", "The offset after the partition's last committed record.", |p| p.high_watermark);
+}
+
+/// What identifies a transaction is in values, not in labels: each transaction would start new series.
+fn write_open_transactions(series: &mut Series<'_>, blockers: &[&Blocker]) {
+    let mut family = |name, help, write: fn(&mut Family<'_>, &[(&str, &str)], &Blocker)| {
+        series.family((name, Kind::Gauge, help), blockers.iter(), |family, blocker| {
+            let number = blocker.partition.partition.to_string();
+            write(family, &[("topic", blocker.partition.topic.as_str()), ("partition", &number)], blocker);
+        });
+    };
+    let help = "Age of the oldest open transaction in a partition led here (seconds).";
+    family("hanzo_open_transaction_age_seconds", help, |family, labels, open| {
+        family.sample(labels, open.age_ms as f64 / 1e3);
+    });
+    let help = "First offset of the oldest open transaction: read_committed consumers wait there.";
+    family("hanzo_open_transaction_start_offset", help, |family, labels, open| {
+        family.signed(labels, open.start_offset.get());
+    });
+    let help = "Producer id of the oldest open transaction.";
+    family("hanzo_open_transaction_producer_id", help, |family, labels, open| {
+        family.signed(labels, open.producer_id.0)
+    });
 }
 
 fn write_lags(series: &mut Series<'_>, lags: &[GroupLag]) {

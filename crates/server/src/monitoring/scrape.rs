@@ -8,6 +8,7 @@ use super::health::HealthGauges;
 use super::{entities, process};
 use crate::audit::AuditCount;
 use crate::config::MetricsSettings;
+use crate::health::open_transactions::Blocker;
 use crate::lag::GroupLag;
 use crate::telemetry::metrics::{LATENCY_BOUNDS, Metrics};
 
@@ -46,6 +47,8 @@ pub(crate) struct ClusterState {
     pub(crate) waiting: Vec<(&'static str, usize)>,
     /// How far the groups are behind that this broker coordinates, the largest lag first.
     pub(crate) group_lags: Vec<GroupLag>,
+    /// The oldest open transaction of each partition that this broker leads, the oldest first.
+    pub(crate) open_transactions: Vec<Blocker>,
     /// Groups that this broker coordinates, counted by state.
     pub(crate) groups: Vec<(Box<str>, usize)>,
     /// Connections that were refused, by the limit that they were above.

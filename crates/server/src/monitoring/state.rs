@@ -11,6 +11,7 @@ use super::health::HealthGauges;
 use super::scrape::{ClusterState, LogDirState, MemoryUse, PartitionState, QuorumState};
 use crate::broker::Broker;
 use crate::coordinator::Census;
+use crate::health::open_transactions;
 use crate::lag;
 
 /// What the broker knows now. Waits for the coordinators, for the leaders of their groups' partitions, and for no disk.
@@ -22,6 +23,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         active_controller: status.leader == Some(broker.node_id()),
         brokers: image.unfenced_brokers().count(),
         health: HealthGauges::take(broker, &image),
+        open_transactions: open_transactions::blockers(broker, &image),
         schemas: broker.schemas.registry().schema_count(),
         topics: image.topics().iter().map(|topic| ((&*topic.name).into(), topic.partitions.len())).collect(),
         refused_connections: broker.admission.refused().collect(),

@@ -35,6 +35,9 @@ pub(super) fn message(address: &Address, topic: &str, record: &Message, wanted: 
                 a href=(link) title="Exactly this record" { "partition " (partition) " offset " (offset) }
                 (time(record.timestamp))
                 @if let Some(key) = short_key { span { "key " code { (foreign(key)) } } }
+                @if let Some(state) = record.transaction {
+                    span.state.warning title="read_committed consumers do not get this record" { (state) " transaction" }
+                }
                 @if value.is_some() { button.copy-value type="button" data-cut[is_cut] { "Copy" } }
             }
             dl {

@@ -29,6 +29,14 @@ fn what_clients_wrote_is_text() {
 }
 
 #[test]
+fn aborted_records_are_labelled() {
+    assert!(
+        shown_with("", b"x", |found| found.records[0].transaction = Some("aborted")).contains("aborted transaction")
+    );
+    assert!(!shown("", b"x").contains("transaction"));
+}
+
+#[test]
 fn long_values_are_whole_where_they_are_alone() {
     let value = "x".repeat(1_000_000);
     let list = shown("", value.as_bytes());

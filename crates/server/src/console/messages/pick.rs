@@ -83,7 +83,7 @@ impl Picker<'_> {
             payload(value, read, shown)
         });
         let headers_left_out = record.headers.len().saturating_sub(headers_max);
-        Message { partition, offset, timestamp, key, value, headers, headers_left_out }
+        Message { partition, offset, timestamp, key, value, headers, headers_left_out, transaction: None }
     }
 }
 

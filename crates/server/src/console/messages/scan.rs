@@ -248,7 +248,7 @@ impl Eye<'_, '_> {
         range: &mut Range,
         stopped_at: &mut Option<i64>,
     ) -> Result<(), BatchError> {
-        let mut records = 0_u32;
+        let (mut records, mut transaction) = (0_u32, None);
         let looks_often = self.picker.conditions.are_slow();
         batch.opened(limits::DECOMPRESSED_BATCH_BYTES_MAX)?.each(|record| {
             let offset = batch.offset_of(&record).get();
@@ -264,12 +264,30 @@ impl Eye<'_, '_> {
                 return Ok(false);
             }
             let place = Place { partition: lane.partition, offset, timestamp: batch.timestamp_of(&record) };
-            if let Some((kept, bytes)) = self.picker.pick(place, &record) {
+            if let Some((mut kept, bytes)) = self.picker.pick(place, &record) {
+                if let Kept::Message(message) = &mut kept {
+                    message.transaction = *transaction.get_or_insert_with(|| transaction_state(&lane.reader, batch));
+                }
                 range.push(Held { place, bytes, kept }, self.limit);
             }
             Ok(true)
         })
     }
+}
+
+/// Why `read_committed` consumers do not get the records of a transactional batch, if so.
+fn transaction_state(reader: &LogReader, batch: &Batch) -> Option<&'static str> {
+    let header = batch.header();
+    if !header.attributes.is_transactional() {
+        return None;
+    }
+    // Read first: a transaction that is aborted in between must not look committed.
+    let is_unstable = header.base_offset >= reader.last_stable_offset();
+    let aborted = reader.aborted_between(header.base_offset, header.next_offset());
+    if aborted.iter().any(|aborted| aborted.producer_id == header.producer_id) {
+        return Some("aborted");
+    }
+    is_unstable.then_some("unstable")
 }
 
 /// A range has more than can be read at once.
