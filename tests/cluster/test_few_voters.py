@@ -20,11 +20,15 @@ SASL = {
 FEW_PARTITIONS = {"offsets.topic.num.partitions": "3"}
 
 
+def partitions_of(broker, topic: str, may_create: bool = False) -> list:
+    with Connection(broker.bootstrap, timeout=30) as connection:
+        (found,) = connection.ask("Metadata", 12, topics=[{"name": topic}], allow_auto_topic_creation=may_create).topics
+    return found.partitions
+
+
 def wait_for_isr_sizes(broker, topic: str, expected: list[int], may_create: bool = False) -> None:
     def sizes() -> list[int]:
-        with Connection(broker.bootstrap, timeout=30) as connection:
-            (found,) = connection.ask("Metadata", 12, topics=[{"name": topic}], allow_auto_topic_creation=may_create).topics
-        return [len(partition.isr_nodes) for partition in found.partitions]
+        return [len(partition.isr_nodes) for partition in partitions_of(broker, topic, may_create)]
 
     wait_for(lambda: sizes() == expected, 40, lambda: f"ISR sizes {expected} of {topic}: {sizes()}", every=0.2)
 
@@ -57,6 +61,20 @@ def test_internal_topics_grow_with_each_broker(own_cluster, topic):
     for number in (2, 3):
         cluster.start(number)
         wait_for_isr_sizes(first, topic, [number] * (1 if topic == "_schemas" else 3))
+
+
+def test_the_transaction_state_grows_to_its_own_replication_factor(own_cluster):
+    own = {"transaction.state.log.num.partitions": "2", "transaction.state.log.replication.factor": "2"}
+    cluster = own_cluster(settings=FEW_PARTITIONS | own)
+    split_roles(cluster, 1)
+    first = cluster.brokers[1]
+    first.start()
+    wait_for_isr_sizes(first, "__consumer_offsets", [1] * 3, may_create=True)
+    wait_for_isr_sizes(first, "__transaction_state", [1] * 2, may_create=True)
+    cluster.start(2, 3)
+    # One command grows both topics, so the second has all the replicas that it will get.
+    wait_for_isr_sizes(first, "__consumer_offsets", [3] * 3)
+    assert [len(partition.replica_nodes) for partition in partitions_of(first, "__transaction_state")] == [2, 2]
 
 
 def test_more_controllers_than_brokers(own_cluster):

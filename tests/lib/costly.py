@@ -125,6 +125,21 @@ def _txn_offset_commit(world: World) -> bytes:
     return text("costly-offsets") + text(world.group) + struct.pack(">qh", 1, 0) + array(40_000, topics)
 
 
+_PRODUCER = struct.pack(">qh", 1, 0)
+
+
+def _add_partitions_to_txn(world: World) -> bytes:
+    def rest(count: int) -> bytes:
+        return _PRODUCER + FALSE + compact_array(1, compact_text(world.topic) + compact_array(count, numbers(0, count)) + b"\0") + b"\0"
+
+    return compact_array(20_001, compact_text("wide") + rest(100_000) + each(20_000, COMPACT_SIX, rest(1))) + b"\0"
+
+
+def _list_transactions(_: World) -> bytes:
+    producer_ids = compact_array(100_000, struct.pack(">100000q", *range(100_000)))
+    return compact_array(150_000, each(150_000, COMPACT_SIX)) + producer_ids + i64(0) + compact_text("(a|b*){50}" * 400) + b"\0"
+
+
 def _offset_delete(world: World) -> bytes:
     topics = (text(world.topic) + array(1, i32(1))) * 20_000 + each(20_000, SIX, array(1, i32(1)))
     return text(world.group) + array(40_000, topics)
@@ -194,6 +209,11 @@ REQUESTS = {
     "ListGroups": (4, lambda _: compact_array(250_000, each(250_000, COMPACT_SIX)) + b"\0"),
     "DeleteGroups": (1, lambda _: array(200_000, each(200_000, SIX))),
     "InitProducerId": (1, lambda _: NULL + i32(1)),
+    "AddPartitionsToTxn": (4, _add_partitions_to_txn),
+    "AddOffsetsToTxn": (1, lambda _: text("t" * 32_767) + _PRODUCER + text("g" * 32_767)),
+    "EndTxn": (1, lambda _: text("t" * 32_767) + _PRODUCER + TRUE),
+    "DescribeTransactions": (0, lambda _: compact_array(200_000, each(200_000, COMPACT_SIX)) + b"\0"),
+    "ListTransactions": (2, _list_transactions),
     "DescribeProducers": (0, lambda world: compact_array(1, compact_text(world.topic) + compact_array(200_000, bytes(4 * 200_000)) + b"\0") + b"\0"),
     "DeleteRecords": (1, lambda world: array(1, text(world.topic) + array(200_000, (i32(3) + i64(0)) * 200_000)) + i32(30_000)),
     "AlterReplicaLogDirs": (1, lambda world: array(1, text(world.log_dir) + array(1, text(world.topic) + array(250_000, numbers(0, 250_000))))),

@@ -14,8 +14,6 @@ ALLOWED_SKIPS = (
     (r"clients/test_clients\.py::", r".* has no (snappy|lz4|zstd)\b.*"),
     # The same fixture also runs this test with a reserve.
     (r"faults/test_full_disk\.py::test_groups_go_on_in_the_reserve\[without", "there is no reserve"),
-    # Kafka's decisions are also recorded for the transaction APIs, which docs/protocol.md lists as missing.
-    (r"security/test_(authorization|named_twice)\.py::", r"\w*(Txn|Transactions)\w* is not served"),
     # UPDATE_DECISIONS rewrites the fixture that this test reads.
     (r"security/test_authorization\.py::", "they are being recorded"),
     # It checks a fixture against Apache Kafka, so it needs --kafka.

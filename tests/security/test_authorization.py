@@ -24,10 +24,6 @@ DECISIONS = Path(__file__).parent / "decisions.txt"
 HEAD = "# What {oracle} answered to the cases of cases.py, written by test_authorization.py: row | what was asked for | rights | answer | changes\n"
 # Where another answer is meant (docs/protocol.md), what Kafka says and what is said here; changes of the cluster are the same.
 DIFFERENT = {
-    # There are no transactions yet: their ids and their records are refused, with the code that ends a producer.
-    "Produce transactional": (("INVALID_PRODUCER_ID_MAPPING", "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"),),
-    "FindCoordinator of a transaction": ((r"txn NONE", "txn TRANSACTIONAL_ID_AUTHORIZATION_FAILED"),),
-    "InitProducerId transactional": ((r"^{NONE}", "{TRANSACTIONAL_ID_AUTHORIZATION_FAILED}"),),
     # A topic is there when Metadata says that it was created.
     "Metadata that creates": ((r"UNKNOWN_TOPIC_OR_PARTITION (\S+) partitions=\[\](?=.*topics$)", r"NONE \1 partitions=[{NONE}]"),),
     # Kafka repeats the request in its refusal.

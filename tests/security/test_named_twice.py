@@ -22,7 +22,7 @@ from security.world import World
 
 RECORDED = Path(__file__).parent / "named_twice.txt"
 HEAD = "# What {oracle} answered where a list names everything twice, written by test_named_twice.py: row | list | answer | changes\n"
-NO_TXN = "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"
+NO_TXN = "INVALID_PRODUCER_ID_MAPPING"
 # Where another answer is meant (docs/protocol.md): what is said here.
 DIFFERENT = {
     # Kafka stores the last batch only, and acknowledges all of them.
@@ -41,8 +41,6 @@ DIFFERENT = {
     "ListOffsets | topics.partitions": "{topics=[{m-topic partitions=[{INVALID_REQUEST} {INVALID_REQUEST}]}]} | unchanged",
     # A topic is there when Metadata says that it was created.
     "Metadata that creates | topics": "{brokers=1 topics=[{NONE m-new partitions=[{NONE}]}] NONE} | topics",
-    # There are no transactions yet.
-    "FindCoordinator of a transaction | coordinator_keys": f"{{NONE coordinators=[{{m-txn {NO_TXN}}} {{m-txn {NO_TXN}}}]}} | unchanged",
     # Kafka never answers.
     "AlterConfigs of a topic | resources": "{responses=[{INVALID_REQUEST m-topic}]} | unchanged",
     "AlterConfigs of a broker | resources": "{responses=[{INVALID_REQUEST 1}]} | unchanged",

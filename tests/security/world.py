@@ -55,8 +55,7 @@ class World:
         self._commit_offsets()
         for transaction in TRANSACTIONS:
             request = {"transactional_id": transaction, "transaction_timeout_ms": 1000, "producer_id": -1, "producer_epoch": -1}
-            # Where transactions are not served yet, it is refused; rows about them say so too.
-            wait_for(lambda request=request: self.connection.ask("InitProducerId", 4, **request).error_code not in (14, 15, 16, 51), 30, "a transaction")
+            wait_for(lambda request=request: self.connection.ask("InitProducerId", 4, **request).error_code == 0, 30, "a transaction")
 
     def _coordinators(self, kind: int, keys) -> bool:
         answer = self.connection.ask("FindCoordinator", 4, key_type=kind, coordinator_keys=list(keys))
