@@ -7,6 +7,7 @@
 pub mod group;
 pub mod transaction;
 
+mod assignor;
 mod config;
 mod error;
 mod load;
@@ -20,6 +21,7 @@ mod shards;
 mod step;
 mod timers;
 
+pub use assignor::{Assignor, TopicPartition as AssignedPartition};
 pub use config::GroupConfig;
 pub use error::CoordinatorError;
 pub use group::Groups;
@@ -28,6 +30,12 @@ pub use group::command::{
     GroupCommand, Heartbeat, JoinGroup, JoinProtocol, LeaveGroup, LeavingMember, ListGroups, PartitionsEmptied,
     SyncAssignment, SyncGroup, TopicPartitions, TopicsDeleted,
 };
+pub use group::consumer::command::{
+    AcceptedHeartbeat, AssignedTopic, AssignmentJob, ComputedAssignment, ConsumerHeartbeat, ConsumerHeartbeatReply,
+    DescribedConsumer, DescribedConsumerGroup, Rejection, ResolvedRegex, by_topic,
+};
+pub use group::consumer::metadata::{ClusterMetadata, ConsumerSettings};
+pub use group::consumer::regex::TopicRegex;
 pub use group::logs_truncated::TruncatedLog;
 pub use group::producers::TxnGuard;
 pub use group::reply::{

@@ -34,7 +34,7 @@ pub(crate) fn offset_tombstone(key: &OffsetCommitKey) -> CoordinatorRecord {
     record(key, None)
 }
 
-fn record<K: CoordinatorKey>(key: &K, value: Option<(&K::Value, i16)>) -> CoordinatorRecord
+pub(crate) fn record<K: CoordinatorKey>(key: &K, value: Option<(&K::Value, i16)>) -> CoordinatorRecord
 where
     K::Value: Message,
 {

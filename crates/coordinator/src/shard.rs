@@ -267,6 +267,6 @@ impl<M: Machine> Shard<M> {
 }
 
 /// What records take in a batch, at most (bytes).
-fn encoded_size(records: &[CoordinatorRecord]) -> usize {
+pub(crate) fn encoded_size(records: &[CoordinatorRecord]) -> usize {
     records.iter().map(|record| record.size() + RECORD_OVERHEAD_BYTES).sum()
 }

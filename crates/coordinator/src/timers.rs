@@ -50,7 +50,6 @@ impl<Key: Ord + Clone> Timers<Key> {
         self.queue.first().map(|(deadline, _)| *deadline)
     }
 
-    #[cfg(test)]
     pub(crate) fn contains(&self, key: &Key) -> bool {
         self.deadlines.contains_key(key)
     }

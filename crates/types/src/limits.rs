@@ -46,6 +46,16 @@ pub const IN_FLIGHT_REQUESTS_PER_CONNECTION_MAX: usize = 64;
 pub const IN_FLIGHT_REQUEST_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// Events that may wait in one partition worker's mailbox.
 pub const WORKER_MAILBOX_EVENTS_MAX: usize = 4096;
+/// Members of one consumer group, whatever `group.consumer.max.size` says.
+pub const CONSUMER_GROUP_MEMBERS_MAX: usize = 20_000;
+/// The ids and the subscription of one member of a consumer group.
+pub const CONSUMER_GROUP_MEMBER_BYTES_MAX: usize = 1024 * 1024;
+/// Different regular expressions that the members of one consumer group subscribe to.
+pub const CONSUMER_GROUP_REGEXES_MAX: usize = 1000;
+/// The regular expression of a subscription.
+pub const SUBSCRIPTION_REGEX_BYTES_MAX: usize = 16 * 1024;
+/// The regular expression of a subscription, compiled.
+pub const SUBSCRIPTION_REGEX_COMPILED_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// Commands that may wait for one owner of coordinator shards.
 pub const COORDINATOR_MAILBOX_EVENTS_MAX: usize = 4096;
 /// Events of the audit trail that may wait to be written to its topic.

@@ -208,8 +208,8 @@ table! {
     65 DescribeTransactions on BROKER, 0..=0, flexible 0, served 0..=0;
     66 ListTransactions on BROKER, 0..=2, flexible 0, served 0..=2;
     67 AllocateProducerIds on CONTROLLER, 0..=0, flexible 0;
-    68 ConsumerGroupHeartbeat on BROKER, 0..=1, flexible 0;
-    69 ConsumerGroupDescribe on BROKER, 0..=1, flexible 0;
+    68 ConsumerGroupHeartbeat on BROKER, 0..=1, flexible 0, served 0..=1;
+    69 ConsumerGroupDescribe on BROKER, 0..=1, flexible 0, served 0..=1;
     70 ControllerRegistration on CONTROLLER, 0..=0, flexible 0;
     71 GetTelemetrySubscriptions on BROKER, 0..=0, flexible 0;
     72 PushTelemetry on BROKER, 0..=0, flexible 0;

@@ -134,23 +134,36 @@ fn offset_rows(group: &DescribedGroup, rows: &[PartitionRow]) -> Rows {
 }
 
 fn member_rows(group: &DescribedGroup) -> Rows {
-    let mut table = Rows::new(&["MEMBER", "INSTANCE", "CLIENT", "HOST", "ASSIGNED"]);
+    let is_consumer_group = group.group_epoch.is_some();
+    let mut table = match is_consumer_group {
+        true => Rows::new(&["MEMBER", "INSTANCE", "CLIENT", "HOST", "ASSIGNED", "TARGET", "EPOCH", "PROTOCOL"]),
+        false => Rows::new(&["MEMBER", "INSTANCE", "CLIENT", "HOST", "ASSIGNED"]),
+    };
     for member in &group.members {
-        table.push(vec![
+        let mut row = vec![
             member.member_id.clone(),
             cell(member.instance_id.as_deref()),
             member.client_id.clone(),
             member.host.clone(),
-            assigned(member),
-        ]);
+            assigned(&member.assignment),
+        ];
+        if is_consumer_group {
+            row.extend([assigned(&member.target_assignment), cell(member.epoch), cell(protocol(member))]);
+        }
+        table.push(row);
     }
     table
 }
 
+/// Which protocol a member of a consumer group uses.
+fn protocol(member: &GroupMember) -> Option<&'static str> {
+    member.upgraded.map(|is_upgraded| if is_upgraded { "consumer" } else { "classic" })
+}
+
 /// `orders:0,1 payments:3`.
-fn assigned(member: &GroupMember) -> String {
+fn assigned(partitions: &[(String, i32)]) -> String {
     let mut by_topic: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-    for (topic, partition) in &member.assignment {
+    for (topic, partition) in partitions {
         by_topic.entry(topic).or_default().push(*partition);
     }
     let topics: Vec<String> =
@@ -172,22 +185,25 @@ fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
             "member": row.member.and_then(|index| group.members.get(index)).map(|member| &member.member_id),
         })
     };
+    let assignment = |partitions: &[(String, i32)]| -> Vec<Value> {
+        partitions.iter().map(|(topic, partition)| json!({"topic": topic, "partition": partition})).collect()
+    };
     let member = |member: &GroupMember| {
-        let assignment: Vec<Value> = member
-            .assignment
-            .iter()
-            .map(|(topic, partition)| json!({"topic": topic, "partition": partition}))
-            .collect();
         json!({
             "member": member.member_id,
             "instance": member.instance_id,
             "client": member.client_id,
             "host": member.host,
-            "assignment": assignment,
+            "assignment": assignment(&member.assignment),
+            "target_assignment": member.epoch.map(|_| assignment(&member.target_assignment)),
+            "epoch": member.epoch,
+            "protocol": protocol(member),
         })
     };
     json!({
         "group": group.group_id,
+        "type": if group.group_epoch.is_some() { "consumer" } else { "classic" },
+        "epoch": group.group_epoch,
         "state": group.state,
         "protocol": group.protocol_type,
         "assignor": group.assignor,
@@ -252,6 +268,6 @@ mod tests {
     #[test]
     fn assignments_are_grouped_by_topic() {
         let (group, _) = group();
-        assert_eq!(assigned(&group.members[0]), "orders:0,1");
+        assert_eq!(assigned(&group.members[0].assignment), "orders:0,1");
     }
 }

@@ -61,7 +61,9 @@ impl Client {
         let coordinator = self.find_coordinator(group).await?;
         if self.offers(ApiKey::ConsumerGroupDescribe).await? {
             match self.describe_consumer_group(group, coordinator).await {
-                Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {}
+                // Kafka gives the second code while `group.version` is 0.
+                Err(error)
+                    if matches!(error.code(), Some(ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion)) => {}
                 described => return described,
             }
         }

@@ -15,6 +15,12 @@ pub enum GroupCommand {
     Heartbeat(Heartbeat),
     /// Members go.
     Leave(LeaveGroup),
+    /// Join, stay in or leave a consumer group.
+    ConsumerHeartbeat(Box<crate::ConsumerHeartbeat>),
+    /// Store a consumer group's target assignment that was computed outside the machine.
+    StoreAssignment(crate::ComputedAssignment),
+    /// State and members of the consumer group with this id.
+    DescribeConsumer(Str),
     /// Store offsets.
     CommitOffsets(CommitOffsets),
     /// Take the guard for a transactional commit, before the transaction is verified.
@@ -47,6 +53,11 @@ impl GroupCommand {
             GroupCommand::Sync(sync) => sync.assignments.len(),
             GroupCommand::Heartbeat(_) | GroupCommand::Describe(_) | GroupCommand::WriteMarker(_) => 1,
             GroupCommand::GuardTransaction(_) => 1,
+            GroupCommand::ConsumerHeartbeat(heartbeat) => {
+                1 + heartbeat.topics.as_ref().map_or(0, Vec::len) + heartbeat.owned.as_ref().map_or(0, Vec::len)
+            }
+            GroupCommand::DescribeConsumer(_) => 1,
+            GroupCommand::StoreAssignment(_) => usize::MAX,
             GroupCommand::Leave(leave) => leave.members.len(),
             GroupCommand::CommitOffsets(commit) => commit.topics.iter().map(|topic| topic.partitions.len()).sum(),
             GroupCommand::FetchOffsets(fetch) => match &fetch.topics {
@@ -173,6 +184,8 @@ pub struct CommitOffsets {
     pub member_id: Str,
     /// Of a static member.
     pub group_instance_id: Option<Str>,
+    /// False for OffsetCommit before version 9, which members of the consumer protocol must not use.
+    pub supports_member_epoch: bool,
     /// How long to keep the offsets (versions 2 to 4, milliseconds); -1: as the broker is configured.
     pub retention_time_ms: i64,
     /// With TxnOffsetCommit: the offsets count only when this transaction commits.
@@ -188,6 +201,7 @@ impl Default for CommitOffsets {
             generation_id_or_member_epoch: -1,
             member_id: Str::EMPTY,
             group_instance_id: None,
+            supports_member_epoch: true,
             retention_time_ms: -1,
             transaction: None,
             topics: Vec::new(),
@@ -277,7 +291,7 @@ pub struct DescribeGroup {
 pub struct ListGroups {
     /// `Empty`, `Stable`, ... (KIP-518).
     pub states: Vec<Str>,
-    /// `classic`, ... (KIP-848).
+    /// `classic` or `consumer` (KIP-848).
     pub types: Vec<Str>,
 }
 

@@ -90,6 +90,9 @@ impl<Token> Groups<Token> {
         if let Some(guard) = &commit.transaction {
             self.producers.check_guard(guard)?;
         }
+        if let Some(checked) = self.check_consumer_commit(commit) {
+            return checked;
+        }
         match self.groups.get(&commit.group_id) {
             Some(group) => group.check_commit(commit),
             None if commit.generation_id_or_member_epoch < 0 => Ok(()),

@@ -1,15 +1,19 @@
 //! DeleteGroups 0 to 3: forgets a group without members, and its offsets.
 
-use stream_types::ErrorCode;
+use stream_types::{ErrorCode, Now};
 
 use super::reply::GroupReply;
 use super::{GroupState, Groups};
 use crate::{DeleteGroup, Step, record};
 
 impl<Token> Groups<Token> {
-    pub(super) fn delete_group(&mut self, delete: DeleteGroup, token: Token, step: &mut Step<Token>) {
+    pub(super) fn delete_group(&mut self, now: Now, delete: DeleteGroup, token: Token, step: &mut Step<Token>) {
         let error = match self.groups.get(&delete.group_id) {
-            None => ErrorCode::GroupIdNotFound,
+            None => match self.has_consumers(&delete.group_id) {
+                None => ErrorCode::GroupIdNotFound,
+                Some(true) => ErrorCode::NonEmptyGroup,
+                Some(false) => ErrorCode::None,
+            },
             Some(group) if group.state != GroupState::Empty => ErrorCode::NonEmptyGroup,
             Some(_) => ErrorCode::None,
         };
@@ -17,8 +21,12 @@ impl<Token> Groups<Token> {
             for (topic, partition) in self.offsets.keys_of_group(&delete.group_id) {
                 step.records.push(self.offsets.propose(&delete.group_id, &topic, partition, None));
             }
-            step.records.push(record::group_tombstone(&delete.group_id));
-            self.remove_group(&delete.group_id);
+            if self.consumer.contains(&delete.group_id) {
+                self.delete_consumer_group(now, &delete.group_id, step);
+            } else {
+                step.records.push(record::group_tombstone(&delete.group_id));
+                self.remove_group(&delete.group_id);
+            }
         }
         step.replies.push((token, GroupReply::Delete(error)));
     }

@@ -1,7 +1,7 @@
 //! DescribeGroups 0 to 6: state and members of a group.
 //!
 //! - What members said and were given is told of a stable group only.
-//! - A group that is not there is `Dead`; version 6 adds GROUP_ID_NOT_FOUND (KIP-1043).
+//! - A group that is not there, or is a consumer group, is `Dead`; version 6 adds GROUP_ID_NOT_FOUND (KIP-1043).
 
 use bytes::Bytes;
 use stream_codec::Str;
@@ -17,7 +17,10 @@ impl<Token> Groups<Token> {
             Some(group) => group.describe(),
             None if describe.unknown_is_error => DescribeReply {
                 error: ErrorCode::GroupIdNotFound,
-                error_message: Some(format!("Group {} not found.", describe.group_id)),
+                error_message: Some(match self.consumer.contains(&describe.group_id) {
+                    true => format!("Group {} is not a classic group.", describe.group_id),
+                    false => format!("Group {} not found.", describe.group_id),
+                }),
                 ..dead(&describe)
             },
             None => dead(&describe),

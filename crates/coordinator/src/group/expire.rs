@@ -34,8 +34,10 @@ impl<Token> Groups<Token> {
                 return;
             }
         }
-        let group_ids = self.groups.range(resume_at.unwrap_or_default()..).map(|(group_id, _)| group_id.clone());
-        let group_ids: Vec<Str> = group_ids.collect();
+        let first = resume_at.unwrap_or_default();
+        let classic_ids = self.groups.range(first.clone()..).map(|(group_id, _)| group_id);
+        let mut group_ids: Vec<Str> = classic_ids.chain(self.consumer.ids_from(first)).cloned().collect();
+        group_ids.sort();
         for group_id in group_ids {
             if step.records.len() >= EXPIRY_RECORDS_MAX {
                 self.retention.resume_at = Some(group_id);
@@ -52,8 +54,8 @@ impl<Token> Groups<Token> {
     }
 
     fn expire_group(&mut self, now: Now, group_id: &Str, step: &mut Step<Token>) {
-        let Some(group) = self.groups.get(group_id) else { return };
-        if group.protocol_type.is_none() && self.foreign.contains(group_id) {
+        let Some(group) = self.groups.get(group_id) else { return self.expire_consumer_group(now, group_id, step) };
+        if group.protocol_type.is_none() && (self.foreign.contains(group_id) || self.consumer.is_stored(group_id)) {
             return;
         }
         let mut expired: Vec<(Str, PartitionIndex)> = Vec::new();

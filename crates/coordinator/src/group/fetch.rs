@@ -14,6 +14,9 @@ use crate::{FetchOffsets, FetchTopic, Step};
 
 impl<Token> Groups<Token> {
     pub(super) fn fetch_offsets(&mut self, fetch: FetchOffsets, token: Token, step: &mut Step<Token>) {
+        if let Err(error) = self.check_consumer_fetch(&fetch) {
+            return step.replies.push((token, GroupReply::FetchOffsets(FetchReply { error, topics: Vec::new() })));
+        }
         let mut topics: Vec<FetchedTopic> = match &fetch.topics {
             Some(topics) => topics.iter().map(|topic| self.fetch_topic(&fetch.group_id, topic)).collect(),
             None => self.fetch_everything(&fetch.group_id),

@@ -23,6 +23,7 @@ impl<Token> Groups<Token> {
             producers: Producers::new(seed),
             foreign: BTreeSet::new(),
             groups: BTreeMap::new(),
+            consumer: ConsumerGroups::default(),
             timers: Timers::default(),
             retention: Retention::default(),
             record_bytes_max: usize::MAX,
@@ -50,13 +51,13 @@ impl<Token> Groups<Token> {
         Some(transition(group, &mut context))
     }
 
-    /// The group, made if it is not there.
-    pub(super) fn group_or_new(&mut self, now: Now, group_id: &Str) -> &mut Group<Token> {
-        if !self.groups.contains_key(group_id) {
+    /// The classic group, made if the id is free. `None` if it is a consumer group's.
+    pub(super) fn group_or_new(&mut self, now: Now, group_id: &Str) -> Option<&mut Group<Token>> {
+        if !self.groups.contains_key(group_id) && !self.consumer.contains(group_id) {
             let group_id = group_id.detached();
             self.groups.insert(group_id.clone(), Group::new(group_id.clone(), now.wall));
         }
-        self.groups.get_mut(group_id).expect("it was just inserted")
+        self.groups.get_mut(group_id)
     }
 
     /// Forgets an empty group's soft state.
@@ -98,7 +99,9 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
     }
 
     fn loaded(&mut self, now: Now) -> Step<Token> {
-        self.restore_groups(now)
+        let mut step = self.restore_groups(now);
+        self.activate_consumer_groups(now, &mut step);
+        step
     }
 
     /// Who asks for a larger one is refused, as a log that refuses one record refuses those of other groups with it.
@@ -118,7 +121,17 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
                 | GroupCommand::PartitionsEmptied(_)
         );
         let mut step = Step { is_atomic: !is_bulk, ..Step::new() };
+        // The feature may have been enabled since the load. Activation can write records, which must not join a transaction.
+        if matches!(
+            command,
+            GroupCommand::ConsumerHeartbeat(_) | GroupCommand::DescribeConsumer(_) | GroupCommand::List(_)
+        ) {
+            self.activate_consumer_groups(now, &mut step);
+        }
         match command {
+            GroupCommand::ConsumerHeartbeat(heartbeat) => self.consumer_heartbeat(now, *heartbeat, token, &mut step),
+            GroupCommand::StoreAssignment(computed) => self.store_assignment(now, computed, token, &mut step),
+            GroupCommand::DescribeConsumer(group_id) => self.describe_consumer_group(&group_id, token, &mut step),
             GroupCommand::Join(join) => self.join(now, join, token, &mut step),
             GroupCommand::Sync(sync) => self.sync(now, sync, token, &mut step),
             GroupCommand::Heartbeat(heartbeat) => self.heartbeat(now, heartbeat, token, &mut step),
@@ -132,7 +145,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
             GroupCommand::DeleteOffsets(delete) => self.delete_offsets(delete, token, &mut step),
             GroupCommand::Describe(describe) => self.describe_group(describe, token, &mut step),
             GroupCommand::List(list) => self.list_groups(&list, token, &mut step),
-            GroupCommand::Delete(delete) => self.delete_group(delete, token, &mut step),
+            GroupCommand::Delete(delete) => self.delete_group(now, delete, token, &mut step),
             GroupCommand::TopicsDeleted(deleted) => self.topics_deleted(&deleted, token, &mut step),
             GroupCommand::LogsTruncated(logs) => self.logs_truncated(now, &logs, token, &mut step),
             GroupCommand::PartitionsEmptied(emptied) => self.partitions_emptied(now, &emptied, token, &mut step),
@@ -141,7 +154,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
     }
 
     fn tick(&mut self, now: Now) -> Step<Token> {
-        // A timer writes one record of one group, or deletes expired offsets in bulk.
+        // Any number of timers can be due, and every prefix of their records can be loaded.
         let mut step = Step { is_atomic: false, ..Step::new() };
         while let Some(key) = self.timers.take_due(now.monotonic) {
             match key {
@@ -155,6 +168,10 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
                 }
                 TimerKey::Sync { group_id } => {
                     self.with_group(&group_id, now, &mut step, |group, context| group.sync_expired(context));
+                }
+                TimerKey::ConsumerSession { group_id, member_id }
+                | TimerKey::ConsumerRebalance { group_id, member_id } => {
+                    self.remove_consumers(now, &group_id, &[member_id], &mut step);
                 }
                 TimerKey::Retention => self.expire_offsets(now, &mut step),
             }

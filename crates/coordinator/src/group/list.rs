@@ -6,17 +6,18 @@ use stream_codec::Str;
 use stream_types::{Offset, PartitionIndex, Uuid};
 
 use super::reply::{GroupReply, ListedGroup};
-use super::{GroupState, Groups};
+use super::{GroupState, Groups, consumer};
 use crate::{ListGroups, Step};
 
 const CLASSIC: &str = "classic";
+pub(super) const CONSUMER: &str = "consumer";
 
 impl ListGroups {
     /// What `self` lets through, asked with as few words as there are states and types: a client may send any number.
     #[must_use]
     pub fn shortened(self) -> ListGroups {
-        let states = GroupState::ALL.map(GroupState::name);
-        ListGroups { states: shortened(self.states, &states), types: shortened(self.types, &[CLASSIC]) }
+        let states = [&GroupState::ALL.map(GroupState::name)[..], &consumer::REBALANCE_STATES].concat();
+        ListGroups { states: shortened(self.states, &states), types: shortened(self.types, &[CLASSIC, CONSUMER]) }
     }
 }
 
@@ -44,17 +45,20 @@ impl<Token> Groups<Token> {
 
     /// The groups of this shard, sorted; for metrics and administration.
     pub fn groups(&self) -> impl Iterator<Item = ListedGroup> {
-        self.groups.values().map(|group| ListedGroup {
+        let classic = self.groups.values().map(|group| ListedGroup {
             group_id: group.id.clone(),
             protocol_type: group.protocol_type.clone().unwrap_or_default(),
             state: Str::from_static(group.state.name()),
             group_type: Str::from_static(CLASSIC),
-        })
+        });
+        let mut groups: Vec<ListedGroup> = classic.chain(self.consumer.list()).collect();
+        groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+        groups.into_iter()
     }
 
-    /// Each group with its generation, which every rebalance moves on.
+    /// Each group with a number that every rebalance increases: a classic group's generation.
     pub fn generations(&self) -> impl Iterator<Item = (&Str, i32)> {
-        self.groups.values().map(|group| (&group.id, group.generation))
+        self.groups.values().map(|group| (&group.id, group.generation)).chain(self.consumer.rebalances())
     }
 
     /// Members that wait for the answer to their JoinGroup, and to their SyncGroup; for metrics.

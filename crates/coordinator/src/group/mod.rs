@@ -1,12 +1,13 @@
 //! The groups of one `__consumer_offsets` partition.
 //!
-//! Durable, changed by [`Machine::replay`](crate::Machine::replay) only: each group's newest GroupMetadata record, and the committed offsets.
+//! Durable, changed by [`Machine::replay`](crate::Machine::replay) only: consumer groups, each classic group's newest GroupMetadata record, and the committed offsets.
 //! Soft, changed by commands and lost with the shard: who waits for which answer, deadlines, rebalances under way, and
 //! the members as of the newest record that was *proposed*. When an append fails the shard is dropped and rebuilt.
 //!
 //! `classic/` and `consumer/` hold the two group types, which share one namespace and the offsets.
 
 pub mod command;
+pub mod consumer;
 pub mod logs_truncated;
 pub mod producers;
 pub mod reply;
@@ -39,6 +40,7 @@ use stream_codec::stored::classic_group::GroupMetadataValue;
 use stream_types::Now;
 
 use crate::group::classic::{Group, GroupState, Member};
+use crate::group::consumer::ConsumerGroups;
 use crate::group::offsets::Offsets;
 use crate::group::producers::Producers;
 use crate::group::reply::GroupReply;
@@ -57,9 +59,11 @@ pub struct Groups<Token> {
     offsets: Offsets,
     /// Durable: the producers of transactional offsets.
     producers: Producers,
-    /// Durable: groups with metadata of a kind that this coordinator only keeps (KIP-848, KIP-932, KIP-1071).
+    /// Durable: groups with metadata of a kind that this coordinator only keeps (KIP-932, KIP-1071).
     foreign: BTreeSet<Str>,
+    /// The classic groups.
     groups: BTreeMap<Str, Group<Token>>,
+    consumer: ConsumerGroups,
     timers: Timers,
     retention: Retention,
     /// What key and value of a record may take together; more does not fit into the log.

@@ -23,7 +23,10 @@ impl<Token> Groups<Token> {
     ) -> Result<(), DecodeError> {
         const OFFSET_COMMITS_AND_CLASSIC_GROUPS: std::ops::RangeInclusive<i16> = 0..=2;
         if !OFFSET_COMMITS_AND_CLASSIC_GROUPS.contains(&record_type(key)?) {
-            self.note_foreign_group(key, value.is_some());
+            // A consumer group in a format that this release cannot read is kept like the other foreign ones.
+            if !self.consumer.replay(key, value) || value.is_none() {
+                self.note_foreign_group(key, value.is_some());
+            }
             return Ok(());
         }
         match GroupRecord::decode(key.clone(), value.cloned())? {
@@ -36,6 +39,7 @@ impl<Token> Groups<Token> {
             }
             GroupRecord::GroupMetadata(key, value) => match value {
                 Some(value) => {
+                    self.consumer.note_classic_group(&key.group);
                     self.stored.insert(key.group.detached(), detached(*value));
                 }
                 None => {

@@ -15,6 +15,12 @@ pub enum GroupReply {
     Heartbeat(ErrorCode),
     /// To `Leave`.
     Leave(LeaveReply),
+    /// To `ConsumerHeartbeat`.
+    ConsumerHeartbeat(crate::ConsumerHeartbeatReply),
+    /// To `StoreAssignment`.
+    StoreAssignment,
+    /// To `DescribeConsumer`.
+    DescribeConsumer(Result<crate::DescribedConsumerGroup, crate::Rejection>),
     /// To `CommitOffsets`.
     CommitOffsets(CommitReply),
     /// To `GuardTransaction`.
@@ -241,8 +247,8 @@ pub struct ListedGroup {
     pub group_id: Str,
     /// Empty of a group that never had members.
     pub protocol_type: Str,
-    /// As in [`DescribeReply::state`].
+    /// As in [`DescribeReply::state`] or [`DescribedConsumerGroup::state`](crate::DescribedConsumerGroup::state).
     pub state: Str,
-    /// `classic`.
+    /// `classic` or `consumer`.
     pub group_type: Str,
 }

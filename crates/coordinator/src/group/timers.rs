@@ -10,6 +10,10 @@ pub(crate) enum TimerKey {
     Rebalance { group_id: Str },
     /// A generation waits no longer for members to sync.
     Sync { group_id: Str },
+    /// A member of a consumer group was silent for too long.
+    ConsumerSession { group_id: Str, member_id: Str },
+    /// A member of a consumer group has not revoked its partitions, joined or synced in time.
+    ConsumerRebalance { group_id: Str, member_id: Str },
     /// Old offsets are looked for.
     Retention,
 }

@@ -25,6 +25,13 @@ const COLUMNS: &[Column<GroupRow>] = &[
         cell: |row| html! { a href=(path(&["groups", &row.group])) { (foreign(&row.group)) } },
     },
     Column {
+        key: "type",
+        title: "Type",
+        is_number: false,
+        order: |a, b| a.group_type.cmp(&b.group_type),
+        cell: |row| html! { (row.group_type) },
+    },
+    Column {
         key: "state",
         title: "State",
         is_number: false,
@@ -138,6 +145,8 @@ fn state(state: &str) -> Markup {
         "Stable" => ("well", "members read"),
         "Empty" => ("note", "nobody reads"),
         "PreparingRebalance" | "CompletingRebalance" => ("warning", "members share partitions anew"),
+        "Assigning" => ("warning", "the coordinator has yet to compute a new assignment"),
+        "Reconciling" => ("warning", "members are moving to the new assignment"),
         _ => ("note", ""),
     };
     html! { span.state.(class) title=(meaning) { (state) } }
@@ -196,8 +205,17 @@ fn client(row: &Member) -> Markup {
 
 fn reads(row: &Member) -> Markup {
     html! {
-        @if row.assignment.is_empty() { span.note { "nothing" } }
-        @for (topic, partitions) in &row.assignment {
+        (assignment(&row.assignment))
+        @if let Some(target) = row.target_assignment.as_ref().filter(|target| **target != row.assignment) {
+            div.note { "Target assignment: " (assignment(target)) }
+        }
+    }
+}
+
+fn assignment(topics: &[(String, Vec<i32>)]) -> Markup {
+    html! {
+        @if topics.is_empty() { span.note { "nothing" } }
+        @for (topic, partitions) in topics {
             @let numbers = partitions.iter().map(i32::to_string).collect::<Vec<_>>().join(", ");
             div { (foreign(topic)) ": " (numbers) }
         }
@@ -289,6 +307,7 @@ mod tests {
     fn a_group_is_shown_with_its_lag_and_members() {
         let row = GroupRow {
             group: "<b>".into(),
+            group_type: "consumer".into(),
             state: "Stable".into(),
             topics: 1,
             lag: 1200,
@@ -301,6 +320,7 @@ mod tests {
         let member = Member {
             client_id: "c\u{202e}".into(),
             assignment: vec![("orders".into(), vec![0, 2])],
+            target_assignment: Some(vec![("orders".into(), vec![2])]),
             ..Member::default()
         };
         let position = Position {
@@ -323,6 +343,7 @@ mod tests {
             "{page}"
         );
         assert!(page.contains("cluster transactions abort --topic orders --partition 0 --start-offset 9"), "{page}");
+        assert!(page.contains("Target assignment: ") && page.contains("orders</bdi>: 2<"), "{page}");
         assert!(page.contains("23 min") && page.contains("any minute"), "{page}");
         assert!(!page.contains("<b>") && page.contains("from=5&amp;limit=1"), "{page}");
     }

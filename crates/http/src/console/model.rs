@@ -283,6 +283,8 @@ pub struct Reader {
 pub struct GroupRow {
     /// The group.
     pub group: String,
+    /// `classic` or `consumer`.
+    pub group_type: String,
     /// `Stable`, `Empty` and so on.
     pub state: String,
     /// Topics in which it has committed offsets.
@@ -332,6 +334,8 @@ pub struct Member {
     pub instance_id: Option<String>,
     /// What it reads: topics with their partitions.
     pub assignment: Vec<(String, Vec<i32>)>,
+    /// What it will read once the group is stable; none in a classic group.
+    pub target_assignment: Option<Vec<(String, Vec<i32>)>>,
 }
 
 /// How far a group has come in a partition.

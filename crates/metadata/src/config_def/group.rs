@@ -6,18 +6,22 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("consumer.assignment.interval.ms", "1000")
         .from(0)
         .synonyms(&[same("group.consumer.assignment.interval.ms")])
+        .honoured()
         .doc("The shortest time between two assignments that the broker computes for the group."),
     boolean("consumer.assignor.offload.enable", "true")
         .synonyms(&[same("group.consumer.assignor.offload.enable")])
         .internal()
+        .honoured()
         .doc("Whether the group's assignments are computed on a thread of their own."),
     int("consumer.heartbeat.interval.ms", "5000")
         .from(1)
         .synonyms(&[same("group.consumer.heartbeat.interval.ms")])
+        .honoured()
         .doc("How often members of the group send a heartbeat."),
     int("consumer.session.timeout.ms", "45000")
         .from(1)
         .synonyms(&[same("group.consumer.session.timeout.ms")])
+        .honoured()
         .doc("After how long without a heartbeat a member of the group is taken for dead."),
     boolean("errors.deadletterqueue.copy.record.enable", "false")
         .doc("Whether a record that the share group gave up is copied with its key and value."),

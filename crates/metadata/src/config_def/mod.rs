@@ -8,6 +8,7 @@ mod address_counts;
 mod broker;
 mod classify;
 mod client_metrics;
+mod consumer;
 mod describe;
 mod effective;
 mod group;
@@ -19,6 +20,7 @@ mod validate;
 
 pub use address_counts::{address_counts, locked_out};
 pub use classify::{KeyClass, ZOOKEEPER_KEYS, classify_key, is_security_key};
+pub use consumer::{ConsumerGroupConfig, effective_consumer_group_config};
 pub use describe::{
     ConfigEntry, ConfigSynonym, describe_broker, describe_client_metrics, describe_default_broker, describe_group,
     describe_topic, describe_topic_values,
@@ -31,6 +33,7 @@ pub use nearest::{nearest_key, nearest_name};
 pub use resolve::StaticConfig;
 pub use validate::{validate_broker_value, validate_topic_configs, validate_value};
 
+pub(crate) use consumer::check_group_relations;
 pub(crate) use validate::{
     BrokerRefusal, check_broker_change, check_group_change, check_topic_change, check_topic_relations, list_items,
 };

@@ -12,8 +12,8 @@ use stream_types::{ErrorCode, NodeId};
 
 use super::{ApiError, Controller, Decision, dead_letters};
 use crate::config_def::{
-    BrokerRefusal, ConfigType, broker_key, check_broker_change, check_group_change, check_topic_change,
-    check_topic_relations, client_metrics_key, group_key, list_items, topic_key,
+    BrokerRefusal, ConfigType, broker_key, check_broker_change, check_group_change, check_group_relations,
+    check_topic_change, check_topic_relations, client_metrics_key, group_key, list_items, topic_key,
 };
 use crate::image::{ConfigResource, ConfigResourceType, SCHEMAS_TOPIC, TopicImage};
 use crate::record::MetadataRecord;
@@ -249,7 +249,7 @@ impl Controller {
                 |topic: &&TopicImage| resource.kind == ConfigResourceType::Broker || *topic.name == *resource.name;
             records.extend(self.forget_eligible(self.image.topics().iter().map(|topic| &**topic).filter(is_meant)));
         }
-        if resource.kind == ConfigResourceType::Topic {
+        let after = || {
             let mut after = stored.map(|stored| BTreeMap::clone(stored)).unwrap_or_default();
             for (name, value) in changes {
                 match value {
@@ -257,6 +257,15 @@ impl Controller {
                     None => after.remove(name),
                 };
             }
+            after
+        };
+        // Removing a key is always allowed: the rest may have been stored under other bounds.
+        if resource.kind == ConfigResourceType::Group && changes.values().any(Option::is_some) {
+            check_group_relations(&self.image, &self.config, &after())
+                .map_err(|message| ApiError::new(ErrorCode::InvalidConfig, message))?;
+        }
+        if resource.kind == ConfigResourceType::Topic {
+            let after = after();
             check_topic_relations(&after).map_err(|message| ApiError::new(ErrorCode::InvalidConfig, message))?;
             dead_letters::check(&resource.name, &after)?;
             if resource.name == SCHEMAS_TOPIC && changes.contains_key(CLEANUP_POLICY) && !is_compact_only(&after) {

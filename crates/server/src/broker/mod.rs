@@ -22,7 +22,7 @@ use crate::clients::Clients;
 use crate::clock::Clock;
 use crate::config::ServerConfig;
 use crate::controller::ControllerHandle;
-use crate::coordinator::{GroupCoordinator, TransactionCoordinator};
+use crate::coordinator::{GroupCoordinator, GroupMetadata, TransactionCoordinator};
 use crate::credentials::Credentials;
 use crate::delegation_tokens::DelegationTokens;
 use crate::disk_watch::DiskWatch;
@@ -55,6 +55,7 @@ pub(crate) struct Broker {
     pub(crate) workers: Workers,
     pub(crate) controller: ControllerHandle,
     pub(crate) groups: GroupCoordinator,
+    pub(crate) group_metadata: Arc<GroupMetadata>,
     pub(crate) transactions: TransactionCoordinator,
     pub(crate) unread: Arc<UnreadRecords>,
     pub(crate) schemas: Schemas,

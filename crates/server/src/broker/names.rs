@@ -27,10 +27,12 @@ impl Broker {
 
     /// Whether a group of a [doubtful](Broker::doubts_group) name exists; the log says why it does not come into being.
     pub(crate) async fn admits_group(&self, name: &str) -> bool {
+        let consumer_group = self.groups.submit(name, GroupCommand::DescribeConsumer(name.into()));
         let describe = DescribeGroup { group_id: name.into(), unknown_is_error: false };
         let described = self.groups.submit(name, GroupCommand::Describe(describe)).wait().await;
         // Where nobody knows now, the request itself will hear why.
-        let is_new = matches!(described, Ok(GroupReply::Describe(reply)) if reply.state == *NO_GROUP);
+        let is_new = matches!(described, Ok(GroupReply::Describe(reply)) if reply.state == *NO_GROUP)
+            && matches!(consumer_group.wait().await, Ok(GroupReply::DescribeConsumer(Err(_))));
         let problem = self.config.declared.name_rules.as_ref().and_then(|rules| rules.0.check_group(name).err());
         if let Some(problem) = problem.filter(|_| is_new) {
             tracing::warn!("a new group is refused: {problem}");

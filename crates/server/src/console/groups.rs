@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::stored::consumer_protocol::ConsumerProtocolAssignment;
-use stream_coordinator::{DescribeGroup, DescribedMember, GroupCommand, GroupReply, ListGroups};
+use stream_coordinator::{AssignedTopic, DescribeGroup, DescribedMember, GroupCommand, GroupReply, ListGroups};
 use stream_http::console::{Group, GroupRow, Member, OpenTransaction, Position};
 use stream_types::PartitionIndex;
 use tokio::runtime::Handle;
@@ -25,8 +25,8 @@ pub(super) fn rows(broker: &Arc<Broker>) -> Vec<GroupRow> {
     for listed in replies.into_iter().filter_map(wait) {
         let GroupReply::List(listed) = listed else { continue };
         for group in listed {
-            let (group, state) = (group.group_id.to_string(), group.state.to_string());
-            groups.insert(group.clone(), (GroupRow { group, state, ..begun() }, BTreeSet::new()));
+            let (group, group_type, state) = (group.group_id.to_string(), group.group_type.into(), group.state.into());
+            groups.insert(group.clone(), (GroupRow { group, group_type, state, ..begun() }, BTreeSet::new()));
         }
     }
     for (group, position) in positions(broker, |_| true) {
@@ -97,21 +97,50 @@ pub(super) fn positions(broker: &Arc<Broker>, select: impl Fn(&Committed) -> boo
 
 /// One group with its members.
 pub(super) fn one(broker: &Arc<Broker>, id: &str) -> Option<Group> {
-    let command = GroupCommand::Describe(DescribeGroup { group_id: id.into(), unknown_is_error: true });
-    let GroupReply::Describe(described) = wait(broker.groups.submit(id, command))? else { return None };
-    if !described.error.is_none() {
-        return None;
-    }
+    let described = consumer_group(broker, id).or_else(|| classic_group(broker, id))?;
     let own = positions(broker, |committed| &*committed.group == id).into_iter();
     let mut positions: Vec<Position> = own.map(|(_, position)| position).collect();
     let topics: BTreeSet<&str> = positions.iter().map(|position| position.topic.as_str()).collect();
-    let (group, state, topics) = (id.to_owned(), described.state.to_string(), topics.len());
-    let mut row = GroupRow { group, state, topics, growth: growth(broker).remove(id), ..begun() };
+    let mut row =
+        GroupRow { group: id.to_owned(), topics: topics.len(), growth: growth(broker).remove(id), ..described.row };
     positions.iter().for_each(|position| add(&mut row, position));
-    let members: Vec<Member> = described.members.into_iter().map(member).collect();
-    positions.extend(not_begun(broker, &members, &positions));
+    positions.extend(not_begun(broker, &described.members, &positions));
     positions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-    Some(Group { row, assignor: described.protocol.to_string(), members, positions, ..Group::default() })
+    Some(Group { row, positions, ..described })
+}
+
+/// The type, state, assignor and members of a classic group.
+fn classic_group(broker: &Broker, id: &str) -> Option<Group> {
+    let command = GroupCommand::Describe(DescribeGroup { group_id: id.into(), unknown_is_error: true });
+    let GroupReply::Describe(described) = wait(broker.groups.submit(id, command))? else { return None };
+    described.error.is_none().then(|| Group {
+        row: GroupRow { group_type: "classic".to_owned(), state: described.state.to_string(), ..begun() },
+        assignor: described.protocol.to_string(),
+        members: described.members.into_iter().map(member).collect(),
+        ..Group::default()
+    })
+}
+
+/// The same of a consumer group.
+fn consumer_group(broker: &Broker, id: &str) -> Option<Group> {
+    let reply = wait(broker.groups.submit(id, GroupCommand::DescribeConsumer(id.into())))?;
+    let GroupReply::DescribeConsumer(Ok(described)) = reply else { return None };
+    let topics =
+        |topics: Vec<AssignedTopic>| topics.into_iter().map(|topic| (topic.name.into(), topic.partitions)).collect();
+    let members = described.members.into_iter().map(|member| Member {
+        id: member.member_id.into(),
+        client_id: member.client_id.into(),
+        host: member.client_host.trim_start_matches('/').to_owned(),
+        instance_id: member.instance_id.map(String::from),
+        assignment: topics(member.assignment),
+        target_assignment: Some(topics(member.target)),
+    });
+    Some(Group {
+        row: GroupRow { group_type: "consumer".to_owned(), state: described.state.to_owned(), ..begun() },
+        assignor: described.assignor.to_owned(),
+        members: members.collect(),
+        ..Group::default()
+    })
 }
 
 /// Partitions that members read and have committed nothing in.
@@ -147,6 +176,7 @@ fn member(member: DescribedMember) -> Member {
         host: member.client_host.trim_start_matches('/').to_owned(),
         instance_id: member.group_instance_id.map(|id| id.to_string()),
         assignment: assignment.collect(),
+        target_assignment: None,
     }
 }
 

@@ -8,7 +8,7 @@ use stream_coordinator::{GroupCommand, GroupConfig, GroupReply, Groups, Heartbea
 use stream_metadata::{MetadataImage, TopicChanges};
 use stream_types::{ErrorCode, NodeId, PartitionIndex, Uuid};
 
-use super::{Coordinator, Kind, OFFSETS_TOPIC, ReplyTo};
+use super::{Coordinator, GroupMetadata, Kind, OFFSETS_TOPIC, ReplyTo};
 use crate::clock::{self, Clock};
 use crate::config::ServerConfig;
 use crate::partitions::PartitionTable;
@@ -36,9 +36,16 @@ impl Kind for GroupKind {
 
 impl GroupCoordinator {
     /// Starts at most `owner_count` owners; they have nothing to do until [`GroupCoordinator::follow`].
-    pub(crate) fn start(clock: Clock, config: &ServerConfig, owner_count: usize) -> GroupCoordinator {
-        let config = Arc::new(group_config(config));
-        Coordinator::with_owners(clock, owner_count, move || Groups::new(Arc::clone(&config), clock::random_u64()))
+    pub(crate) fn start(
+        clock: Clock,
+        config: &ServerConfig,
+        metadata: &Arc<GroupMetadata>,
+        owner_count: usize,
+    ) -> GroupCoordinator {
+        let (config, metadata) = (Arc::new(group_config(config)), Arc::clone(metadata));
+        Coordinator::with_owners(clock, owner_count, move || {
+            Groups::new(Arc::clone(&config), clock::random_u64()).with_metadata(Arc::clone(&metadata) as _)
+        })
     }
 
     /// Has the shard append a marker to its partition. The future is ready once the marker is committed.

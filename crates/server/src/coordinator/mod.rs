@@ -8,6 +8,7 @@
 
 mod begin_anew;
 mod census;
+mod group_metadata;
 mod groups;
 mod mailbox;
 mod owner;
@@ -33,6 +34,7 @@ use mailbox::{Mailbox, Refusal};
 use owner::{Callback, Event, Owner};
 
 pub(crate) use census::{Census, Committed};
+pub(crate) use group_metadata::GroupMetadata;
 pub(crate) use groups::GroupCoordinator;
 pub(crate) use owner::Outgoing;
 pub(crate) use topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, ensure_topic, offsets_topic, transactions_topic};

@@ -90,7 +90,7 @@ fn command(version: i16, body: JoinGroupRequest, client_id: Str, client_host: St
 }
 
 /// The client's address as Java prints it, which is how tools know it.
-fn client_host(peer: SocketAddr) -> Str {
+pub(super) fn client_host(peer: SocketAddr) -> Str {
     match peer.ip().to_canonical() {
         IpAddr::V4(address) => format!("/{address}").into(),
         IpAddr::V6(address) => {

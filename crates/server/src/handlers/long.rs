@@ -46,6 +46,7 @@ pub(super) fn is_long(broker: &Broker, request: &Request) -> bool {
         | ApiKey::EndTxn
         | ApiKey::FindCoordinator
         | ApiKey::Heartbeat
+        | ApiKey::ConsumerGroupHeartbeat
         | ApiKey::InitProducerId
         | ApiKey::JoinGroup
         | ApiKey::LeaveGroup
@@ -79,6 +80,7 @@ fn answers_much(api: ApiKey) -> bool {
             | ApiKey::DescribeConfigs
             | ApiKey::DescribeDelegationToken
             | ApiKey::DescribeGroups
+            | ApiKey::ConsumerGroupDescribe
             | ApiKey::DescribeLogDirs
             | ApiKey::DescribeProducers
             | ApiKey::DescribeTopicPartitions

@@ -23,6 +23,8 @@ mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
 mod alter_user_scram_credentials;
 mod api_versions;
+mod consumer_group_describe;
+mod consumer_group_heartbeat;
 mod create_acls;
 mod create_delegation_token;
 mod create_partitions;
@@ -263,6 +265,8 @@ fn answer(broker: &Arc<Broker>, request: &Request) -> Pending {
         ApiKey::Heartbeat => heartbeat::handle(broker, request),
         ApiKey::LeaveGroup => leave_group::handle(broker, request),
         ApiKey::SyncGroup => sync_group::handle(broker, request),
+        ApiKey::ConsumerGroupHeartbeat => consumer_group_heartbeat::handle(broker, request),
+        ApiKey::ConsumerGroupDescribe => consumer_group_describe::handle(broker, request),
         ApiKey::DescribeGroups => describe_groups::handle(broker, request),
         ApiKey::ListGroups => list_groups::handle(broker, request),
         ApiKey::DeleteGroups => delete_groups::handle(broker, request),

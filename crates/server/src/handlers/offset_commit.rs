@@ -25,6 +25,8 @@ use super::request::{Request, Responder};
 use crate::broker::Broker;
 use crate::net::{Answer, Pending, Session};
 
+/// The first version that members of the consumer protocol may use.
+const MEMBER_EPOCH_VERSION: i16 = 9;
 /// The first version that names topics by id.
 const ID_VERSION: i16 = 10;
 
@@ -51,6 +53,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         generation_id_or_member_epoch: body.generation_id_or_member_epoch,
         member_id: body.member_id,
         group_instance_id: body.group_instance_id,
+        supports_member_epoch: request.version() >= MEMBER_EPOCH_VERSION,
         retention_time_ms: body.retention_time_ms,
         transaction: None,
         topics: Vec::new(),

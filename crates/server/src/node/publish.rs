@@ -98,6 +98,7 @@ impl Publisher {
         if image.brokers().any(|broker| broker.is_active() && !was_active(broker.id)) {
             self.broker.replication.has_joined.notify_one();
         }
+        self.broker.group_metadata.follow(&self.broker.static_config, image, &changes);
         self.broker.groups.follow(self.broker.node_id(), &self.broker.partitions, image, &changes);
         self.broker.transactions.follow_leadership(self.broker.node_id(), &self.broker.partitions, image, &changes);
         if !before.shares_topics_with(image) {

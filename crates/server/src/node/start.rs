@@ -35,7 +35,7 @@ use crate::clients::Clients;
 use crate::clock::Clock;
 use crate::config::{FlushPolicy, Listener, ServerConfig, TlsSettings};
 use crate::controller::{self, ControllerStart};
-use crate::coordinator::{GroupCoordinator, TransactionCoordinator};
+use crate::coordinator::{GroupCoordinator, GroupMetadata, TransactionCoordinator};
 use crate::credentials::Credentials;
 use crate::data_dir::{self, DataDir, DataDirError};
 use crate::delegation_tokens::DelegationTokens;
@@ -133,6 +133,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     let (metrics, memory) = (Metrics::new(), memory(&config));
     let workers = start_workers(&config, clock, disk, &metrics, memory.budget(), cores)?;
     let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
+    let group_metadata = Arc::new(GroupMetadata::new(&static_config));
     let broker = Arc::new(Broker {
         clock,
         partitions: PartitionTable::default(),
@@ -143,7 +144,8 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
         workers,
         controller,
         credentials: Arc::new(Credentials::new(&config, data_dir.directory_id, bearer_keys, &tokens)),
-        groups: GroupCoordinator::start(clock, &config, cores),
+        groups: GroupCoordinator::start(clock, &config, &group_metadata, cores),
+        group_metadata,
         transactions: TransactionCoordinator::start(clock, &config, cores),
         schemas: Schemas::default(),
         problems: Problems::default(),

@@ -232,6 +232,7 @@ impl Member {
             generation_id_or_member_epoch: self.generation,
             member_id: self.member_id.clone(),
             group_instance_id: None,
+            supports_member_epoch: true,
             retention_time_ms: -1,
             transaction: None,
             topics: vec![CommitTopic { name: TOPIC.into(), partitions, ..CommitTopic::default() }],

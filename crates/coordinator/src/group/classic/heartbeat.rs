@@ -11,6 +11,8 @@ impl<Token> Groups<Token> {
     pub(in crate::group) fn heartbeat(&mut self, now: Now, heartbeat: Heartbeat, token: Token, step: &mut Step<Token>) {
         let error = if heartbeat.group_id.is_empty() {
             ErrorCode::InvalidGroupId
+        } else if self.consumer.contains(&heartbeat.group_id) {
+            self.heartbeat_in_consumer_group(now, &heartbeat, step)
         } else {
             let heard = self.with_group(&heartbeat.group_id, now, step, |group, context| {
                 if let Err(error) = group.check_member(&heartbeat.member_id, heartbeat.group_instance_id.as_ref()) {

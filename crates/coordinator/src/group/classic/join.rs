@@ -30,6 +30,10 @@ impl<Token> Groups<Token> {
             return;
         }
         keep_first_of_each_name(&mut join.protocols);
+        if self.has_consumers(&join.group_id) == Some(true) {
+            let reply = self.join_consumer_group(now, &join, step);
+            return step.replies.push((token, GroupReply::Join(reply)));
+        }
         let is_new_group = !self.groups.contains_key(&join.group_id);
         if is_new_group {
             let error = if !join.member_id.is_empty() {
@@ -44,8 +48,11 @@ impl<Token> Groups<Token> {
                 step.replies.push((token, GroupReply::Join(reply)));
                 return;
             }
+            if self.consumer.contains(&join.group_id) {
+                self.delete_consumer_group(now, &join.group_id, step);
+            }
             // As Kafka does: a group that gives out ids is in the log.
-            step.records.push(self.group_or_new(now, &join.group_id).metadata_record());
+            step.records.extend(self.group_or_new(now, &join.group_id).map(|group| group.metadata_record()));
         }
         self.with_group(&join.group_id, now, step, |group, context| group.join(context, &join, token));
     }

@@ -20,8 +20,8 @@ impl<Token> Groups<Token> {
         }
         let left = self.with_group(&leave.group_id, now, step, |group, context| group.leave(context, &leave.members));
         let members = left.unwrap_or_else(|| {
-            let unknown = leave.members.iter().map(|member| left_member(member, ErrorCode::UnknownMemberId));
-            unknown.collect()
+            let errors = self.leave_consumer_group_classic(now, &leave, step);
+            leave.members.iter().zip(errors).map(|(member, error)| left_member(member, error)).collect()
         });
         let reply = LeaveReply { error: ErrorCode::None, members };
         step.replies.push((token, GroupReply::Leave(reply)));

@@ -89,6 +89,18 @@ impl<Token> Group<Token> {
         }
     }
 
+    /// Empties the group, which a consumer group replaces. Members that wait are told to join again.
+    pub(in crate::group) fn dissolve(&mut self, context: &mut Context<'_, Token>) {
+        for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
+            if let Some(member) = self.members.get_mut(&member_id) {
+                member.fail(context, ErrorCode::RebalanceInProgress, &member_id);
+            }
+            self.remove_member(context, &member_id);
+        }
+        context.timers.cancel(self.rebalance_key());
+        self.state = GroupState::Empty;
+    }
+
     /// Whether somebody with these protocols can be among the members; with an empty group, whether it can be at all.
     pub(in crate::group) fn supports(&self, protocol_type: &str, protocols: &[JoinProtocol]) -> bool {
         if self.state == GroupState::Empty {

@@ -7,7 +7,7 @@ use stream_codec::Str;
 use crate::JoinProtocol;
 
 /// Counted as members come, change and go, so that nobody searches through what all of them said.
-#[derive(Debug, Default)]
+#[derive(PartialEq, Debug, Default)]
 pub(in crate::group) struct ProtocolCounts(BTreeMap<Str, usize>);
 
 impl ProtocolCounts {

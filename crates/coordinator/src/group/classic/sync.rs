@@ -19,6 +19,10 @@ use crate::{Step, SyncGroup};
 
 impl<Token> Groups<Token> {
     pub(in crate::group) fn sync(&mut self, now: Now, sync: SyncGroup, token: Token, step: &mut Step<Token>) {
+        if self.consumer.contains(&sync.group_id) {
+            let reply = self.sync_consumer_group(now, &sync, step);
+            return step.replies.push((token, GroupReply::Sync(reply)));
+        }
         let error = if sync.group_id.is_empty() {
             Some(ErrorCode::InvalidGroupId)
         } else {

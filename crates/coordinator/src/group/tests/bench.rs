@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use stream_types::{Monotonic, Now, Offset, WallMillis};
 
+use super::cluster::Cluster;
 use super::invariants;
 use crate::{CoordinatorRecord, GroupCommand, GroupConfig, Groups, Machine, Step, StepKind};
 
@@ -32,6 +33,7 @@ impl Entry {
 pub(super) struct Bench {
     pub(super) config: Arc<GroupConfig>,
     pub(super) shard: Groups<Token>,
+    pub(super) cluster: Arc<Cluster>,
     pub(super) now: Now,
     /// A replica that only replays.
     mirror: Groups<Token>,
@@ -60,13 +62,15 @@ impl Bench {
     pub(super) fn new(config: GroupConfig, seed: u64) -> Self {
         let config = Arc::new(config);
         let now = Now { monotonic: Monotonic::from_millis(0), wall: WallMillis(1_700_000_000_000) };
-        let mut shard = Groups::new(config.clone(), seed);
+        let cluster = Arc::new(Cluster::default());
+        let mut shard = Groups::new(config.clone(), seed).with_metadata(cluster.clone());
         let mirror = Groups::new(config.clone(), seed);
         assert!(shard.loaded(now).is_empty());
         Bench {
             config,
             shard,
             mirror,
+            cluster,
             now,
             log: Vec::new(),
             held: VecDeque::new(),
@@ -112,6 +116,25 @@ impl Bench {
         step
     }
 
+    /// Records that another program wrote. They count after the next reload.
+    pub(super) fn append_unseen(&mut self, records: Vec<Entry>) {
+        self.log.extend(records);
+        self.mirror = self.rebuilt();
+    }
+
+    /// Compacts the first `count` records. Tombstones among them go too if `drops_tombstones`.
+    pub(super) fn compact(&mut self, count: usize, drops_tombstones: bool) {
+        let tail = self.log.split_off(count);
+        let mut keys = std::collections::BTreeSet::new();
+        self.log.reverse();
+        let mut is_kept = |record: &CoordinatorRecord| {
+            keys.insert(record.key.clone()) && (record.value.is_some() || !drops_tombstones)
+        };
+        self.log.retain(|entry| entry.1.as_ref().is_none_or(&mut is_kept));
+        self.log.reverse();
+        self.log.extend(tail);
+    }
+
     fn take_in(&mut self, step: &Step<Token>) {
         self.held.extend(step.records.iter().map(|record| Entry(step.kind, Some(record.clone()))));
         if matches!(step.kind, StepKind::Marker(_)) {
@@ -133,7 +156,7 @@ impl Bench {
     }
 
     fn rebuilt(&self) -> Groups<Token> {
-        let mut rebuilt = Groups::new(self.config.clone(), self.loads);
+        let mut rebuilt = Groups::new(self.config.clone(), self.loads).with_metadata(self.cluster.clone());
         for (position, record) in self.log.iter().enumerate() {
             let offset = Offset(i64::try_from(position).unwrap());
             record.replay(&mut rebuilt, offset);

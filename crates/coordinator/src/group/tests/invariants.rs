@@ -1,13 +1,14 @@
 //! What must hold between any two commands; the list stands in `group/mod.rs`.
 
 use super::super::timers::TimerKey;
-use super::super::{Group, GroupState, Groups};
+use super::super::{Group, GroupState, Groups, consumer};
 use super::bench::Token;
 
 /// Live and rebuilt by replay, the durable state is the same.
 pub(super) fn check_durable(live: &Groups<Token>, rebuilt: &Groups<Token>) {
     assert_eq!(live.stored, rebuilt.stored);
     assert_eq!(live.foreign, rebuilt.foreign);
+    consumer::invariants::check_durable(live, rebuilt);
     let live: Vec<_> = live.offsets.replayed().collect();
     let rebuilt: Vec<_> = rebuilt.offsets.replayed().collect();
     assert_eq!(live, rebuilt);
@@ -15,7 +16,7 @@ pub(super) fn check_durable(live: &Groups<Token>, rebuilt: &Groups<Token>) {
 
 pub(super) fn check_groups(shard: &Groups<Token>, everything_is_replayed: bool) {
     assert!(shard.timers.contains(&TimerKey::Retention));
-    let mut timer_count = 1;
+    let mut timer_count = 1 + consumer::invariants::check_groups(shard);
     for (group_id, group) in &shard.groups {
         assert_eq!(*group_id, group.id);
         timer_count += check_group(shard, group);

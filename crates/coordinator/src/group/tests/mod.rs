@@ -4,6 +4,9 @@
 #![allow(clippy::unwrap_used)]
 
 mod bench;
+mod cluster;
+mod consumer_random;
+mod consumer_script;
 mod hostile;
 mod invariants;
 mod kafka;
@@ -28,6 +31,31 @@ fn check(name: &str) {
 #[test]
 fn members_come_and_go() {
     check("members");
+}
+
+#[test]
+fn consumers_converge_on_the_target_assignment() {
+    check("consumer_reconcile");
+}
+
+#[test]
+fn consumers_are_fenced_and_replaced() {
+    check("consumer_members");
+}
+
+#[test]
+fn consumer_groups_follow_topics_and_regular_expressions() {
+    check("consumer_topics");
+}
+
+#[test]
+fn consumer_groups_guard_their_offsets() {
+    check("consumer_offsets");
+}
+
+#[test]
+fn groups_change_their_type() {
+    check("consumer_migration");
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn or_dash(text: Option<&str>) -> &str {
 fn bytes(bytes: &Bytes) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if text.chars().all(|character| !character.is_control()) => text.to_owned(),
-        _ => format!("<{} bytes>", bytes.len()),
+        _ => super::consumer_script::print_assignment(bytes).unwrap_or_else(|| format!("<{} bytes>", bytes.len())),
     }
 }
 
@@ -79,7 +79,7 @@ pub(super) fn record(names: &Names, started: WallMillis, record: &CoordinatorRec
             }
             text
         }
-        other => panic!("{other:?}"),
+        other => super::consumer_script::print_record(names, other),
     }
 }
 
@@ -194,6 +194,9 @@ pub(super) fn reply(names: &Names, reply: &GroupReply) -> Vec<String> {
                 ));
             }
         }
+        GroupReply::ConsumerHeartbeat(reply) => lines.push(super::consumer_script::print_heartbeat(reply)),
+        GroupReply::DescribeConsumer(reply) => lines.extend(super::consumer_script::print_group(names, reply)),
+        GroupReply::StoreAssignment => lines.push("stored".to_owned()),
         GroupReply::List(groups) => {
             for group in groups {
                 let protocol_type = or_dash(Some(&group.protocol_type));

@@ -156,6 +156,7 @@ impl World {
             generation_id_or_member_epoch: if simple { -1 } else { state.generation },
             member_id: if simple { Str::EMPTY } else { state.member_id.clone() },
             group_instance_id: None,
+            supports_member_epoch: true,
             retention_time_ms,
             transaction: None,
             topics: vec![CommitTopic { name: "t".into(), partitions, ..CommitTopic::default() }],

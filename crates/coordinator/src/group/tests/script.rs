@@ -14,12 +14,13 @@ use stream_codec::stored::encode_versioned;
 use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid, WallMillis};
 
 use super::bench::{Bench, Token, config};
+use super::consumer_script;
 use super::print::{self, Names};
 use crate::*;
 
 /// One command's words: those without and those with `=`.
-struct Words<'a> {
-    plain: Vec<&'a str>,
+pub(super) struct Words<'a> {
+    pub(super) plain: Vec<&'a str>,
     options: BTreeMap<&'a str, &'a str>,
 }
 
@@ -38,23 +39,23 @@ impl<'a> Words<'a> {
         words
     }
 
-    fn text(&self, key: &str) -> Option<&'a str> {
+    pub(super) fn text(&self, key: &str) -> Option<&'a str> {
         self.options.get(key).copied()
     }
 
-    fn number(&self, key: &str) -> Option<i64> {
+    pub(super) fn number(&self, key: &str) -> Option<i64> {
         self.text(key).map(|value| value.parse().unwrap())
     }
 
-    fn list(&self, key: &str) -> Vec<Str> {
+    pub(super) fn list(&self, key: &str) -> Vec<Str> {
         self.text(key).unwrap_or("").split(',').filter(|one| !one.is_empty()).map(Str::from).collect()
     }
 
-    fn group(&self) -> Str {
+    pub(super) fn group(&self) -> Str {
         Str::from(self.text("group").unwrap_or("g"))
     }
 
-    fn instance(&self) -> Option<Str> {
+    pub(super) fn instance(&self) -> Option<Str> {
         self.text("instance").map(Str::from)
     }
 }
@@ -116,7 +117,7 @@ fn configure(config: &mut GroupConfig, words: &Words<'_>) {
     }
 }
 
-fn duration(text: &str) -> Duration {
+pub(super) fn duration(text: &str) -> Duration {
     let digits = text.trim_end_matches(char::is_alphabetic);
     let number: u64 = digits.parse().unwrap();
     match &text[digits.len()..] {
@@ -130,7 +131,7 @@ fn duration(text: &str) -> Duration {
 }
 
 /// `orders-0`, with what is behind `=`.
-fn partition(word: &str) -> (Str, PartitionIndex, Option<&str>) {
+pub(super) fn partition(word: &str) -> (Str, PartitionIndex, Option<&str>) {
     let (name, value) = word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value)));
     let (topic, index) = name.rsplit_once('-').unwrap();
     (Str::from(topic), PartitionIndex(index.parse().unwrap()), value)
@@ -141,9 +142,10 @@ fn producer(word: &str) -> TxnProducer {
     TxnProducer::new(id.parse().unwrap(), epoch.parse().unwrap())
 }
 
-fn subscription(topics: &[Str]) -> Bytes {
-    let subscription = ConsumerProtocolSubscription { topics: topics.to_vec(), ..Default::default() };
-    encode_versioned(&subscription, 0).unwrap()
+fn subscription(topics: &[Str], owned: &[Str]) -> Bytes {
+    let owned_partitions = consumer_script::classic_partitions(owned);
+    let subscription = ConsumerProtocolSubscription { topics: topics.to_vec(), owned_partitions, ..Default::default() };
+    encode_versioned(&subscription, (!owned.is_empty()).into()).unwrap()
 }
 
 impl Script {
@@ -161,6 +163,7 @@ impl Script {
                 let jump = i64::try_from(duration(words.plain[1]).as_millis()).unwrap();
                 self.bench.now.wall.0 += jump;
             }
+            "cluster" => consumer_script::change_cluster(&self.bench.cluster, &words),
             "hold" => self.bench.holds = true,
             "release" => self.bench.release(),
             "reload" => {
@@ -193,6 +196,10 @@ impl Script {
             if let GroupReply::GuardTransaction(Ok(guard)) = reply {
                 self.guards.insert(self.tokens[token].0.clone(), *guard);
             }
+            if let GroupReply::ConsumerHeartbeat(ConsumerHeartbeatReply::Accepted(accepted)) = reply {
+                let client = Client { member_id: accepted.member_id.to_string(), generation: accepted.member_epoch };
+                self.clients.insert(self.tokens[token].0.clone(), client);
+            }
             if let GroupReply::Join(join) = reply {
                 let (alias, _) = &self.tokens[token];
                 if join.error != ErrorCode::UnknownMemberId {
@@ -217,7 +224,7 @@ impl Script {
         for (token, reply) in step.replies {
             let (alias, verb) = self.tokens.remove(&token).expect("a token is answered once");
             let who = match verb.as_str() {
-                "join" | "sync" | "heartbeat" => format!("{alias} {verb}: "),
+                "join" | "sync" | "heartbeat" | "beat" => format!("{alias} {verb}: "),
                 _ => String::new(),
             };
             for line in print::reply(&self.names, &reply) {
@@ -242,12 +249,14 @@ impl Script {
     fn parse(&self, verb: &str, words: &Words<'_>) -> GroupCommand {
         let alias = words.plain.get(1).copied().unwrap_or("");
         match verb {
+            "beat" => consumer_script::heartbeat(words, self.generation(words, alias), &self.bench.cluster),
+            "describe-consumers" => GroupCommand::DescribeConsumer(words.group()),
             "join" => GroupCommand::Join(self.parse_join(words, alias)),
             "sync" => {
                 let assignments = words.list("assign").into_iter().map(|one| {
                     let (name, assignment) = one.split_once(':').unwrap();
                     let member_id = Str::from(self.names.id(name).unwrap_or(name));
-                    SyncAssignment { member_id, assignment: Bytes::copy_from_slice(assignment.as_bytes()) }
+                    SyncAssignment { member_id, assignment: consumer_script::classic_assignment(assignment) }
                 });
                 GroupCommand::Sync(SyncGroup {
                     group_id: words.group(),
@@ -290,10 +299,13 @@ impl Script {
                     topics.push(FetchTopic { name, partitions: vec![partition], ..Default::default() });
                 }
                 let topics = (!topics.is_empty()).then_some(topics);
+                let (member_id, member_epoch) = (words.text("id").map(Str::from), self.generation(words, ""));
                 let require_stable = words.text("stable").is_some();
                 GroupCommand::FetchOffsets(FetchOffsets {
                     group_id: words.group(),
                     require_stable,
+                    member_id,
+                    member_epoch,
                     topics,
                     ..Default::default()
                 })
@@ -333,7 +345,7 @@ impl Script {
         let protocols = protocols.map(|protocol| {
             let (name, metadata) = protocol.split_once(':').unwrap_or((protocol, "sub"));
             let metadata = match &topics {
-                Some(topics) => subscription(topics),
+                Some(topics) => subscription(topics, &words.list("owns")),
                 None => Bytes::copy_from_slice(metadata.as_bytes()),
             };
             JoinProtocol { name: name.into(), metadata }
@@ -365,13 +377,15 @@ impl Script {
                 metadata: parts.next().filter(|text| !text.is_empty()).map(Str::from),
                 leader_epoch: LeaderEpoch(parts.next().map_or(-1, |epoch| epoch.parse().unwrap())),
             };
-            CommitTopic { name, partitions: vec![partition], ..Default::default() }
+            let topic_id = self.bench.cluster.topic(&name).map_or(Uuid::ZERO, |(topic_id, _)| topic_id);
+            CommitTopic { name, topic_id, partitions: vec![partition] }
         });
         CommitOffsets {
             group_id: words.group(),
             generation_id_or_member_epoch: if simple { -1 } else { self.generation(words, alias) },
             member_id: if simple { Str::EMPTY } else { self.member_id(words, alias) },
             group_instance_id: words.instance(),
+            supports_member_epoch: words.number("v").is_none_or(|version| version >= 9),
             retention_time_ms: words.number("retention").unwrap_or(-1),
             transaction: words.text("txn").map(|producer| self.guards[producer]),
             topics: topics.collect(),

@@ -22,45 +22,58 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("group.consumer.assignment.interval.ms", "1000")
         .from(0)
         .cluster_wide()
+        .live()
         .doc("The shortest time between two assignments that the broker computes for a consumer group."),
     boolean("group.consumer.assignor.offload.enable", "true")
         .cluster_wide()
         .internal()
+        .live()
         .doc("Whether assignments of consumer groups are computed on threads of their own."),
     list("group.consumer.assignors", "uniform,range")
         .check(Check::NonEmpty)
+        .honoured()
         .doc("How the broker assigns partitions to consumer groups; the first is the default."),
     int("group.consumer.heartbeat.interval.ms", "5000")
         .from(1)
+        .honoured()
         .doc("How often members of consumer groups send a heartbeat."),
     int("group.consumer.max.assignment.interval.ms", "15000")
         .from(0)
+        .honoured()
         .doc("The most that a group may set as its assignment interval."),
     int("group.consumer.max.heartbeat.interval.ms", "15000")
         .from(1)
+        .honoured()
         .doc("The most that a group may set as its heartbeat interval."),
     int("group.consumer.max.session.timeout.ms", "60000")
         .from(1)
+        .honoured()
         .doc("The most that a group may set as its session timeout."),
-    int("group.consumer.max.size", "2147483647").from(1).doc("How many members a consumer group can have."),
+    int("group.consumer.max.size", "2147483647").from(1).honoured().doc("How many members a consumer group can have."),
     string("group.consumer.migration.policy", "bidirectional")
         .check(Check::OneOfIgnoringCase(&["DISABLED", "DOWNGRADE", "UPGRADE", "BIDIRECTIONAL"]))
+        .honoured()
         .doc("Whether groups change between the classic and the consumer protocol while they run."),
     int("group.consumer.min.assignment.interval.ms", "0")
         .from(0)
+        .honoured()
         .doc("The least that a group may set as its assignment interval."),
     int("group.consumer.min.heartbeat.interval.ms", "5000")
         .from(1)
+        .honoured()
         .doc("The least that a group may set as its heartbeat interval."),
     int("group.consumer.min.session.timeout.ms", "45000")
         .from(1)
+        .honoured()
         .doc("The least that a group may set as its session timeout."),
     int("group.consumer.regex.refresh.interval.ms", "600000")
         .from(10_000)
         .internal()
+        .honoured()
         .doc("How often subscriptions by pattern are matched with the topics again."),
     int("group.consumer.session.timeout.ms", "45000")
         .from(1)
+        .honoured()
         .doc("After how long without a heartbeat a member of a consumer group is taken for dead."),
     int("group.coordinator.append.linger.ms", "-1")
         .from(-1)

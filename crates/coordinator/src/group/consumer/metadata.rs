@@ -1,0 +1,58 @@
+//! What consumer groups need to know about the cluster.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use stream_codec::Str;
+use stream_types::Uuid;
+
+use crate::Assignor;
+
+/// The cluster's current topics and configuration. Groups get no events: each heartbeat compares [`ClusterMetadata::version`], so a
+/// change during a failover is not missed.
+pub trait ClusterMetadata: fmt::Debug + Send + Sync {
+    /// Whether consumer groups are enabled.
+    fn is_enabled(&self) -> bool;
+
+    /// Increases when topics are created, deleted or get more partitions, and when permissions change.
+    fn version(&self) -> u64;
+
+    /// A topic's id and partition count.
+    fn topic(&self, name: &str) -> Option<(Uuid, i32)>;
+
+    /// A topic's name.
+    fn topic_name(&self, topic_id: Uuid) -> Option<Str>;
+
+    /// The settings that apply to a group.
+    fn settings(&self, group_id: &str) -> Arc<ConsumerSettings>;
+}
+
+/// The broker's `group.consumer.*` settings, with a group's own `consumer.*` values in their place.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ConsumerSettings {
+    /// `session.timeout.ms`
+    pub session_timeout: Duration,
+    /// `heartbeat.interval.ms`
+    pub heartbeat_interval: Duration,
+    /// `assignment.interval.ms`: the shortest time between two target assignments.
+    pub assignment_interval: Duration,
+    /// `assignor.offload.enable`: whether large assignments are computed outside the machine.
+    pub offloads_assignor: bool,
+    /// `assignors`. The first is the default.
+    pub assignors: Vec<Assignor>,
+    /// `max.size` (members).
+    pub size_max: usize,
+    /// `migration.policy`: whether a classic group with members may become a consumer group.
+    pub allows_upgrade: bool,
+    /// `migration.policy`: whether a consumer group with only classic members becomes a classic group.
+    pub allows_downgrade: bool,
+    /// `regex.refresh.interval.ms`
+    pub regex_refresh_interval: Duration,
+}
+
+impl ConsumerSettings {
+    pub(super) fn members_max(&self) -> usize {
+        self.size_max.min(stream_types::limits::CONSUMER_GROUP_MEMBERS_MAX)
+    }
+}

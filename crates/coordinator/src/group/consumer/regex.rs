@@ -1,0 +1,92 @@
+//! Regular expressions of subscriptions: RE2 syntax, matched against whole topic names.
+//!
+//! Compiling and matching can take long, so the machine never does it: the caller does, on another thread.
+
+use regex::bytes::{Regex, RegexBuilder};
+use stream_types::{ErrorCode, limits};
+
+use super::command::Rejection;
+
+/// A compiled expression.
+#[derive(Debug)]
+pub struct TopicRegex(Regex);
+
+impl TopicRegex {
+    /// Compiles an expression.
+    ///
+    /// # Errors
+    /// INVALID_REGULAR_EXPRESSION if it is malformed or too complex.
+    pub fn new(expression: &str) -> Result<TopicRegex, Rejection> {
+        let expression = without_quoting(expression);
+        // Compiled alone first: inside the group, `a)(b` would be well-formed.
+        let compiled = compile(&expression).and_then(|_| compile(&format!("^(?:{expression})$")));
+        compiled.map(TopicRegex).map_err(|error| {
+            let error = error.to_string();
+            let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
+            Rejection::new(ErrorCode::InvalidRegularExpression, format!("The regular expression is invalid: {reason}"))
+        })
+    }
+
+    /// Whether the whole name matches.
+    pub fn matches(&self, topic: &str) -> bool {
+        self.0.is_match(topic.as_bytes())
+    }
+}
+
+/// Topic names are ASCII, and ASCII classes compile to much less. Unicode mode is only for expressions that need it.
+fn compile(expression: &str) -> Result<Regex, regex::Error> {
+    let build = |is_unicode| {
+        let mut builder = RegexBuilder::new(expression);
+        builder.unicode(is_unicode).size_limit(limits::SUBSCRIPTION_REGEX_COMPILED_BYTES_MAX).build()
+    };
+    build(false).or_else(|_| build(true))
+}
+
+/// Replaces RE2's `\Q...\E`, which Java's `Pattern.quote` makes, with escaped characters.
+fn without_quoting(expression: &str) -> String {
+    let mut result = String::with_capacity(expression.len());
+    let mut characters = expression.chars();
+    while let Some(character) = characters.next() {
+        if character != '\\' {
+            result.push(character);
+        } else if let Some(quoted) = characters.as_str().strip_prefix('Q') {
+            let (literal, rest) = quoted.split_once("\\E").unwrap_or((quoted, ""));
+            result.push_str(&regex::escape(literal));
+            characters = rest.chars();
+        } else {
+            result.push(character);
+            result.extend(characters.next());
+        }
+    }
+    result
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn whole_names_match() {
+        for (expression, topic, expected) in [
+            ("orders", "orders.eu", false),
+            ("a|ab", "ab", true),
+            ("a|b", "ab", false),
+            (r"^orders\..*", "orders.eu", true),
+            (r"\Qa.b\E-\d+", "a.b-12", true),
+            (r"\Qa.b\E", "axb", false),
+            (r"\\Q|a", "a", true),
+            (r"(?i)\w{1,249}", "Orders", true),
+            ("[aä]", "a", true),
+        ] {
+            assert_eq!(TopicRegex::new(expression).map(|regex| regex.matches(topic)), Ok(expected), "{expression}");
+        }
+    }
+
+    #[test]
+    fn malformed_and_huge_expressions_are_rejected() {
+        for expression in ["[", "a)(b", "(?=a)", r"(a)\1", "a\\", "((a{1000}){1000}){1000}", &"(".repeat(5000)] {
+            let error = TopicRegex::new(expression).err().map(|rejection| rejection.error);
+            assert_eq!(error, Some(ErrorCode::InvalidRegularExpression), "{expression}");
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The cluster's metadata as consumer groups see it.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use stream_codec::Str;
+use stream_coordinator::{Assignor, ClusterMetadata, ConsumerSettings};
+use stream_metadata::config_def::{StaticConfig, effective_consumer_group_config};
+use stream_metadata::{ConfigResourceType, MetadataImage, TopicChanges, TopicImage, features};
+use stream_types::Uuid;
+
+const ASSIGNORS: &str = "group.consumer.assignors";
+
+/// Shared by all shards of the group coordinator.
+#[derive(Debug)]
+pub(crate) struct GroupMetadata(ArcSwap<Snapshot>);
+
+#[derive(Debug)]
+struct Snapshot {
+    image: Arc<MetadataImage>,
+    version: u64,
+    settings: Arc<AllSettings>,
+}
+
+#[derive(Debug)]
+struct AllSettings {
+    default: Arc<ConsumerSettings>,
+    /// Of the groups that have a configuration of their own.
+    by_group: HashMap<String, Arc<ConsumerSettings>>,
+}
+
+impl GroupMetadata {
+    /// Consumer groups are disabled until the first [`GroupMetadata::follow`].
+    pub(crate) fn new(config: &StaticConfig) -> GroupMetadata {
+        let image = Arc::new(MetadataImage::empty(""));
+        for name in assignor_names(&image, config).iter().filter(|name| Assignor::from_config(name).is_none()) {
+            tracing::warn!("{ASSIGNORS}: {name} is ignored; the assignors of this broker are uniform and range");
+        }
+        let settings = Arc::new(AllSettings::new(&image, config));
+        GroupMetadata(ArcSwap::from_pointee(Snapshot { image, version: 0, settings }))
+    }
+
+    /// Called by the metadata publisher only, after the image's ACLs have taken effect.
+    pub(crate) fn follow(&self, config: &StaticConfig, image: &Arc<MetadataImage>, changes: &TopicChanges<'_>) {
+        let before = self.0.load();
+        let is_new_or_larger = |topic: &&Arc<TopicImage>| {
+            before.image.topics().by_id(topic.id).is_none_or(|old| old.partition_count() != topic.partition_count())
+        };
+        let has_changed = !changes.gone.is_empty()
+            || changes.changed.iter().any(is_new_or_larger)
+            || !before.image.shares_security_with(image);
+        let settings = match before.image.shares_configs_with(image) {
+            true => Arc::clone(&before.settings),
+            false => Arc::new(AllSettings::new(image, config)),
+        };
+        let version = before.version + u64::from(has_changed);
+        self.0.store(Arc::new(Snapshot { image: Arc::clone(image), version, settings }));
+    }
+
+    /// The current image with its [`ClusterMetadata::version`].
+    pub(crate) fn image(&self) -> (Arc<MetadataImage>, u64) {
+        let snapshot = self.0.load();
+        (Arc::clone(&snapshot.image), snapshot.version)
+    }
+}
+
+impl ClusterMetadata for GroupMetadata {
+    fn is_enabled(&self) -> bool {
+        features::are_consumer_groups_enabled(&self.0.load().image)
+    }
+
+    fn version(&self) -> u64 {
+        self.0.load().version
+    }
+
+    fn topic(&self, name: &str) -> Option<(Uuid, i32)> {
+        let snapshot = self.0.load();
+        let topic = snapshot.image.topic(name)?;
+        Some((topic.id, i32::try_from(topic.partition_count()).unwrap_or(i32::MAX)))
+    }
+
+    fn topic_name(&self, topic_id: Uuid) -> Option<Str> {
+        self.0.load().image.topics().by_id(topic_id).map(|topic| Str::from(&*topic.name))
+    }
+
+    fn settings(&self, group_id: &str) -> Arc<ConsumerSettings> {
+        let snapshot = self.0.load();
+        Arc::clone(snapshot.settings.by_group.get(group_id).unwrap_or(&snapshot.settings.default))
+    }
+}
+
+impl AllSettings {
+    fn new(image: &MetadataImage, config: &StaticConfig) -> AllSettings {
+        let groups = image.configs().iter().filter(|(resource, _)| resource.kind == ConfigResourceType::Group);
+        AllSettings {
+            default: settings(image, config, &BTreeMap::new()),
+            by_group: groups.map(|(resource, own)| (resource.name.clone(), settings(image, config, own))).collect(),
+        }
+    }
+}
+
+fn settings(image: &MetadataImage, config: &StaticConfig, own: &BTreeMap<String, String>) -> Arc<ConsumerSettings> {
+    let group = effective_consumer_group_config(image, config, own);
+    let millis = |value: i64| Duration::from_millis(u64::try_from(value).unwrap_or(0));
+    let number = |key| config.effective_number(image, key).unwrap_or(i64::MAX);
+    let policy = config.effective(image, "group.consumer.migration.policy").unwrap_or_default();
+    let allows = |direction| [direction, "bidirectional"].iter().any(|name| policy.trim().eq_ignore_ascii_case(name));
+    let mut assignors: Vec<Assignor> =
+        assignor_names(image, config).iter().filter_map(|name| Assignor::from_config(name)).collect();
+    if assignors.is_empty() {
+        assignors = vec![Assignor::Uniform, Assignor::Range];
+    }
+    // With an interval of a session or more, every member would be removed between two heartbeats.
+    let is_too_rare = group.heartbeat_interval_ms >= group.session_timeout_ms;
+    Arc::new(ConsumerSettings {
+        session_timeout: millis(group.session_timeout_ms),
+        heartbeat_interval: millis(if is_too_rare {
+            group.session_timeout_ms / 3
+        } else {
+            group.heartbeat_interval_ms
+        }),
+        assignment_interval: millis(group.assignment_interval_ms),
+        offloads_assignor: group.offloads_assignor,
+        assignors,
+        size_max: usize::try_from(number("group.consumer.max.size")).unwrap_or(usize::MAX),
+        allows_upgrade: allows("upgrade"),
+        allows_downgrade: allows("downgrade"),
+        regex_refresh_interval: millis(number("group.consumer.regex.refresh.interval.ms")),
+    })
+}
+
+fn assignor_names(image: &MetadataImage, config: &StaticConfig) -> Vec<String> {
+    config.effective(image, ASSIGNORS).unwrap_or_default().split(',').map(|name| name.trim().to_owned()).collect()
+}
