@@ -156,7 +156,7 @@ def test_a_hanging_transaction_is_a_problem_until_it_is_aborted(own_broker):
 
 
 def test_a_remainder_of_markers_is_not_about_to_be_lost(own_broker):
-    broker = own_broker({"log.retention.ms": "1", "log.retention.check.interval.ms": "86400000", "log.initial.task.delay.ms": "86400000"})
+    broker = own_broker({"log.retention.bytes": "1"})
     broker.start()
     with Router.of_address(broker.bootstrap) as router:
         router.create_internal_topics()
@@ -165,7 +165,7 @@ def test_a_remainder_of_markers_is_not_about_to_be_lost(own_broker):
         commit(router, "finished", partition, 1)
         commit(router, "behind", partition, 0)
     status = [release_binary(), "cluster", "status", "--output", "json", "--bootstrap-server", broker.bootstrap]
-    problems = wait_for(lambda: json.loads(run(status))["problems"], SECONDS, "the record is old")
+    problems = json.loads(run(status))["problems"]
     assert [(problem["kind"], problem["name"]) for problem in problems] == [("group-about-to-lose-records", "behind")]
     broker.stop()
 
