@@ -63,6 +63,7 @@ def test_its_data_directory_opens_whole(release, broker_on_its_data, killed):
 
 def test_transactions_and_consumer_groups_wait_for_the_upgrade_command(broker_on_its_data):
     broker = broker_on_its_data()
+    broker.expect_complaint("hanzo-stream cluster upgrade")
     before = cluster(broker)
     with Router.of_address(broker.bootstrap) as router:
         found = router.ask(1, "FindCoordinator", 3, key="writer", key_type=TRANSACTION)

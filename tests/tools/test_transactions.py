@@ -83,7 +83,9 @@ def test_the_transaction_that_blocks_a_group_is_named_with_the_command_that_abor
     assert deployment.command(*read).split() == ["committed", "aborted", "stuck"]
     assert deployment.command(*read, "--read-committed").split() == ["committed"]
     assert deployment.command(*read, "--read-committed", "--tail", "1").split() == ["committed"]
-    (listed,) = [row for row in as_json(deployment, "cluster", "transactions", "list")["transactions"] if row["transactional_id"] == "stuck"]
+    (listed,) = [
+        row for row in as_json(deployment, "cluster", "transactions", "list")["transactions"] if row["transactional_id"] == "stuck"
+    ]
     assert (listed["state"], listed["producer_id"], len(listed["partitions"])) == ("Ongoing", stuck.producer_id, 2)
     table = deployment.command("cluster", "transactions", "list")
     assert re.search(rf"^stuck +Ongoing +\d+ (s|min) .* {topic}-0,{topic}-1$", table, re.MULTILINE) and "CompleteCommit" not in table
@@ -142,7 +144,9 @@ def test_a_hanging_transaction_is_a_problem_until_it_is_aborted(own_broker):
         producer = hang(router, "lost", partition)
         (hanging,) = json.loads(ours("cluster", "transactions", "list", "--output", "json"))["hanging"]
         assert (hanging["topic"], hanging["start_offset"], hanging["producer_id"]) == ("orders", 0, producer.producer_id)
-        (problem,) = wait_for(lambda: json.loads(ours("cluster", "status", "--output", "json"))["problems"], SECONDS, "a problem", every=0.5)
+        (problem,) = wait_for(
+            lambda: json.loads(ours("cluster", "status", "--output", "json"))["problems"], SECONDS, "a problem", every=0.5
+        )
         assert (problem["kind"], problem["partitions"]) == ("late-transaction", ["orders-0"])
         command = problem["message"].split("hanzo-stream ")[1].split()
         ours(*command, status=1)
@@ -187,7 +191,9 @@ def test_kafkas_tool_and_our_link_print_the_same(own_broker, tools):
         tables = []
         for output in (kafkas(*words), ours(*words)):
             headings, *rows = [line.split("\t") for line in output.splitlines()]
-            rows = [{heading: cell for heading, cell in zip(headings, row, strict=True) if "Duration" not in heading} for row in sorted(rows)]
+            rows = [
+                {heading: cell for heading, cell in zip(headings, row, strict=True) if "Duration" not in heading} for row in sorted(rows)
+            ]
             tables.append((headings, rows))
         assert tables[0] == tables[1], words
         return [{heading.strip(): cell.strip() for heading, cell in row.items()} for row in tables[0][1]]
@@ -203,7 +209,9 @@ def test_kafkas_tool_and_our_link_print_the_same(own_broker, tools):
 
         assert len(both("list")) == 6
         assert [row["TransactionState"] for row in both("list", "--transactional-id-pattern", "open-.")] == ["Ongoing"] * 2
-        assert [row["TransactionalId"] for row in both("list", "--transactional-id-pattern", "open-.", "--duration-filter", "86400000")] == []
+        assert [
+            row["TransactionalId"] for row in both("list", "--transactional-id-pattern", "open-.", "--duration-filter", "86400000")
+        ] == []
         assert both("describe", "--transactional-id", "open-1")[0]["TopicPartitions"] == "orders-0"
         assert both("describe", "--transactional-id", "idle")[0]["CurrentTransactionStartTimeMs"] == "None"
         for replica in ([], ["--broker-id", "1"]):
@@ -232,5 +240,7 @@ def test_kafkas_tool_and_our_link_print_the_same(own_broker, tools):
     assert markers == ["commit", "abort", "abort", "commit"]
     index = run([release_binary(), "dump", "--output", "json", log.with_suffix(".txnindex")])
     assert [(entry["first_offset"], entry["last_offset"]) for entry in map(json.loads, index.splitlines())] == [(2, 4), (3, 5)]
-    states = run([release_binary(), "dump", "--records", *(path for path in broker.data.glob("__transaction_state-*/*.log") if path.stat().st_size)])
+    states = run(
+        [release_binary(), "dump", "--records", *(path for path in broker.data.glob("__transaction_state-*/*.log") if path.stat().st_size)]
+    )
     assert re.search(r'"open-1" Some\(TransactionLogValue .*transaction_status: 1,', states)

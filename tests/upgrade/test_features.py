@@ -16,7 +16,10 @@ def refusals(cluster: Cluster) -> list[str | None]:
     """Why each feature cannot be raised on its own."""
     with Connection(cluster.brokers[1].bootstrap, SECONDS) as connection:
         updates = [{"feature": name, "max_version_level": level, "upgrade_type": 1} for name, level in FEATURES.items()]
-        return [connection.ask("UpdateFeatures", 2, timeout_ms=30_000, feature_updates=[one], validate_only=True).error_message for one in updates]
+        return [
+            connection.ask("UpdateFeatures", 2, timeout_ms=30_000, feature_updates=[one], validate_only=True).error_message
+            for one in updates
+        ]
 
 
 @pytest.mark.timeout(600)
