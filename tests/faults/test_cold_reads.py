@@ -4,6 +4,7 @@ import contextlib
 import os
 import re
 import statistics
+import subprocess
 import time
 from pathlib import Path
 
@@ -30,6 +31,9 @@ def traceable(request, tmp_path):
         pytest.skip("delays this repository's binary")
     if reason := strace.why_not(tmp_path):
         pytest.skip(reason)
+    # Not by a read with RWF_NOWAIT: that starts read-ahead, and succeeds if the disk is quick enough.
+    if subprocess.check_output(["stat", "--file-system", "--format=%T", tmp_path], text=True).strip() in ("tmpfs", "ramfs"):
+        pytest.skip("this file system keeps everything in memory")
 
 
 def forget(file: Path) -> None:
@@ -38,9 +42,6 @@ def forget(file: Path) -> None:
     try:
         os.fsync(descriptor)
         os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
-        with contextlib.suppress(BlockingIOError, OSError):
-            if os.preadv(descriptor, [bytearray(1)], 0, os.RWF_NOWAIT):
-                pytest.skip("this file system keeps everything in memory")
     finally:
         os.close(descriptor)
 

@@ -234,7 +234,9 @@ def test_the_metadata_log_on_a_disk_that_fails(broker, topic_name, tmp_path):
         assert produce(connection, topic, GOOD).base_offset == 0
         broker.expect_complaint("controller|metadata|quorum|storage|os error 5|Input/output|offline|abort|panicked|closed|ended|fail")
         wanted = {"name": topic_name("refused"), "num_partitions": 1, "replication_factor": 1, "assignments": [], "configs": []}
-        with strace.Injected(broker.pid, tmp_path, "fdatasync:error=EIO:when=1+", "fsync:error=EIO:when=1+", "syncfs:error=EIO:when=1+"):
+        # Only these files: a failed background sync of the log directory would end the broker before the request.
+        files = list((broker.data / "hanzo-metadata").iterdir())
+        with strace.Injected(broker.pid, tmp_path, "fdatasync:error=EIO:when=1+", "fsync:error=EIO:when=1+", path=files):
             try:
                 (answer,) = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=5000, validate_only=False).topics
                 assert answer.error_code != 0, "acknowledged, and not on the disk"

@@ -4,6 +4,7 @@ import shutil
 import signal
 import subprocess
 import time
+from contextlib import suppress
 from pathlib import Path
 
 from lib.broker import wait_for
@@ -45,10 +46,13 @@ class Injected:
         return self
 
     def _is_attached(self) -> bool:
-        assert self._process.poll() is None, self._process.stderr.read().decode(errors="replace")
-        tasks = list(Path(f"/proc/{self._pid}/task").iterdir())
-        traced = [task for task in tasks if "TracerPid:\t0\n" not in (task / "status").read_text()]
-        return len(traced) == len(tasks)
+        if self._process.poll() is not None:
+            # A fault may hit background work and end the process at once.
+            assert self.injected(), self._process.stderr.read().decode(errors="replace")
+            return True
+        with suppress(FileNotFoundError, ProcessLookupError):  # a thread has just ended
+            return all("TracerPid:\t0\n" not in (task / "status").read_text() for task in Path(f"/proc/{self._pid}/task").iterdir())
+        return False
 
     def __exit__(self, *_) -> None:
         self.stop()
