@@ -70,6 +70,7 @@ impl JournalWriter {
         if state.is_empty() {
             state.first_came = flusher.now();
         }
+        state.pacing.record_batch(request.batch.size());
         state.appends.push(request);
         drop(state);
         self.wake(flusher);

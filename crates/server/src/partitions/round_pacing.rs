@@ -3,6 +3,9 @@
 //! A producer with five requests in flight sends the next five one after another. A round that started with the first would make the
 //! other four wait for two fsyncs. So a round waits briefly for as many batches as the previous one committed, and for requests that the
 //! broker has already received. A lone request, or one after a pause, does not wait.
+//!
+//! Where an fsync takes less time than the producer needs for its five requests, waiting would leave the disk and the producer idle in
+//! turn. The round then starts with what has been received, and the producer prepares the rest during the fsync.
 
 use std::time::Duration;
 
@@ -12,6 +15,8 @@ use stream_types::Monotonic;
 const EXPECTED_WAIT_MAX: Duration = Duration::from_millis(2);
 /// The same for requests that have been received.
 const ARRIVING_WAIT_MAX: Duration = Duration::from_millis(20);
+/// Roughly what a producer needs to compress and send five batches, for each byte of one of them.
+const PIPELINE_TIME_PER_BYTE: Duration = Duration::from_nanos(64);
 
 #[derive(Debug, Default)]
 pub(super) struct RoundPacing {
@@ -21,9 +26,16 @@ pub(super) struct RoundPacing {
     /// Values of the journal's count of appended batches.
     at_last_start: u64,
     expected: u64,
+    /// How long a producer needs to fill its pipeline with batches like the latest.
+    pipeline_time: Duration,
 }
 
 impl RoundPacing {
+    /// Records the size of a batch that was received.
+    pub(super) fn record_batch(&mut self, bytes: usize) {
+        self.pipeline_time = PIPELINE_TIME_PER_BYTE * u32::try_from(bytes).unwrap_or(u32::MAX);
+    }
+
     /// Records a round, with the time and the count of appended batches at its start and at its end.
     pub(super) fn record(&mut self, (start, at_start): (Monotonic, u64), (end, at_end): (Monotonic, u64)) {
         self.durations = [end.since(start), self.durations[0]];
@@ -36,7 +48,7 @@ impl RoundPacing {
         let wait = self.durations[0].min(self.durations[1]);
         if is_arriving {
             first.max(self.last_end).plus(wait.min(ARRIVING_WAIT_MAX))
-        } else if appended < self.expected {
+        } else if appended < self.expected && wait > self.pipeline_time {
             self.last_end.plus(wait.min(EXPECTED_WAIT_MAX))
         } else {
             first
@@ -66,6 +78,15 @@ mod tests {
         assert_eq!(pacing.start(at(200), 104, false), at(202));
         assert_eq!(pacing.start(at(200), 105, false), at(200));
         assert_eq!(pacing.start(at(300), 105, true), at(310));
+    }
+
+    #[test]
+    fn a_round_does_not_wait_for_a_producer_that_is_slower_than_the_disk() {
+        let mut pacing = after_rounds(5);
+        pacing.record_batch(200_000);
+        assert_eq!(pacing.start(at(200), 104, false), at(200));
+        pacing.record_batch(1_000);
+        assert_eq!(pacing.start(at(200), 104, false), at(202));
     }
 
     #[test]
