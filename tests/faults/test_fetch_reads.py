@@ -18,7 +18,7 @@ from lib.wire import Connection
 from .conftest import create_topic
 
 LARGE, SMALL = Batch([b"x" * 100_000]).encode(), Batch([b"x" * 1000]).encode()
-# The rest of the batches push the backlog out of the 4 MiB tail cache.
+# The rest of the batches push the backlog out of a tail cache of the full 4 MiB.
 BACKLOG, BATCHES = 60, 110
 OFFSET_OUT_OF_RANGE = 1
 
@@ -136,7 +136,9 @@ def test_appends_do_not_make_waiting_fetches_read_again(broker, connection, topi
 def test_a_full_response_does_not_wait_for_min_bytes(connection, topic_name, offset):
     """Whole batches add up to less than the partition's limit, however long the Fetch waits."""
     topic = create_topic(connection, topic_name())
-    append(connection, topic, LARGE, BATCHES)
+    append(connection, topic, LARGE, BATCHES - 20)
+    assert fetch(connection, topic, 0).error_code == 0  # only a log with a reader fills its tail cache
+    append(connection, topic, LARGE, 20)
     (partition,) = received(connection, send_waiting_fetch(connection, topic, [offset], 1 << 20))
     assert len(partition.records) == 10 * len(LARGE)
 

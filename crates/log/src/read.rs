@@ -167,6 +167,7 @@ impl LogReader {
         if offset < view.log_start || offset > view.end.offset {
             return Err(ReadError::OffsetOutOfRange { offset, log_start: view.log_start, log_end: view.end.offset });
         }
+        view.tail.note_reader();
         let limit = view.bound(bound);
         if offset >= limit.offset() {
             return Ok(Plan::Done(LogSlice::default()));

@@ -1,12 +1,18 @@
 //! Recent batches in memory, for readers near the end of the log.
+//!
+//! A log that nobody reads keeps little: filling fresh memory for each of many partitions costs more than the append.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use stream_types::Offset;
 
 use crate::memory::MemoryBudget;
+
+/// The size of a cache that has no reader (bytes).
+const UNREAD_BYTES_MAX: usize = 64 * 1024;
 
 /// A batch in two pieces: a header (or the whole batch, if it was small) and a body.
 #[derive(Clone, Debug)]
@@ -47,11 +53,21 @@ pub(crate) struct Tail {
     is_keeper: bool,
     /// Something was added since the budget asked last.
     has_grown: bool,
+    /// How much may still be added before the cache counts as having no reader (bytes). Each read renews it.
+    reader_credit: AtomicUsize,
 }
 
 impl Tail {
     pub(crate) fn new(bytes_max: usize) -> Tail {
-        Tail { batches: VecDeque::new(), pinned: 0, bytes_max, budget: None, is_keeper: false, has_grown: false }
+        Tail {
+            batches: VecDeque::new(),
+            pinned: 0,
+            bytes_max,
+            budget: None,
+            is_keeper: false,
+            has_grown: false,
+            reader_credit: AtomicUsize::new(0),
+        }
     }
 
     pub(crate) fn is_enabled(&self) -> bool {
@@ -70,12 +86,16 @@ impl Tail {
 
     /// Adds batches that follow the last; returns what had to go, to be freed without a lock held.
     pub(crate) fn extend(&mut self, batches: impl Iterator<Item = Recent>) -> Vec<Recent> {
+        let before = self.pinned;
         for batch in batches {
             self.charge(batch.pinned);
             self.batches.push_back(batch);
         }
         self.has_grown = true;
-        self.shrink_to(self.bytes_max)
+        let credit = self.reader_credit.get_mut();
+        let bytes_max = if *credit > 0 { self.bytes_max } else { self.bytes_max.min(UNREAD_BYTES_MAX) };
+        *credit = credit.saturating_sub(self.pinned - before);
+        self.shrink_to(bytes_max)
     }
 
     /// Whether the budget has to be told that there is something here: once.
@@ -114,6 +134,11 @@ impl Tail {
         while let Some(batch) = self.batches.pop_front_if(|batch| batch.segment < segment) {
             self.release(batch.pinned);
         }
+    }
+
+    /// Notes that the log has a reader, for which the cache may grow to its full size.
+    pub(crate) fn note_reader(&self) {
+        self.reader_credit.store(self.bytes_max, Ordering::Relaxed);
     }
 
     /// The batches from the one that holds `offset` on; `None` if that one is not here.

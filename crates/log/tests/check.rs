@@ -219,6 +219,23 @@ fn what_takes_long_is_left_to_others() {
 }
 
 #[test]
+fn a_tail_cache_is_small_while_its_log_has_no_reader() {
+    let scratch = Scratch::new();
+    let disk: std::sync::Arc<dyn stream_log::disk::Disk> = std::sync::Arc::new(FileDisk);
+    let budget = MemoryBudget::new(usize::MAX / 2);
+    let mut log = create(&disk, &scratch.path().join("t-0"), config());
+    log.share_memory(budget.clone());
+    let cached_after = |log: &mut Log, kilobytes: usize| {
+        (0..kilobytes / 10).for_each(|_| drop(append(log, records(&"x".repeat(1000), 10, 1000))));
+        budget.cached() / 1000
+    };
+    assert!((40..70).contains(&cached_after(&mut log, 500)));
+    values(&log.reader(), 0);
+    assert!(cached_after(&mut log, 500) > 500);
+    assert!((40..70).contains(&cached_after(&mut log, 1000)), "the reader has left");
+}
+
+#[test]
 fn tail_caches_share_a_budget_and_give_way_to_borrowers() {
     const BYTES_MAX: usize = 20_000;
     let scratch = Scratch::new();
