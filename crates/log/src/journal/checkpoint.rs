@@ -40,7 +40,7 @@ impl Journal {
         let header = Header { tail, ..ring.header };
         for position in HEADER_POSITIONS {
             ring.file.write_at(&header.to_block(), position).context("write", &self.path)?;
-            self.sync(ring)?;
+            self.sync(&*ring.file)?;
         }
         ring.header = header;
         ring.frame = Vec::new();

@@ -38,7 +38,7 @@ impl Journal {
         };
         match self.write_round(ring, works) {
             Ok(taken) if !taken.contains(&true) || planted::is("acknowledged-before-journal-sync") => Ok(taken),
-            Ok(taken) => self.sync(ring).map(|()| taken),
+            Ok(taken) => self.sync(&*ring.file).map(|()| taken),
             // A copy-on-write file system needs space to overwrite.
             Err(error) if error.is_no_space() => {
                 ring.gap_end = ring.head;

@@ -59,9 +59,9 @@ pub struct Journal {
     path: PathBuf,
     health: Arc<DirHealth>,
     config: OnceLock<JournalConfig>,
-    /// Locked for a whole checkpoint. The journal has its own handle, because a write error is reported once for each.
+    /// Locked for a whole checkpoint or extension. The journal has its own handle, because a write error is reported once for each.
     volume: Mutex<Option<Arc<dyn DiskVolume>>>,
-    /// Locked for every write and fsync of the file. `None` until the file is created.
+    /// Locked for every write and fsync of the file, except of the zeros that extend it. `None` until the file is created.
     ring: Mutex<Option<Ring>>,
     /// The segments that have entries ahead of the tail.
     segments: Mutex<BTreeMap<SegmentId, Journaled>>,
@@ -170,8 +170,8 @@ impl Journal {
         LogError::Offline { reason }
     }
 
-    fn sync(&self, ring: &Ring) -> Result<(), LogError> {
+    fn sync(&self, file: &dyn DiskFile) -> Result<(), LogError> {
         self.check_online()?;
-        ring.file.sync_data().map_err(|error| self.sync_failed(&DiskError::new("sync", &self.path, error)))
+        file.sync_data().map_err(|error| self.sync_failed(&DiskError::new("sync", &self.path, error)))
     }
 }

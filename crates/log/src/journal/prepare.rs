@@ -9,7 +9,7 @@ use crate::error::{Context, LogError};
 pub(super) const CAPACITY_MIN: u64 = 4 * BLOCK_BYTES;
 /// The journal takes at most this fraction of the space that is free above the reserve.
 const FREE_SPACE_DIVISOR: u64 = 16;
-/// A round may wait for this much to be written.
+/// A round's fsync may have to write this much too.
 const GROWTH_BYTES: u64 = 512 * 1024;
 const AHEAD_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
@@ -22,19 +22,27 @@ impl Journal {
             let ring = self.create(config)?;
             *self.ring.lock() = Some(ring);
         }
-        let mut ring = self.ring.lock();
-        let Some(ring) = ring.as_mut().filter(|ring| ring.needs_growth()) else { return Ok(()) };
-        let bytes = GROWTH_BYTES.min(ring.header.capacity - ring.header.prepared);
+        let header = self.ring.lock().as_ref().filter(|ring| ring.needs_growth()).map(|ring| ring.header);
+        let Some(Header { capacity, prepared, .. }) = header else { return Ok(()) };
+        let bytes = GROWTH_BYTES.min(capacity - prepared);
         self.usable_bytes(config, bytes)?;
-        let zeros = [0; BLOCK_BYTES as usize];
-        let blocks = vec![IoSlice::new(&zeros); (bytes / BLOCK_BYTES) as usize];
-        ring.file.write_vectored_at(&blocks, RING_START + ring.header.prepared).context("write", &self.path)?;
-        self.sync(ring)?;
+        self.write_zeros(RING_START + prepared, bytes)?;
+        let mut ring = self.ring.lock();
+        let Some(ring) = ring.as_mut() else { return Ok(()) };
         // The next round syncs this. It lets replay notice a file that was cut short.
-        let header = Header { prepared: ring.header.prepared + bytes, ..ring.header };
+        let header = Header { prepared: prepared + bytes, ..ring.header };
         ring.file.write_at(&header.to_block(), HEADER_POSITIONS[0]).context("write", &self.path)?;
         ring.header = header;
         Ok(())
+    }
+
+    /// Rounds continue meanwhile. This has its own handle, so that it cannot consume the report of a round's write error.
+    fn write_zeros(&self, position: u64, bytes: u64) -> Result<(), LogError> {
+        let file = self.disk.open(&self.path).context("open", &self.path)?;
+        let zeros = [0; BLOCK_BYTES as usize];
+        let blocks = vec![IoSlice::new(&zeros); (bytes / BLOCK_BYTES) as usize];
+        file.write_vectored_at(&blocks, position).context("write", &self.path)?;
+        self.sync(&*file)
     }
 
     fn create(&self, config: &JournalConfig) -> Result<Ring, LogError> {
