@@ -42,7 +42,8 @@ def test_one_of_three_is_left(own_cluster, topic_name):
 
     cluster.start(*set(cluster.brokers) - {left})
     cluster.wait_until_in_sync(topic)
-    assert cluster.command(*read) == "committed\nwaits\nwaits, too\n"
+    # A follower rejoins the ISR with what is committed, and fetches the rest afterwards.
+    wait_for(lambda: cluster.command(*read) == "committed\nwaits\nwaits, too\n", 30, lambda: f"all records: {cluster.command(*read)!r}")
 
 
 @pytest.mark.timeout(180)
