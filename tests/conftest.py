@@ -45,12 +45,12 @@ def broker_class(config) -> type[Broker]:
 
 @pytest.fixture(scope="module")
 def shared_broker(request, tmp_path_factory):
-    """One broker for all tests of a file."""
+    """One broker for all tests of a file, with the file's `BROKER_SETTINGS`, if any."""
     if bootstrap := request.config.getoption("--bootstrap"):
         probe.wait_until_serving(bootstrap, 10)
         yield _RunningElsewhere(bootstrap)
         return
-    broker = broker_class(request.config)(tmp_path_factory.mktemp("broker"))
+    broker = broker_class(request.config)(tmp_path_factory.mktemp("broker"), getattr(request.module, "BROKER_SETTINGS", None))
     broker.start()
     yield broker
     broker.stop()

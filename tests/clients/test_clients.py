@@ -1,24 +1,20 @@
 """The same of every client: each codec, keys, headers and idempotence, a group through rebalances, committed offsets, seeking by time."""
 
-import os
 import time
 from collections import defaultdict
 
 import pytest
-from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
+from confluent_kafka import ConsumerGroupTopicPartitions, ConsumerGroupType, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
 from lib import drivers
 from lib.admin import create_topic
-from lib.drivers import CLIENTS, Client, Member
+from lib.drivers import CHOSEN, CLIENTS, Client, Member
 from lib.events import Generator
 
 PARTITIONS = 6
 SECONDS = 60
-
-# `TEST_CLIENTS=java,sarama` runs these only.
-_wanted = os.environ.get("TEST_CLIENTS")
-CHOSEN = [client for client in CLIENTS if not _wanted or client.name in _wanted.split(",")]
+BROKER_SETTINGS = drivers.FAST_REBALANCES
 
 
 @pytest.fixture(params=CHOSEN, ids=lambda client: client.name)
@@ -42,8 +38,8 @@ def join(bootstrap, topic):
     """`join(client, group)` starts a member; those that are left at the end are killed."""
     members: list[Member] = []
 
-    def start(client: Client, group: str) -> Member:
-        members.append(Member(client, bootstrap, topic, group))
+    def start(client: Client, group: str, protocol: str = "classic") -> Member:
+        members.append(Member(client, bootstrap, topic, group, protocol=protocol))
         return members[-1]
 
     yield start
@@ -60,6 +56,19 @@ def end_offsets(admin: AdminClient, topic: str) -> dict[int, int]:
 def committed_offsets(admin: AdminClient, group: str) -> dict[int, int]:
     (answer,) = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)]).values()
     return {place.partition: place.offset for place in answer.result(SECONDS).topic_partitions if place.offset >= 0}
+
+
+def group_protocol(admin: AdminClient, group: str) -> str:
+    described = admin.describe_consumer_groups([group])[group].result(SECONDS)
+    return {ConsumerGroupType.CLASSIC: "classic", ConsumerGroupType.CONSUMER: "consumer"}[described.type]
+
+
+def wait_until_shared(*members: Member) -> None:
+    """Every member has partitions, and every partition has one owner."""
+    members[-1].wait_until(
+        lambda: all(one.owns for one in members) and sorted(index for one in members for index in one.owns) == list(range(PARTITIONS)),
+        SECONDS, lambda: f"partitions shared out among {len(members)}: {[one.state() for one in members]}",
+    )  # fmt: skip
 
 
 def received(*members: Member) -> set[tuple[int, int]]:
@@ -121,25 +130,24 @@ def test_reads_what_others_wrote(client, bootstrap, everybodys_records):
 
 
 @pytest.mark.timeout(300)
-def test_group(client, bootstrap, admin, topic, join):
+@pytest.mark.parametrize(
+    ("client", "protocol"), [pytest.param(one, protocol, id=f"{one.name}-{protocol}") for one in CHOSEN for protocol in one.protocols]
+)
+def test_group(client, protocol, bootstrap, admin, topic, join):
     """One member, then two, then three; everything is read; what is committed is where the next one begins."""
     group = f"{topic}-group"
     generator = Generator(seed=12, teams=60)
-    everywhere = set(range(PARTITIONS))
     drivers.produce(client, bootstrap, topic, generator.many("llm_usage", 300))
 
-    first = join(client, group)
-    first.wait_until(lambda: first.owns == everywhere, SECONDS, "the whole topic for one member")
+    first = join(client, group, protocol)
+    wait_until_shared(first)
     first.wait_until(lambda: len(first.places()) == 300, SECONDS, "all records at one member")
 
     members = [first]
     for _ in range(2):
-        member = join(client, group)
-        members.append(member)
-        member.wait_until(
-            lambda: all(one.owns for one in members) and sorted(sum((list(one.owns) for one in members), [])) == sorted(everywhere),
-            SECONDS, lambda: f"partitions shared out among {len(members)}: {[one.state() for one in members]}",
-        )  # fmt: skip
+        members.append(join(client, group, protocol))
+        wait_until_shared(*members)
+    assert group_protocol(admin, group) == protocol
 
     drivers.produce(client, bootstrap, topic, generator.many("llm_usage", 300))
     first.wait_until(lambda: len(received(*members)) == 600, SECONDS, "all records at three members")
@@ -154,11 +162,40 @@ def test_group(client, bootstrap, admin, topic, join):
     assert committed == {partition: end for partition, end in end_offsets(admin, topic).items() if end}, "leaving changes nothing"
 
     drivers.produce(client, bootstrap, topic, generator.many("llm_usage", 50))
-    fresh = join(client, group)
+    fresh = join(client, group, protocol)
     fresh.wait_until(lambda: len(fresh.places()) >= 50, SECONDS, "the new records")
     assert all(record.offset >= committed.get(record.partition, 0) for record in fresh.records), "nothing is read twice"
     assert len(fresh.records) == 50
     fresh.stop()
+
+
+def test_a_classic_member_stays_while_its_group_is_converted(request, client, bootstrap, admin, topic, join):
+    """A KIP-848 member joins and leaves. The broker reads each library's subscription, and writes an assignment that it can read."""
+    if client.name == "kafka-go" and request.config.getoption("--kafka"):
+        pytest.skip("Apache Kafka does not convert its group: the subscription has version 1, but lacks the owned partitions")
+    (franz,) = (one for one in CLIENTS if one.name == "franz-go")
+    group = f"{topic}-group"
+    generator = Generator(seed=15, teams=60)
+    classic = join(client, group)
+    wait_until_shared(classic)
+
+    newcomer = join(franz, group, "consumer")
+    wait_until_shared(classic, newcomer)
+    assert group_protocol(admin, group) == "consumer"
+    drivers.produce(franz, bootstrap, topic, generator.many("llm_usage", 200))
+    classic.wait_until(lambda: len(received(classic, newcomer)) == 200, SECONDS, "all records at two members")
+    assert classic.places() and newcomer.places() and not classic.places() & newcomer.places()
+    classic.commit()
+    newcomer.commit()
+    assert sum(committed_offsets(admin, group).values()) == 200
+
+    newcomer.stop()
+    wait_until_shared(classic)
+    assert group_protocol(admin, group) == "classic"
+    drivers.produce(franz, bootstrap, topic, generator.many("llm_usage", 100))
+    classic.wait_until(lambda: len(received(classic, newcomer)) == 300, SECONDS, "the new records")
+    assert not classic.places() & newcomer.places(), "it continues from the other member's offsets"
+    classic.stop()
 
 
 def test_seek_by_time(client, bootstrap, admin, topic, join):

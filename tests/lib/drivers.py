@@ -14,6 +14,7 @@ from lib.events import Event
 
 DRIVERS = Path(__file__).resolve().parents[1] / "clients" / "drivers"
 PYTHON = TOOLS / "python" / "bin" / "python"
+BOTH_PROTOCOLS = ("classic", "consumer")
 EVERY_CODEC = ("none", "gzip", "snappy", "lz4", "zstd")
 
 
@@ -28,9 +29,13 @@ class Security:
     authority: str
 
 
-def _environment(security: Security | None) -> dict[str, str] | None:
-    """None: as it is."""
-    return None if security is None else {**os.environ, "DRIVER_SECURITY": json.dumps(asdict(security))}
+def _environment(security: Security | None, protocol: str = "classic", read_committed: bool = False) -> dict[str, str]:
+    variables = {
+        "DRIVER_SECURITY": security and json.dumps(asdict(security)),
+        "DRIVER_CONSUMER_PROTOCOL": protocol == "consumer" and "1",
+        "DRIVER_READ_COMMITTED": read_committed and "1",
+    }
+    return {**os.environ, **{name: value for name, value in variables.items() if value}}
 
 
 @dataclass(frozen=True)
@@ -41,10 +46,13 @@ class Client:
     command: tuple[str | Path, ...]
     codecs: tuple[str, ...] = EVERY_CODEC
     idempotent: bool = True
+    transactional: bool = True
+    # Values of `group.protocol`.
+    protocols: tuple[str, ...] = ("classic",)
 
 
-def _python(name: str) -> Client:
-    return Client(name, (PYTHON, "-W", "ignore", DRIVERS / f"{name.replace('-', '_')}_driver.py"))
+def _python(name: str, **abilities) -> Client:
+    return Client(name, (PYTHON, "-W", "ignore", DRIVERS / f"{name.replace('-', '_')}_driver.py"), **abilities)
 
 
 def _go(name: str, **abilities) -> Client:
@@ -52,18 +60,28 @@ def _go(name: str, **abilities) -> Client:
 
 
 CLIENTS = (
-    _python("confluent-kafka"),
+    _python("confluent-kafka", protocols=BOTH_PROTOCOLS),
     _python("kafka-python"),
     _python("aiokafka"),
     Client("java", ("java", "-Xmx256M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Dlog4j2.configurationFile={TOOLS}/kafka/log4j2.properties",
-                    f"@{TOOLS}/java/classpath", "Driver")),
-    _go("franz-go"),
+                    f"@{TOOLS}/java/classpath", "Driver"), protocols=BOTH_PROTOCOLS),
+    _go("franz-go", protocols=BOTH_PROTOCOLS),
     _go("sarama"),
-    _go("kafka-go", idempotent=False),
-    _go("confluent-kafka-go"),
+    _go("kafka-go", idempotent=False, transactional=False),
+    _go("confluent-kafka-go", protocols=BOTH_PROTOCOLS),
     # zstd is none of kafkajs's codecs.
     Client("kafkajs", ("node", "--no-deprecation", DRIVERS / "node" / "driver.js"), codecs=("none", "gzip", "snappy", "lz4")),
 )  # fmt: skip
+
+# `TEST_CLIENTS=java,sarama` runs the suite `clients` with these only.
+_wanted = os.environ.get("TEST_CLIENTS")
+CHOSEN = [client for client in CLIENTS if not _wanted or client.name in _wanted.split(",")]
+# Broker settings with which a KIP-848 group rebalances as fast as the drivers' classic groups.
+FAST_REBALANCES = {
+    "group.consumer.min.heartbeat.interval.ms": "200",
+    "group.consumer.heartbeat.interval.ms": "200",
+    "group.consumer.assignment.interval.ms": "0",
+}
 
 
 @dataclass(frozen=True)
@@ -128,20 +146,32 @@ def seek(client: Client, bootstrap: str, topic: str, partition: int, time_ms: in
 class Member:
     """A member of a consumer group, in a process of its own."""
 
-    def __init__(self, client: Client, bootstrap: str, topic: str, group: str, security: Security | None = None):
+    def __init__(
+        self, client: Client, bootstrap: str, topic: str, group: str, security: Security | None = None, protocol: str = "classic",
+        read_committed: bool = False,
+    ):  # fmt: skip
+        self._start(client, ["member", bootstrap, topic, group], _environment(security, protocol, read_committed))
+
+    def _start(self, client: Client, arguments: list[str], environment: dict[str, str]) -> None:
         self.client = client
         self.records: list[Record] = []
         self.owns: set[int] = set()
         self.assignments = 0
-        self._commits = 0
-        self._asked_commits = 0
+        self._done = 0
+        self._requested = 0
         self._errors: list[str] = []
         self.process = subprocess.Popen(
-            [*client.command, "member", bootstrap, topic, group], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-            env=_environment(security),
-        )  # fmt: skip
+            [*client.command, *arguments], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment
+        )
         threading.Thread(target=self._read_answers, daemon=True).start()
-        threading.Thread(target=self._read_errors, daemon=True).start()
+        self._error_reader = threading.Thread(target=self._read_errors, daemon=True)
+        self._error_reader.start()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.kill()
 
     def _read_answers(self) -> None:
         for line in self.process.stdout:
@@ -149,8 +179,8 @@ class Member:
             if "owns" in fields:
                 self.owns = set(fields["owns"])
                 self.assignments += 1
-            elif "committed" in fields:
-                self._commits += 1
+            elif "committed" in fields or "done" in fields:
+                self._done += 1
             else:
                 self.records.append(Record.of(fields))
 
@@ -162,9 +192,15 @@ class Member:
         return {record.place for record in self.records}
 
     def commit(self, seconds: float = 30) -> None:
-        self._tell("commit")
-        self._asked_commits += 1
-        self.wait_until(lambda: self._commits >= self._asked_commits, seconds, "the commit")
+        self._request("commit", seconds)
+
+    def _request(self, command: str, seconds: float) -> None:
+        self._tell(command)
+        self._wait_until_done(seconds, command)
+
+    def _wait_until_done(self, seconds: float, what: str) -> None:
+        self._requested += 1
+        self.wait_until(lambda: self._done >= self._requested, seconds, what)
 
     def stop(self, seconds: float = 30) -> None:
         """Leaves the group."""
@@ -196,3 +232,36 @@ class Member:
                 what = what() if callable(what) else what
                 raise TimeoutError(f"{self.client.name}: not within {seconds} s: {what}; {self.state()}\n{self.errors()}")
             time.sleep(0.02)
+
+
+class Copier(Member):
+    """A member that copies records to another topic in transactions, one step at a time."""
+
+    SECONDS = 60
+
+    def __init__(
+        self, client: Client, bootstrap: str, source: str, target: str, group: str, transactional_id: str, security: Security | None = None,
+        protocol: str = "classic",
+    ):  # fmt: skip
+        self._start(client, ["copy", bootstrap, source, target, group, transactional_id], _environment(security, protocol))
+
+    def wait_until_initialized(self) -> None:
+        self._wait_until_done(self.SECONDS, "InitProducerId")
+
+    def copy(self, count: int) -> list[Record]:
+        """Begins a transaction and leaves it open. Returns the records that were read."""
+        before = len(self.records)
+        self._request(str(count), self.SECONDS)
+        assert len(self.records) == before + count
+        return self.records[before:]
+
+    def abort(self) -> None:
+        self._request("abort", self.SECONDS)
+
+    def failed_commit(self) -> str:
+        """Requests a commit that must fail, and returns the client's error."""
+        self._tell("commit")
+        status = self.process.wait(self.SECONDS)
+        self._error_reader.join(self.SECONDS)
+        assert status == 1, f"{self.client.name}: exit status {status}\n{self.errors()}"
+        return "\n".join(self._errors)

@@ -2,6 +2,7 @@
 
 - A skip, or an expected failure, fails unless it is in `ALLOWED_SKIPS`.
 - Only a test marked `timing` is retried, once, and the failed attempt is printed.
+- A test marked `long` is skipped without `--long`.
 """
 
 import re
@@ -20,6 +21,7 @@ ALLOWED_SKIPS = (
     (r"tools/test_keys\.py::", "the record is compared with Apache Kafka only"),
     # Too slow for every run.
     (r"(adopt/test_undo|faults/test_hostile|planted/test_planted|tools/test_matrix)\.py::", r".* --long"),
+    (r"(attached/test_(connect|flink|quix|spring)|clients/test_transactions)\.py::", "runs with --long"),
 )
 
 
@@ -28,6 +30,7 @@ def pytest_addoption(parser):
 
 
 def pytest_configure(config):
+    config.addinivalue_line("markers", "long: skipped without --long")
     config.addinivalue_line("markers", "timing: measures time, so it runs alone and is retried once")
 
 
@@ -38,6 +41,8 @@ def pytest_collection_modifyitems(config, items):
             raise pytest.UsageError(f"{item.nodeid}: a flaky test is a bug report; only tests marked `timing` are retried")
         if item.parent.get_closest_marker("timing"):
             raise pytest.UsageError(f"{item.nodeid}: mark single tests with `timing`, not a whole file or class")
+        if item.get_closest_marker("long") and not config.getoption("--long", False):
+            item.add_marker(pytest.mark.skip("runs with --long"))
         (timing if item.get_closest_marker("timing") else others).append(item)
     for item in timing:
         item.add_marker(pytest.mark.flaky(reruns=1))

@@ -4,7 +4,7 @@ import signal
 import subprocess
 from pathlib import Path
 
-from lib.broker import TOOLS
+from lib.broker import TOOLS, wait_for
 
 # Programs in a JVM start in half the time with the quick compiler and a class archive.
 JAVA = ["java", "-Xmx512M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Xlog:cds=off", "-Xlog:class+path=off"]
@@ -39,10 +39,26 @@ class Process:
                 raise AssertionError(f"it does not stop\n{self.tail()}") from None
         return self.child.returncode
 
+    def kill(self) -> None:
+        self.child.kill()
+        self.child.wait(10)
+
+    def wait_until(self, condition, seconds: float, what: str):
+        """Like `wait_for`, and fails at once if the program exits."""
+
+        def holds():
+            assert self.child.poll() is None, f"it exited before: {what}\n{self.tail()}"
+            return condition()
+
+        return wait_for(holds, seconds, lambda: f"{what}\n{self.tail()}", every=0.2)
+
+    def output(self) -> str:
+        return self.log.read_text(errors="replace")
+
     def tail(self, lines: int = 40) -> str:
         """The end of its log, for the message of a failure."""
         ended = "" if self.child.poll() is None else f"ended with {self.child.returncode}\n"
-        return ended + "\n".join(self.log.read_text(errors="replace").splitlines()[-lines:])
+        return ended + "\n".join(self.output().splitlines()[-lines:])
 
 
 def properties(path: Path, settings: dict[str, str]) -> Path:

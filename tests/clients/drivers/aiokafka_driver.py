@@ -5,7 +5,7 @@ import ssl
 import sys
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, ConsumerRebalanceListener, TopicPartition
-from lines import commands, next_command, records, run, say, say_record, security
+from lines import READ_COMMITTED, commands, next_command, records, run, say, say_record, security, steps
 
 
 def secure() -> dict:
@@ -38,8 +38,9 @@ async def produce(bootstrap: str, topic: str, codec: str, idempotent: bool) -> i
 def consumer_of(bootstrap: str, group: str | None) -> AIOKafkaConsumer:
     timeouts = {"session_timeout_ms": 10_000, "heartbeat_interval_ms": 500} if group else {}
     return AIOKafkaConsumer(
-        bootstrap_servers=bootstrap, group_id=group, auto_offset_reset="earliest", enable_auto_commit=False, **timeouts, **secure()
-    )
+        bootstrap_servers=bootstrap, group_id=group, auto_offset_reset="earliest", enable_auto_commit=False,
+        isolation_level="read_committed" if READ_COMMITTED else "read_uncommitted", **timeouts, **secure(),
+    )  # fmt: skip
 
 
 def say_message(message) -> None:
@@ -98,8 +99,31 @@ async def seek(bootstrap: str, topic: str, partition: int, time_ms: int, count: 
         await consumer.stop()
 
 
+async def copy(bootstrap: str, source: str, target: str, group: str, transactional_id: str) -> None:
+    consumer = consumer_of(bootstrap, group)
+    consumer.subscribe([source])
+    commands = steps()
+    async with AIOKafkaProducer(bootstrap_servers=bootstrap, transactional_id=transactional_id, **secure()) as producer, consumer:
+        # In a thread, so that heartbeats go on.
+        while command := await asyncio.to_thread(next, commands, None):
+            if command == "commit":
+                await producer.commit_transaction()
+            elif command == "abort":
+                await producer.abort_transaction()
+            else:
+                await producer.begin_transaction()
+                sent, positions = [], {}
+                for _ in range(int(command)):
+                    message = await consumer.getone()
+                    say_message(message)
+                    sent.append(await producer.send(target, value=message.value, key=message.key, partition=message.partition))
+                    positions[TopicPartition(source, message.partition)] = message.offset + 1
+                await asyncio.gather(*sent)
+                await producer.send_offsets_to_transaction(positions, group)
+
+
 def blocking(coroutine):
     return lambda *arguments: asyncio.run(coroutine(*arguments))
 
 
-run(blocking(produce), blocking(member), blocking(seek))
+run(blocking(produce), blocking(member), blocking(seek), blocking(copy))

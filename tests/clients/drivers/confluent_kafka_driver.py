@@ -3,7 +3,7 @@
 import sys
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-from lines import commands, next_command, records, run, say, say_record, security
+from lines import CONSUMER_PROTOCOL, commands, next_command, records, run, say, say_record, security, steps
 
 
 def secure() -> dict:
@@ -37,9 +37,11 @@ def produce(bootstrap: str, topic: str, codec: str, idempotent: bool) -> int:
 
 
 def consumer_of(bootstrap: str, group: str) -> Consumer:
+    """librdkafka reads with read_committed by default."""
+    protocol = {"group.protocol": "consumer"} if CONSUMER_PROTOCOL else {"session.timeout.ms": 10_000, "heartbeat.interval.ms": 500}
     return Consumer({
         "bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False,
-        "session.timeout.ms": 10_000, "heartbeat.interval.ms": 500, **secure(),
+        **protocol, **secure(),
     })  # fmt: skip
 
 
@@ -52,13 +54,16 @@ def say_message(message) -> None:
 def member(bootstrap: str, topic: str, group: str) -> None:
     consumer = consumer_of(bootstrap, group)
     lines = commands()
+    owned: set[int] = set()
 
     def on_assign(_consumer, partitions):
-        say(owns=sorted(partition.partition for partition in partitions))
+        owned.update(partition.partition for partition in partitions)
+        say(owns=sorted(owned))
 
     def on_revoke(_consumer, partitions):
         commit(consumer)
-        say(owns=[])
+        owned.difference_update(partition.partition for partition in partitions)
+        say(owns=sorted(owned))
 
     consumer.subscribe([topic], on_assign=on_assign, on_revoke=on_revoke)
     while (command := next_command(lines)) != "stop":
@@ -93,4 +98,27 @@ def seek(bootstrap: str, topic: str, partition: int, time_ms: int, count: int) -
     consumer.close()
 
 
-run(produce, member, seek)
+def copy(bootstrap: str, source: str, target: str, group: str, transactional_id: str) -> None:
+    producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": transactional_id, **secure()})
+    producer.init_transactions(60)
+    consumer = consumer_of(bootstrap, group)
+    consumer.subscribe([source])
+    for command in steps():
+        if command == "commit":
+            producer.commit_transaction(60)
+        elif command == "abort":
+            producer.abort_transaction(60)
+        else:
+            producer.begin_transaction()
+            positions = {}
+            for message in consumer.consume(int(command), timeout=60):
+                say_message(message)
+                producer.produce(target, message.value(), message.key(), message.partition())
+                positions[message.partition()] = TopicPartition(source, message.partition(), message.offset() + 1)
+            if producer.flush(60):
+                sys.exit("not everything was delivered")
+            producer.send_offsets_to_transaction(list(positions.values()), consumer.consumer_group_metadata(), 60)
+    consumer.close()
+
+
+run(produce, member, seek, copy)

@@ -2,8 +2,8 @@
 
 import sys
 
-from kafka import ConsumerRebalanceListener, KafkaConsumer, KafkaProducer, TopicPartition
-from lines import commands, next_command, records, run, say, say_record, security
+from kafka import ConsumerRebalanceListener, KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
+from lines import READ_COMMITTED, commands, next_command, records, run, say, say_record, security, steps
 
 
 def secure() -> dict:
@@ -35,8 +35,9 @@ def produce(bootstrap: str, topic: str, codec: str, idempotent: bool) -> int:
 def consumer_of(bootstrap: str, group: str | None) -> KafkaConsumer:
     timeouts = {"session_timeout_ms": 10_000, "heartbeat_interval_ms": 500} if group else {}
     return KafkaConsumer(
-        bootstrap_servers=bootstrap, group_id=group, auto_offset_reset="earliest", enable_auto_commit=False, **timeouts, **secure()
-    )
+        bootstrap_servers=bootstrap, group_id=group, auto_offset_reset="earliest", enable_auto_commit=False,
+        isolation_level="read_committed" if READ_COMMITTED else "read_uncommitted", **timeouts, **secure(),
+    )  # fmt: skip
 
 
 def say_message(message) -> None:
@@ -90,4 +91,30 @@ def seek(bootstrap: str, topic: str, partition: int, time_ms: int, count: int) -
             count -= 1
 
 
-run(produce, member, seek)
+def copy(bootstrap: str, source: str, target: str, group: str, transactional_id: str) -> None:
+    producer = KafkaProducer(bootstrap_servers=bootstrap, transactional_id=transactional_id, **secure())
+    producer.init_transactions()
+    consumer = consumer_of(bootstrap, group)
+    consumer.subscribe([source])
+    for command in steps():
+        if command == "commit":
+            producer.commit_transaction()
+        elif command == "abort":
+            producer.abort_transaction()
+        else:
+            producer.begin_transaction()
+            sent, positions = [], {}
+            while len(sent) < int(command):
+                for place, messages in consumer.poll(timeout_ms=30_000, max_records=int(command) - len(sent)).items():
+                    for message in messages:
+                        say_message(message)
+                        sent.append(producer.send(target, value=message.value, key=message.key, partition=place.partition))
+                        positions[place] = OffsetAndMetadata(message.offset + 1)
+            for delivery in sent:
+                delivery.get(60)
+            producer.send_offsets_to_transaction(positions, consumer.group_metadata())
+    consumer.close(autocommit=False)
+    producer.close()
+
+
+run(produce, member, seek, copy)

@@ -7,6 +7,9 @@ import queue
 import sys
 import threading
 
+READ_COMMITTED = "DRIVER_READ_COMMITTED" in os.environ
+CONSUMER_PROTOCOL = "DRIVER_CONSUMER_PROTOCOL" in os.environ
+
 
 def security() -> dict | None:
     """How to connect, as README.md says."""
@@ -62,7 +65,15 @@ def next_command(lines: queue.Queue) -> str | None:
         return None
 
 
-def run(produce, member, seek) -> None:
+def steps():
+    """The commands of `copy`. Asking for the next one reports that the last is done."""
+    say(done=True)
+    while (command := sys.stdin.readline().strip()) not in ("stop", ""):
+        yield command
+        say(done=True)
+
+
+def run(produce, member, seek, copy) -> None:
     """Calls the command that the arguments name."""
     command, *arguments = sys.argv[1:]
     if command == "produce":
@@ -73,5 +84,7 @@ def run(produce, member, seek) -> None:
     elif command == "seek":
         bootstrap, topic, partition, time_ms, count = arguments
         seek(bootstrap, topic, int(partition), int(time_ms), int(count))
+    elif command == "copy":
+        copy(*arguments)
     else:
         sys.exit(f"unknown command {command}")

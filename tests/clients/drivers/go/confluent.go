@@ -1,7 +1,10 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/confluentinc/confluent-kafka-go/v2/kafka"
@@ -39,11 +42,17 @@ func (confluentGo) produce(bootstrap, topic, codec string, idempotent bool, reco
 	return nil
 }
 
+// librdkafka reads with read_committed by default.
 func (confluentGo) consumer(bootstrap, group string) (*kafka.Consumer, error) {
-	return kafka.NewConsumer(secureConfluent(kafka.ConfigMap{
+	config := kafka.ConfigMap{
 		"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": false,
-		"session.timeout.ms": 10_000, "heartbeat.interval.ms": 500,
-	}))
+	}
+	if consumerProtocol {
+		config["group.protocol"] = "consumer"
+	} else {
+		config["session.timeout.ms"], config["heartbeat.interval.ms"] = 10_000, 500
+	}
+	return kafka.NewConsumer(secureConfluent(config))
 }
 
 func sayConfluent(message *kafka.Message) {
@@ -142,4 +151,69 @@ func (library confluentGo) seek(bootstrap, topic string, partition int32, timeMs
 		}
 	}
 	return true, nil
+}
+
+type confluentCopier struct {
+	producer *kafka.Producer
+	consumer *kafka.Consumer
+	target   string
+}
+
+func (library confluentGo) copier(bootstrap, source, target, group, transactionalID string) (copier, error) {
+	producer, err := kafka.NewProducer(secureConfluent(kafka.ConfigMap{"bootstrap.servers": bootstrap, "transactional.id": transactionalID}))
+	if err != nil {
+		return nil, err
+	}
+	if err := producer.InitTransactions(context.Background()); err != nil {
+		return nil, err
+	}
+	consumer, err := library.consumer(bootstrap, group)
+	if err != nil {
+		return nil, err
+	}
+	return confluentCopier{producer, consumer, target}, consumer.Subscribe(source, nil)
+}
+
+func (c confluentCopier) copy(count int) error {
+	if err := c.producer.BeginTransaction(); err != nil {
+		return err
+	}
+	deliveries := make(chan kafka.Event, count)
+	positions := map[int32]kafka.TopicPartition{}
+	for range count {
+		message, err := c.consumer.ReadMessage(time.Minute)
+		if err != nil {
+			return err
+		}
+		sayConfluent(message)
+		read := message.TopicPartition
+		place := kafka.TopicPartition{Topic: &c.target, Partition: read.Partition}
+		if err := c.producer.Produce(&kafka.Message{TopicPartition: place, Key: message.Key, Value: message.Value}, deliveries); err != nil {
+			return err
+		}
+		read.Offset++
+		positions[read.Partition] = read
+	}
+	for range count {
+		if err := (<-deliveries).(*kafka.Message).TopicPartition.Error; err != nil {
+			return err
+		}
+	}
+	member, err := c.consumer.GetConsumerGroupMetadata()
+	if err != nil {
+		return err
+	}
+	return c.producer.SendOffsetsToTransaction(context.Background(), slices.Collect(maps.Values(positions)), member)
+}
+
+func (c confluentCopier) end(commit bool) error {
+	if commit {
+		return c.producer.CommitTransaction(context.Background())
+	}
+	return c.producer.AbortTransaction(context.Background())
+}
+
+func (c confluentCopier) close() error {
+	c.producer.Close()
+	return c.consumer.Close()
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -51,13 +52,25 @@ func sayFranz(r *kgo.Record) {
 	sayRecord(line)
 }
 
-func (franzGo) member(bootstrap, topic, group string, commands <-chan string) error {
-	owned := newOwned()
-	gone := func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { owned.change(nil, lost[topic]) }
-	client, err := kgo.NewClient(append(secureFranz(),
+func franzGroup(bootstrap, topic, group string) []kgo.Opt {
+	options := append(secureFranz(),
 		kgo.SeedBrokers(bootstrap), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.SessionTimeout(10*time.Second), kgo.HeartbeatInterval(500*time.Millisecond),
 		kgo.FetchMaxWait(500*time.Millisecond),
+	)
+	if readCommitted {
+		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
+	if consumerProtocol {
+		options = append(options, kgo.ServerSideBalancer())
+	}
+	return options
+}
+
+func (franzGo) member(bootstrap, topic, group string, commands <-chan string) error {
+	owned := newOwned()
+	gone := func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { owned.change(nil, lost[topic]) }
+	client, err := kgo.NewClient(append(franzGroup(bootstrap, topic, group),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, added map[string][]int32) { owned.change(added[topic], nil) }),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, client *kgo.Client, lost map[string][]int32) {
 			if err := client.CommitUncommittedOffsets(ctx); err != nil {
@@ -130,4 +143,52 @@ func (franzGo) seek(bootstrap, topic string, partition int32, timeMs int64, coun
 		fetches.EachRecord(func(r *kgo.Record) { sayFranz(r); count-- })
 	}
 	return true, nil
+}
+
+// franzCopier adds the offsets when it commits: a session offers no other way.
+type franzCopier struct {
+	session *kgo.GroupTransactSession
+	target  string
+}
+
+func (franzGo) copier(bootstrap, source, target, group, transactionalID string) (copier, error) {
+	session, err := kgo.NewGroupTransactSession(append(franzGroup(bootstrap, source, group),
+		kgo.TransactionalID(transactionalID), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+	)...)
+	if err != nil {
+		return nil, err
+	}
+	_, _, err = session.Client().ProducerID(context.Background())
+	return franzCopier{session, target}, err
+}
+
+func (c franzCopier) copy(count int) error {
+	var batch []*kgo.Record
+	for len(batch) < count {
+		fetches := c.session.PollRecords(context.Background(), count-len(batch))
+		if err := fetches.Err(); err != nil {
+			return err
+		}
+		fetches.EachRecord(func(r *kgo.Record) {
+			sayFranz(r)
+			batch = append(batch, &kgo.Record{Topic: c.target, Partition: r.Partition, Key: r.Key, Value: r.Value})
+		})
+	}
+	if err := c.session.Begin(); err != nil {
+		return err
+	}
+	return c.session.ProduceSync(context.Background(), batch...).FirstErr()
+}
+
+func (c franzCopier) end(commit bool) error {
+	committed, err := c.session.End(context.Background(), kgo.TransactionEndTry(commit))
+	if err == nil && committed != commit {
+		return errors.New("the session aborted the transaction")
+	}
+	return err
+}
+
+func (c franzCopier) close() error {
+	c.session.Close()
+	return nil
 }

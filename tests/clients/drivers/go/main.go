@@ -12,13 +12,31 @@ import (
 	"sync"
 )
 
-// A library answers the three commands.
+// A library answers the commands that every driver has.
 type library interface {
 	produce(bootstrap, topic, codec string, idempotent bool, records []record) error
 	member(bootstrap, topic, group string, commands <-chan string) error
 	// seek calls say for count records; it returns false when no record is that late.
 	seek(bootstrap, topic string, partition int32, timeMs int64, count int) (bool, error)
 }
+
+// A transactional library also has the command `copy`.
+type transactional interface {
+	copier(bootstrap, source, target, group, transactionalID string) (copier, error)
+}
+
+// A copier is an initialized transactional producer and a member of a group.
+type copier interface {
+	// copy begins a transaction and copies count records in it.
+	copy(count int) error
+	end(commit bool) error
+	close() error
+}
+
+var (
+	readCommitted    = os.Getenv("DRIVER_READ_COMMITTED") != ""
+	consumerProtocol = os.Getenv("DRIVER_CONSUMER_PROTOCOL") != ""
+)
 
 var libraries = map[string]library{
 	"franz-go":           franzGo{},
@@ -119,6 +137,21 @@ func readCommands() <-chan string {
 	return commands
 }
 
+func runSteps(copier copier) (err error) {
+	for commands := readCommands(); err == nil; {
+		say(map[string]bool{"done": true})
+		switch command := <-commands; command {
+		case "stop":
+			return copier.close()
+		case "commit", "abort":
+			err = copier.end(command == "commit")
+		default:
+			err = copier.copy(must(strconv.Atoi(command)))
+		}
+	}
+	return err
+}
+
 func run(arguments []string) error {
 	library, known := libraries[arguments[0]]
 	if !known {
@@ -138,6 +171,12 @@ func run(arguments []string) error {
 		return nil
 	case "member":
 		return library.member(arguments[1], arguments[2], arguments[3], readCommands())
+	case "copy":
+		copier, err := library.(transactional).copier(arguments[1], arguments[2], arguments[3], arguments[4], arguments[5])
+		if err != nil {
+			return err
+		}
+		return runSteps(copier)
 	case "seek":
 		partition, err := strconv.Atoi(arguments[3])
 		if err != nil {

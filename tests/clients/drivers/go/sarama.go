@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -19,6 +20,9 @@ func (saramaGo) config() *sarama.Config {
 	config.Consumer.Group.Session.Timeout = 10 * time.Second
 	config.Consumer.Group.Heartbeat.Interval = 500 * time.Millisecond
 	config.Consumer.Return.Errors = false
+	if readCommitted {
+		config.Consumer.IsolationLevel = sarama.ReadCommitted
+	}
 	return config
 }
 
@@ -158,3 +162,95 @@ func (library saramaGo) seek(bootstrap, topic string, partition int32, timeMs in
 	}
 	return true, claim.Close()
 }
+
+// saramaCopier is also the handler of its group's sessions.
+type saramaCopier struct {
+	producer      sarama.SyncProducer
+	members       sarama.ConsumerGroup
+	target, group string
+	polled        chan saramaPolled
+}
+
+type saramaPolled struct {
+	message *sarama.ConsumerMessage
+	session sarama.ConsumerGroupSession
+}
+
+func (library saramaGo) copier(bootstrap, source, target, group, transactionalID string) (copier, error) {
+	config := library.config()
+	config.Producer.RequiredAcks = sarama.WaitForAll
+	config.Producer.Return.Successes = true
+	config.Producer.Idempotent = true
+	config.Producer.Transaction.ID = transactionalID
+	config.Producer.Partitioner = sarama.NewManualPartitioner
+	config.Net.MaxOpenRequests = 1
+	producer, err := sarama.NewSyncProducer([]string{bootstrap}, config)
+	if err != nil {
+		return nil, err
+	}
+	members, err := sarama.NewConsumerGroup([]string{bootstrap}, group, library.config())
+	if err != nil {
+		return nil, err
+	}
+	c := saramaCopier{producer, members, target, group, make(chan saramaPolled)}
+	go func() {
+		for {
+			if err := members.Consume(context.Background(), []string{source}, c); err == sarama.ErrClosedConsumerGroup {
+				return
+			} else if err != nil {
+				panic(err)
+			}
+		}
+	}()
+	return c, nil
+}
+
+func (saramaCopier) Setup(sarama.ConsumerGroupSession) error   { return nil }
+func (saramaCopier) Cleanup(sarama.ConsumerGroupSession) error { return nil }
+
+func (c saramaCopier) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+	for message := range claim.Messages() {
+		select {
+		case c.polled <- saramaPolled{message, session}:
+		case <-session.Context().Done():
+			return nil
+		}
+	}
+	return nil
+}
+
+func (c saramaCopier) copy(count int) error {
+	if err := c.producer.BeginTxn(); err != nil {
+		return err
+	}
+	var batch []*sarama.ProducerMessage
+	last := map[int32]saramaPolled{}
+	for range count {
+		polled := <-c.polled
+		message := polled.message
+		saySarama(message)
+		batch = append(batch, &sarama.ProducerMessage{
+			Topic: c.target, Partition: message.Partition, Key: sarama.ByteEncoder(message.Key), Value: sarama.ByteEncoder(message.Value),
+		})
+		last[message.Partition] = polled
+	}
+	if err := c.producer.SendMessages(batch); err != nil {
+		return err
+	}
+	for _, polled := range last {
+		member := sarama.NewConsumerGroupMetadataFromSession(polled.session, c.group, nil)
+		if err := c.producer.AddMessageToTxnWithGroupMetadata(polled.message, member, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c saramaCopier) end(commit bool) error {
+	if commit {
+		return c.producer.CommitTxn()
+	}
+	return c.producer.AbortTxn()
+}
+
+func (c saramaCopier) close() error { return errors.Join(c.members.Close(), c.producer.Close()) }

@@ -4,9 +4,11 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.Collection;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
@@ -24,6 +26,7 @@ import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.consumer.OffsetAndTimestamp;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -42,6 +45,7 @@ public final class Driver {
             case "member" -> member(arguments[1], arguments[2], arguments[3]);
             case "seek" -> seek(arguments[1], new TopicPartition(arguments[2], Integer.parseInt(arguments[3])),
                 Long.parseLong(arguments[4]), Integer.parseInt(arguments[5]));
+            case "copy" -> copy(arguments[1], arguments[2], arguments[3], arguments[4], arguments[5]);
             default -> throw new IllegalArgumentException(arguments[0]);
         }
     }
@@ -94,8 +98,15 @@ public final class Driver {
         Properties settings = settings(bootstrap);
         settings.put("auto.offset.reset", "earliest");
         settings.put("enable.auto.commit", false);
+        if (System.getenv("DRIVER_READ_COMMITTED") != null) {
+            settings.put("isolation.level", "read_committed");
+        }
         if (group != null) {
             settings.put("group.id", group);
+        }
+        if (System.getenv("DRIVER_CONSUMER_PROTOCOL") != null) {
+            settings.put("group.protocol", "consumer");
+        } else {
             settings.put("session.timeout.ms", 10_000);
             settings.put("heartbeat.interval.ms", 500);
         }
@@ -164,6 +175,44 @@ public final class Driver {
                     if (count-- > 0) {
                         sayRecord(record);
                     }
+                }
+            }
+        }
+    }
+
+    private static void copy(String bootstrap, String source, String target, String group, String transactionalId) throws Exception {
+        Properties settings = settings(bootstrap);
+        settings.put("transactional.id", transactionalId);
+        try (var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
+             var consumer = consumer(bootstrap, group);
+             var lines = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8))) {
+            producer.initTransactions();
+            consumer.subscribe(List.of(source));
+            // A poll may return more records than a step takes.
+            var polled = new ArrayDeque<ConsumerRecord<byte[], byte[]>>();
+            while (true) {
+                say(JSON.createObjectNode().put("done", true));
+                String command = lines.readLine();
+                if (command == null || command.equals("stop")) {
+                    return;
+                } else if (command.equals("commit")) {
+                    producer.commitTransaction();
+                } else if (command.equals("abort")) {
+                    producer.abortTransaction();
+                } else {
+                    producer.beginTransaction();
+                    Map<TopicPartition, OffsetAndMetadata> positions = new HashMap<>();
+                    for (int left = Integer.parseInt(command); left > 0; left--) {
+                        while (polled.isEmpty()) {
+                            consumer.poll(Duration.ofSeconds(1)).forEach(polled::add);
+                        }
+                        ConsumerRecord<byte[], byte[]> record = polled.remove();
+                        sayRecord(record);
+                        producer.send(new ProducerRecord<>(target, record.partition(), record.key(), record.value()));
+                        positions.put(new TopicPartition(source, record.partition()), new OffsetAndMetadata(record.offset() + 1));
+                    }
+                    producer.flush();
+                    producer.sendOffsetsToTransaction(positions, consumer.groupMetadata());
                 }
             }
         }

@@ -75,6 +75,7 @@ async function produce(bootstrap, topic, codec, idempotent) {
   say({ produced: messages.length })
 }
 
+// kafkajs reads with read_committed by default.
 async function member(bootstrap, topic, groupId) {
   const kafka = connect(bootstrap)
   const consumer = kafka.consumer({ groupId, sessionTimeout: 10000, heartbeatInterval: 500, maxWaitTimeInMs: 500 })
@@ -143,8 +144,39 @@ async function seek(bootstrap, topic, partitionText, time, countText) {
   await consumer.disconnect()
 }
 
+async function copy(bootstrap, source, target, groupId, transactionalId) {
+  const kafka = connect(bootstrap)
+  const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner, transactionalId, idempotent: true, maxInFlightRequests: 1 })
+  await producer.connect()
+  // The first transaction() initializes the producer.
+  let transaction = await producer.transaction()
+  const consumer = kafka.consumer({ groupId, sessionTimeout: 10000, heartbeatInterval: 500, maxWaitTimeInMs: 500 })
+  const polled = []
+  await consumer.connect()
+  await consumer.subscribe({ topic: source, fromBeginning: true })
+  await consumer.run({ autoCommit: false, eachMessage: async ({ partition, message }) => { polled.push({ partition, message }) } })
+  say({ done: true })
+  for await (const command of readline.createInterface({ input: process.stdin })) {
+    if (command === 'stop') break
+    if (command === 'commit' || command === 'abort') {
+      await transaction[command]()
+      transaction = await producer.transaction()
+    } else {
+      while (polled.length < Number(command)) await new Promise(resolve => setTimeout(resolve, 20))
+      const taken = polled.splice(0, Number(command))
+      taken.forEach(({ partition, message }) => sayRecord(partition, message))
+      await transaction.send({ topic: target, messages: taken.map(({ partition, message: { key, value } }) => ({ partition, key, value })) })
+      const positions = new Map(taken.map(({ partition, message }) => [partition, String(Number(message.offset) + 1)]))
+      const partitions = [...positions].map(([partition, offset]) => ({ partition, offset }))
+      await transaction.sendOffsets({ consumerGroupId: groupId, topics: [{ topic: source, partitions }] })
+    }
+    say({ done: true })
+  }
+  await consumer.stop()
+}
+
 const [command, ...rest] = process.argv.slice(2)
-const commands = { produce, member, seek }
+const commands = { produce, member, seek, copy }
 commands[command](...rest).then(
   () => process.exit(0),
   error => {
