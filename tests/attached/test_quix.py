@@ -2,12 +2,15 @@
 
 import json
 
+import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 
+from lib import isolation
 from lib.admin import create_topic
 from lib.broker import TOOLS, wait_for
 from lib.commands import run
+from lib.process import Process
 
 TEAMS = 5
 COUNT = 200
@@ -65,3 +68,30 @@ def test_a_filter_and_a_count_go_on_after_a_restart(bootstrap, topic_name, tmp_p
     (changelog,) = (name for name in admin.list_topics(timeout=10).topics if name.startswith("changelog__") and source in name)
     resource = ConfigResource(ConfigResource.Type.TOPIC, changelog)
     assert admin.describe_configs([resource])[resource].result(10)["cleanup.policy"].value == "compact"
+
+
+@pytest.mark.long
+@pytest.mark.timeout(400)
+def test_counts_are_exact_after_a_kill_in_a_transaction(bootstrap, topic_name, tmp_path):
+    source, target = (create_topic(bootstrap, topic_name(suffix), PARTITIONS) for suffix in ("in", "out"))
+    client, stall_after = {"bootstrap.servers": bootstrap}, COUNT + 102
+
+    def start(name: str, stall: int) -> Process:
+        arguments = [bootstrap, source, target, tmp_path / name, "0", str(stall)]
+        return Process([TOOLS / "quix/bin/python", "attached/quix_application.py", *arguments], tmp_path / f"{name}.log")
+
+    def rows(level: str = "read_committed") -> list[dict]:
+        return sorted(map(json.loads, isolation.values(client, target, level)), key=lambda row: row["number"])
+
+    produce(bootstrap, source, range(COUNT))
+    with start("killed", stall_after) as application:
+        application.wait_until(lambda: rows() == expected(range(COUNT)), 120, "the first results are committed")
+        produce(bootstrap, source, range(COUNT, 2 * COUNT))
+        application.wait_until(lambda: any(row["number"] == stall_after for row in rows("read_uncommitted")), 120, "it stalls")
+        application.kill()
+    wanted = expected(range(2 * COUNT))
+    with start("restarted", -1) as application:
+        application.wait_until(lambda: len(rows()) >= len(wanted), 120, "every result is committed")
+    isolation.wait_until_stable(client, target)
+    assert rows() == wanted
+    assert len(rows("read_uncommitted")) > len(wanted), "the results of the killed run are in the log, aborted"

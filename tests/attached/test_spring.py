@@ -1,11 +1,13 @@
-"""Spring Kafka: a KafkaTemplate, a listener in a group with three consumers, and its dead-letter topic (spring/Application.java)."""
+"""Spring Kafka: a KafkaTemplate, a listener in a group with three consumers, its dead-letter topic, and transactions (spring/)."""
 
-from confluent_kafka import Consumer, TopicPartition
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
 
+from lib import isolation
 from lib.admin import create_topic
 from lib.broker import TOOLS, wait_for
 from lib.commands import run
-from lib.process import JAVA
+from lib.process import JAVA, Process
 
 COUNT = 100
 ATTEMPTS = 3
@@ -56,4 +58,31 @@ def test_orders_are_answered_or_put_aside(bootstrap, topic_name):
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "spring-orders"})
     committed = consumer.committed([TopicPartition(topic, partition) for partition in range(PARTITIONS)], timeout=10)
     assert sum(place.offset for place in committed if place.offset > 0) == COUNT
+    consumer.close()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_transfer_is_booked_in_both_topics_or_rolled_back(bootstrap, topic_name, tmp_path, protocol):
+    topic, debits, credits = (name := topic_name("transfers")), f"{name}-debits", f"{name}-credits"
+    for each in (topic, debits, credits):
+        create_topic(bootstrap, each, PARTITIONS)
+    client = {"bootstrap.servers": bootstrap}
+    transfers = [f"transfer {number:03}" for number in range(COUNT)]
+    producer = Producer(client)
+    for number, transfer in enumerate(transfers):
+        producer.produce(topic, transfer, partition=number % PARTITIONS)
+    assert producer.flush(30) == 0
+
+    with Process([*JAVA, f"@{TOOLS}/spring/classpath", "Transfers", bootstrap, topic, protocol], tmp_path / "spring.log") as application:
+        application.wait_until(lambda: len(isolation.values(client, credits)) >= COUNT, 180, "every transfer is booked")
+    for each in (debits, credits):
+        isolation.wait_until_stable(client, each)
+        assert sorted(isolation.values(client, each)) == transfers
+    assert len(isolation.values(client, debits, "read_uncommitted")) >= COUNT + COUNT // 10, "the first attempts are in the log, aborted"
+
+    consumer = Consumer({**client, "group.id": topic})
+    committed = consumer.committed([TopicPartition(topic, partition) for partition in range(PARTITIONS)], timeout=30)
+    assert sum(place.offset for place in committed) == COUNT
     consumer.close()
