@@ -22,6 +22,8 @@ pub enum Stream {
     Workload,
     /// Connections of an idempotent producer.
     Client,
+    /// What transactional producers and their consumer do.
+    Transactions,
     /// What machines are given as their own source: ids, election time-outs.
     Machines,
 }
@@ -37,6 +39,7 @@ impl Stream {
             Stream::Scheduler => 0x7363_6865_6475_6c65,
             Stream::Workload => 0x776f_726b_6c6f_6164,
             Stream::Client => 0x636c_6965_6e74_0000,
+            Stream::Transactions => 0x7478_6e73_0000_0000,
             Stream::Machines => 0x6d61_6368_696e_6573,
         }
     }

@@ -35,6 +35,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "elections", seeds: 20, run: run_elections },
     Scenario { name: "broker", seeds: 60, run: run_broker },
     Scenario { name: "replication", seeds: 500, run: run_replication },
+    Scenario { name: "transactions", seeds: 100, run: run_transactions },
 ];
 
 impl Scenario {
@@ -99,5 +100,9 @@ fn run_broker(seed: u64, trace: &mut Trace) -> Checked {
 }
 
 fn run_replication(seed: u64, trace: &mut Trace) -> Checked {
-    Replication::new(seed, trace).run()
+    Replication::new(seed, false, trace).run()
+}
+
+fn run_transactions(seed: u64, trace: &mut Trace) -> Checked {
+    Replication::new(seed, true, trace).run()
 }

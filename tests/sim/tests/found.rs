@@ -48,6 +48,11 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("journal-reused-before-segment-sync", "broker", 60),
     ("acknowledged-before-journal-sync", "broker", 60),
     ("journal-replayed-across-truncation", "replication", 200),
+    ("a-transaction-ends-before-its-prepare-record-commits", "transactions", 200),
+    ("an-epoch-is-not-bumped", "transactions", 200),
+    ("a-marker-counts-before-it-is-replicated", "transactions", 200),
+    ("a-marker-does-not-end-a-verification", "transactions", 200),
+    ("a-marker-is-compacted-before-its-records", "transactions", 200),
 ];
 
 /// Seeds that found a rare bug last time. Trying them first saves the search.

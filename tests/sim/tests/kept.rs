@@ -73,6 +73,11 @@ fn brokers_that_replicate_keep_their_promises() {
 }
 
 #[test]
+fn transactions_keep_their_promises() {
+    assert_reached(&run("transactions"), replication::TRANSACTION_OUTCOMES.iter().copied());
+}
+
+#[test]
 fn every_small_workload_survives_a_power_loss_at_every_operation() {
     let mut points = 0;
     for workload in every_workload(3) {

@@ -71,6 +71,7 @@ impl Replication<'_> {
             }
             Partition::Offsets0 | Partition::Offsets1 => self.groups[partition.index().get() as usize] = Group::new(),
             Partition::Events | Partition::State => {}
+            Partition::Ledger | Partition::Balances | Partition::Transactions => unreachable!("no record may be lost"),
         }
     }
 
@@ -117,7 +118,7 @@ impl Replication<'_> {
     fn survey_disks(&mut self) -> Checked {
         let image = Arc::clone(self.control.image());
         let mut inspected = BTreeMap::new();
-        for partition in Partition::ALL {
+        for &partition in self.config.partitions() {
             let (state, history) = (partition.state(&image), self.history(partition));
             let leader = state.leader.and_then(|leader| self.replica(leader, partition));
             if leader.is_some_and(|hosted| hosted.replica.leader_epoch() == history.epoch()) {
@@ -159,14 +160,14 @@ impl Replication<'_> {
                 |node: &NodeId| state.isr.contains(node) && self.replica(*node, *partition).is_some_and(is_complete);
             !state.is_reassigning() && state.replicas.iter().all(is_in_sync)
         };
-        match Partition::ALL.into_iter().find(|partition| !is_at_rest(partition)) {
+        match self.config.partitions().iter().copied().find(|partition| !is_at_rest(partition)) {
             Some(partition) => Some(format!("{partition:?} is not fully replicated: {}", self.status(partition))),
             None => (!self.producer.is_done()).then(|| format!("batches are unacknowledged: {:?}", self.producer)),
         }
     }
 
     pub(super) fn audit_replicas(&self) -> Checked {
-        for partition in Partition::ALL {
+        for &partition in self.config.partitions() {
             for &node in &partition.state(self.control.image()).replicas {
                 let hosted = self.replica(node, partition).expect("the cluster is at rest");
                 self.history(partition).check_replica(node, hosted.reader())?;
@@ -175,7 +176,7 @@ impl Replication<'_> {
         Ok(())
     }
 
-    fn replica(&self, node: NodeId, partition: Partition) -> Option<&Hosted> {
+    pub(super) fn replica(&self, node: NodeId, partition: Partition) -> Option<&Hosted> {
         self.machine(node).serving()?.replicas.get(&partition)
     }
 

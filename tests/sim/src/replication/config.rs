@@ -22,10 +22,12 @@ pub(super) struct Config {
     pub(super) journal_bytes: u64,
     /// Whether faults may destroy every copy of a record. Otherwise no committed record may be lost at all.
     pub(super) has_disasters: bool,
+    /// The scenario `transactions`. It has no disasters: they can tear a transaction.
+    pub(super) has_transactions: bool,
 }
 
 impl Config {
-    pub(super) fn choose(random: &mut Random) -> Config {
+    pub(super) fn choose(random: &mut Random, has_transactions: bool) -> Config {
         Config {
             flush_policy: *random.pick(&[
                 FlushPolicy::Auto,
@@ -35,9 +37,15 @@ impl Config {
             ]),
             min_insync_replicas: *random.pick(&[1, 2, 2]),
             log_dir_count: *random.pick(&[1, 2, 2]),
-            has_disasters: random.chance(500),
+            has_disasters: random.chance(500) && !has_transactions,
+            has_transactions,
             journal_bytes: *random.pick(&journal::SIZES),
         }
+    }
+
+    /// The partitions that exist.
+    pub(super) fn partitions(self) -> &'static [Partition] {
+        &Partition::ALL[..if self.has_transactions { Partition::ALL.len() } else { Partition::Ledger as usize }]
     }
 }
 
@@ -52,11 +60,24 @@ pub(super) enum Partition {
     State,
     Offsets0,
     Offsets1,
+    /// Keeps every record; written by transactional producers. This and the following exist only with transactions.
+    Ledger,
+    /// Compacted; written by transactional producers.
+    Balances,
+    Transactions,
 }
 
 impl Partition {
-    pub(super) const ALL: [Partition; 5] =
-        [Partition::Orders, Partition::Events, Partition::State, Partition::Offsets0, Partition::Offsets1];
+    pub(super) const ALL: [Partition; 8] = [
+        Partition::Orders,
+        Partition::Events,
+        Partition::State,
+        Partition::Offsets0,
+        Partition::Offsets1,
+        Partition::Ledger,
+        Partition::Balances,
+        Partition::Transactions,
+    ];
     /// By coordinator shard.
     pub(super) const OFFSETS: [Partition; 2] = [Partition::Offsets0, Partition::Offsets1];
 
@@ -66,6 +87,9 @@ impl Partition {
             Partition::Events => "events",
             Partition::State => "state",
             Partition::Offsets0 | Partition::Offsets1 => OFFSETS_TOPIC,
+            Partition::Ledger => "ledger",
+            Partition::Balances => "balances",
+            Partition::Transactions => "__transaction_state",
         }
     }
 
@@ -78,7 +102,7 @@ impl Partition {
     }
 
     pub(super) fn is_compacted(self) -> bool {
-        !matches!(self, Partition::Orders | Partition::Events)
+        !matches!(self, Partition::Orders | Partition::Events | Partition::Ledger)
     }
 
     pub(super) fn topic_id(self, image: &MetadataImage) -> Uuid {
@@ -92,7 +116,7 @@ impl Partition {
     pub(super) fn log_config(self) -> LogConfig {
         LogConfig {
             segment_bytes_max: match self {
-                Partition::State => 800,
+                Partition::State | Partition::Balances => 800,
                 Partition::Events => 1_500,
                 _ => 3_000,
             },

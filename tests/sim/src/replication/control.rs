@@ -53,7 +53,7 @@ impl Control {
             );
         }
         let (mut topics, mut replicas) = (Vec::new(), NODES.map(NodeId::get));
-        for partitions in Partition::ALL.chunk_by(|one, next| one.topic() == next.topic()) {
+        for partitions in config.partitions().chunk_by(|one, next| one.topic() == next.topic()) {
             let mut topic = NewTopic::new(partitions[0].topic(), -1, -1);
             topic.configs.push(("min.insync.replicas".to_owned(), Some(config.min_insync_replicas.to_string())));
             for partition in partitions {
@@ -135,7 +135,7 @@ impl Replication<'_> {
     pub(super) fn elect_controller(&mut self) -> Checked {
         let before = Arc::clone(self.control.image());
         self.control.elect(self.control_clock.now(self.millis));
-        for partition in Partition::ALL {
+        for &partition in self.config.partitions() {
             let (old, new) = (partition.state(&before), partition.state(self.control.image()));
             promise!(new.partition_epoch >= old.partition_epoch, "a new controller lacks a published change");
         }
@@ -170,7 +170,7 @@ impl Replication<'_> {
     /// The newest image reaches each running broker, some time later.
     fn distribute_image(&mut self, before: &MetadataImage) {
         let (image, version) = (Arc::clone(self.control.image()), self.control.version());
-        for partition in Partition::ALL {
+        for &partition in self.config.partitions() {
             let (old, new) = (partition.state(before), partition.state(&image));
             if old != new {
                 self.note(format_args!("{partition:?}: {}", describe(new)));

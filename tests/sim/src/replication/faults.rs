@@ -43,7 +43,7 @@ impl Replication<'_> {
     }
 
     pub(super) fn kill_leader(&mut self) {
-        if let Some(leader) = self.fault_random.pick(&Partition::ALL).state(self.control.image()).leader {
+        if let Some(leader) = self.fault_random.pick(self.config.partitions()).state(self.control.image()).leader {
             self.stop(leader, Exit::Kill);
         }
     }
@@ -116,7 +116,7 @@ impl Replication<'_> {
 
     /// The broker detects a checksum error in one of its logs.
     fn damage_log(&mut self, node: NodeId) {
-        let partition = *self.fault_random.pick(&Partition::ALL);
+        let partition = *self.fault_random.pick(self.config.partitions());
         if self.tolerates_disk_loss(node)
             && let Some(process) = &mut self.machine_mut(node).process
             && let Some(hosted) = process.replicas.get_mut(&partition)
@@ -184,11 +184,11 @@ impl Replication<'_> {
                 && self.millis > self.isr_changed_at[partition as usize] + SOLE_REPLICA_SYNC_MILLIS
         };
         let is_covered = |partition| self.has_other_complete_replica(node, partition) || has_synced(partition);
-        self.config.flush_policy == FlushPolicy::Always || Partition::ALL.into_iter().all(is_covered)
+        self.config.flush_policy == FlushPolicy::Always || self.config.partitions().iter().copied().all(is_covered)
     }
 
     pub(super) fn tolerates_disk_loss(&self, node: NodeId) -> bool {
-        Partition::ALL.into_iter().all(|partition| self.has_other_complete_replica(node, partition))
+        self.config.partitions().iter().copied().all(|partition| self.has_other_complete_replica(node, partition))
     }
 
     fn has_other_complete_replica(&self, node: NodeId, partition: Partition) -> bool {

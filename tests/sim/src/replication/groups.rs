@@ -9,10 +9,11 @@ use stream_coordinator::{
 };
 use stream_log::{AppendOrigin, CheckedBatch, ReadBound};
 use stream_partition::{Acks, Append};
-use stream_types::{ErrorCode, LeaderEpoch};
+use stream_types::{ErrorCode, LeaderEpoch, Offset};
 
 use super::config::Partition;
-use super::process::{Process, ProcessEvent, Token};
+use super::process::{Hosted, Process, ProcessEvent, Token};
+use super::transactions::Caller;
 use super::{Event, Replication};
 use crate::broker::groups::config;
 use crate::broker::judge::judge_group;
@@ -23,7 +24,7 @@ use crate::violation::{Checked, Violation, promise};
 
 pub(super) const MEMBERS: usize = 2;
 /// Small, so that a load takes several reads.
-const LOAD_CHUNK_BYTES: usize = 1_500;
+pub(super) const LOAD_CHUNK_BYTES: usize = 1_500;
 
 /// A member's request. When the network or the coordinator drops it, the member retries.
 #[derive(Debug)]
@@ -31,6 +32,13 @@ pub(super) struct GroupRequest {
     shard: usize,
     member: usize,
     command: GroupCommand,
+}
+
+/// Who waits for a group coordinator.
+#[derive(Debug)]
+pub(super) enum GroupToken {
+    Member(Rc<GroupRequest>),
+    Transaction(Caller),
 }
 
 /// The members of one group with their requests in flight, and what they were told.
@@ -49,9 +57,27 @@ impl Group {
     }
 }
 
-pub(super) fn shards(seed: u64) -> Shards<Groups<Rc<GroupRequest>>> {
+pub(super) fn shards(seed: u64) -> Shards<Groups<GroupToken>> {
     let mut random = Random::new(seed, Stream::Machines);
     Shards::new(move || Groups::new(Arc::new(config()), random.draw()))
+}
+
+pub(super) fn log_state(hosted: Option<&Hosted>) -> LogState {
+    let Some(hosted) = hosted else { return LogState::Opening };
+    let reader = hosted.reader();
+    LogState::Open(OpenLog {
+        leader_epoch: hosted.replica.leader_epoch(),
+        log_start: reader.log_start(),
+        high_watermark: reader.high_watermark(),
+        log_end: reader.log_end(),
+        batch_bytes_max: 1 << 20,
+    })
+}
+
+fn leadership(process: &Process, partition: Partition) -> Option<Leadership> {
+    let (state, topic_id) = (partition.state(&process.image), partition.topic_id(&process.image));
+    let leadership = Leadership { topic_id, epoch: state.leader_epoch, is_sole_replica: state.replicas.len() == 1 };
+    (state.leader == Some(process.node)).then_some(leadership)
 }
 
 impl Replication<'_> {
@@ -72,37 +98,31 @@ impl Replication<'_> {
     }
 
     pub(super) fn handle_group_request(&mut self, process: &mut Process, request: Rc<GroupRequest>) {
-        process.shards.handle(self.now(process), request.shard as i32, request.command.clone(), request);
+        process.shards.handle(
+            self.now(process),
+            request.shard as i32,
+            request.command.clone(),
+            GroupToken::Member(request),
+        );
     }
 
     pub(super) fn elect_coordinators(&self, process: &mut Process) {
         for (shard, partition) in (0..).zip(Partition::OFFSETS) {
-            let (state, topic_id) = (partition.state(&process.image), partition.topic_id(&process.image));
-            if state.leader == Some(process.node) {
-                let leadership =
-                    Leadership { topic_id, epoch: state.leader_epoch, is_sole_replica: state.replicas.len() == 1 };
-                process.shards.elected(self.now(process), shard, leadership);
-            } else {
-                process.shards.resigned(shard);
+            match leadership(process, partition) {
+                Some(leadership) => process.shards.elected(self.now(process), shard, leadership),
+                None => process.shards.resigned(shard),
             }
+        }
+        match self.config.has_transactions.then(|| leadership(process, Partition::Transactions)).flatten() {
+            Some(leadership) => process.coordinator.shards.elected(self.now(process), 0, leadership),
+            None => process.coordinator.shards.resigned(0),
         }
     }
 
     pub(super) fn poll_coordinator(&mut self, process: &mut Process) -> Checked {
         let now = self.now(process);
-        let Effects { reads, appends, replies, notices, .. } = process.shards.poll(now, |shard| {
-            let Some(hosted) = process.replicas.get(&Partition::OFFSETS[shard as usize]) else {
-                return LogState::Opening;
-            };
-            let reader = hosted.reader();
-            LogState::Open(OpenLog {
-                leader_epoch: hosted.replica.leader_epoch(),
-                log_start: reader.log_start(),
-                high_watermark: reader.high_watermark(),
-                log_end: reader.log_end(),
-                batch_bytes_max: 1 << 20,
-            })
-        });
+        let Effects { reads, appends, replies, notices, .. } =
+            process.shards.poll(now, |shard| log_state(process.replicas.get(&Partition::OFFSETS[shard as usize])));
         for (shard, notice) in notices {
             promise!(
                 matches!(notice, Notice::Loaded { .. }),
@@ -120,7 +140,14 @@ impl Replication<'_> {
             let delay = self.schedule.random().below(8);
             self.after(delay, process, ProcessEvent::CoordinatorAppend(id, append));
         }
-        for (request, reply) in replies {
+        for (token, reply) in replies {
+            let request = match token {
+                GroupToken::Member(request) => request,
+                GroupToken::Transaction(caller) => {
+                    self.handle_group_reply(process, caller, reply);
+                    continue;
+                }
+            };
             let hosted = process.replicas.get(&Partition::OFFSETS[request.shard]);
             if let (Ok(reply), Some(hosted)) = (reply, hosted) {
                 self.deliver_group_reply(&request, &reply, hosted.replica.leader_epoch())?;
@@ -129,7 +156,7 @@ impl Replication<'_> {
         Ok(())
     }
 
-    pub(super) fn read_for_coordinator(&self, process: &mut Process, mut load: Load<Groups<Rc<GroupRequest>>>) {
+    pub(super) fn read_for_coordinator(&self, process: &mut Process, mut load: Load<Groups<GroupToken>>) {
         let Some(hosted) = process.replicas.get(&Partition::OFFSETS[load.id().shard as usize]) else { return };
         load.read(|offset| hosted.reader().read_batches(offset, LOAD_CHUNK_BYTES, ReadBound::LogEnd));
         process.shards.read_finished(self.now(process), load);
@@ -142,9 +169,26 @@ impl Replication<'_> {
         append: stream_coordinator::Append,
     ) -> Checked {
         let (partition, now) = (Partition::OFFSETS[id.shard as usize], self.now(process));
-        let Some(hosted) = process.replicas.get(&partition) else { return Ok(()) };
+        let base_offset = self.append_for_shard(process, partition, id, append);
+        let is_expected = base_offset.is_none_or(|offset| process.shards.appended(now, id, offset));
+        promise!(
+            is_expected,
+            "{partition:?}: the log on broker {} has records that its coordinator does not know",
+            process.node
+        );
+        Ok(())
+    }
+
+    /// Returns where the log has placed the batch, unless it has refused it.
+    pub(super) fn append_for_shard(
+        &mut self,
+        process: &mut Process,
+        partition: Partition,
+        id: LoadId,
+        append: stream_coordinator::Append,
+    ) -> Option<Offset> {
         let base_offset = Rc::default();
-        let token = Token::Coordinator { id, end: append.end, base_offset: Rc::clone(&base_offset) };
+        let token = Token::Coordinator { partition, id, end: append.end, base_offset: Rc::clone(&base_offset) };
         let batch = CheckedBatch::trusted(append.batch).expect("the coordinator builds valid batches");
         let append = Append {
             batch,
@@ -153,15 +197,9 @@ impl Replication<'_> {
             leader_epoch: Some(append.leader_epoch),
             token,
         };
-        let effects = hosted.replica.writer().append(now, vec![append]);
+        let effects = process.replicas.get(&partition)?.replica.writer().append(self.now(process), vec![append]);
         self.carry_out(process, partition, effects);
-        let is_expected = base_offset.get().is_none_or(|offset| process.shards.appended(now, id, offset));
-        promise!(
-            is_expected,
-            "{partition:?}: the log on broker {} has records that its coordinator does not know",
-            process.node
-        );
-        Ok(())
+        base_offset.get()
     }
 
     fn deliver_group_reply(&mut self, request: &Rc<GroupRequest>, reply: &GroupReply, epoch: LeaderEpoch) -> Checked {

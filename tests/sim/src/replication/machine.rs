@@ -156,7 +156,7 @@ impl Machine {
         let disk: Arc<dyn Disk> = Arc::new(disk_with(&self.snapshot(), 0));
         let dirs = self.load_dirs(&disk, Arc::default())?;
         let mut logs = BTreeMap::new();
-        for partition in Partition::ALL {
+        for partition in Partition::ALL.into_iter().filter(|partition| image.topic(partition.topic()).is_some()) {
             let (topic_id, config) = (partition.topic_id(image), partition.log_config());
             let place = dirs.place(&partition.id(), topic_id).expect("no directory is missing");
             if place.exists {

@@ -52,7 +52,7 @@ impl Replication<'_> {
     pub(super) fn checkpoint(&mut self, process: &mut Process) -> Checked {
         self.schedule_checkpoint(process);
         if self.config.flush_policy == FlushPolicy::Never {
-            Partition::ALL.into_iter().for_each(|partition| self.begin_sync(process, partition));
+            self.config.partitions().iter().copied().for_each(|partition| self.begin_sync(process, partition));
         }
         process.write_checkpoints()?;
         process.empty_trash()
@@ -62,12 +62,14 @@ impl Replication<'_> {
         let pause = self.workload_random.between(20, 160);
         self.after(pause, process, ProcessEvent::Maintain);
         let (any, offsets) =
-            (*self.workload_random.pick(&Partition::ALL), *self.workload_random.pick(&Partition::OFFSETS));
+            (*self.workload_random.pick(self.config.partitions()), *self.workload_random.pick(&Partition::OFFSETS));
         match self.workload_random.below(100) {
             0 if self.config.log_dir_count > 1 => self.relocate(process, any),
             1..3 => Ok(journal::checkpoint(&process.dirs)?),
             0..12 => self.expire(process, Partition::Events),
             12..35 => self.compact(process, offsets),
+            35..45 if self.config.has_transactions => self.compact(process, Partition::Transactions),
+            45..90 if self.config.has_transactions => self.compact(process, Partition::Balances),
             _ => self.compact(process, Partition::State),
         }
     }

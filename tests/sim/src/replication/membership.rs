@@ -69,6 +69,7 @@ impl Replication<'_> {
             proposer: IsrProposer::new(REPLICA_LAG_MAX),
             reporter: LogReporter::new(node),
             shards: groups::shards(seed),
+            coordinator: super::transactions::Coordinator::new(),
             fetchers: BTreeMap::new(),
             completed: Vec::new(),
             may_stop: false,

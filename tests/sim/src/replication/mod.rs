@@ -3,7 +3,7 @@
 //! Brokers and controller are the production state machines. This module gives them what `server` does: disks, clocks, a network and
 //! a scheduler. The controller is a separate quorum of one that fails over; the scenario `cluster` covers Raft.
 //!
-//! `oracle`, `audit` and `passed_over` list the invariants.
+//! `oracle`, `audit` and `passed_over` list the invariants. The scenario `transactions` adds the module of that name.
 
 mod audit;
 mod config;
@@ -20,6 +20,7 @@ mod passed_over;
 mod process;
 mod producer;
 mod publish;
+mod transactions;
 
 use std::collections::BTreeSet;
 use std::fmt::Arguments;
@@ -41,6 +42,9 @@ use membership::ControllerRequest;
 use oracle::History;
 use process::{Process, ProcessEvent};
 use producer::{BatchId, Producer};
+use transactions::{ClientEvent, Workload};
+
+pub use transactions::OUTCOMES as TRANSACTION_OUTCOMES;
 
 /// What the scenario aims for; a test demands that each is reached.
 pub const OUTCOMES: &[&str] = &[
@@ -106,6 +110,7 @@ enum Event {
         shard: usize,
         number: usize,
     },
+    Transaction(ClientEvent),
     Operate,
     Fault,
     /// Follows a broker's return closely.
@@ -128,6 +133,7 @@ pub struct Replication<'a> {
     /// By node.
     machines: [Machine; NODES.len()],
     producer: Producer,
+    transactions: Workload,
     /// By coordinator shard.
     groups: [Group; Partition::OFFSETS.len()],
     /// The newest leaders that clients know.
@@ -152,10 +158,10 @@ pub struct Replication<'a> {
 
 impl<'a> Replication<'a> {
     /// Three brokers that have not started.
-    pub fn new(seed: u64, trace: &'a mut Trace) -> Replication<'a> {
+    pub fn new(seed: u64, has_transactions: bool, trace: &'a mut Trace) -> Replication<'a> {
         let mut operator_random = Random::new(seed, Stream::Operator);
         let mut clock_random = Random::new(seed, Stream::Clocks);
-        let config = Config::choose(&mut operator_random);
+        let config = Config::choose(&mut operator_random, has_transactions);
         let machines = NODES
             .map(|node| Machine::new(node, config.log_dir_count, &mut operator_random, Clock::new(&mut clock_random)));
         Replication {
@@ -169,6 +175,7 @@ impl<'a> Replication<'a> {
             control_clock: Clock::new(&mut clock_random),
             machines,
             producer: Producer::default(),
+            transactions: Workload::new(seed),
             groups: Partition::OFFSETS.map(|_| Group::new()),
             client_metadata: Partition::ALL.map(|_| (LeaderEpoch::NONE, None)),
             histories: Partition::ALL.map(History::new),
@@ -199,6 +206,9 @@ impl<'a> Replication<'a> {
             self.schedule.at(100, event);
         }
         [Event::Fault, Event::Operate].into_iter().for_each(|event| self.schedule.at(800, event));
+        if self.config.has_transactions {
+            self.start_transactions();
+        }
         self.run_until(STORM_MILLIS)?;
         self.is_storm = false;
         self.note(format_args!("the faults stop"));
@@ -206,10 +216,14 @@ impl<'a> Replication<'a> {
             let is_down = |machine: &&Machine| machine.serving().is_none() || machine.cut_until > world.millis;
             world.machines.iter().find(is_down).map(|machine| format!("broker {} has not registered", machine.node))
         })?;
-        self.unserved = Partition::ALL.into();
+        self.unserved = self.config.partitions().iter().copied().collect();
         self.wait_out(Self::outage)?;
         self.has_load = false;
         self.wait_out(Self::backlog)?;
+        if self.config.has_transactions {
+            self.wait_out(|world| world.open_transaction().or_else(|| world.backlog()))?;
+            self.audit_transactions()?;
+        }
         self.audit_replicas()
     }
 
@@ -243,6 +257,7 @@ impl<'a> Replication<'a> {
             Event::ProduceIdempotently => self.produce_idempotently(),
             Event::ProduceResponse { id, is_stored } => self.producer.handle_response(self.millis, id, is_stored),
             Event::WakeMember { shard, number } => self.wake_member(shard, number),
+            Event::Transaction(event) => self.handle_client_event(event)?,
             Event::Operate | Event::Fault | Event::KillLeader if !self.is_storm => {}
             Event::Operate => self.operate()?,
             Event::Fault => self.inject_fault(),

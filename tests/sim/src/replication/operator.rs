@@ -18,7 +18,8 @@ use crate::violation::{Checked, promise};
 impl Replication<'_> {
     pub(super) fn operate(&mut self) -> Checked {
         self.schedule.at(self.millis + self.operator_random.between(50, 700), Event::Operate);
-        let (node, partition) = (*self.operator_random.pick(&NODES), *self.operator_random.pick(&Partition::ALL));
+        let (node, partition) =
+            (*self.operator_random.pick(&NODES), *self.operator_random.pick(self.config.partitions()));
         match self.operator_random.below(20) {
             0..6 => return self.reassign(partition),
             6..10 => self.elect_leaders(ElectionType::Preferred, None),
@@ -108,7 +109,7 @@ impl Replication<'_> {
                 "replication/volume-restored"
             }
             (0 | 4, _) => {
-                for partition in Partition::ALL.into_iter().filter(|_| random.chance(700)) {
+                for partition in self.config.partitions().iter().copied().filter(|_| random.chance(700)) {
                     snapshots[dirs.clone()].iter_mut().for_each(|snapshot| snapshot.remove(partition));
                 }
                 "replication/logs-lost"

@@ -47,6 +47,8 @@ struct Record {
     key: Option<Bytes>,
     value: Option<Bytes>,
     sequence: Option<(ProducerId, i32)>,
+    /// Of a transactional record: its producer, and whether it is a marker.
+    transaction: Option<(ProducerId, bool)>,
 }
 
 #[derive(Debug)]
@@ -57,6 +59,8 @@ pub(super) struct History {
     /// The last record of each key, which compaction must keep unless it is a tombstone.
     latest: BTreeMap<Bytes, Offset>,
     next_sequences: BTreeMap<ProducerId, i32>,
+    /// Where the transactions begin that have no committed marker.
+    open_transactions: BTreeMap<ProducerId, Offset>,
     /// Earlier producers may have lost records.
     first_producer: ProducerId,
     leaders: BTreeMap<LeaderEpoch, NodeId>,
@@ -86,6 +90,7 @@ impl History {
             end: Offset::ZERO,
             latest: BTreeMap::new(),
             next_sequences: BTreeMap::new(),
+            open_transactions: BTreeMap::new(),
             first_producer: ProducerId(0),
             leaders: BTreeMap::new(),
             loss_epoch: LeaderEpoch::NONE,
@@ -101,6 +106,10 @@ impl History {
 
     pub(super) fn end(&self) -> Offset {
         self.end
+    }
+
+    pub(super) fn first_open_transaction(&self) -> Option<Offset> {
+        self.open_transactions.values().min().copied()
     }
 
     /// The newest epoch in which a broker has led.
@@ -223,8 +232,11 @@ impl History {
                     "{partition:?}: producer {id} has sequence {sequence} at {offset}, not {expected}"
                 );
             }
-            if let Some(key) = record.key.clone().filter(|_| partition.is_compacted()) {
-                self.latest.insert(key, offset);
+            match (record.transaction, &record.key) {
+                (Some((id, true)), _) => _ = self.open_transactions.remove(&id),
+                (Some((id, false)), _) => _ = self.open_transactions.entry(id).or_insert(offset),
+                (None, Some(key)) if partition.is_compacted() => _ = self.latest.insert(key.clone(), offset),
+                (None, _) => {}
             }
             self.records.insert(offset, record);
         }
@@ -296,12 +308,15 @@ fn read(log: &LogReader, from: Offset, bound: ReadBound) -> Result<Vec<(Offset, 
     let mut records = Vec::new();
     let result = read_batches(log, from, bound, |batch| {
         let header = batch.header();
-        let sequence = header.has_producer_id().then_some((header.producer_id, header.base_sequence.0));
+        let transaction =
+            header.attributes.is_transactional().then_some((header.producer_id, header.attributes.is_control()));
+        let sequence =
+            (header.has_producer_id() && transaction.is_none()).then_some((header.producer_id, header.base_sequence.0));
         for record in batch.records(1 << 24).map_err(|error| error.to_string())? {
             let record = record.map_err(|error| error.to_string())?;
             let (offset, epoch) = (batch.offset_of(&record), header.partition_leader_epoch);
             if offset >= from {
-                records.push((offset, Record { epoch, key: record.key, value: record.value, sequence }));
+                records.push((offset, Record { epoch, key: record.key, value: record.value, sequence, transaction }));
             }
         }
         Ok(())

@@ -16,11 +16,12 @@ use stream_types::{LeaderEpoch, NodeId, Offset};
 use super::Replication;
 use super::config::Partition;
 use super::fetch::{FetchRequest, Fetcher};
-use super::groups::GroupRequest;
+use super::groups::{GroupRequest, GroupToken};
 use super::machine::Trash;
 use super::maintenance::Compaction;
 use super::membership::Purpose;
 use super::producer::ProduceRequest;
+use super::transactions::{BrokerEvent, Caller, Coordinator};
 use crate::journal;
 use crate::violation::Checked;
 
@@ -42,8 +43,9 @@ pub(super) enum ProcessEvent {
     Produce(ProduceRequest),
     DeleteRecords,
     Group(Rc<GroupRequest>),
-    CoordinatorRead(Box<Load<Groups<Rc<GroupRequest>>>>),
+    CoordinatorRead(Box<Load<Groups<GroupToken>>>),
     CoordinatorAppend(LoadId, stream_coordinator::Append),
+    Transaction(Box<BrokerEvent>),
     SendFetch {
         leader: NodeId,
     },
@@ -65,7 +67,8 @@ pub(super) enum ProcessEvent {
 #[derive(Debug)]
 pub(super) enum Token {
     Producer(ProduceRequest),
-    Coordinator { id: LoadId, end: Offset, base_offset: Rc<Cell<Option<Offset>>> },
+    Transaction(Caller),
+    Coordinator { partition: Partition, id: LoadId, end: Offset, base_offset: Rc<Cell<Option<Offset>>> },
 }
 
 impl Appender for Token {
@@ -134,7 +137,8 @@ pub(super) struct Process {
     pub(super) early_rejections: EarlyRejections,
     pub(super) proposer: IsrProposer,
     pub(super) reporter: LogReporter,
-    pub(super) shards: Shards<Groups<Rc<GroupRequest>>>,
+    pub(super) shards: Shards<Groups<GroupToken>>,
+    pub(super) coordinator: Coordinator,
     pub(super) fetchers: BTreeMap<NodeId, Fetcher>,
     /// Appends whose outcome has not been delivered yet.
     pub(super) completed: Vec<(Token, Outcome)>,
@@ -161,6 +165,7 @@ impl Replication<'_> {
             ProcessEvent::Group(request) => self.handle_group_request(process, request),
             ProcessEvent::CoordinatorRead(load) => self.read_for_coordinator(process, *load),
             ProcessEvent::CoordinatorAppend(id, append) => self.append_for_coordinator(process, id, append)?,
+            ProcessEvent::Transaction(event) => self.handle_transaction_event(process, *event)?,
             ProcessEvent::SendFetch { leader } => {
                 self.send_fetch(process, leader);
                 return Ok(());
@@ -185,12 +190,22 @@ impl Replication<'_> {
         for (token, outcome) in std::mem::take(&mut process.completed) {
             match (token, outcome) {
                 (Token::Producer(request), outcome) => self.complete_produce(process, request, &outcome)?,
+                (Token::Transaction(caller), outcome) => {
+                    self.complete_transactional_append(process, caller, &outcome)?
+                }
+                (Token::Coordinator { partition: Partition::Transactions, id, end, .. }, outcome) => match outcome {
+                    Ok(_) => process.coordinator.shards.committed(id, end),
+                    Err(_) => _ = process.coordinator.shards.append_failed(self.now(process), id),
+                },
                 (Token::Coordinator { id, end, .. }, Ok(_)) => process.shards.committed(id, end),
                 (Token::Coordinator { id, .. }, Err(_)) => _ = process.shards.append_failed(self.now(process), id),
             }
         }
         self.poll_deletion(process);
         self.poll_proposer(process);
+        if self.config.has_transactions {
+            self.poll_transactions(process)?;
+        }
         self.poll_coordinator(process)
     }
 

@@ -20,7 +20,7 @@ impl Replication<'_> {
         let before = std::mem::replace(&mut process.image, Arc::clone(&image));
         process.image_version = Some(version);
         self.machine_mut(process.node).directories[0].image_version = Some(version);
-        for partition in Partition::ALL {
+        for &partition in self.config.partitions() {
             let state = partition.state(&image);
             let is_assigned = state.replicas.contains(&process.node);
             let assignment = Assignment {
