@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use stream_codec::batch::{Batch, BatchError};
+use stream_codec::batch::{Batch, BatchError, Marker};
 use stream_types::{Offset, limits};
 use thiserror::Error;
 
@@ -91,17 +91,19 @@ impl<M: Machine> Load<M> {
         let producer = TxnProducer { id: header.producer_id, epoch: header.producer_epoch };
         self.bytes += batch.bytes().len() as u64;
         self.records += u64::try_from(header.record_count).unwrap_or(0);
+        if attributes.is_control() {
+            // Compaction may have emptied it.
+            if let Some(marker) = Marker::of(batch) {
+                self.machine.replay_marker(base, TxnMarker::loaded(marker));
+            }
+            return Ok(());
+        }
         let unreadable = |source| LoadError::Batch { offset: base, source };
         for record in batch.records(limits::DECOMPRESSED_BATCH_BYTES_MAX).map_err(unreadable)? {
             let record = record.map_err(unreadable)?;
             let offset = batch.offset_of(&record);
             let Some(key) = record.key else { continue };
-            if attributes.is_control() {
-                let marker = TxnMarker::decode(producer, key, record.value.unwrap_or_default());
-                if let Some(marker) = marker.map_err(|source| CoordinatorError::Undecodable { offset, source })? {
-                    self.machine.replay_marker(offset, marker);
-                }
-            } else if attributes.is_transactional() {
+            if attributes.is_transactional() {
                 self.machine.replay_transactional(offset, producer, &key, record.value.as_ref())?;
             } else {
                 self.machine.replay(offset, &key, record.value.as_ref())?;

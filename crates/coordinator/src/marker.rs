@@ -1,15 +1,7 @@
 //! Transactional producers, and the markers that end their transactions.
 
-use bytes::Bytes;
-use stream_codec::DecodeError;
-use stream_codec::batch::BatchBuilder;
-use stream_codec::stored::control::{ControlRecordTypeSchema, EndTxnMarker};
-use stream_codec::stored::{decode_versioned, encode_versioned};
-use stream_types::{ProducerEpoch, ProducerId, Sequence, WallMillis};
-
-/// The control record types of markers.
-const ABORT: i16 = 0;
-const COMMIT: i16 = 1;
+use stream_codec::batch::Marker;
+use stream_types::{ProducerEpoch, ProducerId};
 
 /// One incarnation of a transactional producer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -44,26 +36,18 @@ impl TxnProducer {
 }
 
 impl TxnMarker {
-    /// The control batch that stores the marker.
-    pub fn to_batch(&self, timestamp: WallMillis) -> Bytes {
-        let key = ControlRecordTypeSchema { r#type: if self.is_commit { COMMIT } else { ABORT } };
-        let key = encode_versioned(&key, 0).expect("an integer can be encoded");
-        let value = EndTxnMarker { coordinator_epoch: self.coordinator_epoch };
-        let value = encode_versioned(&value, 0).expect("an integer can be encoded");
-        let builder = BatchBuilder::new().producer(self.producer.id, self.producer.epoch, Sequence::NONE);
-        let mut builder = builder.transactional(true).control(true);
-        builder.push(timestamp.0, Some(&key), Some(&value), &[]);
-        builder.build().expect("so few bytes make a batch")
+    /// What the log stores of the marker.
+    pub fn stored(self) -> Marker {
+        let TxnMarker { producer, is_commit, coordinator_epoch, .. } = self;
+        Marker { producer_id: producer.id, producer_epoch: producer.epoch, is_commit, coordinator_epoch }
     }
 
-    /// Reads a control record. `None` if it is not a marker.
-    pub(crate) fn decode(producer: TxnProducer, key: Bytes, value: Bytes) -> Result<Option<TxnMarker>, DecodeError> {
-        let is_commit = match decode_versioned::<ControlRecordTypeSchema>(key)?.r#type {
-            ABORT => false,
-            COMMIT => true,
-            _ => return Ok(None),
-        };
-        let EndTxnMarker { coordinator_epoch } = decode_versioned(value)?;
-        Ok(Some(TxnMarker { producer, is_commit, coordinator_epoch, bumps_epoch: false }))
+    pub(crate) fn loaded(Marker { producer_id, producer_epoch, is_commit, coordinator_epoch }: Marker) -> TxnMarker {
+        TxnMarker {
+            producer: TxnProducer { id: producer_id, epoch: producer_epoch },
+            is_commit,
+            coordinator_epoch,
+            bumps_epoch: false,
+        }
     }
 }

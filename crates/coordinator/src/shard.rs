@@ -219,7 +219,7 @@ impl<M: Machine> Shard<M> {
         let (batch, record_count) = match self.queue.front()?.0 {
             StepKind::Marker(marker) => {
                 self.queue.pop_front();
-                (marker.to_batch(now.wall), 1)
+                (marker.stored().to_batch(now.wall), 1)
             }
             kind => self.build_batch(now, kind),
         };

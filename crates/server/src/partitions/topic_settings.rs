@@ -12,6 +12,9 @@ use stream_types::{NodeId, PartitionIndex, limits};
 
 use crate::config::ServerConfig;
 
+/// Recent batches kept in memory for each partition of `__transaction_state` (bytes).
+const TRANSACTION_STATE_TAIL_CACHE_BYTES_MAX: usize = 64 * 1024;
+
 /// What one topic's partitions go by.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct TopicSettings {
@@ -107,11 +110,16 @@ impl TopicSettings {
         let resource = ConfigResource { kind: ConfigResourceType::Topic, name: topic.to_owned() };
         let slow = |key| SlowReplicas::read(image.configs().value(&resource, key), config.node_id);
         let validation = TopicValidation::read(topic, |key| image.configs().value(&resource, key).map(str::to_owned));
+        // Only followers read the transaction state, whose many small batches would outweigh the state itself.
+        let tail_cache_bytes_max = match topic {
+            "__transaction_state" => TRANSACTION_STATE_TAIL_CACHE_BYTES_MAX,
+            _ => limits::TAIL_CACHE_BYTES_PER_PARTITION_MAX,
+        };
         let topic = config_def::effective_topic_config(image, static_config, topic);
         let expiration = static_config.effective_number(image, "producer.id.expiration.ms");
         let expiration_ms = expiration.unwrap_or(config.log.producer_id_expiration.as_millis() as i64);
         TopicSettings {
-            log: log_config(config, expiration_ms, &topic),
+            log: LogConfig { tail_cache_bytes_max, ..log_config(config, expiration_ms, &topic) },
             rules: check_rules(&topic),
             flush: FlushSettings { messages: topic.flush_messages, ms: topic.flush_ms },
             replicas_min: usize::try_from(topic.min_insync_replicas).unwrap_or(1),

@@ -1,6 +1,6 @@
 //! The leaders of data and offsets partitions: they verify writes at the coordinator, and append markers.
 
-use stream_codec::batch::{BatchBuilder, Marker};
+use stream_codec::batch::BatchBuilder;
 use stream_coordinator::transaction::TxnCommand;
 use stream_coordinator::{CommitOffsets, CommitPartition, CommitTopic, GroupCommand, GroupReply, TxnGuard, TxnMarker};
 use stream_log::{AppendError, AppendOrigin, CheckedBatch};
@@ -155,9 +155,7 @@ impl Replication<'_> {
         if !process.replicas.contains_key(&call.partition) {
             return self.respond_to_coordinator(process, call, ErrorCode::NotLeaderOrFollower);
         }
-        let TxnMarker { producer, is_commit, coordinator_epoch, bumps_epoch } = marker;
-        let marker = Marker { producer_id: producer.id, producer_epoch: producer.epoch, is_commit, coordinator_epoch };
-        let batch = CheckedBatch::marker(marker, bumps_epoch, self.now(process).wall);
+        let batch = CheckedBatch::marker(marker.stored(), marker.bumps_epoch, self.now(process).wall);
         self.append_for(process, call.partition, (batch, AppendOrigin::Coordinator), Caller::Marker(call));
     }
 
