@@ -43,6 +43,11 @@ impl Config {
         }
     }
 
+    /// With transactions, faults and other producers pause this many times as long: a transaction needs several commits in a row.
+    pub(super) fn calm(self) -> u64 {
+        if self.has_transactions { 3 } else { 1 }
+    }
+
     /// The partitions that exist.
     pub(super) fn partitions(self) -> &'static [Partition] {
         &Partition::ALL[..if self.has_transactions { Partition::ALL.len() } else { Partition::Ledger as usize }]

@@ -9,7 +9,7 @@ use stream_metadata::controller::{CreateTopics, FenceBroker, NewTopic, RegisterB
 use stream_metadata::{Command, Endpoint, MetadataImage, PartitionImage, Reply, SecurityProtocol};
 use stream_types::{NodeId, Now, Uuid};
 
-use super::config::{Config, NODES, Partition};
+use super::config::{Config, NODES};
 use super::machine::Machine;
 use super::process::ProcessEvent;
 use super::{Event, Replication};

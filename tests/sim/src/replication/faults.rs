@@ -26,7 +26,7 @@ pub(super) enum Exit {
 
 impl Replication<'_> {
     pub(super) fn inject_fault(&mut self) {
-        let mut pause = self.fault_random.between(50, 1_500);
+        let mut pause = self.fault_random.between(50, 1_500 * self.config.calm());
         let node = *self.fault_random.pick(&NODES);
         match self.fault_random.below(27) {
             0..6 => self.cut_off(node),

@@ -119,7 +119,7 @@ impl Producer {
 
 impl Replication<'_> {
     pub(super) fn produce(&mut self) {
-        self.schedule.at(self.millis + self.workload_random.between(2, 30), Event::Produce);
+        self.schedule.at(self.millis + self.workload_random.between(2, 30) * self.config.calm(), Event::Produce);
         let partition = *self.workload_random.pick(&[Partition::Events, Partition::State]);
         let Some(leader) = self.find_leader(partition) else { return };
         // A key is used for a short time only, so that a tombstone can be its last record.
@@ -132,7 +132,7 @@ impl Replication<'_> {
 
     pub(super) fn produce_idempotently(&mut self) {
         let (now, partition) = (self.millis, Partition::Orders);
-        self.schedule.at(now + self.client_random.between(2, 40), Event::ProduceIdempotently);
+        self.schedule.at(now + self.client_random.between(2, 40) * self.config.calm(), Event::ProduceIdempotently);
         let leader = self.find_leader(partition).and_then(|leader| self.machine(leader).serving());
         let Some((node, life)) = leader.map(|process| (process.node, process.life)) else { return };
         for sequence in self.producer.poll(&mut self.client_random, now, (node, life), self.has_load) {

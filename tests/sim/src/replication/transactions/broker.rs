@@ -88,7 +88,7 @@ impl Replication<'_> {
     }
 
     fn verify(&mut self, process: &Process, request: Request, partition: Partition, guard: Guard) {
-        let Some(coordinator) = self.address(Partition::Transactions.state(&process.image).leader) else {
+        let Some(coordinator) = self.leader_for(process, Partition::Transactions) else {
             return self.respond_to_client(&request, Err(ErrorCode::NotEnoughReplicas));
         };
         let add = request.add(partition);

@@ -135,7 +135,7 @@ impl Replication<'_> {
             self.trace.outcome("transactions/marker-retried");
         }
         for partition in Partition::ALL.into_iter().filter(|partition| request.partitions.contains(&partition.id())) {
-            if let Some(leader) = self.address(partition.state(&process.image).leader) {
+            if let Some(leader) = self.leader_for(process, partition) {
                 let arrival = self.travel(&[process.node, leader.0]);
                 self.post(arrival, leader, BrokerEvent::WriteMarker(MarkerCall { sender, attempt, partition }, marker));
             }

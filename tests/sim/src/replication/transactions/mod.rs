@@ -14,7 +14,7 @@ use stream_log::VerificationGuard;
 use stream_types::{ErrorCode, NodeId};
 
 use super::config::Partition;
-use super::process::ProcessEvent;
+use super::process::{Process, ProcessEvent};
 use super::{Event, Replication};
 use crate::random::{Random, Stream};
 use crate::violation::Checked;
@@ -37,7 +37,7 @@ pub const OUTCOMES: &[&str] = &[
     "transactions/verification-void",
 ];
 
-const CLIENTS: usize = 4;
+const CLIENTS: usize = 6;
 
 /// The clients of the scenario, and what they have done.
 #[derive(Debug)]
@@ -141,6 +141,12 @@ impl Replication<'_> {
     /// The process that serves on `node` now.
     fn address(&self, node: Option<NodeId>) -> Option<(NodeId, u64)> {
         self.machine(node?).serving().map(|process| (process.node, process.life))
+    }
+
+    /// The leader of a partition, according to a process that is handling an event, and so is not on its machine.
+    fn leader_for(&self, process: &Process, partition: Partition) -> Option<(NodeId, u64)> {
+        let leader = partition.state(&process.image).leader;
+        if leader == Some(process.node) { Some((process.node, process.life)) } else { self.address(leader) }
     }
 }
 
