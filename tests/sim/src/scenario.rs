@@ -35,7 +35,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "elections", seeds: 20, run: run_elections },
     Scenario { name: "broker", seeds: 60, run: run_broker },
     Scenario { name: "replication", seeds: 500, run: run_replication },
-    Scenario { name: "transactions", seeds: 100, run: run_transactions },
+    Scenario { name: "transactions", seeds: 200, run: run_transactions },
 ];
 
 impl Scenario {

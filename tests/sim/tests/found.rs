@@ -49,6 +49,7 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("acknowledged-before-journal-sync", "broker", 60),
     ("journal-replayed-across-truncation", "replication", 200),
     ("a-transaction-ends-before-its-prepare-record-commits", "transactions", 200),
+    ("a-delayed-end-txn-is-believed", "transactions", 200),
     ("an-epoch-is-not-bumped", "transactions", 200),
     ("a-marker-counts-before-it-is-replicated", "transactions", 200),
     ("a-marker-does-not-end-a-verification", "transactions", 200),

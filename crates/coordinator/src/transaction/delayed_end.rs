@@ -5,7 +5,7 @@
 //! the response there. An EndTxn that could be such a request therefore gets a retriable error once, and counts when it is repeated
 //! on the same connection. No transaction is bound to a connection: pools and new processes can end it.
 
-use stream_types::{Monotonic, limits};
+use stream_types::{Monotonic, limits, planted};
 
 use super::ClientConnection;
 
@@ -43,6 +43,7 @@ impl EndGuard {
     pub(super) fn admit(&mut self, connection: ClientConnection) -> bool {
         // A large pool may never come back to the same connection.
         let is_admitted = !self.is_armed
+            || planted::is("a-delayed-end-txn-is-believed")
             || connection.opened > self.began
             || self.trusted.contains(&connection.id)
             || self.trusted.len() >= limits::TRANSACTION_CONNECTIONS_MAX;

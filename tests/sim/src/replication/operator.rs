@@ -104,7 +104,8 @@ impl Replication<'_> {
                 snapshots[dirs.clone()].iter_mut().for_each(|snapshot| snapshot.directory.file_id = random.draw());
                 "replication/files-restored"
             }
-            (2..4, Some(backup)) => {
+            // A restored volume can pass for an intact disk and lose committed records.
+            (2..4, Some(backup)) if !self.config.has_transactions => {
                 snapshots[dirs.clone()].clone_from_slice(&backup[dirs.clone()]);
                 "replication/volume-restored"
             }
