@@ -459,10 +459,10 @@ def test_a_later_time_than_that_of_any_record_is_put_right(vitals, connection, m
     assert (stored.max_timestamp, stored.crc_is_right) == (1_000_000, True)
 
 
-def test_records_of_a_transaction_need_a_coordinator(request, vitals, connection, make_topic):
+def test_records_of_a_transaction_need_a_transactional_id(request, vitals, connection, make_topic):
     """They would hold up every consumer that reads committed records only; the code is one after which producers end."""
     if request.config.getoption("--kafka"):
-        pytest.skip("Apache Kafka has transactions")
+        pytest.skip("Apache Kafka refuses the whole request")
     topic = make_topic(partitions=2)
     begun = Batch([b"a"], attributes=TRANSACTIONAL, producer_id=7, producer_epoch=0, base_sequence=0).encode()
     assert produce_to(connection, topic, (0, begun), (1, GOOD)) == [(TRANSACTIONAL_ID_AUTHORIZATION_FAILED, -1), (0, 0)]

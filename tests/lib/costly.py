@@ -140,6 +140,12 @@ def _list_transactions(_: World) -> bytes:
     return compact_array(150_000, each(150_000, COMPACT_SIX)) + producer_ids + i64(0) + compact_text("(a|b*){50}" * 400) + b"\0"
 
 
+def _write_txn_markers(world: World) -> bytes:
+    """One partition gets a marker 20,000 times; the others do not exist."""
+    topic = compact_text(world.topic) + compact_array(200_000, i32(7) * 20_000 + numbers(1_000, 180_000)) + b"\0"
+    return compact_array(1, struct.pack(">qh", 1, 0) + FALSE + compact_array(1, topic) + i32(0) + b"\0") + b"\0"
+
+
 def _offset_delete(world: World) -> bytes:
     topics = (text(world.topic) + array(1, i32(1))) * 20_000 + each(20_000, SIX, array(1, i32(1)))
     return text(world.group) + array(40_000, topics)
@@ -215,6 +221,7 @@ REQUESTS = {
     "DescribeTransactions": (0, lambda _: compact_array(200_000, each(200_000, COMPACT_SIX)) + b"\0"),
     "ListTransactions": (2, _list_transactions),
     "DescribeProducers": (0, lambda world: compact_array(1, compact_text(world.topic) + compact_array(200_000, bytes(4 * 200_000)) + b"\0") + b"\0"),
+    "WriteTxnMarkers": (1, _write_txn_markers),
     "DeleteRecords": (1, lambda world: array(1, text(world.topic) + array(200_000, (i32(3) + i64(0)) * 200_000)) + i32(30_000)),
     "AlterReplicaLogDirs": (1, lambda world: array(1, text(world.log_dir) + array(1, text(world.topic) + array(250_000, numbers(0, 250_000))))),
     "DescribeLogDirs": (1, lambda world: array(1, text(world.topic) + array(250_000, numbers(0, 250_000)))),

@@ -196,7 +196,7 @@ fn followers_and_relocated_logs_have_the_leaders_indexes() {
     copy.catch_up(&follower.reader(), |_| true).expect("copies");
     copy.complete(&follower).expect("completes");
     disk.rename(Path::new(DIR), Path::new("data/old")).expect("renames");
-    follower.go_on_in(&copy, Path::new(DIR), &Arc::new(DirHealth::default())).expect("moves");
+    follower.go_on_in(&copy, Path::new(DIR), &Arc::new(DirHealth::new(|| ()))).expect("moves");
     leader.close().expect("closes");
     let entries = |disk| files(disk, ".txnindex").into_iter().flat_map(|(_, bytes)| bytes).collect::<Vec<u8>>();
     assert!(entries(&disk).len() > 5 * 34);

@@ -76,7 +76,10 @@ pub fn consume(reader: &LogReader, from: Offset, max_bytes: usize) -> Vec<Record
                 records.push((batch.offset_of(&record).0, text(&record.key).expect("a key"), text(&record.value)));
             }
         }
-        assert_eq!(listed.next(), None, "only transactions of the fetched range are listed");
+        // The range includes a gap that compaction has left after its last batch.
+        let next = reader.read_batches(offset, 1, ReadBound::LogEnd).expect("readable");
+        let end = next.first().map_or(offset, |batch| batch.header().base_offset);
+        assert_eq!(listed.find(|aborted| aborted.first_offset >= end), None, "only the fetched range is listed");
     }
 }
 

@@ -15,7 +15,7 @@ mod previous_run;
 mod recover;
 mod relocate;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;

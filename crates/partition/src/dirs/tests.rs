@@ -54,7 +54,7 @@ fn new_disk() -> (MemoryDisk, Arc<dyn Disk>) {
     (memory.clone(), Arc::new(memory))
 }
 
-fn config() -> LogConfig {
+pub(crate) fn config() -> LogConfig {
     LogConfig {
         segment_bytes_max: 1 << 20,
         segment_ms: i64::MAX,

@@ -98,3 +98,6 @@ impl<Token> Replica<Token> {
         reader.abandoned_transactions().into_iter().map(abort).collect()
     }
 }
+
+#[cfg(test)]
+mod tests;
