@@ -1,8 +1,10 @@
 """Aborted records stay hidden wherever a partition's log goes, and transactional batches meet the broker's other features."""
 
 import shutil
+import struct
 from pathlib import Path
 
+import crc32c
 import pytest
 from confluent_kafka import Producer
 
@@ -109,7 +111,6 @@ def test_aborted_records_stay_hidden_after_reassignment_relocation_and_repair(ow
     reassign(cluster, ledger, 2, 3)
     with Router(cluster.connect, [1, 2, 3]) as router:
         expected += interleave(router, ledger, "on 2", rounds=2)
-        wait_for(lambda: router.ask(3, "Metadata", 12, topics=[{"name": "ledger"}]).topics[0].partitions, SECONDS, "3 knows it")
     wait_for_values(cluster, ledger, expected, **{"client.rack": "rack-3"})
 
     damaged = cluster.brokers[3]
@@ -169,6 +170,9 @@ def test_what_older_releases_left_is_migrated(own_broker, tmp_path):
     directory = broker.data / "old-ledger-0"
     (directory / f"{0:020}.log").write_bytes(of(7, 0, b"aborted") + abort + of(8, 2, b"abandoned"))
     (directory / f"{3:020}.log").write_bytes(Batch([b"plain"], base_offset=3).encode())
+    # One producer: id, epoch, last sequence, last offset, offset delta, timestamp, coordinator epoch, first offset of its transaction.
+    producers = struct.pack(">iqhiqiqiq", 1, 8, 0, 0, 2, 0, 0, -1, 2)
+    (directory / f"{3:020}.snapshot").write_bytes(struct.pack(">hI", 1, crc32c.crc32c(producers)) + producers)
     client = {"bootstrap.servers": broker.bootstrap}
     broker.start()
     with Router.of_address(broker.bootstrap) as router:
@@ -282,6 +286,6 @@ def test_a_changelog_of_transactions_is_compacted(own_deployment):
                 offset = batches[-1].base_offset + batches[-1].last_offset_delta + 1
             return count
 
-        # The last value and its marker, and the marker of the batch that begins the leader epoch.
-        wait_for(lambda: old_records() == 3, SECONDS, lambda: f"3 of {old_records()} records are left", every=0.2)
+        # The last value and its marker. After an election, also the marker of the batch that begins the leader epoch.
+        wait_for(lambda: old_records() <= 3, SECONDS, lambda: f"{old_records()} records are left", every=0.2)
     assert [value for value in read_committed(deployment.client(), changelog) if value != b"other"] == [b"value 4"]

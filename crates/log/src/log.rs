@@ -110,7 +110,8 @@ pub struct Recovery {
     pub first_dirty: Offset,
     /// Release 2ddb31d may have copied abort markers into this log. If it wrote the log last, all of it is read to complete its indexes.
     pub may_lack_txn_indexes: bool,
-    /// The cluster has not enabled transactions, so open ones have no coordinator and count as aborted.
+    /// The cluster has not enabled transactions, so those that an older release left open have no coordinator. A starting broker
+    /// may have old metadata, so this alone abandons none.
     pub abandons_transactions: bool,
 }
 

@@ -162,6 +162,19 @@ impl Log {
         Ok(log)
     }
 
+    /// Continues in the segment that recovery walked last. `files` are those that it has written or read, and not synced.
+    fn resume_recovered(&mut self, active: Active, files: Vec<Arc<dyn DiskFile>>) {
+        self.active = active;
+        self.is_changed = true;
+        // The next recovery may no longer look at segments that are closed, and nobody wrote which epochs they have.
+        self.dirty.epochs = !files.is_empty();
+        self.dirty.files = files;
+        self.dirty.active = true;
+        self.dirty.dir = true;
+        self.dirty.parent_dir = true;
+        self.dirty.epochs_changed = true;
+    }
+
     /// Replaces a log that ends before its first offset by an empty one that begins there.
     fn restart_at(self, log_start: Offset, now: WallMillis) -> Result<Log, LogError> {
         let reader = self.reader();
@@ -178,6 +191,12 @@ impl Log {
 impl Opening<'_> {
     fn finish(mut self, restored_at: Offset) -> Result<Log, LogError> {
         let is_rebuilt = self.rebuild_txn_indexes()?;
+        let Recovery { clean, abandons_transactions, .. } = self.recovery;
+        // Read now, because recovery removes the newest snapshots.
+        let abandoned_end = match abandons_transactions || !clean {
+            true => self.snapshots().abandoned_end(abandons_transactions)?,
+            false => Offset::ZERO,
+        };
         let is_clean = self.recovery.clean || planted::is("a-torn-tail-is-believed");
         let clean_end = if is_clean { self.clean_end()? } else { None };
         let (log_end, active) = match clean_end {
@@ -199,16 +218,9 @@ impl Opening<'_> {
             });
         }
         let first = self.segments.first().map_or(Offset::ZERO, |segment| segment.base_offset);
-        if self.recovery.abandons_transactions {
-            self.replay.producers.abandon_before(log_end);
-        }
-        if is_rebuilt {
-            // Says that it is done. Without room for it, the next start reads the log again.
-            let path = name::path(self.dir, log_end, name::SNAPSHOT);
-            match self.disk.replace(&path, &self.replay.to_snapshot()).context("replace", &path) {
-                Err(error) if !error.is_no_space() => return Err(error.into()),
-                _ => {}
-            }
+        self.replay.producers.abandon_before(abandoned_end);
+        if is_rebuilt || self.replay.producers.open_transactions(true).next().is_some() {
+            self.record_migration(log_end)?;
         }
         self.replay.producers.forget_before(restored_at);
         let synced = if active.is_some() { self.recovery.recovery_point.min(log_end) } else { log_end };
@@ -234,15 +246,7 @@ impl Opening<'_> {
         log.cut = self.cut;
         log.set_aside.extend(self.set_aside);
         if let Some(active) = active {
-            log.active = active;
-            log.is_changed = true;
-            // The next recovery may no longer look at segments that are closed, and nobody wrote which epochs they have.
-            log.dirty.epochs = !self.dirty.is_empty();
-            log.dirty.files = self.dirty;
-            log.dirty.active = true;
-            log.dirty.dir = true;
-            log.dirty.parent_dir = true;
-            log.dirty.epochs_changed = true;
+            log.resume_recovered(active, self.dirty);
         }
         Ok(log)
     }
@@ -291,6 +295,15 @@ impl Opening<'_> {
         aborted.remove(offset..Offset(i64::MAX));
         self.replay.transactions.aborted = aborted;
         Ok(())
+    }
+
+    /// Writes the snapshot that says that the indexes are complete, and which transactions are abandoned. A full disk is no error.
+    fn record_migration(&self, log_end: Offset) -> Result<(), LogError> {
+        let path = name::path(self.dir, log_end, name::SNAPSHOT);
+        match self.disk.replace(&path, &self.replay.to_snapshot()).context("replace", &path) {
+            Err(error) if !error.is_no_space() => Err(error.into()),
+            _ => Ok(()),
+        }
     }
 
     /// Completes the `.txnindex` files if an older release wrote the log last; whether it had to read the log for that.

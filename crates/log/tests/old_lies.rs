@@ -194,6 +194,7 @@ fn a_transaction_that_nobody_ends_holds_up_no_reader() {
     );
     log.close().expect("closes");
     for clean in [true, false] {
+        support::transactional::downgrade(&disk, &dir);
         let log = open(&disk, &dir, config(), Recovery { abandons_transactions: true, ..recovery(clean, 5) });
         let reader = log.reader();
         reader.set_high_watermark(Offset(5));

@@ -28,16 +28,6 @@ fn new_log(seed: u64, config: LogConfig) -> (MemoryDisk, Arc<dyn Disk>, Log) {
     (memory, disk, log)
 }
 
-fn files(disk: &Arc<dyn Disk>, suffix: &str) -> Vec<(String, Vec<u8>)> {
-    let mut names: Vec<_> = disk.list(Path::new(DIR)).expect("lists").into_iter().map(|entry| entry.name).collect();
-    names.retain(|name| name.ends_with(suffix));
-    names.sort();
-    names
-        .into_iter()
-        .map(|name| (name.clone(), disk.read(&Path::new(DIR).join(name), 1 << 20).expect("reads")))
-        .collect()
-}
-
 fn try_append(log: &mut Log, batch: CheckedBatch) -> Result<i64, AppendError> {
     Ok(log.append_one(now(0), EPOCH, batch, AppendOrigin::Client)?.first_offset.0)
 }
@@ -198,7 +188,8 @@ fn followers_and_relocated_logs_have_the_leaders_indexes() {
     disk.rename(Path::new(DIR), Path::new("data/old")).expect("renames");
     follower.go_on_in(&copy, Path::new(DIR), &Arc::new(DirHealth::new(|| ()))).expect("moves");
     leader.close().expect("closes");
-    let entries = |disk| files(disk, ".txnindex").into_iter().flat_map(|(_, bytes)| bytes).collect::<Vec<u8>>();
+    let entries =
+        |disk| files(disk, DIR.as_ref(), ".txnindex").into_iter().flat_map(|(_, bytes)| bytes).collect::<Vec<u8>>();
     assert!(entries(&disk).len() > 5 * 34);
     assert_eq!(entries(&disk), entries(&leader_disk));
     let mut moved = open(&disk, Path::new(DIR), small(), recovery(false, 120));
@@ -241,19 +232,6 @@ fn power_loss_at_every_operation_exposes_no_aborted_record() {
     }
 }
 
-/// Makes the files look as release 2ddb31d leaves them on a follower.
-fn downgrade(disk: &Arc<dyn Disk>) {
-    for (name, _) in files(disk, ".txnindex") {
-        disk.remove(&Path::new(DIR).join(name)).expect("removes");
-    }
-    for (name, mut bytes) in files(disk, ".snapshot") {
-        bytes.truncate(bytes.windows(4).position(|window| window == b"HZTX").expect("the state of transactions"));
-        let checksum = stream_codec::batch::crc32c(&bytes[6..]);
-        bytes[2..6].copy_from_slice(&checksum.to_be_bytes());
-        disk.replace(&Path::new(DIR).join(name), &bytes).expect("replaces");
-    }
-}
-
 #[test]
 fn missing_indexes_are_rebuilt_once_whenever_the_power_fails() {
     for (clean, at) in [true, false].into_iter().flat_map(|clean| (0..60).map(move |at| (clean, at))) {
@@ -261,9 +239,9 @@ fn missing_indexes_are_rebuilt_once_whenever_the_power_fails() {
         let mut workload = Workload::new(5);
         workload.run(&mut log, 50).expect("appends");
         log.close().expect("closes");
-        let expected = files(&disk, ".txnindex");
+        let expected = files(&disk, DIR.as_ref(), ".txnindex");
         assert!(expected.len() > 1);
-        downgrade(&disk);
+        downgrade(&disk, DIR.as_ref());
         let upgrade = |clean| Recovery { may_lack_txn_indexes: true, ..recovery(clean, 50) };
         memory.inject(memory.operations() + at, Fault::PowerLoss);
         let first = Log::open(Arc::clone(&disk), Path::new(DIR), TOPIC_ID, small(), upgrade(clean), WallMillis(0));
@@ -273,7 +251,7 @@ fn missing_indexes_are_rebuilt_once_whenever_the_power_fails() {
         commit(&mut log);
         workload.check(&log.reader(), &format!("clean: {clean}, at {at}"));
         log.close().expect("closes");
-        assert_eq!(files(&disk, ".txnindex"), expected);
+        assert_eq!(files(&disk, DIR.as_ref(), ".txnindex"), expected);
         let before = memory.operations();
         open(&disk, Path::new(DIR), small(), upgrade(true));
         assert_eq!(memory.operations(), before, "the next start rebuilds nothing");
@@ -286,10 +264,18 @@ fn an_abandoned_transaction_stays_aborted_until_its_marker_and_after_it() {
     write(&mut log, 9, "k", Some("never committed")).expect("appends");
     append(&mut log, records("plain", 1, 1000));
     log.close().expect("closes");
-    let mut log = open(&disk, Path::new(DIR), config(), Recovery { abandons_transactions: true, ..recovery(true, 2) });
+    let disabled = |clean| Recovery { abandons_transactions: true, ..recovery(clean, 2) };
+    for clean in [true, false] {
+        let log = open(&disk, Path::new(DIR), config(), disabled(clean));
+        assert!(log.reader().oldest_open_transaction().is_some(), "this release wrote it: the metadata is behind");
+        log.close().expect("closes");
+    }
+    downgrade(&disk, DIR.as_ref());
+    let mut log = open(&disk, Path::new(DIR), config(), disabled(true));
     append(&mut log, records("plain", 2, 1000));
-    log.close().expect("closes");
-    let mut log = open(&disk, Path::new(DIR), config(), recovery(true, 4));
+    drop(log);
+    drop(open(&disk, Path::new(DIR), config(), recovery(false, 2)));
+    let mut log = open(&disk, Path::new(DIR), config(), recovery(false, 2));
     let offsets = |log: &Log| consume(&log.reader(), Offset(0), 1000).iter().map(|record| record.0).collect::<Vec<_>>();
     commit(&mut log);
     assert_eq!((offsets(&log), log.reader().oldest_open_transaction()), (vec![1, 2, 3], None));

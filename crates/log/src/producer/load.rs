@@ -71,6 +71,16 @@ impl Snapshots<'_> {
         Ok(self.read(*newest)?.is_some_and(|snapshot| snapshot.has_transaction_state))
     }
 
+    /// An offset above the first offsets of the newest snapshot's abandoned transactions. With `abandons_old`, these include all that an
+    /// older release left open.
+    pub(crate) fn abandoned_end(&self, abandons_old: bool) -> Result<Offset, LogError> {
+        let newest = self.offsets.last().map(|offset| self.read(*offset)).transpose()?.flatten();
+        let Some(Snapshot { producers, has_transaction_state, .. }) = newest else { return Ok(Offset::ZERO) };
+        let is_old = abandons_old && !has_transaction_state;
+        let last = producers.open_transactions(!is_old).last();
+        Ok(last.map_or(Offset::ZERO, |transaction| transaction.first_offset.plus(1)))
+    }
+
     fn read(&self, offset: Offset) -> Result<Option<Snapshot>, LogError> {
         let path = name::path(self.dir, offset, name::SNAPSHOT);
         let bytes = self.disk.read(&path, SNAPSHOT_BYTES_MAX).context("read", &path)?;

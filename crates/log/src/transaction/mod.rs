@@ -7,7 +7,7 @@
 //! The producer state knows which transactions are open, and turns a marker into an [`Ended`]. The leader, a follower and recovery all
 //! pass that to [`Transactions::end`].
 //!
-//! A transaction is *abandoned* if it was open when the log was opened in a cluster without transactions. It has no coordinator, so it
+//! A transaction is *abandoned* if an older release left it open in a cluster without transactions. It has no coordinator, so it
 //! counts as aborted at once and holds back no reader. Its leader writes a real abort marker when transactions are enabled.
 
 mod aborted;

@@ -1,9 +1,12 @@
 //! Transactional producers, a `read_committed` consumer, and a model of what it should get.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_codec::batch::{BatchBuilder, BatchHeader, BatchIter, Marker};
+use stream_log::disk::Disk;
 use stream_log::{AppendError, AppendOrigin, CheckedBatch, Log, LogReader, ReadBound};
 use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 
@@ -90,6 +93,27 @@ pub fn replicate(leader: &LogReader, follower: &mut Log, until: Offset) {
         let bytes: Vec<u8> = batches.iter().flat_map(|batch| batch.bytes().to_vec()).collect();
         follower.follow_tombstone_horizon(leader.tombstone_horizon()).expect("stores");
         follower.append_as_follower(now(0), &bytes.into()).expect("appends");
+    }
+}
+
+/// Names and contents of a log's files with this suffix.
+pub fn files(disk: &Arc<dyn Disk>, dir: &Path, suffix: &str) -> Vec<(String, Vec<u8>)> {
+    let mut names: Vec<_> = disk.list(dir).expect("lists").into_iter().map(|entry| entry.name).collect();
+    names.retain(|name| name.ends_with(suffix));
+    names.sort();
+    names.into_iter().map(|name| (name.clone(), disk.read(&dir.join(name), 1 << 20).expect("reads"))).collect()
+}
+
+/// Makes the files look as release 2ddb31d leaves them on a follower.
+pub fn downgrade(disk: &Arc<dyn Disk>, dir: &Path) {
+    for (name, _) in files(disk, dir, ".txnindex") {
+        disk.remove(&dir.join(name)).expect("removes");
+    }
+    for (name, mut bytes) in files(disk, dir, ".snapshot") {
+        bytes.truncate(bytes.windows(4).position(|window| window == b"HZTX").expect("the state of transactions"));
+        let checksum = stream_codec::batch::crc32c(&bytes[6..]);
+        bytes[2..6].copy_from_slice(&checksum.to_be_bytes());
+        disk.replace(&dir.join(name), &bytes).expect("replaces");
     }
 }
 
