@@ -211,6 +211,12 @@ pub enum AppendError {
         /// The producer.
         producer_id: ProducerId,
     },
+    /// A marker of the old protocol came between a version 2 batch's verification and its append. A retry is verified again.
+    #[error("producer {producer_id}: its previous transaction has just ended; retry")]
+    TransactionEnded {
+        /// The producer.
+        producer_id: ProducerId,
+    },
     /// A batch is not transactional, though its producer has an open transaction.
     #[error(
         "producer {producer_id}: a non-transactional batch within the transaction that began at offset {first_offset}"

@@ -116,7 +116,7 @@ fn a_follower_gets_the_marker_of_its_records_or_copies_the_log_again() {
 
 #[test]
 fn compaction_at_random_points_matches_the_model_on_leader_and_new_follower() {
-    for seed in 0..10 {
+    for seed in 0..10 * seeds() {
         let (_, disk, mut log) = new_log(seed);
         let (mut workload, mut first_dirty) = (Workload::new(seed), Offset(0));
         for round in 0..20 {
@@ -137,6 +137,7 @@ fn compaction_at_random_points_matches_the_model_on_leader_and_new_follower() {
                 // An old recovery point makes recovery read compacted segments.
                 let point = workload.below(2 * end.0 as u64).min(end.0 as u64) as i64;
                 log = open(&disk, Path::new(DIR), short_lived(), recovery(point == end.0, point));
+                assert_eq!((log.cut_off(), log.reader().log_end()), (None, end), "{context}, opened at {point}");
                 commit(&mut log);
                 workload.check_compacted(&log.reader(), &format!("{context}, opened at {point}"));
             }

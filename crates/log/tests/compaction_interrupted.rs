@@ -89,10 +89,6 @@ fn readers_go_on_while_segments_are_replaced() {
     }
 }
 
-fn seeds() -> u64 {
-    std::env::var("STREAM_CRASH_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(1)
-}
-
 #[test]
 fn power_loss_at_every_operation_of_a_compaction_keeps_every_key() {
     let dir = Path::new("data/t-0");

@@ -143,7 +143,7 @@ fn a_marker_that_finds_no_space_ends_nothing() {
 
 #[test]
 fn appends_truncations_retention_and_restarts_match_the_model() {
-    for seed in 0..12 {
+    for seed in 0..12 * seeds() {
         let config = LogConfig { tail_cache_bytes_max: (seed as usize % 2) << 20, ..small() };
         let (_, disk, mut log) = new_log(seed, config.clone());
         let mut workload = Workload::new(seed);

@@ -61,7 +61,9 @@ impl Gaps {
     pub(crate) fn note(&mut self, now: Monotonic, header: &BatchHeader, refusal: &Refusal) {
         let error = match refusal {
             Refusal::EarlierBatchRejected(error) => *error,
-            Refusal::TooFewReplicas | Refusal::TooFewReplicasLeft => ErrorCode::NotEnoughReplicas,
+            Refusal::TooFewReplicas
+            | Refusal::TooFewReplicasLeft
+            | Refusal::Log(AppendError::TransactionEnded { .. }) => ErrorCode::NotEnoughReplicas,
             Refusal::Offline
             | Refusal::Log(AppendError::NoSpace(_) | AppendError::Offline { .. } | AppendError::Damaged { .. }) => {
                 ErrorCode::KafkaStorageError

@@ -129,6 +129,7 @@ fn is_final(error: ErrorCode) -> bool {
         ErrorCode::InvalidProducerEpoch
             | ErrorCode::InvalidProducerIdMapping
             | ErrorCode::InvalidRecord
+            | ErrorCode::InvalidRequest
             | ErrorCode::InvalidTimestamp
             | ErrorCode::InvalidTopicException
             | ErrorCode::InvalidTxnState

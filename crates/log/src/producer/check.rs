@@ -30,10 +30,10 @@ impl Producers {
         }
         let open = entry.and_then(|entry| entry.transaction);
         if header.attributes.is_transactional() {
-            if open.is_some_and(|open| open.is_abandoned)
-                || !guard.is_some_and(|guard| self.is_guard_valid(producer_id, guard))
-            {
-                return Err(AppendError::NotInTransaction { producer_id });
+            match guard.filter(|_| !open.is_some_and(|open| open.is_abandoned)) {
+                Some(guard) if self.is_guard_valid(producer_id, guard) => {}
+                Some(guard) if guard.bumps_epoch => return Err(AppendError::TransactionEnded { producer_id }),
+                _ => return Err(AppendError::NotInTransaction { producer_id }),
             }
         } else if let Some(open) = open.filter(|open| !open.is_abandoned) {
             return Err(AppendError::TransactionOpen { producer_id, first_offset: open.first_offset });

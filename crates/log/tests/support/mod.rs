@@ -74,6 +74,11 @@ pub fn rules() -> CheckRules {
     }
 }
 
+/// How many times the usual number of seeds a random test runs.
+pub fn seeds() -> u64 {
+    std::env::var("STREAM_CRASH_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(1)
+}
+
 pub fn now(wall: i64) -> Now {
     Now { monotonic: Monotonic::default(), wall: WallMillis(wall) }
 }

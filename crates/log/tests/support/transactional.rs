@@ -33,7 +33,9 @@ pub fn verified(reader: &LogReader, bytes: Bytes, bumps_epoch: bool) -> CheckedB
 
 /// Appends the producer's next record in epoch 0; its offset.
 pub fn write(log: &mut Log, id: i64, key: &str, value: Option<&str>) -> Result<i64, AppendError> {
-    let sequence = log.reader().next_sequence(ProducerId(id), ProducerEpoch(0)).unwrap_or(Sequence(0));
+    // A producer that has expired must not repeat sequences: recovery may find its old batches again.
+    let unused = Sequence(1000 * log.reader().log_end().0 as i32);
+    let sequence = log.reader().next_sequence(ProducerId(id), ProducerEpoch(0)).unwrap_or(unused);
     let batch = verified(&log.reader(), transactional(id, 0, sequence.0, key, value), false);
     Ok(log.append_one(now(0), EPOCH, batch, AppendOrigin::Client)?.first_offset.0)
 }

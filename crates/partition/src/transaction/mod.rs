@@ -80,7 +80,7 @@ impl<Token> Replica<Token> {
                 response
             }
             // An empty or oversized transactional id.
-            ErrorCode::InvalidRequest => ErrorCode::InvalidProducerIdMapping,
+            ErrorCode::InvalidRequest => response,
             // Clients do not expect a coordinator's errors from Produce. All of them retry this one.
             _ => ErrorCode::NotEnoughReplicas,
         })

@@ -84,6 +84,8 @@ fn a_marker_or_an_election_voids_a_guard() {
     let (old, new) = (guard(&replica, Original), guard(&replica, Version2));
     let replies = append(&replica, vec![abort(0), produce(0, old)]).replies;
     assert!(matches!(replies[..], [(_, Err(Refusal::Log(AppendError::NotInTransaction { .. })))]));
+    let replies = append(&replica, vec![produce(0, new)]).replies;
+    assert!(matches!(replies[..], [(_, Err(Refusal::Log(AppendError::TransactionEnded { .. })))]), "it is retriable");
     let Verification::AskCoordinator(again) =
         replica.end_verification(batch(0, 0).header(), Version2, new, ErrorCode::None)
     else {

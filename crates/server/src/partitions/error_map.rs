@@ -17,6 +17,7 @@ pub(crate) fn append_error(error: &AppendError) -> ErrorCode {
         AppendError::InvalidProducerEpoch { .. } => ErrorCode::InvalidProducerEpoch,
         AppendError::CoordinatorFenced { .. } => ErrorCode::TransactionCoordinatorFenced,
         AppendError::NotInTransaction { .. } | AppendError::TransactionOpen { .. } => ErrorCode::InvalidTxnState,
+        AppendError::TransactionEnded { .. } => ErrorCode::ConcurrentTransactions,
         AppendError::LargerThanSegment { .. } => ErrorCode::RecordListTooLarge,
         AppendError::Batch(error) => batch_error(error),
         // Only followers and their leaders can see these; a client sees a broker in transition.
