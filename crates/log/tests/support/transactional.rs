@@ -33,9 +33,7 @@ pub fn verified(reader: &LogReader, bytes: Bytes, bumps_epoch: bool) -> CheckedB
 
 /// Appends the producer's next record in epoch 0; its offset.
 pub fn write(log: &mut Log, id: i64, key: &str, value: Option<&str>) -> Result<i64, AppendError> {
-    // A producer that has expired must not repeat sequences: recovery may find its old batches again.
-    let unused = Sequence(1000 * log.reader().log_end().0 as i32);
-    let sequence = log.reader().next_sequence(ProducerId(id), ProducerEpoch(0)).unwrap_or(unused);
+    let sequence = log.reader().next_sequence(ProducerId(id), ProducerEpoch(0)).unwrap_or(Sequence(0));
     let batch = verified(&log.reader(), transactional(id, 0, sequence.0, key, value), false);
     Ok(log.append_one(now(0), EPOCH, batch, AppendOrigin::Client)?.first_offset.0)
 }
@@ -179,7 +177,11 @@ impl Workload {
         self.events.push(event.clone());
         match event {
             Event::Marker { producer, is_commit } => end(log, producer, is_commit).map(drop),
-            Event::Record { producer: Some(id), key, value } => write(log, id, &key, value.as_deref()).map(drop),
+            Event::Record { producer: Some(id), key, value } => {
+                // Without sequence checks, because these producers continue after they have expired.
+                let batch = checked(transactional(id, 0, self.events.len() as i32, &key, value.as_deref()));
+                log.append_one(now(0), EPOCH, batch, AppendOrigin::Coordinator).map(drop)
+            }
             Event::Record { producer: None, key, value } => {
                 let mut builder = BatchBuilder::new();
                 builder.push(1000, Some(key.as_bytes()), value.as_deref().map(str::as_bytes), &[]);
