@@ -52,6 +52,8 @@ DIFFERENT = {
     "ElectLeaders | topic_partitions.partitions": "{NONE replica_election_results=[{m-topic partition_result=[{ELECTION_NOT_NEEDED}]}]} | unchanged",
     "DescribeProducers | topics": "{topics=[{m-topic partitions=[]} {m-topic partitions=[{NONE active_producers=some}]}]} | unchanged",
     "DescribeProducers | topics.partition_indexes": "{topics=[{m-topic partitions=[{NONE active_producers=some}]}]} | unchanged",
+    # The same response. A rejected commit writes nothing; Kafka's recording follows a WriteTxnMarkers that it had not finished.
+    "TxnOffsetCommit | topics": f"{{topics=[{{m-topic partitions=[{{{NO_TXN}}}]}} {{m-topic partitions=[{{{NO_TXN}}}]}}]}} | unchanged",
     # Kafka changes the quota of the last user that was named.
     "AlterClientQuotas | entries.entity": "{entries=[{INVALID_REQUEST entity=[{probe} {probe}]}]} | unchanged",
 }  # fmt: skip
