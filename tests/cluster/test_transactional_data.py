@@ -224,7 +224,8 @@ def test_an_invalid_record_of_a_transaction_is_rejected_and_never_a_dead_letter(
 
     end = router.end_offset(schemas)
     producer.must(producer.add_partitions, schemas)
-    batch = Batch([b"{}"], keys=[b"{}"], attributes=TRANSACTIONAL, producer_id=producer.producer_id, producer_epoch=producer.epoch, base_sequence=0)
+    identity = {"producer_id": producer.producer_id, "producer_epoch": producer.epoch, "base_sequence": 0}
+    batch = Batch([b"{}"], keys=[b"{}"], attributes=TRANSACTIONAL, **identity)
     data = [{"name": "_schemas", "partition_data": [{"index": 0, "records": batch.encode()}]}]
     response = router.ask(schemas, "Produce", 11, transactional_id=topic, acks=-1, timeout_ms=30_000, topic_data=data)
     (result,) = response.responses[0].partition_responses
