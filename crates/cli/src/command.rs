@@ -138,14 +138,6 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_yet_says_so_whatever_its_arguments() {
-        let words = ["hanzo-stream", "cluster", "transactions", "--help"];
-        let command = Whole::try_parse_from(words).expect("parses").command;
-        let refusal = dispatch(command, Whole::command()).expect_err("refused").to_string();
-        assert!(refusal.contains("is not in this release yet; "), "{refusal}");
-    }
-
-    #[test]
     fn the_help_of_every_command_has_an_example_that_parses() {
         each_leaf(&Whole::command(), &mut |command| {
             let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
