@@ -88,6 +88,13 @@ def opened(size: int) -> bytes:
     return Packed([None], attributes=ZSTD).encode()
 
 
+def _consumer_group_heartbeat(world: World) -> bytes:
+    """A join with as many topics as a member may have, and an expression that compiles to much."""
+    topics = compact_array(100_001, each(100_000, COMPACT_SIX) + compact_text(world.topic))
+    member = compact_text("costly-consumers") + compact_text("member") + i32(0) + b"\0\0" + i32(30_000)
+    return member + topics + compact_text("(.{1,100}x){1,50}") + b"\0" + compact_array(0, b"") + b"\0"
+
+
 def _produce(world: World) -> bytes:
     records = opened(120_000_000)
     partition = i32(0) + i32(len(records)) + records
@@ -212,6 +219,8 @@ REQUESTS = {
     "OffsetFetch": (8, lambda _: compact_array(30_000, each(30_000, COMPACT_SIX, b"\0\0")) + FALSE + b"\0"),
     "OffsetDelete": (0, _offset_delete),
     "DescribeGroups": (4, lambda _: array(200_000, each(200_000, SIX)) + TRUE),
+    "ConsumerGroupHeartbeat": (1, _consumer_group_heartbeat),
+    "ConsumerGroupDescribe": (1, lambda _: compact_array(200_000, each(200_000, COMPACT_SIX)) + TRUE + b"\0"),
     "ListGroups": (4, lambda _: compact_array(250_000, each(250_000, COMPACT_SIX)) + b"\0"),
     "DeleteGroups": (1, lambda _: array(200_000, each(200_000, SIX))),
     "InitProducerId": (1, lambda _: NULL + i32(1)),

@@ -218,6 +218,11 @@ ROWS = (
         "group_id": names.group, "members": [{"member_id": "nobody", "group_instance_id": None, "reason": None}]}, (sweep("group READ"),)),
     Row("DescribeGroups", "DescribeGroups", 5, lambda names: {"groups": list(names.groups), "include_authorized_operations": True},
         (sweep("group DESCRIBE"),), several="groups"),
+    Row("ConsumerGroupHeartbeat", "ConsumerGroupHeartbeat", 1, lambda names: {
+        "group_id": names.group, "member_id": "nobody", "member_epoch": 1, "subscribed_topic_names": list(names.topics)},
+        (sweep("group READ", "topic DESCRIBE"), sweep("topic DESCRIBE", "group READ")), several="topics"),
+    Row("ConsumerGroupDescribe", "ConsumerGroupDescribe", 1, lambda names: {"group_ids": list(names.groups), "include_authorized_operations": True},
+        (sweep("group DESCRIBE"),), several="groups"),
     Row("ListGroups", "ListGroups", 4, lambda names: {"states_filter": []}, (sweep("cluster DESCRIBE"), sweep("group DESCRIBE"))),
     Row("CreateTopics", "CreateTopics", 7, create_topics, (
         sweep("topic CREATE"), sweep("cluster CREATE"), sweep("topic DESCRIBE_CONFIGS", "topic CREATE")), True, "topics", ("configs",)),
