@@ -36,6 +36,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "broker", seeds: 60, run: run_broker },
     Scenario { name: "replication", seeds: 500, run: run_replication },
     Scenario { name: "transactions", seeds: 200, run: run_transactions },
+    Scenario { name: "consumers", seeds: 100, run: run_consumers },
 ];
 
 impl Scenario {
@@ -97,6 +98,10 @@ fn run_elections(seed: u64, trace: &mut Trace) -> Checked {
 
 fn run_broker(seed: u64, trace: &mut Trace) -> Checked {
     Broker::new(seed, broker::Config::of_seed(seed)).run(trace)
+}
+
+fn run_consumers(seed: u64, trace: &mut Trace) -> Checked {
+    Replication::new(seed, false, trace).with_consumers().run()
 }
 
 fn run_replication(seed: u64, trace: &mut Trace) -> Checked {

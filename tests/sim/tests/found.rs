@@ -45,6 +45,7 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("missed-tombstones-go-unnoticed", "replication", 200),
     ("a-discarded-replica-rejoins-the-isr", "replication", 1_500),
     ("a-fenced-follower-gets-records", "replication", 40),
+    ("a-partition-is-owned-by-two-members", "consumers", 10),
     ("journal-reused-before-segment-sync", "broker", 60),
     ("acknowledged-before-journal-sync", "broker", 60),
     ("journal-replayed-across-truncation", "replication", 200),

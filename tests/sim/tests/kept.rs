@@ -78,6 +78,11 @@ fn transactions_keep_their_promises() {
 }
 
 #[test]
+fn consumers_never_share_a_partition() {
+    assert_reached(&run("consumers"), replication::CONSUMER_OUTCOMES.iter().copied());
+}
+
+#[test]
 fn every_small_workload_survives_a_power_loss_at_every_operation() {
     let mut points = 0;
     for workload in every_workload(3) {

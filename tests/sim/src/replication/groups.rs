@@ -12,6 +12,7 @@ use stream_partition::{Acks, Append};
 use stream_types::{ErrorCode, LeaderEpoch, Offset};
 
 use super::config::Partition;
+use super::consumers::{Consumer, FixedMetadata};
 use super::process::{Hosted, Process, ProcessEvent, Token};
 use super::transactions::Caller;
 use super::{Event, Replication};
@@ -29,9 +30,10 @@ pub(super) const LOAD_CHUNK_BYTES: usize = 1_500;
 /// A member's request. When the network or the coordinator drops it, the member retries.
 #[derive(Debug)]
 pub(super) struct GroupRequest {
-    shard: usize,
-    member: usize,
-    command: GroupCommand,
+    pub(super) shard: usize,
+    /// From [`MEMBERS`] on, a member of the consumer protocol.
+    pub(super) member: usize,
+    pub(super) command: GroupCommand,
 }
 
 /// Who waits for a group coordinator.
@@ -45,6 +47,7 @@ pub(super) enum GroupToken {
 #[derive(Debug)]
 pub(super) struct Group {
     members: [(Member, Weak<GroupRequest>); MEMBERS],
+    pub(super) consumers: Vec<Consumer>,
     oracle: Oracle,
     /// The members send nothing during this time.
     pub(super) pause: Range<u64>,
@@ -53,13 +56,13 @@ pub(super) struct Group {
 impl Group {
     pub(super) fn new() -> Group {
         let members = std::array::from_fn(|number| (Member::new(format!("member-{number}")), Weak::new()));
-        Group { members, oracle: Oracle::default(), pause: 0..0 }
+        Group { members, consumers: Vec::new(), oracle: Oracle::default(), pause: 0..0 }
     }
 }
 
 pub(super) fn shards(seed: u64) -> Shards<Groups<GroupToken>> {
     let mut random = Random::new(seed, Stream::Machines);
-    Shards::new(move || Groups::new(Arc::new(config()), random.draw()))
+    Shards::new(move || Groups::new(Arc::new(config()), random.draw()).with_metadata(Arc::new(FixedMetadata)))
 }
 
 pub(super) fn log_state(hosted: Option<&Hosted>) -> LogState {
@@ -85,6 +88,9 @@ impl Replication<'_> {
         self.schedule.at(self.millis + self.workload_random.between(10, 120), Event::WakeMember { shard, number });
         if self.groups[shard].pause.contains(&self.millis) {
             return;
+        }
+        if number >= MEMBERS {
+            return self.wake_consumer(shard, number);
         }
         let Some(coordinator) = self.find_leader(Partition::OFFSETS[shard]) else { return };
         let (member, in_flight) = &mut self.groups[shard].members[number];
@@ -203,6 +209,9 @@ impl Replication<'_> {
     }
 
     fn deliver_group_reply(&mut self, request: &Rc<GroupRequest>, reply: &GroupReply, epoch: LeaderEpoch) -> Checked {
+        if let GroupReply::ConsumerHeartbeat(reply) = reply {
+            return self.deliver_consumer_reply(request, reply, epoch);
+        }
         let partition = Partition::OFFSETS[request.shard];
         // As in Kafka, a replaced coordinator serves stale reads until it learns of its successor. Its commits do count.
         let history = self.history(partition);

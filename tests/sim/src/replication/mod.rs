@@ -7,6 +7,7 @@
 
 mod audit;
 mod config;
+mod consumers;
 mod control;
 mod faults;
 mod fetch;
@@ -45,6 +46,8 @@ use producer::{BatchId, Producer};
 use transactions::{ClientEvent, Workload};
 
 pub use transactions::OUTCOMES as TRANSACTION_OUTCOMES;
+
+pub use consumers::CONSUMER_OUTCOMES;
 
 /// What the scenario aims for; a test demands that each is reached.
 pub const OUTCOMES: &[&str] = &[
@@ -218,6 +221,7 @@ impl<'a> Replication<'a> {
         })?;
         self.unserved = self.config.partitions().iter().copied().collect();
         self.wait_out(Self::outage)?;
+        self.wait_out(Self::unsettled_consumers)?;
         self.has_load = false;
         self.wait_out(Self::backlog)?;
         if self.config.has_transactions {
