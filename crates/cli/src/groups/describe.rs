@@ -195,7 +195,7 @@ fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
             "client": member.client_id,
             "host": member.host,
             "assignment": assignment(&member.assignment),
-            "target_assignment": member.epoch.map(|_| assignment(&member.target_assignment)),
+            "target_assignment": assignment(&member.target_assignment),
             "epoch": member.epoch,
             "protocol": protocol(member),
         })

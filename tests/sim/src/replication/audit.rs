@@ -16,7 +16,6 @@ use stream_types::{LeaderEpoch, NodeId, Offset};
 use super::Replication;
 use super::config::{NODES, Partition};
 use super::control::describe;
-use super::groups::Group;
 use super::oracle::Extent;
 use super::process::{Hosted, Process};
 use crate::violation::{Checked, promise};
@@ -69,7 +68,7 @@ impl Replication<'_> {
                 let id = self.producer.replace(&mut self.client_random, self.millis);
                 self.history_mut(partition).forget_producers_before(id);
             }
-            Partition::Offsets0 | Partition::Offsets1 => self.groups[partition.index().get() as usize] = Group::new(),
+            Partition::Offsets0 | Partition::Offsets1 => self.groups[partition.index().get() as usize].forget_history(),
             Partition::Events | Partition::State => {}
             Partition::Ledger | Partition::Balances | Partition::Transactions => unreachable!("no record may be lost"),
         }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use stream_codec::Str;
 use stream_coordinator::{
     AssignedPartition, Assignor, ClusterMetadata, ConsumerHeartbeat, ConsumerHeartbeatReply, ConsumerSettings,
-    GroupCommand, GroupReply,
+    GroupCommand,
 };
 use stream_types::{LeaderEpoch, Uuid};
 

@@ -58,6 +58,11 @@ impl Group {
         let members = std::array::from_fn(|number| (Member::new(format!("member-{number}")), Weak::new()));
         Group { members, consumers: Vec::new(), oracle: Oracle::default(), pause: 0..0 }
     }
+
+    /// The offsets partition has lost records. The consumers stay: they must recover from that by themselves.
+    pub(super) fn forget_history(&mut self) {
+        *self = Group { consumers: std::mem::take(&mut self.consumers), ..Group::new() };
+    }
 }
 
 pub(super) fn shards(seed: u64) -> Shards<Groups<GroupToken>> {
