@@ -3,13 +3,15 @@
 import pytest
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
+from lib import costly
 from lib.broker import wait_for
 from lib.router import Partition, Router, error_name
 from lib.transactional import TransactionalProducer
 from lib.vitals import MIB, Vitals
-from lib.wire import Connection
+from lib.wire import Connection, framed, request_header
 
 SECONDS = 60
+INIT_PRODUCER_ID = 22
 STATE_TOPIC = "__transaction_state"
 FEW_PARTITIONS = {"transaction.state.log.num.partitions": "3", "offsets.topic.num.partitions": "3"}
 
@@ -111,7 +113,8 @@ def test_the_keys_of_the_coordinator_take_effect(own_broker):
     with Router.of_address(broker.bootstrap) as router:
         router.create_internal_topics()
         assert len(router.ask(1, "Metadata", 12, topics=[{"name": STATE_TOPIC}]).topics[0].partitions) == 3
-        (described,) = router.ask(1, "DescribeConfigs", 4, resources=[{"resource_type": 2, "resource_name": STATE_TOPIC, "configuration_keys": None}]).results
+        resource = {"resource_type": 2, "resource_name": STATE_TOPIC, "configuration_keys": None}
+        (described,) = router.ask(1, "DescribeConfigs", 4, resources=[resource]).results
         configs = {entry.name: entry.value for entry in described.configs}
         assert [configs[key] for key in ("cleanup.policy", "min.insync.replicas", "segment.bytes")] == ["compact", "3", "2000000"]
 
@@ -124,21 +127,21 @@ def test_the_keys_of_the_coordinator_take_effect(own_broker):
         busy.must(busy.end, True)
 
 
-def test_100_000_transactional_ids_take_under_64_mib(own_broker, long_run):
-    """The short run sends a tenth of them."""
-    count, at_a_time = 100_000 if long_run else 10_000, 100
+def test_100_000_transactional_ids_take_under_64_mib(own_broker):
+    at_a_time, timeout = 200, costly.i32(60_000)
     broker = own_broker({"hanzo.flush.policy": "never"})
     broker.start()
+    vitals = Vitals(broker)
     with Router.of_address(broker.bootstrap) as router, Connection(broker.bootstrap, SECONDS) as connection:
         router.create_internal_topics()
-        for number in range(500):
-            producer = TransactionalProducer(router, f"warm-{number}")
-            producer.must(producer.init)
-        vitals = Vitals(broker)
-        fields = {"transaction_timeout_ms": 60_000, "producer_id": -1, "producer_epoch": -1}
-        for first in range(0, count, at_a_time):
+        fields = {"state_filters": [], "producer_id_filters": []}
+        router.query(lambda: router.ask(1, "ListTransactions", 0, **fields))
+        # Encoded by hand: the client library would take most of the time.
+        header = request_header(INIT_PRODUCER_ID, 1)
+        for first in range(0, 100_000, at_a_time):
             names = (f"billing-aggregator-of-region-{number:011}" for number in range(first, first + at_a_time))
-            sent = [connection.send("InitProducerId", 4, transactional_id=name, **fields) for name in names]
-            assert [connection.receive("InitProducerId", 4, one).error_code for one in sent] == [0] * at_a_time
-        print(f"{count} ids: {vitals.peak_growth() / MIB:.1f} MiB")
-        assert vitals.peak_growth() < 64 * MIB * count / 100_000
+            connection.send_raw(b"".join(framed(header + costly.text(name) + timeout) for name in names))
+            error_codes = {connection.receive_frame()[8:10] for _ in range(at_a_time)}
+            assert error_codes == {bytes(2)}
+    print(f"the broker grew by {vitals.peak_growth() / MIB:.1f} MiB")
+    assert vitals.peak_growth() < 64 * MIB

@@ -23,6 +23,10 @@ from security.world import World
 RECORDED = Path(__file__).parent / "named_twice.txt"
 HEAD = "# What {oracle} answered where a list names everything twice, written by test_named_twice.py: row | list | answer | changes\n"
 NO_TXN = "INVALID_PRODUCER_ID_MAPPING"
+ADDED_ONCE = (
+    "{NONE results_by_transaction=[] results_by_topic_v3_and_below="
+    f"[{{m-topic results_by_partition=[{{partition_error_code={NO_TXN}}}]}}]}} | unchanged"
+)
 # Where another answer is meant (docs/protocol.md): what is said here.
 DIFFERENT = {
     # Kafka stores the last batch only, and acknowledges all of them.
@@ -44,7 +48,13 @@ DIFFERENT = {
     # Kafka never answers.
     "AlterConfigs of a topic | resources": "{responses=[{INVALID_REQUEST m-topic}]} | unchanged",
     "AlterConfigs of a broker | resources": "{responses=[{INVALID_REQUEST 1}]} | unchanged",
+    # Kafka never answers the last two, and merges the first.
+    "WriteTxnMarkers | markers": "{markers=[{topics=[{m-topic partitions=[{NONE}]}]} {topics=[{m-topic partitions=[{NONE}]}]}]} | log",
+    "WriteTxnMarkers | markers.topics": "{markers=[{topics=[{m-topic partitions=[{NONE}]} {m-topic partitions=[{NONE}]}]}]} | log",
+    "WriteTxnMarkers | markers.topics.partition_indexes": "{markers=[{topics=[{m-topic partitions=[{NONE} {NONE}]}]}]} | log",
     # One answer for one thing.
+    "AddPartitionsToTxn | v3_and_below_topics": ADDED_ONCE,
+    "AddPartitionsToTxn | v3_and_below_topics.partitions": ADDED_ONCE,
     "IncrementalAlterConfigs of a topic | resources": "{responses=[{INVALID_REQUEST m-topic}]} | unchanged",
     "IncrementalAlterConfigs of a broker | resources": "{responses=[{INVALID_REQUEST 1}]} | unchanged",
     "IncrementalAlterConfigs of a group | resources": "{responses=[{INVALID_REQUEST m-group}]} | unchanged",
