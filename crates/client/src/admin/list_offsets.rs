@@ -125,7 +125,6 @@ impl Client {
                     isolation_level: (spec == OffsetSpec::LastStable).into(),
                     topics: some.chunk_by(|left, right| left.0 == right.0).map(topic).collect(),
                     timeout_ms: self.timeout_ms(),
-                    ..ListOffsetsRequest::default()
                 };
                 for topic in self.call(Target::Node(leader), &request).await?.topics {
                     let found = topic.partitions.iter().filter(|partition| partition.error_code == 0);
@@ -188,7 +187,6 @@ impl Client {
                 isolation_level: wanted.iter().any(|(_, spec)| *spec == OffsetSpec::LastStable).into(),
                 topics: vec![ListOffsetsTopic { name: topic.into(), partitions }],
                 timeout_ms: self.timeout_ms(),
-                ..ListOffsetsRequest::default()
             };
             let response = match self.call(Target::Node(leader), &request).await {
                 Err(error) if error.is_unreachable() || error.is_retriable() => {
