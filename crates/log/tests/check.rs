@@ -226,7 +226,7 @@ fn a_tail_cache_is_small_while_its_log_has_no_reader() {
     let mut log = create(&disk, &scratch.path().join("t-0"), config());
     log.share_memory(budget.clone());
     let cached_after = |log: &mut Log, kilobytes: usize| {
-        (0..kilobytes / 10).for_each(|_| drop(append(log, records(&"x".repeat(1000), 10, 1000))));
+        (0..kilobytes / 10).for_each(|_| _ = append(log, records(&"x".repeat(1000), 10, 1000)));
         budget.cached() / 1000
     };
     assert!((40..70).contains(&cached_after(&mut log, 500)));

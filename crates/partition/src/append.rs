@@ -1,9 +1,10 @@
 //! Appending batches: each partition's with one write.
 
 use stream_codec::batch::BatchHeader;
-use stream_log::{AppendError, AppendOrigin, Appended, CheckedBatch};
+use stream_log::{AppendError, AppendOrigin, Appended, CheckedBatch, LogReader};
 use stream_types::{ErrorCode, LeaderEpoch, Now, planted};
 
+use crate::gap::Gaps;
 use crate::replica::{Effects, Writer};
 use crate::role::answers;
 use crate::sync::next_sync;
@@ -72,6 +73,42 @@ pub(crate) struct Waiting<Token> {
     pub(crate) appended: Appended,
 }
 
+impl<Token> Append<Token> {
+    /// A transaction must not commit without a batch that was acknowledged, so acks=1 waits like acks=all.
+    fn effective_acks(&self) -> Acks {
+        if self.acks == Acks::Leader && self.batch.header().attributes.is_transactional() {
+            Acks::All
+        } else {
+            self.acks
+        }
+    }
+
+    /// Whether the leader of `epoch` may pass the batch to its log.
+    fn check(
+        &self,
+        now: Now,
+        epoch: LeaderEpoch,
+        has_enough_replicas: bool,
+        reader: &LogReader,
+        gaps: &mut Gaps,
+    ) -> Result<(), Refusal> {
+        let header = self.batch.header();
+        let expected_epoch = self.leader_epoch.or(self.batch.guard().map(|guard| guard.leader_epoch));
+        let refusal = if expected_epoch.is_some_and(|expected| expected != epoch) {
+            Refusal::NotLeader
+        } else if self.effective_acks() == Acks::All && !has_enough_replicas {
+            Refusal::TooFewReplicas
+        } else if self.origin == AppendOrigin::Coordinator {
+            return Ok(());
+        } else {
+            let next_sequence = || reader.next_sequence(header.producer_id, header.producer_epoch);
+            return gaps.check(now.monotonic, header, next_sequence).map_err(Refusal::EarlierBatchRejected);
+        };
+        gaps.note(now.monotonic, header, &refusal);
+        Err(refusal)
+    }
+}
+
 impl<Token: Appender> Writer<'_, Token> {
     /// Appends batches, in this order, with one write.
     pub fn append(&mut self, now: Now, appends: Vec<Append<Token>>) -> Effects<Token> {
@@ -85,27 +122,13 @@ impl<Token: Appender> Writer<'_, Token> {
         let mut gaps = self.replica.gaps.lock();
         let (mut batches, mut waiting) = (Vec::with_capacity(appends.len()), Vec::with_capacity(appends.len()));
         let reader = log.reader();
-        for Append { batch, origin, acks, leader_epoch, token } in appends {
-            let header = batch.header();
-            // A transaction must not commit without a batch that was acknowledged.
-            let acks = if acks == Acks::Leader && header.attributes.is_transactional() { Acks::All } else { acks };
-            let leader_epoch = leader_epoch.or(batch.guard().map(|guard| guard.leader_epoch));
-            let next_sequence = || reader.next_sequence(header.producer_id, header.producer_epoch);
-            let refusal = if leader_epoch.is_some_and(|expected| expected != epoch) {
-                gaps.note(now.monotonic, header, &Refusal::NotLeader);
-                Some(Refusal::NotLeader)
-            } else if acks == Acks::All && !has_enough_replicas {
-                gaps.note(now.monotonic, header, &Refusal::TooFewReplicas);
-                Some(Refusal::TooFewReplicas)
-            } else if origin == AppendOrigin::Coordinator {
-                None
-            } else {
-                gaps.check(now.monotonic, header, next_sequence).err().map(Refusal::EarlierBatchRejected)
-            };
-            if let Some(refusal) = refusal {
-                effects.replies.push((token, Err(refusal)));
+        for append in appends {
+            if let Err(refusal) = append.check(now, epoch, has_enough_replicas, &reader, &mut gaps) {
+                effects.replies.push((append.token, Err(refusal)));
                 continue;
             }
+            let acks = append.effective_acks();
+            let Append { batch, origin, token, .. } = append;
             waiting.push((acks, token, *batch.header()));
             batches.push((batch, origin));
         }

@@ -182,6 +182,7 @@ impl Replication<'_> {
             Err(Refusal::Log(AppendError::InvalidProducerEpoch { .. })) => ErrorCode::InvalidProducerEpoch,
             Err(Refusal::Log(AppendError::CoordinatorFenced { .. })) => ErrorCode::TransactionCoordinatorFenced,
             Err(Refusal::Log(AppendError::NotInTransaction { .. })) => ErrorCode::InvalidTxnState,
+            Err(Refusal::Log(AppendError::TransactionEnded { .. })) => ErrorCode::ConcurrentTransactions,
             Err(Refusal::Log(AppendError::OutOfOrderSequence { .. })) => ErrorCode::OutOfOrderSequenceNumber,
             Err(Refusal::Log(error)) => return Err(Violation(format!("an append failed for {caller:?}: {error}"))),
             Err(_) => ErrorCode::NotLeaderOrFollower,
