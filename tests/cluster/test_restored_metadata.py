@@ -86,6 +86,7 @@ def test_a_node_with_newer_metadata_joins_a_cluster_that_went_on_without_it(clus
     assert any("ERROR" in line and "diverged-log" in line for line in late.log_lines())
     assert list(late.data.glob("hanzo-metadata/diverged-log/*.log"))
     assert list(late.data.glob("abandoned-0*-stray")), "its records are kept"
+    wait_for(lambda: "abandoned-0" in cluster.run("cluster", "status", broker=1).stdout, 60, "status names the stray directory")
 
 
 def test_the_last_voter_recovers_the_quorum(cluster, topic_name, seed):

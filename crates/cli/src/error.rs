@@ -173,7 +173,9 @@ fn advice(error: &ClientError) -> &'static str {
     match error {
         ClientError::Connect { reason, .. } if reason.contains("TLS") => "",
         ClientError::Connect { .. } => "is a broker running there? --bootstrap-server HOST:PORT names another",
-        ClientError::NoAnswer { .. } => "it may be overloaded: try again, or with a longer --timeout",
+        ClientError::NoAnswer { .. } => {
+            "it may be overloaded, or still starting and waiting for its quorum: read its log, or try a longer --timeout"
+        }
         ClientError::Disconnected { .. } => "its log says why it closed",
         ClientError::Unsupported { .. } => "the broker is older, or does not have this part of Kafka",
         ClientError::Malformed { .. } => "is it a Kafka listener?",

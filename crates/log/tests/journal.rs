@@ -288,7 +288,8 @@ fn a_missing_or_shortened_journal_is_reported() {
         node.memory.crash(Loss::Everything);
         let shorten = |length| node.disk.open(JOURNAL.as_ref())?.set_len(length);
         length.map_or_else(|| node.disk.remove(JOURNAL.as_ref()), shorten).expect("damages");
-        assert!(node.replay().expect("replays").damage.is_some(), "{length:?}");
+        let message = node.replay().expect("replays").damage_message("/".as_ref()).expect("it is reported");
+        assert_eq!(message.contains("is kept as"), length.is_some(), "{message}");
         assert_eq!(node.replay().expect("replays"), Replayed::default());
     }
 }

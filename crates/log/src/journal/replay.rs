@@ -22,6 +22,8 @@ use crate::name;
 use crate::open::remove_if_there;
 use crate::partition_metadata::read_topic_id;
 
+const MISSING: &str = "the file is missing";
+
 /// The result of a replay.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Replayed {
@@ -36,11 +38,14 @@ pub struct Replayed {
 impl Replayed {
     /// What to tell the operator, if the journal of `dir` was damaged.
     pub fn damage_message(&self, dir: &Path) -> Option<String> {
-        let (reason, kept) = (self.damage.as_ref()?, dir.join(DAMAGED_FILE));
+        let reason = self.damage.as_ref()?;
+        let kept = match reason.as_str() {
+            MISSING => String::new(),
+            _ => format!("; what is left of it is kept as {}", dir.join(DAMAGED_FILE).display()),
+        };
         Some(format!(
             "the journal could not be replayed completely: {reason}; after a power loss, records of the last seconds may be missing \
-             on this broker; what is left of it is kept as {}",
-            kept.display()
+             on this broker{kept}"
         ))
     }
 }
@@ -66,7 +71,7 @@ pub fn replay(
     let damaged = |reason: &str| Replayed { damage: Some(reason.to_owned()), ..Replayed::default() };
     let replayed = match open(disk, &path)? {
         None if guard::is_set(disk, dir)? == Some(true) && open(disk, &dir.join(PLACEHOLDER))?.is_none() => {
-            damaged("the file is missing")
+            damaged(MISSING)
         }
         None => Replayed::default(),
         // A backup was copied over the directory, or another program may have changed the segments.

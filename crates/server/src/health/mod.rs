@@ -11,6 +11,7 @@ pub(crate) mod open_transactions;
 pub(crate) mod readiness;
 mod recovery;
 mod set_aside;
+mod strays;
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
@@ -26,6 +27,7 @@ const SOURCES: &[Source] = &[
     hung_disk::findings,
     min_isr::findings,
     set_aside::findings,
+    strays::findings,
     journal::findings,
     coordinators::findings,
     open_transactions::findings,

@@ -125,7 +125,7 @@ fn awaited(broker: &Broker) -> String {
     }
     format!(
         "waiting for {}: a new cluster begins when all voters of controller.quorum.voters have met; if they run, their logs say why they do \
-         not answer",
+         not answer; if most voters have lost their disks, run `hanzo-stream recover-quorum` on the one that has not",
         missing.join(", ")
     )
 }

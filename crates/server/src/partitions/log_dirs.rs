@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use stream_log::LogError;
 use stream_log::disk::Disk;
 use stream_log::journal::JournalConfig;
@@ -31,6 +32,7 @@ pub(crate) struct LogDirs {
     all_given_up: Notify,
     /// Of who gives a directory up.
     turn: Semaphore,
+    strays: Mutex<Vec<PathBuf>>,
 }
 
 #[derive(Debug)]
@@ -75,6 +77,7 @@ impl LogDirs {
             helper,
             all_given_up: Notify::new(),
             turn: Semaphore::new(1),
+            strays: Mutex::default(),
         })
     }
 
@@ -152,7 +155,9 @@ impl LogDirs {
         found: Uuid,
         image: &MetadataImage,
     ) -> Result<Option<PathBuf>, LogError> {
-        self.dirs.set_aside(id, topic_id, found, &deleted_topics(image))
+        let kept = self.dirs.set_aside(id, topic_id, found, &deleted_topics(image))?;
+        self.strays.lock().extend(kept.clone());
+        Ok(kept)
     }
 
     /// Takes the directories away that no topic of the image has asked for, once all have; those that are kept.
@@ -160,7 +165,14 @@ impl LogDirs {
     /// # Errors
     /// When the disk refuses.
     pub(crate) fn set_unknown_aside(&self, image: &MetadataImage) -> Result<Vec<PathBuf>, LogError> {
-        self.dirs.set_unknown_aside(&deleted_topics(image))
+        let kept = self.dirs.set_unknown_aside(&deleted_topics(image))?;
+        self.strays.lock().extend(kept.iter().cloned());
+        Ok(kept)
+    }
+
+    /// The directories that this process has renamed to `-stray`.
+    pub(crate) fn strays(&self) -> Vec<PathBuf> {
+        self.strays.lock().clone()
     }
 
     /// Notes how far each log is durable and where it starts.
