@@ -1,5 +1,6 @@
 """Machines of a small network, each a network namespace: their links are cut as a switch or a router would cut them."""
 
+import atexit
 import fcntl
 import ipaddress
 import itertools
@@ -35,6 +36,10 @@ class Hosts:
         self._own_link = f"{self.name}"[:15]
 
     def __enter__(self) -> Self:
+        # A client that outlives this network reconnects. It must not take the default route out of the machine then.
+        dead_end = ["unreachable", f"{self.net}.0/24", "metric", str(os.getpid())]
+        _ip("route", "replace", *dead_end)
+        atexit.register(subprocess.run, ["ip", "route", "delete", *dead_end], check=False, capture_output=True)
         try:
             self._begin()
         except BaseException:
