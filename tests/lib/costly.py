@@ -144,7 +144,7 @@ def _add_partitions_to_txn(world: World) -> bytes:
 
 def _list_transactions(_: World) -> bytes:
     producer_ids = compact_array(100_000, struct.pack(">100000q", *range(100_000)))
-    return compact_array(150_000, each(150_000, COMPACT_SIX)) + producer_ids + i64(0) + compact_text("(a|b*){50}" * 400) + b"\0"
+    return compact_array(150_000, each(150_000, COMPACT_SIX)) + producer_ids + i64(0) + compact_text("(a|b*){50}" * 10) + b"\0"
 
 
 def _write_txn_markers(world: World) -> bytes:

@@ -288,10 +288,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         groups: group_settings(reader)?,
         network: connections_and_requests,
         sasl,
-        tokens: TokenSettings {
-            secret_key: reader.text("delegation.token.secret.key").map(Secret::new),
-            check_interval: millis(reader, "delegation.token.expiry.check.interval.ms")?,
-        },
+        tokens: token_settings(reader)?,
         quotas: quota_settings(reader)?,
         log: log_settings(reader)?,
         cluster,
@@ -464,6 +461,13 @@ fn network_settings(reader: Reader<'_>, listeners: &[Listener]) -> Result<Networ
         listen_backlog: reader.int("socket.listen.backlog.size")?,
         fetch_sessions_max: reader.size("max.incremental.fetch.session.cache.slots")?,
         fetch_bytes_max: reader.size("fetch.max.bytes")?,
+    })
+}
+
+fn token_settings(reader: Reader<'_>) -> Result<TokenSettings, ConfigError> {
+    Ok(TokenSettings {
+        secret_key: reader.text("delegation.token.secret.key").map(Secret::new),
+        check_interval: millis(reader, "delegation.token.expiry.check.interval.ms")?,
     })
 }
 

@@ -174,11 +174,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     let health = http::start(http_sockets, &broker, registry::url(registry_sockets.as_ref(), &broker.config));
     let listeners = others::meet(&broker, listeners);
     let Some(registration) = register(&broker, &data_dir).await? else { return Ok(()) };
-    let maintenance = Maintenance::start(&broker).map_err(cannot("start the maintenance of logs"))?;
-    if let Some(reason) = unsecured::refusal(&broker.config, &broker.image()) {
-        stop::stop(&broker, publishing, maintenance).await.map_err(storage)?;
-        return Err(surroundings(reason));
-    }
+    let (publishing, maintenance) = start_maintenance(&broker, publishing).await?;
     start_writing(&broker).await?;
     // From here on somebody may see that it serves and is ready, and stop it.
     let signals = StopSignals::catch().map_err(cannot("catch SIGTERM"))?;
@@ -190,6 +186,19 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     announce(&broker, &data_dir);
     signals.wait(orphaned, broker.config.is_ephemeral).await;
     stop::stop(&broker, publishing, maintenance).await.map_err(storage)
+}
+
+/// Starts the maintenance of logs. A broker that must not serve without its security settings is stopped instead.
+async fn start_maintenance(
+    broker: &Arc<Broker>,
+    publishing: JoinHandle<Publisher>,
+) -> Result<(JoinHandle<Publisher>, Maintenance), StartError> {
+    let maintenance = Maintenance::start(broker).map_err(cannot("start the maintenance of logs"))?;
+    if let Some(reason) = unsecured::refusal(&broker.config, &broker.image()) {
+        stop::stop(broker, publishing, maintenance).await.map_err(storage)?;
+        return Err(surroundings(reason));
+    }
+    Ok((publishing, maintenance))
 }
 
 /// Registers the broker with the controller; `None` when it is asked to stop before that.

@@ -65,7 +65,7 @@ impl Caretaker for Doomed {
 /// A compaction between two of its steps.
 #[derive(Debug)]
 enum Compaction {
-    Planned(CompactionPlan),
+    Planned(Box<CompactionPlan>),
     Written(Replacement),
 }
 
@@ -229,7 +229,7 @@ impl Host {
             None => {
                 let first_dirty = self.dirs.first_dirty(partition.replica());
                 let plan = partition.with_log(|log| log.plan_compaction(first_dirty));
-                self.compaction = plan.map(Compaction::Planned);
+                self.compaction = plan.map(Box::new).map(Compaction::Planned);
                 Ok(false)
             }
             Some(Compaction::Planned(plan)) => match plan.run(now.wall, 1 << 20, &mut |_| ()) {

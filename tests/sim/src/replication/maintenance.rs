@@ -20,7 +20,7 @@ use crate::violation::{Checked, Violation, promise};
 /// A compaction between two of its steps. The log can change meanwhile.
 #[derive(Debug)]
 pub(super) enum Compaction {
-    Planned(CompactionPlan),
+    Planned(Box<CompactionPlan>),
     Written(Replacement),
 }
 
@@ -110,7 +110,7 @@ impl Replication<'_> {
             None => {
                 if let Some(mut plan) = log.plan_compaction(process.dirs.first_dirty(replica)) {
                     plan.keep_tombstones_from(replica.tombstone_removal_limit(now.monotonic));
-                    hosted.compaction = Some(Compaction::Planned(plan));
+                    hosted.compaction = Some(Compaction::Planned(Box::new(plan)));
                 }
             }
             Some(Compaction::Planned(plan)) => match plan.run(now.wall, 1 << 16, &mut |_| ()) {

@@ -8,8 +8,19 @@ const API_TABLE: &str = "crates/wire/src/api.rs";
 const HANDLERS: &str = "crates/server/src/handlers/";
 
 /// Files beside the handlers that are shared by them.
-const SHARED: &[&str] =
-    &["mod", "ask", "by_topic", "error_map", "inside", "leaders", "list_answer", "long", "quota_exemption", "request"];
+const SHARED: &[&str] = &[
+    "mod",
+    "ask",
+    "by_topic",
+    "error_map",
+    "inside",
+    "leaders",
+    "list_answer",
+    "long",
+    "quota_exemption",
+    "request",
+    "transactional",
+];
 
 /// Served APIs without a handler, handlers without a served API, and handlers that do not say what they do.
 pub fn check(repository: &Repository) -> Vec<Offence> {

@@ -307,7 +307,6 @@ impl Script {
                     member_id,
                     member_epoch,
                     topics,
-                    ..Default::default()
                 })
             }
             "delete-offsets" => {
