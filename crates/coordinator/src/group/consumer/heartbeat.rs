@@ -75,7 +75,7 @@ impl<Token> Groups<Token> {
     }
 
     pub(super) fn not_a_consumer_group(&self, group_id: &str) -> Rejection {
-        let problem = if self.groups.contains_key(group_id) { "is a classic group" } else { "does not exist" };
+        let problem = if self.groups.contains_key(group_id) { "is a classic group" } else { "not found" };
         Rejection::new(ErrorCode::GroupIdNotFound, format!("Group {group_id} {problem}."))
     }
 }
