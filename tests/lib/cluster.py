@@ -33,7 +33,8 @@ class Cluster:
             own = {"node.id": str(number), "hanzo.cluster.id": name, **(settings or {})}
             self.brokers[number] = broker = kind(number)(directory / f"node-{number}", own, listeners=listeners)
             if hosts:
-                broker.host, broker.prefix = hosts.address(number), ("ip", "netns", "exec", hosts.host(number))
+                # Not `ip netns exec`: its mount namespace would keep every disk mounted, also one that loses power.
+                broker.host, broker.prefix = hosts.address(number), ("nsenter", f"--net=/run/netns/{hosts.host(number)}")
         voters = ",".join(f"{number}@{broker.host}:{broker.controller_port}" for number, broker in self.brokers.items())
         for broker in self.brokers.values():
             broker.settings.setdefault("controller.quorum.voters", voters)

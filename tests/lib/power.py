@@ -13,6 +13,8 @@ import subprocess
 import time
 from pathlib import Path
 
+from lib.broker import wait_for
+
 _EXT4_IOC_SHUTDOWN = 0x8004587D  # _IOR('X', 125, __u32)
 _NO_LOG_FLUSH = 2
 
@@ -55,6 +57,8 @@ class PowerCutDisk:
     def power_on(self) -> None:
         """The machine comes back: the file system's own recovery runs. Nobody may hold files open."""
         self._unmount()
+        # A mount namespace that another test made meanwhile holds the old file system, and `mount` would attach that one again.
+        wait_for(lambda: not _run("losetup", "--associated", self._image), 150, f"nothing else has {self._image} mounted")
         self._mount()
 
     def remove(self) -> None:
@@ -79,6 +83,7 @@ def _thread_states(pid: int) -> list[str]:
     return [(task / "stat").read_text().rsplit(")", 1)[1].split()[0] for task in Path(f"/proc/{pid}/task").iterdir()]
 
 
-def _run(*command) -> None:
+def _run(*command) -> bytes:
     done = subprocess.run(command, capture_output=True, stdin=subprocess.DEVNULL)
     assert done.returncode == 0, f"{command}: {done.stderr.decode(errors='replace')}"
+    return done.stdout
