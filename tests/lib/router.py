@@ -47,6 +47,7 @@ class Router:
     def __init__(self, connect: Callable[[int], Connection], nodes: list[int]):
         self._connect, self.nodes = connect, nodes
         self._next_node = itertools.cycle(nodes)
+        self.broken_connections = 0
         self._connections: dict[int, Connection] = {}
         self._owners: dict[Partition | Coordinator, int] = {}
 
@@ -72,6 +73,7 @@ class Router:
         except OSError:
             if connection := self._connections.pop(node, None):
                 connection.socket.close()
+                self.broken_connections += 1
             raise
 
     def retry(self, attempt: Callable[[], str], retriable: set[str] = RETRIABLE) -> str:

@@ -47,9 +47,9 @@ PARTITIONS = 4
 # What the page on operations says of three brokers.
 SETTINGS = {"default.replication.factor": "3", "min.insync.replicas": "2"}
 
-_CLIENT = {"log_level": 0, "reconnect.backoff.max.ms": 200, "retry.backoff.max.ms": 200, "socket.timeout.ms": 10_000}
+CLIENT = {"log_level": 0, "reconnect.backoff.max.ms": 200, "retry.backoff.max.ms": 200, "socket.timeout.ms": 10_000}
 # After all brokers were down, librdkafka 2.16 re-bootstraps, and a consumer that is committing then may never reconnect.
-_CLIENT["metadata.recovery.strategy"] = "none"
+CLIENT["metadata.recovery.strategy"] = "none"
 _SECONDS = 60
 
 
@@ -57,7 +57,7 @@ class _Ended(Exception):
     """A client was told to end at once."""
 
 
-def _spawn(client: Callable, *arguments) -> Future:
+def spawn(client: Callable, *arguments) -> Future:
     """On a daemon thread: after a failed test a client may wait forever for a broker, and must not keep pytest from exiting."""
     future = Future()
 
@@ -108,10 +108,10 @@ class Workload:
     def start(self) -> None:
         logs = self._create(self._kept, 1)
         seeds = [self._chance.random() for _ in range(2)]
-        self._writers = [_spawn(self._write, f"writer-{number}", logs, random.Random(each)) for number, each in enumerate(seeds)]
-        self._writers.append(_spawn(self._recreate))
-        self._others = [_spawn(self._read, "readers", logs, self._others_stop.is_set) for _ in range(2)]
-        self._others += [_spawn(self._ask_who_leads), _spawn(self._ask_what_is_committed, logs)]
+        self._writers = [spawn(self._write, f"writer-{number}", logs, random.Random(each)) for number, each in enumerate(seeds)]
+        self._writers.append(spawn(self._recreate))
+        self._others = [spawn(self._read, "readers", logs, self._others_stop.is_set) for _ in range(2)]
+        self._others += [spawn(self._ask_who_leads), spawn(self._ask_what_is_committed, logs)]
         self.wait_for_progress()
 
     def wait_for_progress(self, seconds: float = _SECONDS) -> float:
@@ -245,7 +245,7 @@ class Workload:
         settings = {"acks": "all", "enable.idempotence": True, "linger.ms": 5, "message.timeout.ms": 170_000}
         # A producer that reconnects just after its topic was deleted would create it again, with a single partition.
         settings["allow.auto.create.topics"] = False
-        return Producer({**_CLIENT, **settings, "bootstrap.servers": self._cluster.bootstrap})
+        return Producer({**CLIENT, **settings, "bootstrap.servers": self._cluster.bootstrap})
 
     def _send(self, producer: Producer, record: Record) -> None:
         def on_delivery(error: KafkaError | None, message) -> None:
@@ -301,7 +301,7 @@ class Workload:
     def _consumer(self, group: str, **settings) -> Consumer:
         own = {"group.id": group, "enable.auto.commit": False, "auto.offset.reset": "earliest", "fetch.wait.max.ms": 100}
         times = {"session.timeout.ms": 6_000, "heartbeat.interval.ms": 500, "topic.metadata.refresh.interval.ms": 1_000}
-        return Consumer({**_CLIENT, **own, **times, **settings, "bootstrap.servers": self._cluster.bootstrap})
+        return Consumer({**CLIENT, **own, **times, **settings, "bootstrap.servers": self._cluster.bootstrap})
 
     def _read(self, group: str, logs: list[Log], is_over: Callable[[], bool]) -> None:
         """A member of the group, which commits what it has read several times a second."""
