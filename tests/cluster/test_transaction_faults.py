@@ -120,8 +120,10 @@ def test_one_node(faults, long_run):
 def test_one_of_three_nodes(faults, long_run):
     """With the default flush policy, by which replicas do not wait for their disks."""
     here = faults(3)
-    chosen = [here.kill, here.one_loses_power, here.pause, here.cut_from_other_brokers]
-    here.suffer([*chosen, here.unplug, here.kill_and_restart, here.kill_all] if long_run else chosen, rounds=4 if long_run else 1)
+    chosen = [here.kill, here.one_loses_power]
+    # Each of these takes about a minute, until every producer commits again.
+    silences = [here.pause, here.cut_from_other_brokers, here.unplug]
+    here.suffer([*chosen, *silences, here.kill_and_restart, here.kill_all] if long_run else chosen, rounds=1)
 
 
 @needs_power

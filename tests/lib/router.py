@@ -47,7 +47,7 @@ class Router:
     def __init__(self, connect: Callable[[int], Connection], nodes: list[int]):
         self._connect, self.nodes = connect, nodes
         self._next_node = itertools.cycle(nodes)
-        self.broken_connections = 0
+        self.broken_connections = self.retries = 0
         self._connections: dict[int, Connection] = {}
         self._owners: dict[Partition | Coordinator, int] = {}
 
@@ -89,6 +89,7 @@ class Router:
             except OSError as failure:
                 errors.append(repr(failure))
             self._owners.clear()
+            self.retries += 1
             return None
 
         return wait_for(final_error, SECONDS, lambda: f"a final response, after {errors[-5:]}", every=0.02)

@@ -16,7 +16,7 @@ from lib.broker import wait_for
 from lib.cluster import Cluster
 from lib.history import Log, Read, Record
 from lib.production import Deployment
-from lib.router import SECONDS, Partition, Router
+from lib.router import GROUP, SECONDS, Coordinator, Partition, Router
 from lib.transaction_clients import LibrdkafkaProducer, OldProtocolProducer, Refused, Version2Producer
 from lib.transaction_history import Ends, Failed, Outcome, Transaction, TransactionalFinal, check
 from lib.transactional import OFFSETS_TOPIC, TransactionalProducer
@@ -228,11 +228,19 @@ class TransactionWorkload:
             return f"{TransactionalProducer(router, name).describe()} after {failures[-3:]}"
 
     def _committed_offset(self, router: Router, group: str) -> int:
+        coordinator = Coordinator(GROUP, group)
+        topics = [{"name": self.topic, "partitions": [{"partition_index": 1, "committed_offset": 0, "committed_metadata": ""}]}]
+        fields = {"group_id": group, "generation_id_or_member_epoch": -1, "member_id": "", "topics": topics}
+
         def stable() -> list[int]:
             self._check_cancelled()
+            # A coordinator that was cut off and replaced still returns its old offsets. Only the current one can commit, here to
+            # a partition that the transactions do not use.
+            commit = router.query(lambda: router.ask(coordinator, "OffsetCommit", 8, **fields).topics[0].partitions[0])
+            retries = router.retries
             error, offset = router.committed_offset(group, self._source)
             assert error in ("NONE", "UNSTABLE_OFFSET_COMMIT"), error
-            return [max(offset, 0)] if error == "NONE" else []
+            return [max(offset, 0)] if error == "NONE" and commit.error_code == 0 and router.retries == retries else []
 
         return wait_for(stable, SECONDS, f"hanging transaction: the offset of {group} is never stable", every=0.005)[0]
 
