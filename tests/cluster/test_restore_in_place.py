@@ -8,6 +8,8 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from lib.quorum import digests, new_producer_id, offline, put_back, snapshot
+from lib.router import Router
+from lib.transactional import TransactionalProducer, batches_of, is_commit
 from lib.wire import Connection
 from lib.workload import Workload
 
@@ -18,7 +20,7 @@ NOBODY = 65534
 
 @pytest.fixture
 def cluster(own_cluster):
-    cluster = own_cluster(count=1, settings={"offsets.topic.num.partitions": "3"})
+    cluster = own_cluster(count=1, settings={"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3"})
     cluster.brokers[1].seconds_to_start = 60
     cluster.start()
     return cluster
@@ -69,6 +71,36 @@ def test_running_producers_continue_and_no_id_is_issued_twice(cluster, tmp_path)
         assert stored == ["in the backup", *map(str, range(len(producers)))]
         assert leader_epoch(cluster) >= epoch + 1000
     assert issued[1] >= issued[0] + 10**9 and issued[2] >= issued[1] + 1000, issued
+
+
+def test_no_transaction_that_the_backup_holds_in_part_can_commit(cluster, tmp_path):
+    broker = cluster.brokers[1]
+    with Router.of_address(cluster.bootstrap) as router:
+        router.create_internal_topics()
+        debits, credits = router.create_topic("ledger", 2)
+        producers = open_in_backup, idle_in_backup = [TransactionalProducer(router, name) for name in ("open", "idle")]
+        for producer in producers:
+            producer.must(producer.init)
+        open_in_backup.must(open_in_backup.produce, debits, b"debit")
+        backup = snapshot(cluster, 1, tmp_path / "backup")
+        for producer in producers:
+            producer.must(producer.produce, credits, b"credit")
+
+    broker.kill()
+    put_back(backup, broker)
+    assert "2 fenced, 1 open transactions aborted" in offline(broker.data, *RESTORE)
+    broker.start()
+    with Router.of_address(cluster.bootstrap) as router:
+        open_in_backup.router = idle_in_backup.router = router
+        assert router.retry(lambda: open_in_backup.end(True)) == "PRODUCER_FENCED"
+        assert router.retry(lambda: idle_in_backup.produce(debits, b"debit")) == "INVALID_PRODUCER_EPOCH"
+        assert open_in_backup.describe().transaction_state == "CompleteAbort"
+        _, marker = batches_of(router.fetch(debits, read_committed=True))
+        assert not is_commit(marker)
+        for producer in producers:
+            producer.must(producer.init)
+            producer.must(producer.produce, debits, b"restarted")
+            producer.must(producer.end, True)
 
 
 def test_committed_offsets_are_lowered_to_the_log_end(cluster):

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use stream_codec::batch::BatchBuilder;
 use stream_codec::stored::offset_commit::{OffsetCommitKey, OffsetCommitValue};
 use stream_codec::stored::{GroupRecord, encode_key, encode_versioned};
 use stream_log::Log;
 use stream_log::disk::Disk;
-use stream_types::{Now, Offset, PartitionIndex, TopicPartition, WallMillis};
+use stream_types::{Offset, PartitionIndex, TopicPartition, WallMillis};
 
+use super::append::append_record;
 use super::error::OfflineError;
 use crate::adopt::each_record;
 
@@ -38,10 +38,7 @@ pub(super) fn lower(
     each_record(disk, &reader.dir(), replay).map_err(failed)?;
     for (key, value) in beyond.values() {
         let (key, value) = (encode_key(key).map_err(failed)?, encode_versioned(value, VALUE_VERSION).map_err(failed)?);
-        let epoch = reader.latest_epoch().unwrap_or_default();
-        let mut batch = BatchBuilder::new().base_offset(reader.log_end()).leader_epoch(epoch);
-        batch.push(now.0, Some(&key), Some(&value), &[]);
-        log.append_as_follower(Now { wall: now, ..Now::default() }, &batch.build().map_err(failed)?).map_err(failed)?;
+        append_record(log, &key, &value, now).map_err(failed)?;
     }
     Ok(beyond.len())
 }

@@ -29,6 +29,9 @@ pub enum OfflineError {
     /// `__consumer_offsets` cannot be read or written.
     #[error("cannot lower committed offsets: {0}")]
     Offsets(String),
+    /// `__transaction_state` cannot be read or written.
+    #[error("cannot fence transactional producers: {0}")]
+    Transactions(String),
     /// Files written by root cannot be given to the broker's user.
     #[error("cannot give the files in {} to the directory's owner: {error}", dir.display())]
     Owner {

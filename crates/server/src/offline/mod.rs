@@ -2,8 +2,10 @@
 //!
 //! Each checks everything before it writes, replaces the metadata last and in one atomic step, and can be repeated after a crash.
 
+mod append;
 mod committed_offsets;
 mod error;
+mod fence_producers;
 mod recover_quorum;
 mod replay_journal;
 mod restore;

@@ -9,12 +9,14 @@ use stream_types::{NodeId, TopicPartition, WallMillis};
 
 use super::committed_offsets;
 use super::error::OfflineError;
+use super::fence_producers::Fenced;
 use super::stopped_node::{StoppedNode, list, print_line, short_list};
 use crate::config::ServerConfig;
-use crate::coordinator::OFFSETS_TOPIC;
+use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::{clock, data_dir};
 
-/// Raises the next producer id and the leader epochs, forgets producer sequences, and lowers committed offsets to the log ends.
+/// Raises the next producer id and the leader epochs, forgets producer sequences, fences transactional producers, and lowers
+/// committed offsets to the log ends.
 ///
 /// # Errors
 /// When the directories are not all those of a stopped single node, or the storage fails.
@@ -27,18 +29,19 @@ pub fn restore_in_place(config: &ServerConfig, dry_run: bool) -> Result<(), Offl
     }
     let now = WallMillis(clock::wall_millis());
     let image = skip_ahead(&node.image, now, clock::random_u64())?;
-    let lowered = if dry_run {
-        "lowered to the log end where they are beyond it".to_owned()
+    let (lowered, fenced) = if dry_run {
+        ("lowered to the log end where they are beyond it".to_owned(), "fenced, open transactions aborted".to_owned())
     } else {
-        let count = restore_logs(&node, now)?;
+        let (count, Fenced { ids, aborted }) = restore_logs(&node, now)?;
         node.replace_metadata(&image)?;
-        format!("{count} lowered to the log end")
+        (format!("{count} lowered to the log end"), format!("{ids} fenced, {aborted} open transactions aborted"))
     };
     let partitions: usize = image.topics().iter().map(|topic| topic.partition_count()).sum();
     node.report(&[
         ("next producer id", format!("{} (was {})", image.next_producer_id(), node.image.next_producer_id())),
         ("partitions", format!("{partitions}: producer sequences forgotten, leader epochs raised by {SKIPPED_EPOCHS}")),
         ("committed offsets", lowered),
+        ("transactional ids", fenced),
     ]);
     let missing = missing_logs(&node);
     if !missing.is_empty() {
@@ -76,8 +79,8 @@ fn check_alone(node: &StoppedNode) -> Result<(), OfflineError> {
     )))
 }
 
-/// Returns how many committed offsets were lowered.
-fn restore_logs(node: &StoppedNode, now: WallMillis) -> Result<usize, OfflineError> {
+/// Returns how many committed offsets were lowered, and what was fenced.
+fn restore_logs(node: &StoppedNode, now: WallMillis) -> Result<(usize, Fenced), OfflineError> {
     let mut log_ends = BTreeMap::new();
     visit_logs(node, None, now, |partition, log| {
         log_ends.insert(partition.clone(), log.reader().log_end());
@@ -88,7 +91,9 @@ fn restore_logs(node: &StoppedNode, now: WallMillis) -> Result<usize, OfflineErr
         lowered += committed_offsets::lower(&*node.disk, log, &log_ends, now)?;
         Ok(())
     })?;
-    Ok(lowered)
+    let mut fenced = Fenced::default();
+    visit_logs(node, Some(TRANSACTIONS_TOPIC), now, |_, log| fenced.fence(&*node.disk, log, now))?;
+    Ok((lowered, fenced))
 }
 
 /// Recovers and visits the logs of one topic, or of all.
