@@ -199,11 +199,12 @@ fn advice(error: &ClientError) -> &'static str {
             Some(CoordinatorLoadInProgress) => {
                 "the broker is starting, or the cluster has no active controller: 'hanzo-stream cluster quorum' shows that"
             }
+            Some(TransactionalIdNotFound) => "'hanzo-stream cluster transactions list' shows the open transactions",
             Some(VoterNotFound) => "'hanzo-stream cluster quorum' shows who votes",
             Some(NonEmptyGroup | UnknownMemberId) => "stop the group's members first",
             Some(InvalidConfig) => {
                 "durations are written 7d, 12h or 90s, sizes 41GB or 512MiB; \
-                 'hanzo-stream configs describe --topic NAME --all' shows keys and values"
+                 'hanzo-stream configs describe --topic NAME --all' shows keys and values, as does --group or --broker"
             }
             Some(OffsetOutOfRange) => "'hanzo-stream topics offsets NAME' shows what is left",
             Some(InvalidReplicationFactor) => "'hanzo-stream cluster brokers' shows how many brokers there are",
