@@ -36,9 +36,12 @@ impl Controller {
                         evidence.disk = restarted.disk;
                     }
                 });
-                if is_restored && partition.has_all(broker) {
-                    // The metadata may come from the same backup, and the other replicas from newer ones.
-                    partition.replicas.iter().for_each(|replica| recovery.update(*replica, |other| other.bound = None));
+                // The metadata may come from the same backup, and the other replicas from newer ones.
+                for replica in partition.replicas.iter().filter(|_| is_restored) {
+                    recovery.update(*replica, |other| {
+                        (other.has_reported, other.position) = (false, None);
+                        other.bound = other.bound.filter(|_| !partition.has_all(broker));
+                    });
                 }
                 if recovery != partition.recovery {
                     records.push(recovery.to_record(topic.id, index).into());

@@ -181,6 +181,20 @@ fn only_a_verified_clean_shutdown_leads_at_once() {
 }
 
 #[test]
+fn a_restored_broker_invalidates_the_reports_of_offline_replicas() {
+    for (is_copy, leader) in [(false, Some(2)), (true, None)] {
+        let mut brokers = Brokers::all_down(&[]);
+        brokers.come_back(3, Lossy, log(0, 400));
+        brokers.fence(3);
+        brokers.come_back(1, Lossy, log(0, 200));
+        brokers.start(2, Lossy, |directory| directory.is_copy = is_copy);
+        brokers.report(1, log(0, 200));
+        brokers.report(2, log(0, 400));
+        assert_eq!(brokers.leader(), leader);
+    }
+}
+
+#[test]
 fn an_intact_disk_needs_a_second_one() {
     let mut brokers = Brokers::all_down(&[]);
     brokers.come_back(3, Lossless, log(0, 300));
