@@ -13,6 +13,7 @@ from lib.broker import REPOSITORY, release_binary, wait_for
 from lib.certificates import Authority
 from lib.cluster import Cluster
 from lib.ports import free_port
+from lib.workload import CLIENT
 
 PASSWORD = "of-every-user-1"
 STAGED = "no listener has SASL enabled yet"
@@ -96,7 +97,7 @@ class Service(threading.Thread):
 
     def __init__(self, name: str, settings: dict):
         super().__init__(name=name, daemon=True)
-        self.settings = {**settings, "log_level": 0, "reconnect.backoff.max.ms": 100, "retry.backoff.max.ms": 100}
+        self.settings = {**CLIENT, **settings}
         self.sent, self.received = 0, []
         self.draining, self.ended = threading.Event(), threading.Event()
         self.start()

@@ -32,7 +32,9 @@ def compacted(broker: Broker, name: str, **config: str) -> str:
 
 
 def send(broker: Broker, topic: str, records: list[tuple[bytes, bytes | None, int]]) -> None:
-    producer = Producer({"bootstrap.servers": broker.bootstrap, "acks": "all", "linger.ms": 0, "batch.num.messages": 1, "log_level": 0})
+    # Pipelined batches may be written together, and a segment is rolled only between writes.
+    one_by_one = {"linger.ms": 0, "batch.num.messages": 1, "max.in.flight": 1}
+    producer = Producer({"bootstrap.servers": broker.bootstrap, "acks": "all", "log_level": 0, **one_by_one})
     failed = []
     for key, value, timestamp in records:
         producer.produce(topic, value, key, timestamp=timestamp, on_delivery=lambda error, _: failed.append(error) if error else None)
