@@ -18,7 +18,7 @@ from .brokers import CPUS, Brokers, cpu_seconds
 from .clients import KAFKA, ROOT, Figures, Generator, Programs, compiled, output
 from .coordinator_clients import Connection, Group, host_and_port
 from .loads import NEVER
-from .runner import say
+from .runner import say, undisturbed
 
 TITLE = "Transactions and consumer groups"
 METHOD = """\
@@ -74,7 +74,7 @@ class Comparison:
         for number in range(self.options.rounds):
             for name in list(runs)[:: -1 if number % 2 else 1]:
                 os.sync()
-                self.record(name, runs[name]())
+                self.record(name, undisturbed(runs[name]))
 
     def warm_seconds(self, name: str, share: float) -> float:
         return float(self.options.warm_seconds * share) if name == "kafka" else 0.5

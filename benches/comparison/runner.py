@@ -6,8 +6,11 @@ import os
 import signal
 import sys
 import time
+from collections.abc import Callable
 from contextlib import ExitStack, closing
+from functools import partial
 from pathlib import Path
+from typing import TypeVar
 
 from . import report
 from .brokers import CPUS, DELAY_US, Brokers, pin
@@ -16,6 +19,8 @@ from .loads import LOADS, NEVER, Load, Rows, Target, produce
 from .results import Result, Runs
 
 CONTESTANTS = ("hanzo", "never", "baseline", "kafka")
+STOLEN_SHARE_MAX, ATTEMPTS = 0.05, 3
+T = TypeVar("T")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -40,6 +45,24 @@ def load_names(text: str) -> list[str]:
 
 def say(text: str) -> None:
     print(text, file=sys.stderr, flush=True)
+
+
+def stolen_seconds() -> float:
+    """For how long the host of this virtual machine has kept its CPUs waiting."""
+    return int(Path("/proc/stat").read_text().split()[8]) / os.sysconf("SC_CLK_TCK")
+
+
+def undisturbed(run: Callable[[], T]) -> T:
+    """Repeats a run during which the host took the CPUs away. The attempt with the least steal time counts, whatever its figures."""
+    attempts: list[tuple[float, T]] = []
+    while len(attempts) < ATTEMPTS and all(share > STOLEN_SHARE_MAX for share, _ in attempts):
+        stolen, started = stolen_seconds(), time.monotonic()
+        figures = run()
+        attempts.append(((stolen_seconds() - stolen) / (time.monotonic() - started) / len(CPUS), figures))
+    share, figures = min(attempts, key=lambda attempt: attempt[0])
+    if share > STOLEN_SHARE_MAX:
+        say(f"  the host took {share:.0%} of the CPUs during the best attempt of a run")
+    return figures
 
 
 class Runner:
@@ -84,7 +107,7 @@ class Runner:
                 for process in brokers[name].processes:
                     pin(process.pid, load.cpus)
             for name in turns:
-                runs[name].append(clients[name](self.options.seconds))
+                runs[name].append(undisturbed(partial(clients[name], self.options.seconds)))
         return runs
 
     def conditions(self) -> str:
