@@ -39,8 +39,6 @@ pub struct Client {
 struct Inner {
     config: ClientConfig,
     known: Mutex<Known>,
-    /// One dial at a time: who comes second finds the connection of the first.
-    dialling: tokio::sync::Mutex<()>,
 }
 
 /// What a broker answered, not decoded yet.
@@ -59,6 +57,8 @@ impl Answer {
 #[derive(Debug, Default)]
 struct Known {
     connections: HashMap<String, Arc<Connection>>,
+    /// One dial at a time for each address: the second caller finds the connection of the first.
+    dialling: HashMap<String, Arc<tokio::sync::Mutex<()>>>,
     brokers: Vec<Broker>,
     cluster_id: Option<String>,
     topics: HashMap<String, Topic>,
@@ -70,7 +70,7 @@ impl Client {
     /// A client that connects when it is first used.
     pub fn new(config: ClientConfig) -> Client {
         let known = Mutex::new(Known::default());
-        Client { inner: Arc::new(Inner { config, known, dialling: tokio::sync::Mutex::new(()) }) }
+        Client { inner: Arc::new(Inner { config, known }) }
     }
 
     /// A client of the same cluster with connections of its own: a broker answers the requests of one connection in
@@ -270,7 +270,8 @@ impl Client {
         if let Some(open) = self.open_connection(address) {
             return Ok(open);
         }
-        let _one_at_a_time = self.inner.dialling.lock().await;
+        let dialling = Arc::clone(self.inner.known.lock().dialling.entry(address.to_owned()).or_default());
+        let _one_at_a_time = dialling.lock().await;
         if let Some(open) = self.open_connection(address) {
             return Ok(open);
         }

@@ -335,12 +335,13 @@ impl Connection {
 /// A stream to the broker, in its two halves.
 async fn dial(address: &str, security: &Security, wait: Duration) -> Result<(Reader, Writer), ClientError> {
     let connect = |reason: String, kind| ClientError::Connect { address: address.to_owned(), reason, kind };
+    let late = |_| connect(format!("no answer within {} ms", wait.as_millis()), ErrorKind::TimedOut);
     if let Some(link) = &security.link {
-        let stream = link.connect(address).map_err(|error| connect(plain(&error), error.kind()))?;
+        let connected = timeout(wait, link.connect(address)).await.map_err(late)?;
+        let stream = connected.map_err(|error| connect(plain(&error), error.kind()))?;
         let (reader, writer) = tokio::io::split(stream);
         return Ok((Box::new(reader), Box::new(writer)));
     }
-    let late = |_| connect(format!("no answer within {} ms", wait.as_millis()), ErrorKind::TimedOut);
     let dialled = timeout(wait, TcpStream::connect(address)).await.map_err(late)?;
     let stream = dialled.map_err(|error| connect(plain(&error), error.kind()))?;
     stream.set_nodelay(true).map_err(|error| connect(plain(&error), error.kind()))?;

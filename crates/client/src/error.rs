@@ -168,7 +168,8 @@ impl ClientError {
     /// Whether the same request may work a moment later.
     pub fn is_retriable(&self) -> bool {
         match self {
-            ClientError::Connect { .. } | ClientError::Disconnected { .. } => true,
+            ClientError::Connect { kind, .. } => *kind != std::io::ErrorKind::Unsupported,
+            ClientError::Disconnected { .. } => true,
             ClientError::Refused { .. } => self.code().is_some_and(is_retriable),
             _ => false,
         }

@@ -7,12 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_client::{Connection, Security};
+use stream_client::{ClientError, Connection, Security};
 use stream_metadata::MetadataImage;
 use stream_types::NodeId;
 use tokio::sync::OnceCell;
 
 const DIAL_MAX: Duration = Duration::from_secs(2);
+const CLIENT_ID: &str = "hanzo-stream-broker";
+/// Connections to one broker that are kept for later forwarded requests.
+const IDLE_CONNECTIONS_MAX: usize = 4;
 
 /// Requests that share a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +40,8 @@ pub(crate) enum Traffic {
 #[derive(Debug, Default)]
 pub(crate) struct BrokerLinks {
     links: Mutex<BTreeMap<(NodeId, Traffic), Arc<Link>>>,
+    /// By address.
+    idle: Mutex<BTreeMap<String, Vec<Connection>>>,
 }
 
 /// One attempt to connect. All callers that arrive during the attempt share its result, also a failure.
@@ -59,18 +64,43 @@ impl BrokerLinks {
         listener: &str,
         security: &Security,
     ) -> Result<Arc<Connection>, String> {
-        let endpoint = image.broker(node).and_then(|registered| registered.endpoint(listener));
-        let endpoint = endpoint.ok_or_else(|| format!("broker {node} has no listener {listener}"))?;
-        let address = match endpoint.host.contains(':') {
-            true => format!("[{}]:{}", endpoint.host, endpoint.port),
-            false => format!("{}:{}", endpoint.host, endpoint.port),
-        };
+        let address = address_of(image, node, listener)?;
         let link = self.link(node, traffic, address);
         let dial = || async {
-            let connected = Connection::open(&link.address, "hanzo-stream-broker", security, DIAL_MAX).await;
+            let connected = Connection::open(&link.address, CLIENT_ID, security, DIAL_MAX).await;
             connected.map(Arc::new).map_err(|error| error.to_string())
         };
         link.dialled.get_or_init(dial).await.clone()
+    }
+
+    /// A connection for the caller alone, so that a slow request delays no other.
+    ///
+    /// # Errors
+    /// When none is idle and a new one cannot be opened.
+    pub(crate) async fn lease(
+        &self,
+        address: &str,
+        security: &Security,
+        wait: Duration,
+    ) -> Result<Connection, ClientError> {
+        let idle = self.idle.lock().get_mut(address).and_then(|idle| {
+            idle.retain(Connection::is_usable);
+            idle.pop()
+        });
+        match idle {
+            Some(connection) => Ok(connection),
+            None => Connection::open(address, CLIENT_ID, security, wait).await,
+        }
+    }
+
+    /// Takes back a leased connection that has no request in flight.
+    pub(crate) fn release(&self, address: String, connection: Connection) {
+        let mut idle = self.idle.lock();
+        idle.retain(|_, connections| connections.iter().any(Connection::is_usable));
+        let connections = idle.entry(address).or_default();
+        if connections.len() < IDLE_CONNECTIONS_MAX {
+            connections.push(connection);
+        }
     }
 
     fn link(&self, node: NodeId, traffic: Traffic, address: String) -> Arc<Link> {
@@ -85,4 +115,17 @@ impl BrokerLinks {
         links.insert((node, traffic), Arc::clone(&link));
         link
     }
+}
+
+/// `HOST:PORT` of a broker's listener.
+///
+/// # Errors
+/// If the broker is not registered with that listener.
+pub(crate) fn address_of(image: &MetadataImage, node: NodeId, listener: &str) -> Result<String, String> {
+    let endpoint = image.broker(node).and_then(|registered| registered.endpoint(listener));
+    let endpoint = endpoint.ok_or_else(|| format!("broker {node} has no listener {listener}"))?;
+    Ok(match endpoint.host.contains(':') {
+        true => format!("[{}]:{}", endpoint.host, endpoint.port),
+        false => format!("{}:{}", endpoint.host, endpoint.port),
+    })
 }

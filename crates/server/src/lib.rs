@@ -35,6 +35,7 @@ mod data_dir;
 mod delegation_tokens;
 mod disk_watch;
 mod fetch_sessions;
+mod forwarding;
 mod handlers;
 mod health;
 mod history;

@@ -169,7 +169,6 @@ async fn look_at_brokers(client: &Client, cluster: &DescribedCluster, patience: 
     let mut questions = JoinSet::new();
     for broker in &cluster.brokers {
         let (id, broker) = (broker.id, broker.clone());
-        // One client dials one address after the other.
         let client = client.within(patience);
         questions.spawn(async move {
             // Each of its two requests may take so long.

@@ -1,24 +1,28 @@
-//! Connections that are no sockets: a broker's own client speaks to it in memory.
+//! Connections that are not sockets: a broker's own client talks to it in memory.
 
 use std::fmt;
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use tokio::io::DuplexStream;
 
-type Connect = dyn Fn(&str) -> io::Result<DuplexStream> + Send + Sync;
+type Connecting = Pin<Box<dyn Future<Output = io::Result<DuplexStream>> + Send>>;
 
 /// Connects to the broker at an address.
 #[derive(Clone)]
-pub struct Link(Arc<Connect>);
+pub struct Link(Arc<dyn Fn(&str) -> Connecting + Send + Sync>);
 
 impl Link {
-    /// `connect` gets `HOST:PORT`.
-    pub fn new(connect: impl Fn(&str) -> io::Result<DuplexStream> + Send + Sync + 'static) -> Link {
-        Link(Arc::new(connect))
+    /// `connect` gets `HOST:PORT`. The client retries every error but [`io::ErrorKind::Unsupported`].
+    pub fn new<F>(connect: impl Fn(&str) -> F + Send + Sync + 'static) -> Link
+    where
+        F: Future<Output = io::Result<DuplexStream>> + Send + 'static,
+    {
+        Link(Arc::new(move |address| Box::pin(connect(address))))
     }
 
-    pub(crate) fn connect(&self, address: &str) -> io::Result<DuplexStream> {
+    pub(crate) fn connect(&self, address: &str) -> Connecting {
         (self.0)(address)
     }
 }

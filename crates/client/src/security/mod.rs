@@ -98,7 +98,7 @@ impl Security {
 
     /// Fails every connection with `reason`.
     pub fn unusable(reason: String) -> Security {
-        Security::by(Link::new(move |_| Err(std::io::Error::other(reason.clone()))))
+        Security::by(Link::new(move |_| std::future::ready(Err(std::io::Error::other(reason.clone())))))
     }
 
     /// Connects by `link`, and so needs neither TLS nor SASL.

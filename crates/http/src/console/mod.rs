@@ -73,6 +73,7 @@ pub use model::{
     OpenTransaction, Overview, Partition, Places, Position, Problem, Quorum, QuorumMember, Reader, Setting, Signs,
     Topic, TopicRow,
 };
+pub use parts::missing::Missing;
 pub use record::{Fault, FileFormat, Form, Message, Messages, Payload, Search, Shown, Wanted};
 pub use schemas::{Schema, Subject};
 

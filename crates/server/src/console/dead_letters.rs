@@ -1,20 +1,14 @@
 //! Records that did not fit their schema. They are read and sent back by the same code as at a command line, in the name of who looks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
-use std::sync::Arc;
 use std::time::Duration;
 
 use stream_cli::{LetterCount, LettersToReplay, Replayed};
-use stream_client::{Client, ClientConfig, Link, Security};
 use stream_http::console::{DeadLetters, Effect, LetterTopic, Letters, Reason, Refused};
 use stream_metadata::ConfigResource;
-use tokio::runtime::Handle;
-use tokio::time::timeout;
 
+use super::remote::block_on;
 use super::{Pages, topics};
-use crate::handlers::connect;
-use crate::net::{ListenerInfo, Session};
 
 /// Letters of each partition that are looked at.
 const LOOKED_AT_MAX: i64 = 10_000;
@@ -47,7 +41,7 @@ impl DeadLetters for Pages {
     }
 
     fn letters(&self, topic: &str) -> Result<Letters, String> {
-        let counted = in_time(stream_cli::count_letters(&own_client(self), topic, LOOKED_AT_MAX));
+        let counted = block_on(WAIT_MAX, stream_cli::count_letters(&self.client(), topic, LOOKED_AT_MAX));
         let (records, looked_at, reasons) = counted?;
         let reasons = reasons.into_iter().map(|counted| {
             let LetterCount { topic, reason, letters, first, last } = counted;
@@ -59,7 +53,8 @@ impl DeadLetters for Pages {
 
 /// Sends letters back, or says which.
 pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool) -> Result<Effect, Refused> {
-    let replayed = in_time(stream_cli::replay_letters(&own_client(pages), wanted, executes)).map_err(Refused::from)?;
+    let replayed = block_on(WAIT_MAX, stream_cli::replay_letters(&pages.client_within(WAIT_MAX), wanted, executes))
+        .map_err(Refused::from)?;
     let Replayed { due, notes, sent, refusal, again } = replayed;
     if due.is_empty() {
         let why = if notes.is_empty() {
@@ -85,34 +80,4 @@ pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool)
         effect.says.extend(notes);
     }
     Ok(effect)
-}
-
-/// A client of this broker that does what the visitor may.
-fn own_client(pages: &Pages) -> Client {
-    let (broker, bootstrap) = (Arc::clone(&pages.broker), pages.address.bootstrap.clone());
-    let listeners = &broker.config.advertised_listeners;
-    let name = listeners.iter().find(|listener| listener.endpoint.to_string() == bootstrap);
-    let name = name.map(|listener| listener.name.clone()).unwrap_or_default();
-    // Brokers are named as those of a listener know them, and the console's is none for clients.
-    let listener = Arc::new(ListenerInfo { name, ..(*pages.session.listener).clone() });
-    let session = Session { listener, ..pages.session.clone() };
-    let own = bootstrap.clone();
-    let link = Link::new(move |address| {
-        if address == own {
-            return Ok(connect(&broker, &session));
-        }
-        let why = "they are at another broker, and the console of this one does not reach there; hanzo-stream dead-letters does";
-        Err(std::io::Error::other(why))
-    });
-    let mut config = ClientConfig::new(vec![bootstrap], WAIT_MAX);
-    config.client_id = "console".to_owned();
-    config.security = Security::by(link);
-    Client::new(config)
-}
-
-/// Waits for it, for so long. Blocks: not for tasks.
-fn in_time<T, E: ToString>(work: impl Future<Output = Result<T, E>>) -> Result<T, String> {
-    let late = |_| format!("It took more than {} seconds.", WAIT_MAX.as_secs());
-    let done = Handle::current().block_on(async { timeout(WAIT_MAX, work).await });
-    done.map_err(late)?.map_err(|error| error.to_string())
 }

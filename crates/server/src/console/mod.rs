@@ -11,6 +11,7 @@ mod groups;
 mod history;
 mod messages;
 mod offsets;
+mod remote;
 mod schemas;
 mod topics;
 

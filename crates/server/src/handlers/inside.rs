@@ -1,13 +1,16 @@
-//! A client's connection without a socket, for what the broker does with its own client in the name of somebody who is known already.
+//! Requests in the name of a user who is already authenticated: from this broker's console over a connection without a socket, or
+//! forwarded by the console of another broker.
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use stream_codec::Decoder;
 use stream_log::disk::read_up_to;
-use stream_types::limits;
+use stream_types::{ErrorCode, NodeId, limits};
 use stream_wire::api::ApiKey;
+use stream_wire::node_message::NodeMessageResponse;
 use stream_wire::{frame, header};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::task::spawn_blocking;
@@ -15,69 +18,141 @@ use tokio::task::spawn_blocking;
 use super::ask::settle;
 use super::request::{Request, Responder};
 use crate::broker::Broker;
-use crate::net::{Answer, OutputSegment, Session};
+use crate::forwarding;
+use crate::net::{Answer, ListenerInfo, OutputSegment, Pending, Session};
 
 /// What one side may have written before the other one reads it (bytes).
 const BUFFER_BYTES: usize = 64 * 1024;
 
-/// The client's end. Requests are answered in the name of `session`, one after another.
-pub(crate) fn connect(broker: &Arc<Broker>, session: &Session) -> DuplexStream {
+/// The client's end of a connection to `node`. Requests are served in the name of `session`, one after another; another broker gets
+/// `wait` for each.
+///
+/// # Errors
+/// If `node` is another broker, and does not accept forwarded requests.
+pub(crate) async fn connect(
+    broker: Arc<Broker>,
+    session: Session,
+    node: NodeId,
+    wait: Duration,
+) -> io::Result<DuplexStream> {
+    if node != broker.node_id() {
+        forwarding::forward(&broker, node, &session, &[], wait).await?;
+    }
     let (near, mut far) = duplex(BUFFER_BYTES);
-    let (broker, session) = (Arc::clone(broker), session.clone());
     tokio::spawn(async move {
-        if let Err(error) = serve(&mut far, &broker, &session).await
+        if let Err(error) = serve(&mut far, &broker, &session, node, wait).await
             && error.kind() != io::ErrorKind::UnexpectedEof
         {
-            tracing::debug!("a connection inside of the broker ended: {error}");
+            tracing::debug!("the console's connection to broker {node} ended: {error}");
         }
     });
-    near
+    Ok(near)
 }
 
-/// Ends when the client goes.
-async fn serve(stream: &mut DuplexStream, broker: &Arc<Broker>, session: &Session) -> io::Result<()> {
+/// Ends when the client disconnects.
+async fn serve(
+    stream: &mut DuplexStream,
+    broker: &Arc<Broker>,
+    session: &Session,
+    node: NodeId,
+    wait: Duration,
+) -> io::Result<()> {
     loop {
         let mut prefix = [0; frame::SIZE_BYTES];
         stream.read_exact(&mut prefix).await?;
         let size = frame::size(prefix, limits::OTHER_REQUEST_BYTES_MAX).map_err(io::Error::other)?;
-        let mut body = BytesMut::zeroed(size);
-        stream.read_exact(&mut body).await?;
-        let mut decoder = Decoder::new(body.freeze());
-        let head = header::decode(&mut decoder).map_err(io::Error::other)?;
-        let api = ApiKey::from_code(head.api_key).filter(|key| key.api().serves(head.api_version));
-        let api = api.ok_or_else(|| io::Error::other("the client asks for what the broker does not serve"))?;
-        let request = Request {
-            responder: Responder { api, version: head.api_version, correlation_id: head.correlation_id },
-            session: session.clone(),
-            client_id: head.client_id,
-            body: decoder.rest(),
-            buffer_bytes: size,
+        let mut request = BytesMut::zeroed(size);
+        stream.read_exact(&mut request).await?;
+        let response = if node == broker.node_id() {
+            respond(broker, decode(broker, session.clone(), request.freeze())?).await?
+        } else {
+            forwarding::forward(broker, node, session, &request, wait).await?
         };
-        match settle(broker, request).await {
-            Answer::Respond(response) => {
-                for segment in response.segments {
-                    write(stream, segment).await?;
-                }
-            }
-            Answer::Silence => {}
-            Answer::Close(reason) => return Err(io::Error::other(reason)),
-        }
+        stream.write_all(&response).await?;
     }
 }
 
-async fn write(stream: &mut DuplexStream, segment: OutputSegment) -> io::Result<()> {
-    match segment {
-        OutputSegment::Bytes(bytes) => stream.write_all(&bytes).await,
-        OutputSegment::File { file, position, len } => {
-            let read = spawn_blocking(move || {
-                let mut bytes = vec![0; len];
-                read_up_to(&*file, &mut bytes, position).map(|filled| (bytes, filled))
-            });
-            let (bytes, filled) = read.await.map_err(io::Error::other)??;
-            if filled < len {
-                return Err(io::ErrorKind::UnexpectedEof.into());
+/// Serves the request in an envelope. The caller has checked that the peer has ClusterAction.
+pub(super) fn handle_forwarded(broker: &Arc<Broker>, outer: &Request, envelope: &Bytes) -> Pending {
+    // Not INVALID_REQUEST, by which the sender recognizes an older release.
+    let failed = |reason: String| NodeMessageResponse {
+        error_code: ErrorCode::UnknownServerError.code(),
+        content: reason.into(),
+        ..NodeMessageResponse::default()
+    };
+    if outer.session.is_http() || outer.session.listener.is_controller {
+        return outer.ready(&failed("an envelope must come directly from a broker, on a broker listener".to_owned()));
+    }
+    let Some((session, request)) = forwarding::open(&outer.session, envelope) else {
+        return outer.ready(&failed("the envelope is malformed".to_owned()));
+    };
+    if request.is_empty() {
+        return outer.ready(&NodeMessageResponse::default());
+    }
+    let request = match decode(broker, session, request) {
+        Ok(request) => request,
+        Err(error) => return outer.ready(&failed(error.to_string())),
+    };
+    if broker.disk_watch.is_withdrawn() && !super::is_diagnostic(request.responder.api) {
+        return outer.ready(&failed("it is fenced because its disk hangs".to_owned()));
+    }
+    let (broker, responder) = (Arc::clone(broker), outer.responder);
+    // The connection begins no other request meanwhile, so it holds one response at a time.
+    Pending::beginning(async move {
+        Pending::Ready(responder.respond(&match respond(&broker, request).await {
+            Ok(content) => NodeMessageResponse { content, ..NodeMessageResponse::default() },
+            Err(error) => failed(error.to_string()),
+        }))
+    })
+}
+
+fn decode(broker: &Broker, mut session: Session, request: Bytes) -> io::Result<Request> {
+    let buffer_bytes = request.len();
+    if buffer_bytes > limits::OTHER_REQUEST_BYTES_MAX {
+        return Err(io::Error::other(format!("the request exceeds {} bytes", limits::OTHER_REQUEST_BYTES_MAX)));
+    }
+    let mut decoder = Decoder::new(request);
+    let head = header::decode(&mut decoder).map_err(io::Error::other)?;
+    let api =
+        ApiKey::from_code(head.api_key).filter(|key| key.api().listeners.broker && key.api().serves(head.api_version));
+    let unknown = || io::Error::other(format!("API {} v{} is not served", head.api_key, head.api_version));
+    let api = api.ok_or_else(unknown)?;
+    if matches!(api, ApiKey::Metadata | ApiKey::FindCoordinator | ApiKey::DescribeCluster) {
+        // These name brokers by the caller's listener, and brokers do not register their HTTP listeners.
+        let name = broker.config.inter_broker_listener_name.clone();
+        session.listener = Arc::new(ListenerInfo { name, ..(*session.listener).clone() });
+    }
+    let responder = Responder { api, version: head.api_version, correlation_id: head.correlation_id };
+    Ok(Request { responder, session, client_id: head.client_id, body: decoder.rest(), buffer_bytes })
+}
+
+/// The response frame; empty if the request has no response.
+async fn respond(broker: &Arc<Broker>, request: Request) -> io::Result<Bytes> {
+    let segments = match settle(broker, request).await {
+        Answer::Respond(response) => response.segments,
+        Answer::Silence => return Ok(Bytes::new()),
+        Answer::Close(reason) => return Err(io::Error::other(reason)),
+    };
+    if segments.iter().all(|segment| matches!(segment, OutputSegment::Bytes(_))) {
+        return concatenate(&segments);
+    }
+    spawn_blocking(move || concatenate(&segments)).await.map_err(io::Error::other)?
+}
+
+/// Blocks if a segment is a file range.
+fn concatenate(segments: &[OutputSegment]) -> io::Result<Bytes> {
+    let mut frame = Vec::new();
+    for segment in segments {
+        match segment {
+            OutputSegment::Bytes(bytes) => frame.extend_from_slice(bytes),
+            OutputSegment::File { file, position, len } => {
+                let start = frame.len();
+                frame.resize(start + len, 0);
+                if read_up_to(&**file, &mut frame[start..], *position)? < *len {
+                    return Err(io::ErrorKind::UnexpectedEof.into());
+                }
             }
-            stream.write_all(&bytes).await
         }
     }
+    Ok(frame.into())
 }

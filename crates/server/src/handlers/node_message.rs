@@ -5,6 +5,7 @@
 //! - Needs ClusterAction on the cluster; the health report for `cluster status` needs Describe.
 //! - The lost records of a group, for `groups describe`, need Describe on the group and on each topic.
 //! - Listeners for clients take only these, backlogs, registry requests and audit events: a broker that is no controller may lead their topics.
+//! - A request that a console forwards is authorized for the original principal (`forwarding`).
 //! - A change is answered with the entry of the metadata log that holds it: whoever asked waits until it has that entry too.
 
 use std::io::ErrorKind;
@@ -22,9 +23,11 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
+use super::inside;
 use super::request::Request;
 use crate::audit_records;
 use crate::broker::Broker;
+use crate::forwarding;
 use crate::health::{self, known_nodes};
 use crate::lag;
 use crate::net::Pending;
@@ -60,6 +63,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         known_nodes::MESSAGE_KIND if listener.is_controller => {
             request.ready(&NodeMessageResponse { content: known_nodes::respond(broker, sender), ..Default::default() })
         }
+        forwarding::MESSAGE_KIND => inside::handle_forwarded(broker, request, &body.content),
         lag::remote::MESSAGE_KIND => {
             let broker = Arc::clone(broker);
             respond_blocking(request, &BACKLOG_PERMITS, move || lag::remote::respond(&broker, &body.content))

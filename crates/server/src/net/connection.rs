@@ -92,6 +92,13 @@ pub(crate) struct Session {
     pub(crate) visit: Visit,
 }
 
+impl Session {
+    /// Whether the client came over HTTP, to this broker or to one that forwards its request.
+    pub(crate) fn is_http(&self) -> bool {
+        self.number == 0
+    }
+}
+
 /// Ends one connection from wherever an answer can no longer be given (acks=0).
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Closer(Arc<CloserState>);

@@ -3,6 +3,7 @@
 pub(crate) mod command;
 pub(crate) mod difference;
 pub(crate) mod figure;
+pub(crate) mod missing;
 pub(crate) mod plot;
 pub(crate) mod table;
 pub(crate) mod text;
