@@ -15,6 +15,7 @@ import pytest
 from lib import probe
 from lib.apache_kafka import ApacheKafka
 from lib.broker import Broker, HanzoStream
+from lib.console_cluster import degrade
 from lib.production import Deployment, OneNode, ProductionCluster
 
 _topic_numbers = itertools.count(1)
@@ -122,6 +123,14 @@ def _without_complaints(deployment: Deployment):
 def shared_production(request, tmp_path_factory):
     with _shared(request, ProductionCluster, tmp_path_factory) as cluster:
         cluster.start()
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def degraded(request, tmp_path_factory):
+    """The file's production cluster with one broker down (lib/console_cluster.py). Its brokers may log warnings."""
+    with _shared(request, ProductionCluster, tmp_path_factory) as cluster:
+        degrade(cluster)
         yield cluster
 
 

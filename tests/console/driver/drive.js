@@ -11,7 +11,8 @@ const quiet = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-b
 
 (async () => {
   const browser = await chromium.launch({ executablePath: process.env.CHROMIUM || "/usr/bin/chromium", args: quiet });
-  const page = await browser.newPage();
+  // The brokers of a test have certificates of its own authority.
+  const page = await browser.newPage({ ignoreHTTPSErrors: true });
   page.setDefaultTimeout(60_000);
   let complaints = [];
   page.on("console", (message) => complaints.push(`${message.type()}: ${message.text()}`));
