@@ -157,5 +157,5 @@ def test_what_moves_is_not_under_replicated(own_cluster, topic_name, tmp_path):
     cluster.kill(down)
     wait_for(lambda: cluster.partitions(stays)[0].leader < 0, 30, "nobody leads it")
     refusal = cluster.refusal("cluster", "reassign", "--topic", stays, "--remove-broker", str(down))
-    assert f"nothing can be copied of {stays}-0, because broker {down} does not serve" in refusal
+    assert f"cannot reassign {stays}-0, because broker {down} is unavailable" in refusal
     cluster.start(down)

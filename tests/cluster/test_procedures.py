@@ -133,7 +133,7 @@ def test_one_broker_grows_to_three_while_acks_all_continues(nodes, under_load):
 
     cluster.command("configs", "alter", "--broker", "1", "--delete", "leader.replication.throttled.rate")
     follow(cluster, "cluster reassign --replication-factor 3")
-    assert "nothing is being reassigned" in cluster.command("cluster", "reassign", "--cancel", "--dry-run")
+    assert "no reassignment in progress" in cluster.command("cluster", "reassign", "--cancel", "--dry-run")
     follow(cluster, "configs alter --all-brokers --set min.insync.replicas=2")
     first.kill()
     workload.wait_for_progress()

@@ -35,7 +35,7 @@ def test_partitions_are_spread(shared_cluster, topic_name):
     assert Counter(move["become"][0] for move in plan) == {2: 2, 3: 2}
     moved = {move["partition"]: move["become"] for move in plan}
     wait_until_on(shared_cluster, topic, [moved.get(partition, [1]) for partition in range(6)])
-    assert "every partition is as it is to be" in shared_cluster.command("cluster", "reassign", "--spread", "--topic", topic)
+    assert "no reassignment needed" in shared_cluster.command("cluster", "reassign", "--spread", "--topic", topic)
 
 
 def test_a_move_is_taken_back(shared_cluster, topic_name):
@@ -48,7 +48,7 @@ def test_a_move_is_taken_back(shared_cluster, topic_name):
         cluster.command(*command, "--replication-factor", "3", "--no-wait", broker=asked)
         (taken_back,) = json.loads(cluster.command(*command, "--cancel", "--output", "json", broker=asked))
         assert taken_back | {"replicas": sorted(taken_back["replicas"])} == {"topic": topic, "partition": 0, "replicas": [1, 2, 3], "become": [home]}
-        assert cluster.command(*command, "--cancel", broker=asked) == "nothing is being reassigned\n"
+        assert cluster.command(*command, "--cancel", broker=asked) == "no reassignment in progress\n"
     wait_until_on(cluster, topic, [[home]])
 
 

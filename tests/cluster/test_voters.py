@@ -49,7 +49,7 @@ def test_a_node_comes_and_goes(cluster):
     cluster.command("cluster", "quorum", "--add", str(leader))
     assert roles(cluster) == with_roles("1234")
 
-    assert "it still runs" in cluster.refusal("cluster", "brokers", "--forget", "4")
+    assert "it is still running" in cluster.refusal("cluster", "brokers", "--forget", "4")
     cluster.command("cluster", "quorum", "--remove", "4")
     cluster.brokers[4].stop()
     cluster.command("cluster", "brokers", "--forget", "4")

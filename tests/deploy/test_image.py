@@ -68,10 +68,10 @@ def test_every_name_of_the_image_is_one_that_the_binary_answers_to(pod):
         return subprocess.run(["chroot", root, *command], capture_output=True, text=True, timeout=30)
 
     refused = run("/usr/local/bin/hanzo-stream", "kafka-nonsense").stderr
-    assert sorted(refused.split("it does for ")[1].strip().split(", ")) == sorted(tools()), refused
+    assert sorted(refused.split("it implements ")[1].strip().split(", ")) == sorted(tools()), refused
     for tool in tools():
         asked = run(f"/opt/bitnami/kafka/bin/{tool}.sh", "--version")
-        assert "does not answer for this tool" not in asked.stderr, asked
+        assert "does not implement this tool" not in asked.stderr, asked
 
 
 def test_the_stateful_set_of_today_runs_its_runbook(pod):

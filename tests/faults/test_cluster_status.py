@@ -60,7 +60,7 @@ def test_a_full_disk(own_broker, topic_name):
         assert produce(connection, topic, Batch([b"refused"]).encode()).error_code == KAFKA_STORAGE_ERROR
     assert problems(broker) == [("full-log-directory", str(broker.data))]
     done = run(broker, "cluster", "status", "--check")
-    assert done.stderr.startswith(f"hanzo-stream: checking the cluster: log directory {broker.data} of broker 1 is full, and records are refused")
+    assert done.stderr.startswith(f"hanzo-stream: checking the cluster: log directory {broker.data} of broker 1 is full, and records are rejected")
 
 
 def test_one_partition_is_offline(own_broker, topic_name):

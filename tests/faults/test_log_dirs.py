@@ -179,11 +179,11 @@ def test_a_disk_that_was_taken_off_the_list_is_given_up(two_disks):
         assert refused.returncode == 1 and why in refused.stderr and f"missing: {second}" in refused.stderr
     command = [release_binary(), "cluster", "log-dirs", "--bootstrap-server", broker.bootstrap, "--forget", second]
     terminal = Terminal(command, columns=400)
-    terminal.wait_for(f"give up log directory {second} of broker 1, with the records of 2 partitions ({topic}-")
+    terminal.wait_for(f"abandon log directory {second} of broker 1, with the records of 2 partitions ({topic}-")
     terminal.type("n\n")
     assert terminal.finish() == 1
     assert KAFKA_STORAGE_ERROR in write_to_all(broker, topic)
-    assert log_dirs(broker, "--forget", second).stdout.startswith(f"log directory {second} of broker 1 is given up; ")
+    assert log_dirs(broker, "--forget", second).stdout.startswith(f"log directory {second} of broker 1 is abandoned; ")
     wait_for(lambda: metric(broker, "kafka_offline_partitions") == 0, 30, "the partitions to begin anew")
     assert write_to_all(broker, topic) == [0] * PARTITIONS
     before = values(broker, topic)

@@ -59,8 +59,8 @@ def test_problems_of_a_topic_are_shown(cli, judged):
     assert told["count"] == 3 and [problem["path"] for problem in told["last"]] == ["", "/tokens", "/tokens"]
     assert {(problem["partition"], problem["client_id"], problem["moved"]) for problem in told["last"]} == {(0, "hanzo-stream", True)}
     table, _ = cli.run("topics", "problems", topic)
-    assert '/tokens  "ten" is not of type' in table and "dead letter" in table and "3 records did not fit" in table
-    assert "was found wrong" in cli.run("topics", "problems", letters)[0]
+    assert '/tokens  "ten" is not of type' in table and "dead letter" in table and "3 records failed validation" in table
+    assert "has failed validation" in cli.run("topics", "problems", letters)[0]
     assert "UNKNOWN_TOPIC_OR_PARTITION" in cli.run("topics", "problems", "missing", status=1)[1]
 
 
@@ -88,7 +88,7 @@ def test_letters_pass_once_the_schema_is_mended(cli, judged):
     assert cli.json("dead-letters", "show", letters)[0]["letter_offset"] == 2, "a preview sends nothing"
     cli.mend_schema(topic)
     told, _ = cli.run("dead-letters", "replay", letters, "--topic", topic, "--group", f"{topic}-fixed")
-    assert "3 dead letters sent back" in told and "1 still did not fit" in told and '"team_id" is a required property' in told
+    assert "3 dead letters replayed" in told and "1 failed validation again" in told and '"team_id" is a required property' in told
     stored = cli.read(topic)
     assert [(record["key"], record["value"]) for record in stored] == [("1", GOOD), ("1", TEN), ("2", TWO)]
     assert stored[1]["headers"] == [{"key": "dead_letter.replays", "value": "1"}]
@@ -99,7 +99,7 @@ def test_letters_pass_once_the_schema_is_mended(cli, judged):
         assert (done["sent"], done["returned"], done["again"][0]["letters"]) == (1, 1, 1)
         assert cli.json("dead-letters", "show", letters, "-n", "1")[0]["replays"] == replays
     worn, _ = cli.run("dead-letters", "replay", letters, "--topic", topic, "--group", f"{topic}-fixed")
-    assert "1 dead letter left out" in worn and "--force" in worn
+    assert "1 dead letter skipped" in worn and "--force" in worn
     assert cli.json("dead-letters", "replay", letters, "--topic", topic, "--group", f"{topic}-fixed", "--force", "--dry-run")["letters"][0]["letters"] == 1
 
 
@@ -107,7 +107,7 @@ def test_a_letter_is_sent_once(cli, judged):
     topic, letters = judged
     cli.mend_schema(topic)
     words = ["dead-letters", "replay", "--topic", topic]
-    assert "group 'dead-letters-replay' remembers it" in cli.run(*words, "--dry-run")[0]
+    assert "group 'dead-letters-replay' tracks the progress" in cli.run(*words, "--dry-run")[0]
     assert cli.json(*words, "--reason", "ten")["sent"] == 1
     # Whatever they are chosen by, and new letters are not forgotten.
     cli.run("produce", topic, "--key-separator", "=", stdin=f"4={NO_TEAM}\n")
@@ -115,7 +115,7 @@ def test_a_letter_is_sent_once(cli, judged):
     assert (done["sent_before"], done["sent"], done["again"][0]["letters"]) == (1, 3, 2)
     assert [record["value"] for record in cli.read(topic)] == [GOOD, TEN, TWO]
     told, _ = cli.run(*words, "--reason", "integer")
-    assert "2 dead letters left out: sent back before; --again sends them again" in told
+    assert "2 dead letters skipped: already replayed; --again sends them again" in told
     assert cli.json(*words, "--reason", "integer", "--again")["sent"] == 2
     assert [record["value"] for record in cli.read(topic)] == [GOOD, TEN, TWO, TEN, TWO]
     # A plain offset stands for everything before it.
@@ -155,8 +155,8 @@ def test_good_records_pass_though_others_are_refused(cli, judged):
     cli.deployment.sync()
     cli.mend_schema(topic)
     told, error = cli.run("dead-letters", "replay", "--topic", topic, status=1)
-    assert "2 dead letters sent back" in told
-    assert error.count("\n") == 1 and "1 of 3 were refused" in error and "offset 2 of partition 0: " in error and "INVALID_RECORD" in error
+    assert "2 dead letters replayed" in told
+    assert error.count("\n") == 1 and "1 of 3 were rejected" in error and "offset 2 of partition 0: " in error and "INVALID_RECORD" in error
     assert len(cli.read(topic)) == 3
     # What was refused is still due.
     assert [row["letters"] for row in cli.json("dead-letters", "replay", "--topic", topic, "--dry-run")["letters"]] == [1]
@@ -165,7 +165,7 @@ def test_good_records_pass_though_others_are_refused(cli, judged):
 def test_a_replay_is_confirmed_at_a_terminal(cli, judged):
     topic, letters = judged
     terminal = Terminal([release_binary(), "dead-letters", "replay", letters, "--topic", topic, *cli.flags], columns=120)
-    terminal.wait_for(f"send 3 dead letters back to {topic}? [y/N]")
+    terminal.wait_for(f"replay 3 dead letters to {topic}? [y/N]")
     terminal.type("n\n")
     assert terminal.finish() == 1 and "nothing was changed" in terminal.shown
     assert len(cli.read(topic)) == 1

@@ -92,7 +92,7 @@ def test_a_schema_from_its_file_to_its_end(schemas):
     assert "--permanent" in schemas.refused("delete", subject)
     # What was deleted softly before, and what was not.
     assert schemas.json("delete", subject, "--permanent") == {"subject": subject, "versions": [1], "permanent": True}
-    assert schemas.says("delete", "copy-value", "--version", "latest", "--permanent") == "copy-value version 1 deleted for good\n"
+    assert schemas.says("delete", "copy-value", "--version", "latest", "--permanent") == "copy-value version 1 deleted permanently\n"
     assert "-value" not in schemas.says("list", "--deleted")
 
 
@@ -116,7 +116,7 @@ def test_languages_and_references(schemas):
     assert schemas.json("register", "bill", "bill.proto", *reference)["version"] == 1
     assert schemas.json("get", "bill")["references"] == [{"name": "common.proto", "subject": "common", "version": 1}]
     assert "import" in schemas.says("get", "bill")
-    assert "delete what refers to it first" in schemas.refused("delete", "common")
+    assert "delete the schemas that reference it first" in schemas.refused("delete", "common")
     types = {listed["subject"]: listed["type"] for listed in schemas.json("list")}
     assert (types["avro"], types["bill"]) == ("AVRO", "PROTOBUF")
 
@@ -199,7 +199,7 @@ def test_a_login_over_tls(own_broker, tmp_path):
     schemas.write("nobody.properties", trust)
     assert schemas.json("register", "safe", "order.avsc", "--command-config", "brokers.properties")["version"] == 1
     assert "safe" in schemas.says("list", "--command-config", "confluent.properties")
-    assert "--command-config names a file with the login" in schemas.refused("list", "--command-config", "wrong.properties")
+    assert "--command-config names a file with the credentials" in schemas.refused("list", "--command-config", "wrong.properties")
     assert "safe" in schemas.says("list", "--command-config", "nobody.properties"), "the listener PLAINTEXT takes everybody here"
     assert "nobody that is trusted" in schemas.refused("list", "--registry", url, status=3)
 

@@ -250,7 +250,7 @@ class TestSasl:
         assert "it does not offer that; sasl.mechanism can be SCRAM-SHA-512" in errors
 
         again = ("--password-env", "PW", "--mechanism", "SCRAM-SHA-512", "--iterations", "8192")
-        assert "has another password now" in run("users", "create", NEW_USER, *again, **admin, PW=NEW_PASSWORD)[0]
+        assert "has a new password" in run("users", "create", NEW_USER, *again, **admin, PW=NEW_PASSWORD)[0]
         topics(broker.address("SCRAM"), file)
         assert run("users", "delete", NEW_USER, **admin)[0] == f"{NEW_USER} deleted: SCRAM-SHA-256, SCRAM-SHA-512\n"
         assert "RESOURCE_NOT_FOUND" in run("users", "delete", NEW_USER, **admin, status=1)[1]
@@ -279,7 +279,7 @@ class TestSasl:
         if pid == 0:
             os.execv(release_binary(), ["hanzo-stream", "users", "create", "typist", "--bootstrap-server", broker.bootstrap])
         seen = b""
-        for prompt, answer in [(b"Password for typist: ", NEW_PASSWORD), (b"The same again: ", again)]:
+        for prompt, answer in [(b"Password for typist: ", NEW_PASSWORD), (b"Repeat the password: ", again)]:
             while not seen.endswith(prompt):
                 seen += os.read(terminal, 1000)
             # What is typed before the terminal is silent is shown, and thrown away.

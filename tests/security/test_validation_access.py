@@ -196,7 +196,7 @@ def test_a_replay_lists_every_target_and_skips_internal_topics(own_broker):
         wait_for(lambda: end_offset(connection, "letters") == len(batches), 60, "the dead letters are committed")
         schemas = end_offset(connection, "_schemas")
         preview = json.dumps(console.ask("POST", "/dead-letters/letters/replay", {})[1])
-        assert "Target topics: ledger, usage" in preview and "2 dead letters left out: replay never writes to internal" in preview
+        assert "Target topics: ledger, usage" in preview and "2 dead letters skipped: replay never writes to internal" in preview
         words = ["dead-letters", "replay", "letters", "--topic", "usage", "--topic", "ledger", "--topic", "_schemas"]
         assert "target topics: ledger, usage\n" in run([release_binary(), *words, "--bootstrap-server", broker.bootstrap])
         assert [end_offset(connection, name) for name in ("usage", "ledger", "_schemas")] == [1000, 1, schemas]

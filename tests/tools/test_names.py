@@ -64,8 +64,8 @@ def test_help_and_version_and_unknown_names(binary):
     assert shown.startswith("Create, list, describe, alter and delete topics\n") and "--topics-with-overrides" in shown
     assert run([binary, "kafka-topics", "--version"]).startswith("4.4.0 ")
     for words, complaint in [
-        (["kafka-nothing.sh"], "kafka-nothing: hanzo-stream does not answer for this tool; it does for kafka-"),
-        (["kafka-run-class", "kafka.Nothing"], "kafka-run-class: hanzo-stream does not answer for kafka.Nothing; it does for "),
+        (["kafka-nothing.sh"], "kafka-nothing: hanzo-stream does not implement this tool; it implements kafka-"),
+        (["kafka-run-class", "kafka.Nothing"], "kafka-run-class: hanzo-stream does not implement kafka.Nothing; it implements "),
         (["kafka-topics", "--lits"], "kafka-topics: --lits is not a recognized option; did you mean --list?"),
     ]:
         done = subprocess.run([binary, *words], capture_output=True, text=True)

@@ -102,7 +102,7 @@ def test_several_topics_and_patterns(hanzo, topic_name):
     assert sorted(hanzo("consume", f"{stem}*", "-e").split()) == ["a", "b", "c"]
     assert sorted(hanzo("consume", f"{stem}.a", f"{stem}.c", "-e", "--show", "topic").splitlines()) == [f"{stem}.a\ta", f"{stem}.c\tc"]
     assert sorted(hanzo("consume", f"{stem}.?", "--group", stem, "--from-beginning", "-n", "3").split()) == ["a", "b", "c"]
-    assert "no topic fits the pattern 'nothing-*'" in hanzo("consume", "nothing-*", "-e", status=2)
+    assert "no topic matches the pattern 'nothing-*'" in hanzo("consume", "nothing-*", "-e", status=2)
     assert "--partition needs one topic" in hanzo("consume", f"{stem}*", "-e", "--partition", "0", status=2)
 
 
@@ -159,7 +159,7 @@ def test_habits_and_misspelt_names_are_answered_with_what_to_type(hanzo, at_term
     assert "write the topic's name without --topic" in hanzo("topics", "create", "--topic", topic, status=2)
     hanzo("topics", "create", topic)
     reset = at_terminal("groups", "reset-offsets", "misspelt", "--topic", topic, "--to-earliest", columns=200)
-    reset.wait_for("note: there is no group 'misspelt' yet; 'hanzo-stream groups list' shows")
+    reset.wait_for("note: there is no group 'misspelt' yet; 'hanzo-stream groups list' lists groups")
     assert reset.finish() == 0
     status = at_terminal("cluster", "status", "--wait", "1ms")
     status.wait_for("state  ")

@@ -161,9 +161,9 @@ def test_a_dangerous_change_says_what_it_costs_and_asks(cluster):
     assert "; group billing has not read 40 of them\n" in shown
     [change] = json.loads(cluster.plan(shorter, "--output", "json"))["changes"]
     assert change["dangerous"] and change["deletes"]["unread"] == [{"group": "billing", "records": 40}]
-    assert "1 change may hurt (! or -), and there is nobody to ask; nothing was changed: --yes" in cluster.apply(shorter, status=1)
+    assert "1 change may be destructive (! or -), and there is no terminal to prompt at; nothing was changed: confirm with --yes" in cluster.apply(shorter, status=1)
     terminal = Terminal([release_binary(), "apply", cluster.folder / "topics.yaml"], 200, cluster.environment)
-    terminal.wait_for("make 1 change that may hurt (! or -)? [y/N]")
+    terminal.wait_for("make 1 change that may be destructive (! or -)? [y/N]")
     terminal.type("n\n")
     assert terminal.finish() == 1 and "nothing was changed" in terminal.shown
     assert cluster.topics()["orders"] == (1, str(14 * 86_400_000))
@@ -206,7 +206,7 @@ def test_prune_takes_away_what_is_not_declared(cluster):
     for line in ["- topic scratch", "- group old", "- user ada", "- acl User:ada on topic scratch", "- quota user 'ada'"]:
         assert f"\n  {line}" in shown
     assert "app-store-changelog" not in shown and "__consumer_offsets" not in shown
-    assert "there is nobody to ask" in cluster.apply(kept, "--prune", status=1)
+    assert "there is no terminal to prompt at" in cluster.apply(kept, "--prune", status=1)
     assert "scratch" in cluster.topics()
     cluster.apply(kept, "--prune", "--yes")
     assert list(cluster.topics()) == ["app-store-changelog"]
@@ -295,7 +295,7 @@ def test_without_a_registry_the_rest_is_exported(cluster):
     cluster.run("topics", "create", "orders")
     nobody = f"http://127.0.0.1:{free_port()}"
     exported = cluster.run("export", "--registry", nobody)
-    assert "# Schemas are left out, because no registry tells them: " in exported and "\n  orders: {" in exported
+    assert "# Schemas are omitted, because the registry could not be read: " in exported and "\n  orders: {" in exported
     assert "connection refused" in cluster.run("export", "--registry", nobody, "--only", "schemas", status=3)
 
 
@@ -308,14 +308,14 @@ def test_a_new_schema_is_tried_on_records_that_exist(cluster):
     cluster.write(json.dumps(ORDER), "order.json")
     catalog = "topics:\n  trials: {schema: order.json, validation: reject, key: id}\n  fresh: {schema: order.json, validation: reject}\n"
     shown = cluster.plan(catalog)
-    assert re.search(r"schema trials-value: version 1\n    ! 3 of the newest 30 records of topic trials do not fit; the first: offset \d+ of partition [01] \(/id: \"ten\" is not", shown)
-    assert "topic fresh do" not in shown and "there is nobody to ask" in cluster.apply(catalog, status=1)
+    assert re.search(r"schema trials-value: version 1\n    ! 3 of the newest 30 records of topic trials fail validation; the first: offset \d+ of partition [01] \(/id: \"ten\" is not", shown)
+    assert "topic fresh fail" not in shown and "there is no terminal to prompt at" in cluster.apply(catalog, status=1)
     # Whoever does not have the broker judge them is not told.
-    assert "do not fit" not in cluster.plan("topics: {trials: {schema: order.json}}")
+    assert "fail validation" not in cluster.plan("topics: {trials: {schema: order.json}}")
     wider = {"type": "object", "properties": {"id": {"type": ["integer", "string"]}}}
     cluster.write(json.dumps(wider), "order.json")
     assert "3 of the newest 30 records" in cluster.plan(catalog), "the key of ten is not ten"
-    assert "the newest records of topic trials fit its schema: 30 were tried" in cluster.apply(catalog.replace(", key: id", ""))
+    assert "the newest records of topic trials match its schema: 30 were tested" in cluster.apply(catalog.replace(", key: id", ""))
     # The schema is there; what is new is that the key counts.
     assert re.search(r"~ topic trials: hanzo.validation.key id\n    ! 3 of the newest 30 .*the record's key is \d+ and this field is ten", cluster.plan(catalog))
 
@@ -327,11 +327,11 @@ WRONG = {
     "topics: {orders: {retention: soon}}": "line 1 column 30: retention: write a number and a unit (ms, s, m, h, d, w), such as 14d, or forever",
     "topics: {orders: {config: {segment.msx: 1d}}}": 'line 1 column 28: "segment.msx" is no configuration of a topic; did you mean segment.ms?',
     "topics: {orders: {config: {cleanup.policy: never}}}": "line 1 column 44: invalid value never for configuration cleanup.policy",
-    "topics: {orders: {replication: 3}}": "topic orders is to have 3 replicas, and 1 broker can have one; start more brokers, or give --replication 1",
+    "topics: {orders: {replication: 3}}": "topic orders has replication factor 3, but the cluster has 1 available broker; start more brokers, or give --replication 1",
     "topics: {orders: {schema: nowhere.json}}": "the schema nowhere.json of topic orders cannot be read: No such file",
     "topics: {orders: {schema: topics.yaml}}": "the schema topics.yaml of topic orders is not JSON",
     "naming: {topics: snake_case}\ntopics: {orders: {}, Orders: {}}": 'line 2 column 22: topic "Orders" is not named as naming.topics asks (snake_case)',
-    "topics: {orders: {}, __consumer_offsets: {}}": "__consumer_offsets keeps the cluster's own state; take it out of topics",
+    "topics: {orders: {}, __consumer_offsets: {}}": "__consumer_offsets is an internal topic; remove it from topics",
     "topics: {orders: {}}\ncredentials: [{username: ada, password_env: NOBODY}]": "user ada has no password: the environment variable NOBODY is not set",
 }
 

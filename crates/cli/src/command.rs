@@ -28,31 +28,31 @@ pub enum Command {
     /// List, print, register, check and delete schemas of the schema registry
     #[command(subcommand)]
     Schemas(schemas::SchemasCommand),
-    /// Look at records that did not fit their schema, and send them back
+    /// Inspect and replay records that failed schema validation
     #[command(subcommand)]
     DeadLetters(dead_letters::DeadLettersCommand),
-    /// Say who may do what: add, list and remove ACLs
+    /// Add, list and remove ACLs
     #[command(subcommand)]
     Acls(acls::AclsCommand),
-    /// Create, list and delete users who log in by SCRAM
+    /// Create, list and delete SCRAM users
     #[command(subcommand)]
     Users(users::UsersCommand),
-    /// Describe and alter configurations of topics, brokers and groups, and quotas of clients
+    /// Describe and alter topic, broker and group configurations, and client quotas
     #[command(subcommand)]
     Configs(configs::ConfigsCommand),
-    /// Look at the cluster: its brokers, its quorum, its disks
+    /// Inspect and manage brokers, the quorum, log directories, reassignments and transactions
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Print what is in files of a data directory, without a broker
+    /// Print log segments, indexes and snapshots, without a broker
     Dump(dump::DumpArguments),
     /// Measure produce, consume and end-to-end latency
     #[command(subcommand)]
     Perf(perf::PerfCommand),
-    /// Show how the cluster differs from a file of topics, users, permissions and quotas
+    /// Compare the cluster with a catalog file of topics, users, ACLs and quotas
     Plan(catalog::PlanArguments),
-    /// Make the cluster as a file of topics, users, permissions and quotas says
+    /// Apply a catalog file of topics, users, ACLs and quotas to the cluster
     Apply(catalog::ApplyArguments),
-    /// Print what the cluster has as a file for plan and apply
+    /// Export the cluster as a catalog file for plan and apply
     Export(catalog::ExportArguments),
     /// Print a completion script for a shell
     Completions(completions::CompletionsArguments),

@@ -15,8 +15,8 @@ use crate::{profile, time};
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Connection")]
 pub(crate) struct ConnectionArguments {
-    /// Brokers to connect to first, separated by commas [default: bootstrap.servers of --command-config or --profile,
-    /// then $HANZO_STREAM_BOOTSTRAP, then localhost:9092]
+    /// Bootstrap brokers, separated by commas [default: bootstrap.servers of --command-config or --profile, then
+    /// $HANZO_STREAM_BOOTSTRAP, then localhost:9092]
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) bootstrap_server: Option<String>,
 
@@ -24,15 +24,15 @@ pub(crate) struct ConnectionArguments {
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     pub(crate) command_config: Option<PathBuf>,
 
-    /// Client properties with a name: NAME.properties in ~/.config/hanzo-stream [default: $HANZO_STREAM_PROFILE]
+    /// Named client properties: NAME.properties in ~/.config/hanzo-stream [default: $HANZO_STREAM_PROFILE]
     #[arg(long, value_name = "NAME", conflicts_with = "command_config")]
     pub(crate) profile: Option<String>,
 
-    /// Give up after this long [default: 10s]
+    /// Timeout for the command [default: 10s]
     #[arg(long, value_name = "TIME", value_parser = time::parse_duration)]
     pub(crate) timeout: Option<Duration>,
 
-    /// Print a table for people or JSON for scripts
+    /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]
     pub(crate) output: Format,
 }

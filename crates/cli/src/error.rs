@@ -176,37 +176,37 @@ fn advice(error: &ClientError) -> &'static str {
         ClientError::NoAnswer { .. } => {
             "it may be overloaded, or still starting and waiting for its quorum: read its log, or try a longer --timeout"
         }
-        ClientError::Disconnected { .. } => "its log says why it closed",
-        ClientError::Unsupported { .. } => "the broker is older, or does not have this part of Kafka",
+        ClientError::Disconnected { .. } => "the broker's log has the reason",
+        ClientError::Unsupported { .. } => "the broker is too old, or does not support this API",
         ClientError::Malformed { .. } => "is it a Kafka listener?",
         ClientError::Refused { what, .. } => match error.code() {
             Some(UnknownTopicOrPartition) if what.starts_with("partition ") => {
                 "'hanzo-stream topics describe NAME' shows which partitions a topic has"
             }
             Some(InvalidTopicException) => {
-                "a name has 1 to 249 letters, digits, dots, underscores and hyphens, and no others"
+                "a name has 1 to 249 characters: only letters, digits, dots, underscores and hyphens"
             }
             Some(UnknownTopicOrPartition | UnknownTopicId) => {
-                "'hanzo-stream topics list' shows what there is, and 'hanzo-stream topics create NAME' makes one"
+                "'hanzo-stream topics list' lists topics, and 'hanzo-stream topics create NAME' creates one"
             }
-            Some(TopicAlreadyExists) => "--if-not-exists makes that a success",
+            Some(TopicAlreadyExists) => "--if-not-exists ignores this error",
             Some(SecurityDisabled) => "the broker has no authorizer: set authorizer.class.name there",
-            Some(ResourceNotFound) => "'hanzo-stream users list' shows who there is",
+            Some(ResourceNotFound) => "'hanzo-stream users list' lists users",
             Some(ClusterAuthorizationFailed | TopicAuthorizationFailed | GroupAuthorizationFailed) => {
-                "'hanzo-stream acls list' shows who may do what; --command-config says who you are"
+                "'hanzo-stream acls list' lists permissions; --command-config supplies your credentials"
             }
-            Some(GroupIdNotFound) => "'hanzo-stream groups list' shows what there is",
+            Some(GroupIdNotFound) => "'hanzo-stream groups list' lists groups",
             Some(CoordinatorLoadInProgress) => {
                 "the broker is starting, or the cluster has no active controller: 'hanzo-stream cluster quorum' shows that"
             }
             Some(TransactionalIdNotFound) => "'hanzo-stream cluster transactions list' shows the open transactions",
-            Some(VoterNotFound) => "'hanzo-stream cluster quorum' shows who votes",
+            Some(VoterNotFound) => "'hanzo-stream cluster quorum' lists the voters",
             Some(NonEmptyGroup | UnknownMemberId) => "stop the group's members first",
             Some(InvalidConfig) => {
                 "durations are written 7d, 12h or 90s, sizes 41GB or 512MiB; \
                  'hanzo-stream configs describe --topic NAME --all' shows keys and values, as does --group or --broker"
             }
-            Some(OffsetOutOfRange) => "'hanzo-stream topics offsets NAME' shows what is left",
+            Some(OffsetOutOfRange) => "'hanzo-stream topics offsets NAME' shows the available offsets",
             Some(InvalidReplicationFactor) => "'hanzo-stream cluster brokers' shows how many brokers there are",
             Some(MessageTooLarge | RecordListTooLarge) => {
                 "send smaller records, or raise max.message.bytes of the topic"
@@ -240,19 +240,19 @@ fn registry_advice(error: &RegistryError) -> &'static str {
     match error {
         RegistryError::Connection(ClientError::Connect { reason, .. }) if reason.contains("TLS") => "",
         RegistryError::Connection(ClientError::Connect { .. }) | RegistryError::NoRegistry { .. } => ELSEWHERE,
-        RegistryError::Connection(ClientError::NoAnswer { .. }) => "try again, or with a longer --timeout",
+        RegistryError::Connection(ClientError::NoAnswer { .. }) => "retry, or use a longer --timeout",
         RegistryError::Address { problem } if problem.contains("login") => {
             "write basic.auth.user.info=USER:PASSWORD into a file for --command-config"
         }
         RegistryError::Readable { .. } => {
-            "use https://, or basic.auth.credentials.source=URL in the client properties to send no login"
+            "use https://, or basic.auth.credentials.source=URL in the client properties to send no credentials"
         }
         RegistryError::Refused { code, .. } => match code {
-            401 | 40101 => "--command-config names a file with the login",
+            401 | 40101 => "--command-config names a file with the credentials",
             40401 => "'hanzo-stream schemas list' shows which subjects there are",
             40402 => "'hanzo-stream schemas list' shows which versions there are",
-            40404 | 40406 => "--permanent deletes for good",
-            42206 => "delete what refers to it first",
+            40404 | 40406 => "--permanent deletes permanently",
+            42206 => "delete the schemas that reference it first",
             _ => "",
         },
         _ => "",
@@ -278,7 +278,7 @@ mod tests {
                 message: Some("Topic 't'\nalready exists.".into()),
             },
             1,
-            "creating topic 't': TOPIC_ALREADY_EXISTS: Topic 't' already exists; --if-not-exists makes that a success",
+            "creating topic 't': TOPIC_ALREADY_EXISTS: Topic 't' already exists; --if-not-exists ignores this error",
         );
         check(
             ClientError::Connect {

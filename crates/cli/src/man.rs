@@ -15,7 +15,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ManArguments {
-    /// The page of this command, such as 'topics create'; none for the whole
+    /// The command, such as 'topics create' [default: the top-level page]
     command: Vec<String>,
 }
 

@@ -51,13 +51,13 @@ pub struct ProduceArguments {
     /// The topic
     #[arg(add = ArgValueCandidates::new(completions::topics))]
     topic: String,
-    /// Values, a line each, or objects as 'consume --format json' prints them
+    /// Input format: one value per line, or objects as 'consume --format json' prints them
     #[arg(long, value_enum, default_value_t = RecordFormat::Text)]
     format: RecordFormat,
     /// The text between key and value in each line; without this option records have no key
     #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     key_separator: Option<String>,
-    /// A header that every record gets; may be repeated
+    /// A header to add to every record; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
     header: Vec<(String, String)>,
     /// Send every record to this partition
@@ -75,10 +75,10 @@ pub struct ProduceArguments {
 /// How records are sent; `perf` takes the same.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ProducerArguments {
-    /// How batches are compressed: none, gzip, snappy, lz4 or zstd
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(long, value_name = "CODEC", default_value = "none", value_parser = compression)]
     pub(crate) compression: Compression,
-    /// Which replicas must have a record before it counts as sent
+    /// Which replicas must acknowledge a record
     #[arg(long, value_enum, default_value_t = AcksArgument::All)]
     pub(crate) acks: AcksArgument,
     /// Size of a batch before compression (bytes)
@@ -87,7 +87,7 @@ pub(crate) struct ProducerArguments {
     /// How long a batch waits for more records before it is sent
     #[arg(long, value_name = "TIME", default_value = "5ms", value_parser = crate::time::parse_duration)]
     pub(crate) linger: Duration,
-    /// Turn the idempotent producer off: after a retry records may be there twice or out of order
+    /// Disable idempotence: retries may duplicate or reorder records
     #[arg(long)]
     pub(crate) no_idempotence: bool,
 }
@@ -95,13 +95,13 @@ pub(crate) struct ProducerArguments {
 /// Who has to have a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub(crate) enum AcksArgument {
-    /// None
+    /// No acknowledgement
     #[value(name = "0")]
     None,
     /// The leader
     #[value(name = "1")]
     Leader,
-    /// Every replica in sync
+    /// All in-sync replicas
     All,
 }
 

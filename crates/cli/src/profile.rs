@@ -33,7 +33,7 @@ fn folder() -> Option<PathBuf> {
 
 fn find(folder: &Path, name: &str) -> Result<PathBuf, String> {
     if name.is_empty() || name.contains('/') {
-        return Err(format!("'{name}' is no name of a profile; write the name alone, such as --profile staging"));
+        return Err(format!("'{name}' is not a profile name; give only the name, such as --profile staging"));
     }
     let path = folder.join(format!("{name}.{ENDING}"));
     if path.is_file() {

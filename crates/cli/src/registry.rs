@@ -27,19 +27,19 @@ pub(crate) struct RegistryArguments {
     #[arg(long, value_name = "URL", value_hint = clap::ValueHint::Url)]
     pub(crate) registry: Option<String>,
 
-    /// Read login and TLS from a file of Kafka client properties
+    /// Read credentials and TLS settings from a Kafka client properties file
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     pub(crate) command_config: Option<PathBuf>,
 
-    /// Client properties with a name: NAME.properties in ~/.config/hanzo-stream [default: $HANZO_STREAM_PROFILE]
+    /// Named client properties: NAME.properties in ~/.config/hanzo-stream [default: $HANZO_STREAM_PROFILE]
     #[arg(long, value_name = "NAME", conflicts_with = "command_config")]
     pub(crate) profile: Option<String>,
 
-    /// Give up after this long [default: 10s]
+    /// Timeout for the command [default: 10s]
     #[arg(long, value_name = "TIME", value_parser = time::parse_duration)]
     pub(crate) timeout: Option<Duration>,
 
-    /// Print text for people or JSON for scripts
+    /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]
     pub(crate) output: Format,
 }

@@ -14,7 +14,7 @@ const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J\x1b[3J";
 /// Whether to watch, and how often to look.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct WatchArguments {
-    /// Show it again every 2 seconds, or as often as --watch=10s says, until Ctrl-C; JSON is a line each time
+    /// Refresh every 2 seconds (or as in --watch=10s) until Ctrl-C; JSON is one line per refresh
     #[arg(long, value_name = "TIME", value_parser = parse_duration, num_args = 0..=1, require_equals = true, default_missing_value = "2s")]
     pub(crate) watch: Option<Duration>,
 }

@@ -24,7 +24,7 @@ struct CommandLine {
 #[derive(Subcommand)]
 #[allow(clippy::large_enum_variant)]
 enum Command {
-    /// Run a broker; without options a whole cluster of one on localhost.
+    /// Run a broker; without options, a single-node cluster on localhost.
     #[command(after_help = SERVER_EXAMPLES)]
     Server(ServerArguments),
     /// Take over the data directory of a stopped Apache Kafka node (3.7 to 4.x, KRaft)
@@ -100,7 +100,7 @@ Exit status: 0 done, 2 refused (such as a running node), 4 the journal is damage
 
 #[derive(Args)]
 struct RestoreCommand {
-    /// The backup is in the data directories already
+    /// The backup has already been copied into the data directories
     #[arg(long, required = true)]
     in_place: bool,
 
@@ -124,7 +124,7 @@ struct StoppedNodeArguments {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 
-    /// Set a key, over file and environment; may be repeated
+    /// Set a key, overriding the file and the environment; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
     set: Vec<(String, String)>,
 
@@ -139,22 +139,22 @@ struct StoppedNodeArguments {
 
 #[derive(Args)]
 struct AdoptCommand {
-    /// Every one of the node's log.dirs
+    /// All of the node's log.dirs
     #[arg(value_name = "DIR", required = true)]
     dirs: Vec<PathBuf>,
 
-    /// Say what is there and what of it cannot be carried, and change nothing
+    /// Report what was found and what cannot be migrated, and change nothing
     #[arg(long)]
     dry_run: bool,
 
-    /// Give the directories back to Apache Kafka, with everything that was written since
+    /// Return the directories to Apache Kafka, including everything written since
     #[arg(long)]
     undo: bool,
-    /// With --dry-run: the node's server.properties, to say what of it this broker refuses
+    /// With --dry-run: the node's server.properties, checked for settings that this broker rejects
     #[arg(long, value_name = "FILE", requires = "dry_run")]
     config: Option<PathBuf>,
 
-    /// How the result is printed
+    /// Output format
     #[arg(long, value_name = "FORMAT", value_enum, default_value = "table")]
     output: OutputFormat,
 }
@@ -173,11 +173,11 @@ struct ServerArguments {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 
-    /// Set a key, over file and environment; may be repeated
+    /// Set a key, overriding the file and the environment; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
     set: Vec<(String, String)>,
 
-    /// Keep the data here (the same as --set log.dirs=DIR) [default: ./data]
+    /// The data directory (the same as --set log.dirs=DIR) [default: ./data]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
 
@@ -185,7 +185,7 @@ struct ServerArguments {
     #[arg(long)]
     check: bool,
 
-    /// Serve on free ports until the process that started this one ends, print the address, and keep no data
+    /// For tests: listen on free ports, print the address, keep no data, and exit with the parent process
     #[arg(long, conflicts_with_all = ["data_dir", "check"])]
     ephemeral: bool,
 }

@@ -25,7 +25,7 @@ Examples:
 pub struct AddArguments {
     #[command(flatten)]
     entries: EntryArguments,
-    /// Deny instead of allowing; what is denied no other ACL allows
+    /// Add a DENY ACL instead of an ALLOW ACL; DENY takes precedence
     #[arg(long)]
     deny: bool,
     /// Only show what would be added
@@ -39,14 +39,14 @@ pub struct AddArguments {
 
 pub(crate) async fn run(arguments: AddArguments) -> Result<(), CliError> {
     if arguments.entries.principal.is_empty() {
-        return Err(CliError::usage("who is it for? --principal User:NAME"));
+        return Err(CliError::usage("missing principal: give --principal User:NAME"));
     }
     let permission = if arguments.deny { Permission::Deny } else { Permission::Allow };
     let acls = additions(&arguments.resources, &arguments.entries, permission).map_err(CliError::usage)?;
     let odd = acls.iter().find(|acl| acl.pattern_type == PatternType::Literal && looks_like_pattern(acl));
     if let Some(acl) = odd {
         eprintln!(
-            "WARN '{}' is taken as the whole name of a {}, not as a pattern; for all names that begin so write '{}' and --prefixed",
+            "WARN '{}' is treated as a literal {} name, not as a pattern; to match a prefix, use '{}' with --prefixed",
             acl.name,
             acl.resource_type.name().to_ascii_lowercase(),
             probable_prefix(&acl.name),

@@ -15,18 +15,18 @@ Examples:
   hanzo-stream acls list
   hanzo-stream acls list --principal User:billing
   hanzo-stream acls list --topic llm_usage --pattern match
-      all that apply to the topic, by its name, its beginning or *";
+      every ACL that applies to the topic: literal, prefixed or *";
 
 /// How the names of listed ACLs are meant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 enum Pattern {
-    /// In any way
+    /// Any pattern type
     Any,
-    /// So that they apply to the name
+    /// Every ACL that applies to the name: literal, prefixed or wildcard
     Match,
-    /// As whole names
+    /// Literal names
     Literal,
-    /// As beginnings
+    /// Name prefixes
     Prefixed,
 }
 
@@ -36,13 +36,13 @@ enum Pattern {
 pub struct ListArguments {
     #[command(flatten)]
     entries: EntryArguments,
-    /// Only those that deny
+    /// Only DENY ACLs
     #[arg(long, conflicts_with = "allow")]
     deny: bool,
-    /// Only those that allow
+    /// Only ALLOW ACLs
     #[arg(long)]
     allow: bool,
-    /// How names are meant
+    /// Resource pattern type
     #[arg(long, value_enum, default_value = "any", conflicts_with = "prefixed")]
     pattern: Pattern,
     #[command(flatten)]

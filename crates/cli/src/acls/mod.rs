@@ -16,9 +16,9 @@ use crate::output::Rows;
 /// Commands about access control lists.
 #[derive(Debug, Subcommand)]
 pub enum AclsCommand {
-    /// Allow or deny somebody something
+    /// Add ACLs
     Add(add::AddArguments),
-    /// Show who may do what
+    /// List ACLs
     List(list::ListArguments),
     /// Remove ACLs; a preview, unless --yes is given
     Remove(remove::RemoveArguments),
@@ -36,10 +36,10 @@ pub(crate) async fn run(command: AclsCommand) -> Result<(), CliError> {
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Resources")]
 pub(crate) struct ResourceArguments {
-    /// A topic; * is every topic; may be repeated, as the others
+    /// A topic, or * for all topics; like the other resources, may be repeated
     #[arg(long, value_name = "NAME")]
     pub(crate) topic: Vec<String>,
-    /// A group
+    /// A consumer group
     #[arg(long, value_name = "ID")]
     pub(crate) group: Vec<String>,
     /// The cluster
@@ -54,7 +54,7 @@ pub(crate) struct ResourceArguments {
     /// A user as owner of delegation tokens, such as User:alice
     #[arg(long, value_name = "PRINCIPAL")]
     pub(crate) user: Vec<String>,
-    /// The names are beginnings of names
+    /// Treat resource names as prefixes
     #[arg(long)]
     pub(crate) prefixed: bool,
 }
@@ -62,22 +62,22 @@ pub(crate) struct ResourceArguments {
 /// Who does what from where.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct EntryArguments {
-    /// Who, such as User:alice; without a type it is User; may be repeated
+    /// The principal, such as User:alice; the type defaults to User; may be repeated
     #[arg(long, value_name = "PRINCIPAL", value_parser = principal)]
     pub(crate) principal: Vec<String>,
-    /// From which address [default: everywhere]; may be repeated
+    /// The client's IP address [default: any]; may be repeated
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) host: Vec<String>,
-    /// What: read, write, create, delete, alter, describe, ... or all; may be repeated
+    /// The operation: read, write, create, delete, alter, describe, ... or all; may be repeated
     #[arg(long, value_name = "OPERATION", value_parser = operation, value_delimiter = ',')]
     pub(crate) operation: Vec<Operation>,
-    /// What a producer needs: write, describe and create on topics, write and describe on transactional ids
+    /// Producer permissions: write, describe and create on topics, write and describe on transactional ids
     #[arg(long)]
     pub(crate) producer: bool,
-    /// What a consumer needs: read and describe on topics, read on groups
+    /// Consumer permissions: read and describe on topics, read on groups
     #[arg(long)]
     pub(crate) consumer: bool,
-    /// With --producer: idempotent writes on the cluster, which brokers before 2.8 ask for
+    /// With --producer: IdempotentWrite on the cluster, which brokers before 2.8 require
     #[arg(long, requires = "producer")]
     pub(crate) idempotent: bool,
 }

@@ -32,7 +32,7 @@ fn grants(
                     kind.operations().iter().map(|known| known.name().to_ascii_lowercase()).collect();
                 let words = kind.name().to_ascii_lowercase().replace('_', " ");
                 let known = known.join(", ");
-                return Err(format!("{} is not done to a {words}: that knows {known} and all", operation.name()));
+                return Err(format!("{} is not a valid operation for a {words}: use {known} or all", operation.name()));
             }
             operations.push(*operation);
         }
@@ -81,7 +81,7 @@ pub(super) fn additions(
         );
     }
     if entries.operation.is_empty() && !entries.producer && !entries.consumer {
-        return Err("say what is meant: --operation, --producer or --consumer".to_owned());
+        return Err("missing operation: give --operation, --producer or --consumer".to_owned());
     }
     let everywhere = ["*".to_owned()];
     let hosts = if entries.host.is_empty() { &everywhere[..] } else { &entries.host };
@@ -222,7 +222,11 @@ mod tests {
         };
         check(&resources(&[], &[], false), &entries(&[Operation::Read]), "name a resource");
         check(&resources(&["t"], &[], false), &entries(&[]), "--operation");
-        check(&resources(&[], &["g"], false), &entries(&[Operation::Write]), "WRITE is not done to a group");
+        check(
+            &resources(&[], &["g"], false),
+            &entries(&[Operation::Write]),
+            "WRITE is not a valid operation for a group",
+        );
         check(&resources(&["t"], &[], false), &EntryArguments { consumer: true, ..entries(&[]) }, "--group");
     }
 

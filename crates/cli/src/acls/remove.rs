@@ -14,7 +14,7 @@ use crate::output::{print, print_json};
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream acls remove --principal User:billing
-      shows all that the user was given
+      previews the removal of all of the user's ACLs
   hanzo-stream acls remove --principal User:billing --consumer \\
       --topic llm_usage --group billing-agg --yes";
 
@@ -24,13 +24,13 @@ Examples:
 pub struct RemoveArguments {
     #[command(flatten)]
     entries: EntryArguments,
-    /// Only those that deny
+    /// Only DENY ACLs
     #[arg(long)]
     deny: bool,
-    /// Remove them
+    /// Remove the matching ACLs
     #[arg(long)]
     yes: bool,
-    /// Only show what would be removed, which is also what happens without --yes
+    /// Only show what would be removed (the default without --yes)
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
@@ -41,7 +41,7 @@ pub struct RemoveArguments {
 
 pub(crate) async fn run(arguments: RemoveArguments) -> Result<(), CliError> {
     if arguments.entries.principal.is_empty() && arguments.resources.resources().is_empty() {
-        return Err(CliError::usage("which ones? name at least a --principal or a resource such as --topic"));
+        return Err(CliError::usage("missing filter: give at least a --principal or a resource such as --topic"));
     }
     let permission = arguments.deny.then_some(Permission::Deny);
     let filters = filters(&arguments.resources, &arguments.entries, permission, None).map_err(CliError::usage)?;

@@ -23,7 +23,7 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
         declared(context.catalog).map_err(|error| CliError::usage(format!("{} {error}", context.path.display())))?;
     let found = match context.client.describe_acls(&AclFilter::ALL).await {
         Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) && !context.wishes.is_named => {
-            let note = "permissions are left out: the brokers have no authorizer, so everybody may do everything; set authorizer.class.name there";
+            let note = "ACLs are skipped: the brokers have no authorizer, so all requests are allowed; set authorizer.class.name on them";
             return Ok(Comparison { notes: vec![note.to_owned()], ..Comparison::default() });
         }
         found => found.tried(|| "reading ACLs".to_owned())?,
@@ -63,7 +63,7 @@ fn of_credential(acl: DeclaredAcl) -> Acl {
 fn of_declaration(declaration: &AclDeclaration) -> Result<Vec<Acl>, CatalogError> {
     let refused = |problem: String| CatalogError { at: declaration.at, problem };
     let resource = ResourceType::ALL.iter().copied().find(|resource| resource.name() == declaration.resource);
-    let resource_type = resource.ok_or_else(|| refused(format!("{} is no resource", declaration.resource)))?;
+    let resource_type = resource.ok_or_else(|| refused(format!("{} is not a resource type", declaration.resource)))?;
     let mut acls = Vec::new();
     for name in &declaration.operations {
         let fits = |operation: &Operation| {
@@ -73,7 +73,7 @@ fn of_declaration(declaration: &AclDeclaration) -> Result<Vec<Acl>, CatalogError
         let operation = Operation::ALL.iter().copied().find(fits).ok_or_else(|| {
             let known: Vec<&str> = resource_type.operations().iter().map(|operation| operation.name()).collect();
             refused(format!(
-                "{name} is not done to a {}; that knows {} and ALL",
+                "{name} is not a valid operation for a {}; use {} or ALL",
                 declaration.resource,
                 known.join(", ")
             ))
@@ -96,7 +96,7 @@ fn differences(wanted: &BTreeSet<Acl>, found: &BTreeSet<Acl>, own_user: Option<&
     for acls in together(wanted.difference(found)) {
         let mut change = change(Action::Create, &acls, AclWork::Add(acls.clone()));
         if acls.first().is_some_and(|acl| acl.permission == Permission::Deny) {
-            change.dangers.push("what is forbidden fails from now on, though it is allowed elsewhere".to_owned());
+            change.dangers.push("denied requests fail from now on, even if another ACL allows them".to_owned());
         }
         comparison.changes.push(change);
     }
@@ -105,15 +105,17 @@ fn differences(wanted: &BTreeSet<Acl>, found: &BTreeSet<Acl>, own_user: Option<&
     for acls in together(found.difference(wanted)) {
         let Some(first) = acls.first() else { continue };
         if own_user.is_some_and(|user| first.principal == format!("User:{user}")) {
-            let note =
-                format!("{} is not declared, and stays because this command logs in with it", description(first));
+            let note = format!(
+                "{} is not declared, and is kept because this command authenticates with it",
+                description(first)
+            );
             comparison.notes.push(note);
             continue;
         }
         let mut change = change(Action::Delete, &acls, AclWork::Remove(acls.clone()));
         change.dangers.push(match first.permission {
-            Permission::Allow => format!("{} can no longer do this, unless another ACL allows it", first.principal),
-            Permission::Deny => format!("{} is no longer kept from this", first.principal),
+            Permission::Allow => format!("{} loses this permission, unless another ACL allows it", first.principal),
+            Permission::Deny => format!("{} is no longer denied this", first.principal),
         });
         change.is_undeclared = true;
         comparison.changes.push(change);
@@ -207,7 +209,7 @@ mod tests {
                 "- acl User:ops on the cluster: allow ALTER"
             ]
         );
-        let kept = "User:ops on the cluster is not declared, and stays because this command logs in with it";
+        let kept = "User:ops on the cluster is not declared, and is kept because this command authenticates with it";
         assert!(texts("", more, Some("ops")).contains(&kept.to_owned()));
     }
 
@@ -226,6 +228,6 @@ mod tests {
         }
         let odd = Catalog::parse("acls: [{principal: a, allow: [write], group: g}]").expect("a catalog");
         let refused = declared(&odd).expect_err("refused").to_string();
-        assert!(refused.starts_with("line 1 column 8: WRITE is not done to a GROUP; that knows "), "{refused}");
+        assert!(refused.starts_with("line 1 column 8: WRITE is not a valid operation for a GROUP; use "), "{refused}");
     }
 }

@@ -56,7 +56,7 @@ fn presence(context: &Context<'_>, found: &[ListedGroup]) -> Comparison {
     let waited: Vec<&str> =
         catalog.groups.iter().map(|group| group.name.as_str()).filter(|name| !is_found(name)).collect();
     if !waited.is_empty() {
-        comparison.notes.push(format!("groups that nobody has joined yet: {}", waited.join(", ")));
+        comparison.notes.push(format!("groups that have no members yet: {}", waited.join(", ")));
     }
     let is_declared = |name: &String| {
         catalog.groups.iter().any(|group| group.name == *name)
@@ -76,7 +76,7 @@ fn presence(context: &Context<'_>, found: &[ListedGroup]) -> Comparison {
     }
     for group in unused {
         let mut change = Change::new(Kind::Groups, Action::Delete, &group.group_id, Work::Group(GroupWork::Delete));
-        change.dangers.push("how far it has read is forgotten".to_owned());
+        change.dangers.push("its committed offsets are deleted".to_owned());
         change.is_undeclared = true;
         comparison.changes.push(change);
     }

@@ -21,13 +21,13 @@ pub(super) enum Kind {
     Schemas,
     /// Topics with their partitions, replication and configuration
     Topics,
-    /// Configurations of groups
+    /// Group configurations
     Groups,
-    /// Limits of clients
+    /// Client quotas
     Quotas,
-    /// Who may do what
+    /// ACLs
     Acls,
-    /// Users who log in by SCRAM
+    /// SCRAM users
     Users,
 }
 

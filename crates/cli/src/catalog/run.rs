@@ -21,7 +21,7 @@ Examples:
   hanzo-stream plan topics.yaml
   hanzo-stream plan topics.yaml --only topics,acls --prune
   hanzo-stream plan topics.yaml --detailed-exitcode --output json
-      for scripts: ends with 5 when something differs";
+      for scripts: exit status 5 when there are changes";
 
 const APPLY_EXAMPLES: &str = "\
 Examples:
@@ -44,13 +44,13 @@ struct WantedArguments {
     /// Only these kinds, separated by commas
     #[arg(long, value_enum, value_delimiter = ',', value_name = "KIND")]
     only: Vec<Kind>,
-    /// Also delete what exists and is not in the file, of the kinds that the file has
+    /// Also delete resources that the file does not declare, for the kinds that it contains
     #[arg(long)]
     prune: bool,
-    /// Replicas of every topic, in place of what the file says
+    /// Override the replication factor of every topic
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(i16::MAX)))]
     replication: Option<u16>,
-    /// Set the passwords of users who exist already again; they cannot be compared
+    /// Reset the passwords of existing users; stored passwords cannot be compared
     #[arg(long)]
     set_passwords: bool,
     /// The schema registry [default: schema.registry.url of --command-config or --profile, then $HANZO_STREAM_REGISTRY,
@@ -76,7 +76,7 @@ pub struct PlanArguments {
 #[derive(Debug, Args)]
 #[command(after_help = APPLY_EXAMPLES)]
 pub struct ApplyArguments {
-    /// Do not ask before changes that may hurt; scripts need this for them
+    /// Do not prompt before dangerous changes; scripts need this to apply them
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
@@ -107,7 +107,7 @@ pub(crate) async fn plan(arguments: PlanArguments) -> Result<(), CliError> {
         plan.check(&client).await?;
         let file = wanted.file.display();
         print(&match plan.changes.is_empty() {
-            true => format!("nothing to do: everything that {file} declares is there\n"),
+            true => format!("nothing to do: the cluster matches {file}\n"),
             false => format!("{}; 'hanzo-stream apply {file}{}' does it\n", plan.summary("to "), wanted.options()),
         })?;
     }
@@ -127,20 +127,25 @@ pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), CliError> {
     if dangerous > 0 && !arguments.yes {
         if !can_ask() {
             let reason = format!(
-                "{} may hurt (! or -), and there is nobody to ask; nothing was changed: --yes says that it is meant",
+                "{} may be destructive (! or -), and there is no terminal to prompt at; nothing was changed: confirm \
+                 with --yes",
                 changes(dangerous)
             );
             return Err(CliError::refused(format!("applying {}", wanted.file.display()), reason));
         }
         let all = plan.changes.len();
-        let some =
-            if dangerous == all { " that may hurt".to_owned() } else { format!(", {dangerous} of which may hurt") };
+        let some = if dangerous == all {
+            " that may be destructive".to_owned()
+        } else {
+            format!(", {dangerous} of which may be destructive")
+        };
         confirm(&format!("make {}{some} (! or -)", changes(all)))?;
     }
     for (done, change) in plan.changes.iter().enumerate() {
         if let Err(error) = change.work.apply(&client, &change.name).await {
             eprintln!(
-                "hanzo-stream: {done} of {} were made before the next one failed; once that is mended, the same command does the rest",
+                "hanzo-stream: {done} of {} were made before the next one failed; fix the error and run the same \
+                 command again to apply the rest",
                 changes(plan.changes.len())
             );
             return Err(error);
@@ -150,7 +155,7 @@ pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), CliError> {
         return print_json(&plan.as_json(true));
     }
     print(&match plan.changes.is_empty() {
-        true => format!("nothing to do: everything that {} declares is there\n", wanted.file.display()),
+        true => format!("nothing to do: the cluster matches {}\n", wanted.file.display()),
         false => format!("done: {}\n", plan.summary("")),
     })
 }

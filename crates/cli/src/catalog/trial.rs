@@ -52,9 +52,11 @@ pub(super) async fn add(context: &Context<'_>, changes: &mut [Change]) -> Vec<St
             }
             Ok(Ok(Some((_, outcome)))) if outcome.judged > 0 => notes.push(outcome.text(&topic)),
             Ok(Ok(_)) => {}
-            Ok(Err(error)) => notes.push(format!("the schema was not tried on records of topic {topic}: {error}")),
+            Ok(Err(error)) => {
+                notes.push(format!("the schema was not tested against records of topic {topic}: {error}"))
+            }
             Err(_) => {
-                notes.push(format!("the schema was not tried on records of topic {topic}: there was no time left"));
+                notes.push(format!("the schema was not tested against records of topic {topic}: timed out"));
             }
         }
     }
@@ -155,7 +157,7 @@ impl Rules {
         Some(found.map_err(|violations| match violations.into_iter().next() {
             Some(first) if first.path.is_empty() => first.message,
             Some(first) => format!("{}: {}", first.path, first.message),
-            None => "it does not fit".to_owned(),
+            None => "validation failed".to_owned(),
         }))
     }
 }
@@ -173,8 +175,10 @@ impl Outcome {
     fn text(&self, topic: &str) -> String {
         let Outcome { judged, faults, first } = self;
         match faults {
-            0 => format!("the newest records of topic {topic} fit its schema: {judged} were tried"),
-            _ => format!("{faults} of the newest {judged} records of topic {topic} do not fit; the first: {first}"),
+            0 => format!("the newest records of topic {topic} match its schema: {judged} were tested"),
+            _ => {
+                format!("{faults} of the newest {judged} records of topic {topic} fail validation; the first: {first}")
+            }
         }
     }
 }

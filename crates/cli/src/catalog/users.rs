@@ -19,7 +19,7 @@ use crate::text_file;
 const PASSWORD_BYTES_MAX: u64 = 64 * 1024;
 
 const SAME_PASSWORD: &str =
-    "1 user has a password already; nobody can see whether it is the declared one, --set-passwords sets it again";
+    "1 user already has a password, which cannot be compared with the declared one; --set-passwords resets it";
 
 /// What is done to a user.
 #[derive(Clone, PartialEq, Debug)]
@@ -79,18 +79,19 @@ fn differences(
         0 => {}
         1 => comparison.notes.push(SAME_PASSWORD.to_owned()),
         count => comparison.notes.push(format!(
-            "{count} users have passwords already; nobody can see whether they are the declared ones, --set-passwords sets them again"
+            "{count} users already have passwords, which cannot be compared with the declared ones; --set-passwords resets them"
         )),
     }
     for user in found.iter().filter(|user| declared.iter().all(|credential| credential.username != user.name)) {
         if own_user == Some(&user.name) {
-            comparison
-                .notes
-                .push(format!("user {} is not declared, and stays because this command logs in with it", user.name));
+            comparison.notes.push(format!(
+                "user {} is not declared, and is kept because this command authenticates as it",
+                user.name
+            ));
             continue;
         }
         let mut change = Change::new(Kind::Users, Action::Delete, &user.name, Work::User(UserWork::Delete));
-        change.dangers.push("they can no longer log in by SCRAM".to_owned());
+        change.dangers.push("they can no longer authenticate with SCRAM".to_owned());
         change.is_undeclared = true;
         comparison.changes.push(change);
     }
@@ -181,9 +182,9 @@ mod tests {
         check(&[("ada", &both[..1]), ("eve", both)], false, &["~ user ada: password for SCRAM-SHA-512", SAME_PASSWORD]);
         let ada = "~ user ada: password for SCRAM-SHA-256 and SCRAM-SHA-512";
         check(&[("ada", both)], true, &[ada, of_eve]);
-        let stays = "user admin is not declared, and stays because this command logs in with it";
+        let stays = "user admin is not declared, and is kept because this command authenticates as it";
         let others: &[(&str, &[&str])] = &[("ada", both), ("admin", both), ("eve", both), ("old", both)];
-        let two = "2 users have passwords already; nobody can see whether they are the declared ones, --set-passwords sets them again";
+        let two = "2 users already have passwords, which cannot be compared with the declared ones; --set-passwords resets them";
         check(others, false, &["- user old", two, stays]);
     }
 }

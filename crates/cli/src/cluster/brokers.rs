@@ -12,13 +12,13 @@ const EXAMPLES: &str = "\
 Examples:
   hanzo-stream cluster brokers
   hanzo-stream cluster brokers --forget 4
-      it was stopped and does not come back";
+      unregisters a broker that is permanently stopped";
 
 /// Arguments of `cluster brokers`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct BrokersArguments {
-    /// Take a broker that is gone for good off the cluster
+    /// Unregister a broker that is permanently stopped
     #[arg(long, value_name = "ID")]
     forget: Option<i32>,
     #[command(flatten)]
@@ -32,10 +32,10 @@ pub(crate) async fn run(arguments: BrokersArguments) -> Result<(), CliError> {
     let topics = client.all_topics().await.tried(tried)?;
     if let Some(id) = arguments.forget {
         check_gone(id, &cluster.brokers, &topics)?;
-        client.unregister_broker(id).await.tried(|| format!("forgetting broker {id}"))?;
+        client.unregister_broker(id).await.tried(|| format!("unregistering broker {id}"))?;
         return match arguments.connection.is_json() {
             true => print_json(&json!({"forgotten": id})),
-            false => print(&format!("broker {id} is forgotten\n")),
+            false => print(&format!("broker {id} is unregistered\n")),
         };
     }
     let count = |wanted: &dyn Fn(&stream_client::Partition) -> bool| {
@@ -75,14 +75,14 @@ fn check_gone(id: i32, brokers: &[Broker], topics: &[Topic]) -> Result<(), CliEr
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let held = partitions.filter(|partition| partition.replicas.contains(&id)).count();
     let refused =
-        |reason: String| CliError::Local { tried: format!("forgetting broker {id}"), reason, closed_pipe: false };
+        |reason: String| CliError::Local { tried: format!("unregistering broker {id}"), reason, closed_pipe: false };
     if held > 0 {
         return Err(refused(format!(
             "{held} partitions have a replica on it; move them first: hanzo-stream cluster reassign --remove-broker {id}"
         )));
     }
     if brokers.iter().any(|broker| broker.id == id) {
-        return Err(refused("it still runs; stop it first".to_owned()));
+        return Err(refused("it is still running; stop it first".to_owned()));
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use crate::output::{Rows, print_json};
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream cluster elect-leaders
-      every partition whose preferred replica does not lead
+      every partition whose leader is not the preferred replica
   hanzo-stream cluster elect-leaders --topic orders --partition 0
   hanzo-stream cluster elect-leaders --topic orders --partition 0 --unclean
       the most complete live replica, where none is in sync: records may be lost
@@ -32,7 +32,7 @@ pub struct ElectLeadersArguments {
     /// Only this partition of the topic; may be repeated
     #[arg(long, value_name = "N", requires = "topic")]
     partition: Vec<i32>,
-    /// Where no replica in sync is left, let one lead that is not
+    /// Elect an out-of-sync replica where no in-sync replica is left; may lose records
     #[arg(long, requires = "scope")]
     unclean: bool,
     #[command(flatten)]

@@ -18,13 +18,13 @@ Examples:
   hanzo-stream cluster log-dirs
   hanzo-stream cluster log-dirs --broker 1 --partitions --topic orders
   hanzo-stream cluster log-dirs --forget /mnt/disk2
-      the disk is lost: partitions that were on it begin anew";
+      the disk is lost: its replicas restart with empty logs";
 
 /// Arguments of `cluster log-dirs`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct LogDirsArguments {
-    /// Only of this broker
+    /// Only this broker
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
     /// Show each partition
@@ -33,10 +33,10 @@ pub struct LogDirsArguments {
     /// Only partitions of this topic
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
-    /// Give up a log directory that is missing: partitions that were in it begin anew, without records
+    /// Abandon a missing log directory: its replicas restart with empty logs
     #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["partitions", "topic"])]
     forget: Option<String>,
-    /// With --forget: do not ask at a terminal; scripts are never asked
+    /// With --forget: do not prompt for confirmation (scripts are never prompted)
     #[arg(short, long, requires = "forget")]
     yes: bool,
     #[command(flatten)]
@@ -78,7 +78,7 @@ async fn forget(client: &Client, brokers: &[i32], dir: String, yes: bool, is_jso
         value: Some(dir.clone()),
     };
     let resource = ConfigResource::broker(broker);
-    let tried = || format!("giving up log directory {dir}");
+    let tried = || format!("abandoning log directory {dir}");
     let refused = |error: ClientError| match error {
         // The advice for wrong configurations would mislead here.
         ClientError::Refused { message: Some(reason), .. } => {
@@ -89,14 +89,15 @@ async fn forget(client: &Client, brokers: &[i32], dir: String, yes: bool, is_jso
     if !yes && can_ask() {
         client.alter_configs(&resource, std::slice::from_ref(&change), true).await.map_err(refused)?;
         let topics = client.all_topics().await.tried(tried)?;
-        confirm(&format!("give up log directory {dir} of broker {broker}, with the records of {}", offline(&topics)))?;
+        confirm(&format!("abandon log directory {dir} of broker {broker}, with the records of {}", offline(&topics)))?;
     }
     client.alter_configs(&resource, &[change], false).await.map_err(refused)?;
     if is_json {
         return print_json(&json!({"broker": broker, "forgotten": dir}));
     }
     print(&format!(
-        "log directory {dir} of broker {broker} is given up; once no other is missing, its partitions are copied from other replicas, and those without one restart at offset 0\n"
+        "log directory {dir} of broker {broker} is abandoned; once no other is missing, its partitions are replicated \
+         from other replicas, and those without one restart at offset 0\n"
     ))
 }
 

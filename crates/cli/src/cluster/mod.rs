@@ -24,17 +24,17 @@ pub(crate) use unread::{Committed, committed};
 /// Commands about the cluster.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// Show whether the cluster is healthy, and what is wrong
+    /// Show cluster health and problems
     Status(status::StatusArguments),
     /// List brokers
     Brokers(brokers::BrokersArguments),
-    /// Show who leads the metadata quorum and how far everybody is
+    /// Show the metadata quorum's leader, voters and lag
     Quorum(quorum::QuorumArguments),
-    /// Let the preferred replica of each partition lead it again
+    /// Run a preferred or unclean leader election
     ElectLeaders(elect_leaders::ElectLeadersArguments),
-    /// Show log directories and what is in them
+    /// Show log directories and their disk usage
     LogDirs(log_dirs::LogDirsArguments),
-    /// Give partitions more, fewer or other replicas
+    /// Reassign partitions or change the replication factor
     Reassign(reassign::ReassignArguments),
     /// Enable the features of this release once every node runs it
     Upgrade(upgrade::UpgradeArguments),

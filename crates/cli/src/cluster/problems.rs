@@ -76,7 +76,7 @@ pub(super) fn of_nodes(
     quorum: &Result<Quorum, ClientError>,
 ) -> Vec<Problem> {
     let down = |id: &i32| {
-        let message = format!("broker {id} is down, or cannot be reached by the others: the controller has fenced it");
+        let message = format!("broker {id} is down or unreachable: the controller has fenced it");
         Problem { explains: Explains::Broker(*id), ..Problem::new(BROKER_DOWN, id.to_string(), message) }
     };
     // First, because nobody else repairs anything then.
@@ -85,11 +85,11 @@ pub(super) fn of_nodes(
     problems.extend(unreached.iter().map(|(id, reason)| {
         let led = topics.iter().flat_map(|topic| &topic.partitions).filter(|partition| partition.leader == *id).count();
         let leads = if led == 0 { String::new() } else { format!(", which leads {},", partitions(led)) };
-        let message = format!("broker {id}{leads} is not reached: {reason}");
+        let message = format!("broker {id}{leads} is unreachable: {reason}");
         Problem { explains: Explains::Broker(*id), ..Problem::new("broker-not-reached", id.to_string(), message) }
     }));
     if cluster.brokers.is_empty() {
-        let message = "no broker serves".to_owned();
+        let message = "no broker is available".to_owned();
         problems.push(Problem::new("no-broker", String::new(), message));
     }
     let Ok(quorum) = quorum else { return problems };
@@ -104,7 +104,7 @@ pub(super) fn of_nodes(
             );
             problems.push(Problem::new("voter-without-vote", id.to_string(), message));
         } else if newest - voter.last_fetch_timestamp > SILENCE_MAX_MS {
-            let message = format!("node {id} of the metadata quorum does not answer");
+            let message = format!("node {id} of the metadata quorum does not respond");
             problems.push(Problem::new("silent-voter", id.to_string(), message));
         }
     }
@@ -169,9 +169,8 @@ fn of_log_dir(broker: i32, dir: &LogDir, reserve: i64) -> Option<Problem> {
     let name = dir.path.clone();
     if let Err(error) = ClientError::check("", dir.error_code, None) {
         let reason = short_reason(&error);
-        let message = format!(
-            "log directory {name} of broker {broker} failed or is missing: {reason}; the broker's log says more"
-        );
+        let message =
+            format!("log directory {name} of broker {broker} failed or is missing: {reason}; see the broker's log");
         return Some(Problem {
             explains: Explains::OfflineReplicas(broker),
             ..Problem::new("failed-log-directory", name, message)
@@ -183,7 +182,8 @@ fn of_log_dir(broker: i32, dir: &LogDir, reserve: i64) -> Option<Problem> {
     }
     let (free, reserve) = (bytes(dir.usable_bytes), bytes(reserve));
     let message = format!(
-        "log directory {name} of broker {broker} is full, and records are refused: {free} are free, {reserve} are kept in reserve"
+        "log directory {name} of broker {broker} is full, and records are rejected: {free} are free, {reserve} are \
+         kept in reserve"
     );
     let partitions = dir.replicas.iter().map(|replica| format!("{}-{}", replica.topic, replica.partition)).collect();
     Some(Problem { partitions, ..Problem::new("full-log-directory", name, message) })

@@ -17,24 +17,24 @@ const EXAMPLES: &str = "\
 Examples:
   hanzo-stream cluster quorum
   hanzo-stream cluster quorum --remove 4
-      before this node is taken away for good
+      before this node is decommissioned
   hanzo-stream cluster quorum --add 4";
 
 /// How long a leader is waited for where too few voters answer to elect one.
 const NO_MAJORITY_MAX: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);
 const TRIED: &str = "describing the quorum";
-const LEADERLESS: &str = "NOT_LEADER_OR_FOLLOWER: there is no active controller; most of controller.quorum.voters have to run, and reach \
-                          each other";
+const LEADERLESS: &str = "NOT_LEADER_OR_FOLLOWER: there is no active controller; a majority of controller.quorum.voters must be running \
+     and able to reach each other";
 
 /// Arguments of `cluster quorum`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct QuorumArguments {
-    /// Give this node a vote; it has to run
+    /// Add this node as a voter; it must be running
     #[arg(long, value_name = "NODE", conflicts_with = "remove")]
     add: Option<i32>,
-    /// Take this node's vote away
+    /// Remove this node from the voters
     #[arg(long, value_name = "NODE")]
     remove: Option<i32>,
     #[command(flatten)]
@@ -57,13 +57,13 @@ pub(crate) async fn run(arguments: QuorumArguments) -> Result<(), CliError> {
         let directory =
             quorum.observers.iter().find(|observer| observer.id == node).map(|observer| observer.directory_id);
         let added = client.add_voter(node, directory.unwrap_or(Uuid::ZERO)).await;
-        added.tried(|| format!("giving node {node} a vote"))?;
+        added.tried(|| format!("adding node {node} to the voters"))?;
         quorum = look().await?;
     }
     if let Some(node) = arguments.remove {
         let directory = quorum.voters.iter().find(|voter| voter.id == node).map(|voter| voter.directory_id);
         let removed = client.remove_voter(node, directory.unwrap_or(Uuid::ZERO)).await;
-        removed.tried(|| format!("taking the vote of node {node} away"))?;
+        removed.tried(|| format!("removing node {node} from the voters"))?;
         quorum = look().await?;
     }
     if quorum.leader_id < 0 {
@@ -76,7 +76,7 @@ pub(crate) async fn run(arguments: QuorumArguments) -> Result<(), CliError> {
     print(&format!("leader {leader}, epoch {epoch}, high watermark {committed}\n"))?;
     as_rows(&quorum).print_or("the quorum has no voters")?;
     if arguments.add.or(arguments.remove).is_some() && quorum.voters.len() == 2 {
-        print("with two voters nothing can be changed while either is away: have one or three\n")?;
+        print("a quorum of two voters tolerates no failure: use one or three\n")?;
     }
     Ok(())
 }
@@ -113,17 +113,16 @@ pub(super) fn has_majority(quorum: &Quorum) -> bool {
 pub(super) fn why_leaderless(quorum: &Quorum) -> String {
     let (there, away): (Vec<_>, Vec<_>) = quorum.voters.iter().partition(|voter| answers(voter));
     if has_majority(quorum) {
-        return "no leader is elected, although a majority answers: try again, and look into the logs of the nodes"
-            .to_owned();
+        return "no leader is elected, although a majority responds: retry, and check the nodes' logs".to_owned();
     }
     let nodes = |voters: &[&QuorumReplica]| {
         let ids: Vec<i32> = voters.iter().map(|voter| voter.id).collect();
         format!("node{} {}", if ids.len() == 1 { "" } else { "s" }, list(&ids))
     };
     let answering = match there.len() {
-        0 => "no voter answers".to_owned(),
-        1 => format!("only {} answers", nodes(&there)),
-        _ => format!("only {} answer", nodes(&there)),
+        0 => "no voter responds".to_owned(),
+        1 => format!("only {} responds", nodes(&there)),
+        _ => format!("only {} respond", nodes(&there)),
     };
     let (needed, voters) = (quorum.voters.len() / 2 + 1, quorum.voters.len());
     format!("no majority: {answering}, and {needed} of {voters} voters are needed; start {}", nodes(&away))
@@ -135,7 +134,7 @@ fn show_leaderless(quorum: &Quorum, is_json: bool) -> Result<(), CliError> {
         print_json(&as_json(quorum))?;
     } else {
         print(&format!("no leader, epoch {}, high watermark {}\n", quorum.leader_epoch, quorum.high_watermark))?;
-        let mut rows = Rows::new(&["NODE", "ROLE", "ANSWERS", "ADDRESS", "DIRECTORY"]);
+        let mut rows = Rows::new(&["NODE", "ROLE", "REACHABLE", "ADDRESS", "DIRECTORY"]);
         for voter in &quorum.voters {
             rows.push(vec![
                 voter.id.to_string(),

@@ -24,26 +24,26 @@ const EXAMPLES: &str = "\
 Examples:
   hanzo-stream cluster status
   hanzo-stream cluster status --check
-      for scripts and monitoring: ends with 1 when something is wrong
+      for scripts and monitoring: exit status 1 if there is a problem
   hanzo-stream cluster status --wait=2m
-      after a restart: ends as soon as all is well
+      after a restart: exits as soon as the cluster is healthy
   hanzo-stream cluster status --bootstrap-server broker-1:9092 --output json";
 
 /// How many problems are shown to people; scripts get all.
 const SHOWN_MAX: usize = 20;
 /// How long one node is waited for that may not answer: a broker that has just died is still listed.
 const PATIENCE_MAX: Duration = Duration::from_secs(3);
-const UNREAD: &str = "what groups have not read";
+const UNREAD: &str = "consumer lag";
 const WAIT_PAUSE: Duration = Duration::from_millis(500);
 
 /// Arguments of `cluster status`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct StatusArguments {
-    /// Exit with status 1 when something is wrong or cannot be checked
+    /// Exit with status 1 if there is a problem or a check could not run
     #[arg(long)]
     check: bool,
-    /// Wait until nothing is wrong, for a minute or as long as --wait 5m says; then as --check
+    /// Wait until the cluster is healthy (one minute, or as in --wait 5m), then exit as with --check
     #[arg(long, value_name = "TIME", value_parser = parse_duration, num_args = 0..=1, default_missing_value = "1m")]
     #[arg(conflicts_with = "watch")]
     wait: Option<Duration>,
@@ -98,7 +98,7 @@ async fn wait_until_well(client: &Client, wait: Duration) -> Result<Status, CliE
 }
 
 async fn look(client: &Client) -> Result<Status, CliError> {
-    let tried = || "asking for the cluster's status".to_owned();
+    let tried = || "getting the cluster status".to_owned();
     let within = client.config().timeout;
     let (deadline, patience) = (Instant::now() + within, (within / 3).min(PATIENCE_MAX));
     let asked = async { Ok((client.describe_cluster().await?, client.all_topics().await?)) };
@@ -137,7 +137,7 @@ async fn look(client: &Client) -> Result<Status, CliError> {
         status.unseen.push(unseen("the metadata quorum", &error));
     }
     if !brokers.unreached.is_empty() {
-        status.unseen.push(format!("{UNREAD}: not every broker is reached"));
+        status.unseen.push(format!("{UNREAD}: not every broker is reachable"));
     } else {
         let about_to_be_deleted = about_to_be_deleted(client, &status.topics, &brokers.sizes, wall_millis());
         match timeout_at(deadline, about_to_be_deleted).await {
@@ -198,7 +198,7 @@ async fn look_at_brokers(client: &Client, cluster: &DescribedCluster, patience: 
             }
             Ok(Err(error)) if error.is_unreachable() => drop(brokers.unreached.insert(id, short_reason(&error))),
             Ok(Err(error)) => brokers.unseen.push(unseen(&format!("log directories of broker {id}"), &error)),
-            Err(_) => drop(brokers.unreached.insert(id, "it does not answer".to_owned())),
+            Err(_) => drop(brokers.unreached.insert(id, "it does not respond".to_owned())),
         }
     }
     brokers
@@ -235,7 +235,7 @@ impl Status {
     /// Fails with the first problem.
     fn check(&self) -> Result<(), CliError> {
         let mut all = self.problems.iter().map(|problem| problem.message.clone());
-        let mut unseen = self.unseen.iter().map(|unseen| format!("could not look at {unseen}"));
+        let mut unseen = self.unseen.iter().map(|unseen| format!("could not check {unseen}"));
         let Some(first) = all.next().or_else(|| unseen.next()) else { return Ok(()) };
         let more = all.count() + unseen.count();
         let more = if more == 0 { String::new() } else { format!(" (and {more} more)") };
@@ -274,7 +274,7 @@ impl Status {
             lines.push(format!("            and {} more; --output json has all", self.problems.len() - SHOWN_MAX));
         }
         lines.extend(self.reported.notes.iter().map(|note| format!("note        {}", note.message)));
-        lines.extend(self.unseen.iter().map(|unseen| format!("not seen    {unseen}")));
+        lines.extend(self.unseen.iter().map(|unseen| format!("unchecked   {unseen}")));
         lines.join("\n") + "\n"
     }
 

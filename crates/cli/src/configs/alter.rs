@@ -32,16 +32,16 @@ pub struct AlterArguments {
     /// Set a key, such as retention.ms=7d or retention.bytes=41GB; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting, add = ArgValueCandidates::new(completions::keys_to_set))]
     pub(super) set: Vec<(String, String)>,
-    /// Set a key back to its default; may be repeated
+    /// Reset a key to its default; may be repeated
     #[arg(long, value_name = "KEY", add = ArgValueCandidates::new(completions::keys))]
     pub(super) delete: Vec<String>,
     /// Add items to a list; may be repeated
     #[arg(long, value_name = "KEY=ITEM,...", value_parser = key_and_value)]
     pub(super) append: Vec<(String, String)>,
-    /// Take items from a list; may be repeated
+    /// Remove items from a list; may be repeated
     #[arg(long, value_name = "KEY=ITEM,...", value_parser = key_and_value)]
     pub(super) subtract: Vec<(String, String)>,
-    /// Check whether the change is allowed, and change nothing
+    /// Only validate the change
     #[arg(long)]
     pub(super) dry_run: bool,
     #[command(flatten)]
@@ -52,7 +52,9 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
     let resource = match arguments.resource.whose() {
         Whose::Resource(resource) => resource,
         Whose::Quotas(entity) => return quotas::alter(&arguments, entity).await,
-        Whose::AllQuotas => return Err(CliError::usage("--quotas only shows: name a --user, --client or --ip")),
+        Whose::AllQuotas => {
+            return Err(CliError::usage("--quotas is only for describe: give --user, --client or --ip"));
+        }
     };
     let change = |operation| {
         move |(name, value): &(String, String)| ConfigChange {

@@ -18,7 +18,7 @@ Examples:
       what differs from the defaults
   hanzo-stream configs describe --broker 1 --all
   hanzo-stream configs describe --user alice
-      the user's quotas; --quotas shows all there are";
+      the user's quotas; --quotas shows all quotas";
 
 /// Arguments of `configs describe`.
 #[derive(Debug, Args)]
@@ -26,13 +26,13 @@ Examples:
 pub struct DescribeArguments {
     #[command(flatten)]
     resource: ResourceArguments,
-    /// Also show keys that have their default
+    /// Also show keys at their default values
     #[arg(long)]
     all: bool,
     /// Only this key; may be repeated
     #[arg(long, value_name = "KEY", add = ArgValueCandidates::new(completions::keys))]
     key: Vec<String>,
-    /// Also say what each key means
+    /// Also show the documentation of each key
     #[arg(long)]
     docs: bool,
     #[command(flatten)]
@@ -61,7 +61,7 @@ pub(crate) async fn run(arguments: DescribeArguments) -> Result<(), CliError> {
     as_rows(&entries, arguments.docs).print_or(if arguments.key.is_empty() {
         "every key has its default; --all shows them"
     } else {
-        "there is no such key; --all shows those that there are"
+        "there is no such key; --all lists the keys"
     })
 }
 

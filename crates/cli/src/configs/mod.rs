@@ -14,9 +14,9 @@ use crate::error::CliError;
 /// Commands about configurations.
 #[derive(Debug, Subcommand)]
 pub enum ConfigsCommand {
-    /// Show the configuration of a topic, a broker or a group, or quotas of users, clients and addresses
+    /// Show the configuration of a topic, broker or group, or the quotas of users, clients and IP addresses
     Describe(describe::DescribeArguments),
-    /// Change the configuration of a topic, a broker or a group, or quotas of users, clients and addresses
+    /// Change the configuration of a topic, broker or group, or the quotas of users, clients and IP addresses
     Alter(alter::AlterArguments),
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct ResourceArguments {
     /// The configuration of a broker, by its node id
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
-    /// The configuration of every broker that has none of its own
+    /// The cluster-wide default configuration of brokers
     #[arg(long)]
     all_brokers: bool,
     /// The configuration of a group
@@ -62,10 +62,10 @@ pub(crate) struct ResourceArguments {
     /// The connection rate of an IP address
     #[arg(long, value_name = "ADDRESS")]
     ip: Option<String>,
-    /// The default connection rate of addresses
+    /// The default connection rate of IP addresses
     #[arg(long)]
     ip_default: bool,
-    /// All quotas that are set; only 'describe' takes this
+    /// All configured quotas ('describe' only)
     #[arg(long)]
     quotas: bool,
 }

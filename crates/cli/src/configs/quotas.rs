@@ -27,7 +27,7 @@ pub(super) async fn describe(arguments: &DescribeArguments, entity: Option<Quota
     if arguments.connection.is_json() {
         return print_json(&quotas.iter().map(as_json).collect());
     }
-    let mut rows = Rows::new(&["WHOSE", "KEY", "VALUE"]);
+    let mut rows = Rows::new(&["ENTITY", "KEY", "VALUE"]);
     for quotas in &quotas {
         for (key, value) in &quotas.values {
             rows.push(vec![
@@ -73,7 +73,7 @@ pub(super) async fn alter(arguments: &AlterArguments, entity: QuotaEntity) -> Re
 fn changes(set: &[(String, String)], delete: &[String]) -> Result<Vec<QuotaChange>, String> {
     let mut keys = set.iter().map(|(key, _)| key).chain(delete);
     if let Some(unknown) = keys.find(|key| !KEYS.contains(&key.as_str())) {
-        return Err(format!("'{unknown}' is no quota; there are {}", KEYS.join(", ")));
+        return Err(format!("'{unknown}' is not a quota; valid quotas are {}", KEYS.join(", ")));
     }
     let mut changes = Vec::new();
     for (key, value) in set {
@@ -96,7 +96,7 @@ mod tests {
         assert_eq!(set("producer_byte_rate", "1048576"), Ok(vec![expected]));
         assert!(set("producer_byte_rate", "fast").is_err());
         assert!(set("producer_byte_rate", "inf").is_err());
-        assert!(set("producer_rate", "1").expect_err("refused").contains("there are producer_byte_rate"));
+        assert!(set("producer_rate", "1").expect_err("refused").contains("valid quotas are producer_byte_rate"));
         let removed = QuotaChange { key: "request_percentage".to_owned(), value: None };
         assert_eq!(changes(&[], &["request_percentage".to_owned()]), Ok(vec![removed]));
     }

@@ -61,7 +61,7 @@ impl Counts {
     }
 
     pub(super) fn as_rows(&self) -> Rows {
-        let mut rows = Rows::new(&["TOPIC", "REASON", "LETTERS", "FIRST", "LAST"]);
+        let mut rows = Rows::new(&["TOPIC", "REASON", "RECORDS", "FIRST", "LAST"]);
         for ((topic, reason), count) in self.sorted() {
             rows.push(vec![
                 printable(topic, CELL_MAX),

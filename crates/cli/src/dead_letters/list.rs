@@ -43,7 +43,7 @@ pub(crate) async fn run(mut arguments: ListArguments) -> Result<(), CliError> {
     }
     if strangers > 0 {
         let topic = chosen.topic();
-        eprintln!("note: {strangers} records of topic '{topic}' are left out: they have no header dead_letter.topic");
+        eprintln!("note: {strangers} records of topic '{topic}' are skipped: they have no header dead_letter.topic");
     }
     if arguments.connection.is_json() {
         return print_json(&counts.as_json());

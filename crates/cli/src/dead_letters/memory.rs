@@ -142,7 +142,7 @@ impl Memory {
             ((topic.to_owned(), *partition), committed)
         });
         let written = lock.commit(&committed.collect(), LIFE).await;
-        written.tried(|| format!("noting in group '{group}' what was sent"))
+        written.tried(|| format!("committing replay progress to group '{group}'"))
     }
 }
 

@@ -25,9 +25,9 @@ pub use memory::DEFAULT_GROUP as REPLAY_GROUP;
 pub enum DeadLettersCommand {
     /// Count dead letters by topic and reason
     List(list::ListArguments),
-    /// Show the last dead letters, each with its value and what is wrong with it
+    /// Show the latest dead letters with their values and validation errors
     Show(show::ShowArguments),
-    /// Send records back to their topics, to be judged again
+    /// Replay dead letters; they are validated again
     Replay(replay::ReplayArguments),
 }
 

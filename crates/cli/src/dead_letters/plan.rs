@@ -105,18 +105,18 @@ impl Plan {
         }
         if self.sent_before > 0 {
             let sent = letters(self.sent_before);
-            notes += &format!("{sent} left out: sent back before{}\n", flag("; --again sends them again"));
+            notes += &format!("{sent} skipped: already replayed{}\n", flag("; --again sends them again"));
         }
         if self.worn > 0 {
             let worn = letters(self.worn);
             let flag = flag("; --force sends them again");
-            notes += &format!("{worn} left out: sent back {REPLAYS_MAX} times already{flag}\n");
+            notes += &format!("{worn} skipped: already replayed {REPLAYS_MAX} times{flag}\n");
         }
         if self.duplicates > 0 {
-            notes += &format!("{} left out: written twice\n", letters(self.duplicates));
+            notes += &format!("{} skipped: duplicates\n", letters(self.duplicates));
         }
         if self.internal > 0 {
-            notes += &format!("{} left out: replay never writes to internal topics\n", letters(self.internal));
+            notes += &format!("{} skipped: replay never writes to internal topics\n", letters(self.internal));
         }
         notes
     }
@@ -157,7 +157,7 @@ pub(super) async fn destinations(
 ) -> Result<BTreeMap<String, Destination>, CliError> {
     let mut destinations = BTreeMap::new();
     for name in topics {
-        let topic = client.topic(name).await.tried(|| format!("sending dead letters back to topic '{name}'"))?;
+        let topic = client.topic(name).await.tried(|| format!("replaying dead letters to topic '{name}'"))?;
         let configs = client.describe_configs(&ConfigResource::topic(name), false).await.unwrap_or_default();
         let value =
             |key: &str| configs.iter().find(|config| config.name == key).and_then(|config| config.value.clone());
@@ -233,7 +233,7 @@ mod tests {
             (0..=REPLAYS_MAX).for_each(|replays| plan.add(&letter(replays), &due));
             (plan.counts.total(), plan.notes(true))
         };
-        let left_out = "1 dead letter left out: sent back 3 times already; --force sends them again\n";
+        let left_out = "1 dead letter skipped: already replayed 3 times; --force sends them again\n";
         assert_eq!(notes(false), (3, format!("2 of them came back from an earlier replay\n{left_out}")));
         assert_eq!(notes(true), (4, "3 of them came back from an earlier replay\n".to_owned()));
     }

@@ -25,16 +25,16 @@ const SILENCE: Duration = Duration::from_millis(100);
 /// Which letters are meant.
 #[derive(Debug, Default, Args)]
 pub(super) struct Chosen {
-    /// The topic that holds the letters [default: hanzo.dead.letter.topic of the topic that --topic names, or dead_letter]
-    #[arg(value_name = "TOPIC_OF_LETTERS", add = ArgValueCandidates::new(completions::topics))]
+    /// The dead-letter topic [default: hanzo.dead.letter.topic of the topic that --topic names, or dead_letter]
+    #[arg(value_name = "DEAD_LETTER_TOPIC", add = ArgValueCandidates::new(completions::topics))]
     letters: Option<String>,
-    /// Only letters whose records were sent to this topic; may be repeated
+    /// Only dead letters from this source topic; may be repeated
     #[arg(long = "topic", value_name = "SOURCE", add = ArgValueCandidates::new(completions::topics))]
     pub(super) topics: Vec<String>,
-    /// Only letters with this in their reason, as 'list' or 'show' prints it
+    /// Only dead letters whose reason contains this text
     #[arg(long, value_name = "TEXT")]
     pub(super) reason: Option<String>,
-    /// Only letters since this time; '1h' is an hour ago
+    /// Only dead letters since this time; '1h' is an hour ago
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
     /// Where the letters are of the only source that is asked for.
@@ -241,7 +241,7 @@ impl<'a> Reader<'a> {
 pub(super) fn none_yet(chosen: &Chosen) -> String {
     let advice = match chosen.of_source {
         Some(_) => "",
-        None => "; if a topic's hanzo.dead.letter.topic names another one, name it here, too",
+        None => "; if a topic's hanzo.dead.letter.topic names another dead-letter topic, give that name",
     };
     format!("there are no dead letters: topic '{}' does not exist yet{advice}", chosen.topic())
 }
@@ -250,7 +250,7 @@ pub(super) fn none_yet(chosen: &Chosen) -> String {
 pub(super) fn none_such(chosen: &Chosen) -> String {
     match chosen.is_filtered() {
         true => format!(
-            "topic '{}' has no such dead letters; 'hanzo-stream dead-letters list' shows what there is",
+            "topic '{}' has no matching dead letters; 'hanzo-stream dead-letters list' shows all",
             chosen.topic()
         ),
         false => format!("topic '{}' has no dead letters", chosen.topic()),

@@ -30,7 +30,7 @@ fn without_values(message: &str) -> String {
             _ => message.to_owned(),
         },
         // Such a long value was cut, and the rule behind it with it.
-        Some(Err(_)) if message.starts_with(['{', '[', '"']) => "it does not fit".to_owned(),
+        Some(Err(_)) if message.starts_with(['{', '[', '"']) => "validation failed".to_owned(),
         _ => message.to_owned(),
     }
 }

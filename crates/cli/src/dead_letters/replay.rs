@@ -17,10 +17,10 @@ use crate::output::{print, print_json};
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream dead-letters replay --topic llm_usage --dry-run
-      what would be sent, and why it did not fit
+      what would be sent, and why it failed validation
   hanzo-stream dead-letters replay --topic llm_usage --reason /tokens
   hanzo-stream dead-letters replay --topic llm_usage --again --yes
-      also what was sent back before";
+      includes dead letters that were replayed before";
 
 /// Arguments of `dead-letters replay`.
 #[derive(Debug, Args)]
@@ -32,7 +32,7 @@ pub struct ReplayArguments {
     /// Only show what would be sent
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask at a terminal; scripts are never asked
+    /// Do not prompt for confirmation (scripts are never prompted)
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
@@ -48,7 +48,7 @@ pub(crate) async fn run(mut arguments: ReplayArguments) -> Result<(), CliError> 
     };
     let plan = &replay.plan;
     if let Some(error) = &replay.due.forgotten {
-        eprintln!("hanzo-stream: warning: nobody will remember what is sent now: {error}");
+        eprintln!("hanzo-stream: warning: the progress of this replay will not be saved: {error}");
     }
     if !is_json {
         show(&wish.chosen, plan, &replay.destinations)?;
@@ -58,17 +58,17 @@ pub(crate) async fn run(mut arguments: ReplayArguments) -> Result<(), CliError> 
             true => report(plan, None),
             false if plan.counts.total() == 0 => Ok(()),
             false => print(&format!(
-                "this was a preview; without --dry-run they are sent, and group '{}' remembers it\n",
+                "this was a preview; without --dry-run they are replayed, and group '{}' tracks the progress\n",
                 wish.group
             )),
         };
     }
     if !arguments.yes {
-        confirm(&format!("send {} back to {}", letters(plan.counts.total()), plan.targets()))?;
+        confirm(&format!("replay {} to {}", letters(plan.counts.total()), plan.targets()))?;
     }
     let outcome = replay.run(&client, wish).await?;
     if is_json { report(&replay.plan, Some(&outcome)) } else { tell(wish, &replay, &outcome) }?;
-    outcome.refusal.map_or(Ok(()), |refusal| Err(CliError::refused("sending dead letters back", refusal)))
+    outcome.refusal.map_or(Ok(()), |refusal| Err(CliError::refused("replaying dead letters", refusal)))
 }
 
 fn show(chosen: &Chosen, plan: &Plan, destinations: &BTreeMap<String, Destination>) -> Result<(), CliError> {
@@ -85,7 +85,7 @@ fn show(chosen: &Chosen, plan: &Plan, destinations: &BTreeMap<String, Destinatio
     for (topic, destination) in destinations {
         if destination.validates == Some(false) {
             print(&format!(
-                "topic '{topic}' does not judge records now (hanzo.validation is off): it takes them as they are\n"
+                "topic '{topic}' does not validate records (hanzo.validation is off): it accepts them as they are\n"
             ))?;
         }
     }
@@ -97,10 +97,10 @@ fn tell(wish: &Wish, replay: &Replay, outcome: &Outcome) -> Result<(), CliError>
         return print("nothing was sent: another replay has sent these dead letters meanwhile\n");
     }
     let again = outcome.again.total();
-    print(&format!("{} sent back to {}\n", letters(outcome.sent), replay.plan.targets()))?;
+    print(&format!("{} replayed to {}\n", letters(outcome.sent), replay.plan.targets()))?;
     if again > 0 {
         let was = if again == 1 { "was" } else { "were" };
-        print(&format!("{again} still did not fit, and {was} moved away again:\n"))?;
+        print(&format!("{again} failed validation again and {was} dead-lettered:\n"))?;
         print(&outcome.again.as_rows().render())?;
     }
     if outcome.sent == 0 {
@@ -108,11 +108,11 @@ fn tell(wish: &Wish, replay: &Replay, outcome: &Outcome) -> Result<(), CliError>
     }
     let group = &wish.group;
     let memory = if replay.due.forgotten.is_none() {
-        format!("; group '{group}' remembers that they were sent")
+        format!("; group '{group}' tracks which were replayed")
     } else {
         String::new()
     };
-    print(&format!("the letters stay in topic '{}'{memory}\n", wish.chosen.topic()))
+    print(&format!("the dead letters stay in topic '{}'{memory}\n", wish.chosen.topic()))
 }
 
 /// For scripts; without an outcome nothing was sent.

@@ -26,13 +26,13 @@ const CONSOLE_LOCK_WAIT_MAX: Duration = Duration::from_secs(12);
 pub(super) struct Wish {
     #[command(flatten)]
     pub(super) chosen: Chosen,
-    /// Remember in this consumer group what was sent, and leave it out the next time
+    /// The consumer group that tracks replayed dead letters, so that later replays skip them
     #[arg(long, value_name = "ID", default_value = DEFAULT_GROUP, add = ArgValueCandidates::new(completions::groups))]
     pub(super) group: String,
-    /// Also send what was sent before
+    /// Also replay dead letters that were replayed before
     #[arg(long)]
     pub(super) again: bool,
-    /// Also send what was sent back three times already
+    /// Also replay records that were already replayed three times
     #[arg(long)]
     pub(super) force: bool,
 }
@@ -116,7 +116,7 @@ impl Replay {
         let stopped = if sender.is_hopeless() { ", and the rest was not tried" } else { "" };
         let refused = sender.refused.len();
         let refusal = sender.first_refusal.map(|(letter, error)| {
-            format!("{refused} of {total} were refused{stopped}; the first was {letter}: {error}")
+            format!("{refused} of {total} were rejected{stopped}; the first was {letter}: {error}")
         });
         Ok(Outcome { sent: sender.sent, refused, refusal, again })
     }
@@ -145,17 +145,17 @@ async fn due(client: &Client, wish: &Wish, range: &Range) -> Result<Due, CliErro
     let (memory, forgotten) = match Memory::read(client, group, chosen.topic()).await {
         Err(error) if is_closed(&error) && wish.again => (Memory::default(), Some(error.to_string())),
         Err(error) if is_closed(&error) => {
-            let reason = format!("{error}; let this user read the group, or send everything with --again");
-            return Err(CliError::refused(format!("asking group '{group}' what was sent before"), reason));
+            let reason = format!("{error}; grant this user Read on the group, or replay everything with --again");
+            return Err(CliError::refused(format!("reading replay progress from group '{group}'"), reason));
         }
-        memory => (memory.tried(|| format!("asking group '{group}' what was sent before"))?, None),
+        memory => (memory.tried(|| format!("reading replay progress from group '{group}'"))?, None),
     };
     if !memory.with(&choice, &range.starts, &range.ends, &[]).fits() {
         let reason = format!(
-            "group '{group}' has no room for one more choice; send all letters of a topic once, without --reason and --since, \
-             or name another --group"
+            "group '{group}' cannot track another filter; replay all dead letters of a topic once, without --reason \
+             and --since, or use another --group"
         );
-        return Err(CliError::refused("choosing dead letters", reason));
+        return Err(CliError::refused("selecting dead letters", reason));
     }
     let earlier = Duplicates::before(client, chosen, range).await?;
     Ok(Due { choice, memory, forgotten, is_again: wish.again, earlier })
@@ -183,7 +183,7 @@ impl Notes<'_> {
 async fn send(notes: &Notes<'_>, chosen: &Chosen, total: u64, sender: &mut Sender<'_>) -> Result<(), CliError> {
     let bar = chosen.bar(total);
     let mut reader = Reader::new(notes.client, chosen, notes.range, indicatif::ProgressBar::hidden()).await?;
-    let failed = |sent: u64| format!("sending dead letters back, after {sent} of {total}");
+    let failed = |sent: u64| format!("replaying dead letters, after {sent} of {total}");
     let (mut noted, mut duplicates) = (0, notes.due.earlier.clone());
     while let Some(letters) = reader.next().await? {
         for letter in letters.iter().filter(|letter| duplicates.insert(letter) && notes.due.has(letter)) {

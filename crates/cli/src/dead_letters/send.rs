@@ -102,7 +102,7 @@ impl<'a> Sender<'a> {
             if let [item] = failed.as_slice() {
                 let (partition, offset) = item.place;
                 self.refused.push(item.place);
-                let what = format!("the letter at offset {offset} of partition {partition}");
+                let what = format!("the dead letter at offset {offset} of partition {partition}");
                 self.first_refusal.get_or_insert((what, error));
                 continue;
             }

@@ -20,7 +20,7 @@ Examples:
   hanzo-stream dead-letters show
   hanzo-stream dead-letters show --topic llm_usage --reason /tokens -n 3
   hanzo-stream dead-letters show -n 1 --output json
-      everything that is known, and the whole value";
+      all fields, and the complete value";
 
 /// Of a value, key or header at a terminal (characters).
 const VALUE_MAX: usize = 500;
@@ -33,7 +33,7 @@ const KEPT_BYTES_MAX: usize = 32 << 20;
 pub struct ShowArguments {
     #[command(flatten)]
     chosen: Chosen,
-    /// How many; the last ones are shown, the newest first
+    /// Maximum number of dead letters to show, newest first
     #[arg(short = 'n', long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     max_letters: u32,
     #[command(flatten)]
@@ -119,7 +119,7 @@ fn as_text(letter: &Letter, topic: &str, chars_max: usize) -> String {
         Some(Ok(text)) => printable(text, chars_max),
         Some(Err(_)) => {
             let size = bytes.unwrap_or_default().len();
-            format!("{size} bytes that are no text; --output json shows them in base64")
+            format!("{size} bytes of binary data; --output json shows them in base64")
         }
     };
     let place = letter.topic_partition.map(|partition| format!("-{partition}")).unwrap_or_default();
@@ -139,7 +139,7 @@ fn as_text(letter: &Letter, topic: &str, chars_max: usize) -> String {
         1 => ", replayed once before".to_owned(),
         count => format!(", replayed {count} times before"),
     };
-    line("letter", format!("partition {} of {topic}, offset {}{replays}", letter.partition, letter.offset));
+    line("stored", format!("partition {} of {topic}, offset {}{replays}", letter.partition, letter.offset));
     lines.join("\n") + "\n"
 }
 

@@ -59,7 +59,7 @@ fn each_entry(
     }
     let left = bytes.len() % size;
     if left > 0 {
-        return Err(DumpError::Malformed(format!("{left} bytes are left after {used} whole entries of {size}")));
+        return Err(DumpError::Malformed(format!("{left} bytes are left after {used} complete entries of {size}")));
     }
     Ok(())
 }

@@ -34,7 +34,7 @@ pub struct DumpArguments {
     /// Also print the records of segments
     #[arg(long)]
     records: bool,
-    /// A line for people, or a JSON object for scripts, for each item
+    /// Output format: one line of text or one JSON object per item
     #[arg(long, value_enum, default_value_t = Format::Table)]
     output: Format,
 }
@@ -108,7 +108,8 @@ fn dump(path: &Path, records: bool, sink: &mut Sink) -> Result<(), DumpError> {
         _ if name == "leader-epoch-checkpoint" => checkpoint::dump_epochs(path, sink),
         _ if name.ends_with("-checkpoint") => checkpoint::dump_offsets(path, sink),
         _ => Err(DumpError::Malformed(
-            "its name does not say what it is: .log, .index, .timeindex, .txnindex, .snapshot or a checkpoint"
+            "unknown file type: the name must end in .log, .index, .timeindex, .txnindex or .snapshot, or be that of \
+             a checkpoint"
                 .to_owned(),
         )),
     }

@@ -22,7 +22,7 @@ Examples:
   hanzo-stream groups describe billing
   hanzo-stream groups describe billing --members
   hanzo-stream groups describe billing --watch
-      also how fast the group reads, and when it will have read all";
+      also the consume rate and the time to catch up";
 
 /// Arguments of `groups describe`.
 #[derive(Debug, Args)]
@@ -31,7 +31,7 @@ pub struct DescribeArguments {
     /// The groups' ids
     #[arg(required = true, add = ArgValueCandidates::new(completions::groups))]
     groups: Vec<String>,
-    /// Show members in place of offsets
+    /// Show members instead of offsets
     #[arg(long)]
     members: bool,
     #[command(flatten)]

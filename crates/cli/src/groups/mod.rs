@@ -20,9 +20,9 @@ pub enum GroupsCommand {
     List(list::ListArguments),
     /// Show offsets, lag and members of groups
     Describe(describe::DescribeArguments),
-    /// Move the offsets of a group that has no members; a preview, unless --execute is given
+    /// Reset the offsets of an inactive group; a preview, unless --execute is given
     ResetOffsets(reset_offsets::ResetOffsetsArguments),
-    /// Delete groups that have no members, with their offsets
+    /// Delete inactive groups and their offsets
     Delete(delete::DeleteArguments),
 }
 

@@ -47,25 +47,25 @@ pub struct ResetOffsetsArguments {
     /// Reset every partition for which the group has committed an offset
     #[arg(long)]
     all_topics: bool,
-    /// Go to the first record that each partition still has
+    /// Reset to the earliest offset
     #[arg(long)]
     to_earliest: bool,
-    /// Go to the end of each partition: only new records are read
+    /// Reset to the latest offset: only new records are read
     #[arg(long)]
     to_latest: bool,
-    /// Keep the committed offset; where there is none, go to the end of the partition
+    /// Keep the committed offset, or use the latest offset where there is none
     #[arg(long)]
     to_current: bool,
-    /// Go to this offset in each partition
+    /// Reset to this offset in each partition
     #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
     to_offset: Option<i64>,
-    /// Skip so many records; a negative number goes back
+    /// Shift by N records (negative rewinds)
     #[arg(long, value_name = "RECORDS", allow_negative_numbers = true)]
     shift_by: Option<i64>,
-    /// Go to the first record at or after this time
+    /// Reset to the first record at or after this time
     #[arg(long, value_name = "TIME")]
     to_datetime: Option<String>,
-    /// Go to the first record of so long ago, such as 2h
+    /// Reset to the first record at or after this long ago, such as 2h
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     by_duration: Option<Duration>,
     /// Read the new offsets from a file: topic,partition,offset in each line
@@ -153,7 +153,7 @@ async fn refuse_active_group(client: &Client, group: &str) -> Result<(), ClientE
     };
     if is_new {
         // Allowed, as with Kafka's tool, and more often a misspelt name.
-        eprintln!("note: there is no group '{group}' yet; 'hanzo-stream groups list' shows those that there are");
+        eprintln!("note: there is no group '{group}' yet; 'hanzo-stream groups list' lists groups");
         return Ok(());
     }
     let described = described?;

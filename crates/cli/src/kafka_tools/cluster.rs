@@ -22,7 +22,7 @@ pub(super) struct Cluster {
 
 impl KafkaTool for Cluster {
     const ABOUT: &'static str =
-        "Show the cluster's id (cluster-id) or its brokers (list-endpoints), or forget a broker (unregister)";
+        "Show the cluster's id (cluster-id) or its brokers (list-endpoints), or unregister a broker (unregister)";
 
     async fn run(self) -> Result<(), ToolError> {
         match self.action.as_str() {

@@ -26,7 +26,7 @@ impl KafkaTool for Features {
     async fn run(mut self) -> Result<(), ToolError> {
         if self.action != "describe" {
             return Err(ToolError::usage(format!(
-                "{} is not there; describe is: the version of the metadata is that of the brokers",
+                "{} is not supported, only describe is; 'hanzo-stream cluster upgrade' raises feature levels",
                 self.action
             )));
         }

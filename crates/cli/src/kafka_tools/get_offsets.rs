@@ -40,7 +40,7 @@ pub(super) struct GetOffsets {
 }
 
 impl KafkaTool for GetOffsets {
-    const ABOUT: &'static str = "Show the offsets of partitions: their ends, their beginnings, or those of a time";
+    const ABOUT: &'static str = "Show the earliest or latest offsets of partitions, or the offsets for a timestamp";
 
     async fn run(self) -> Result<(), ToolError> {
         let Some(servers) = &self.bootstrap_server else {

@@ -42,7 +42,7 @@ pub(super) struct MetadataQuorum {
 
 impl KafkaTool for MetadataQuorum {
     const ABOUT: &'static str =
-        "Show the metadata quorum (describe --status, describe --replication) or take a vote away (remove-controller)";
+        "Show the metadata quorum (describe --status, describe --replication) or remove a voter (remove-controller)";
 
     async fn run(mut self) -> Result<(), ToolError> {
         if let Some(controllers) = self.bootstrap_controller.take() {
@@ -53,10 +53,12 @@ impl KafkaTool for MetadataQuorum {
             "remove-controller" => return self.remove_controller().await,
             "add-controller" => {
                 return Err(ToolError::usage(
-                    "add-controller is not there; hanzo-stream cluster quorum --add ID does the same",
+                    "add-controller is not supported; hanzo-stream cluster quorum --add ID does the same",
                 ));
             }
-            other => return Err(ToolError::usage(format!("{other} is not there; describe and remove-controller are"))),
+            other => {
+                return Err(ToolError::usage(format!("{other} is not supported; use describe or remove-controller")));
+            }
         }
         if self.status == self.replication {
             return Err(ToolError::usage(if self.status {

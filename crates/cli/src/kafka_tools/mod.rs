@@ -146,7 +146,7 @@ pub fn run_called_as(words: Vec<OsString>) -> Option<ExitCode> {
         Some(tool) => (tool.start)(tool, rest),
         None => {
             let names: Vec<&str> = TOOLS.iter().map(|tool| tool.name).collect();
-            eprintln!("{name}: hanzo-stream does not answer for this tool; it does for {}", names.join(", "));
+            eprintln!("{name}: hanzo-stream does not implement this tool; it implements {}", names.join(", "));
             ExitCode::FAILURE
         }
     })
@@ -184,7 +184,7 @@ fn start<T: KafkaTool>(tool: &'static Tool, words: &[String]) -> ExitCode {
 fn parse<T: KafkaTool>(name: &'static str, words: &[String]) -> Result<Option<T>, ToolError> {
     let command =
         clap::Command::new(name).no_binary_name(true).infer_long_args(true).disable_version_flag(true).after_help(
-            format!("Kafka's {name} without a JVM; docs/cli.md lists what is not there. --version tells the release."),
+            format!("Kafka's {name} without a JVM; docs/cli.md lists the differences. --version prints the release."),
         );
     // As in Kafka's tools, a flag may be given twice; an option with a value may not.
     let command = T::augment_args(command).about(T::ABOUT).mut_args(|argument| match argument.get_action() {

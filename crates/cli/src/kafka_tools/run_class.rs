@@ -14,7 +14,7 @@ pub(super) fn start(this: &'static Tool, words: &[String]) -> ExitCode {
         Some(tool) => (tool.start)(tool, rest),
         None => {
             let known: Vec<&str> = TOOLS.iter().flat_map(|tool| tool.classes).copied().collect();
-            eprintln!("{}: hanzo-stream does not answer for {class}; it does for {}", this.name, known.join(", "));
+            eprintln!("{}: hanzo-stream does not implement {class}; it implements {}", this.name, known.join(", "));
             ExitCode::FAILURE
         }
     }

@@ -24,13 +24,13 @@ Examples:
 pub struct PerfConsumeArguments {
     /// The topic, read from its beginning
     topic: String,
-    /// Stop after so many records [default: all that there are at the start]
+    /// Stop after this many records [default: all records present at the start]
     #[arg(long, value_name = "N")]
     records: Option<u64>,
-    /// Most bytes of a partition in one answer
+    /// Maximum bytes per partition in one fetch response
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 20, value_parser = clap::value_parser!(i32).range(1..))]
     fetch_size: i32,
-    /// Open batches and read every record, as an application would; without it only batch headers are read
+    /// Decompress batches and decode every record, as an application would [default: read only batch headers]
     #[arg(long)]
     open: bool,
     #[command(flatten)]

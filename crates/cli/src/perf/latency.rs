@@ -32,13 +32,13 @@ const WARM_UP_RECORDS: u64 = 20;
 pub struct PerfLatencyArguments {
     /// The topic
     topic: String,
-    /// How many records
+    /// Number of records
     #[arg(long, value_name = "N", default_value_t = 1000)]
     records: u64,
     /// Size of a value (bytes)
     #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = clap::value_parser!(u32).range(..=100 << 20))]
     record_size: u32,
-    /// Create the topic with so many partitions, unless it exists
+    /// Create the topic with this many partitions, unless it exists
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
     #[command(flatten)]

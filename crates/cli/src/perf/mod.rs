@@ -15,11 +15,11 @@ use crate::error::{CliError, Tried};
 /// Commands that measure.
 #[derive(Debug, Subcommand)]
 pub enum PerfCommand {
-    /// Send records as fast as possible, or at a rate, and show how long they took
+    /// Measure produce throughput and latency
     Produce(produce::PerfProduceArguments),
-    /// Read a topic as fast as possible
+    /// Measure consume throughput
     Consume(consume::PerfConsumeArguments),
-    /// Send one record after the other and wait until each is read
+    /// Measure end-to-end latency, one record at a time
     Latency(latency::PerfLatencyArguments),
 }
 

@@ -34,22 +34,22 @@ const RATE_CHECK_RECORDS: u64 = 16;
 pub struct PerfProduceArguments {
     /// The topic
     topic: String,
-    /// How many records
+    /// Number of records
     #[arg(long, value_name = "N", default_value_t = 100_000)]
     records: u64,
     /// Size of a value (bytes)
     #[arg(long, value_name = "BYTES", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(..=100 << 20))]
     record_size: u32,
-    /// At most so many records a second
+    /// Maximum records per second
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     throughput: Option<u64>,
-    /// Create the topic with so many partitions, unless it exists
+    /// Create the topic with this many partitions, unless it exists
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// Give every record a key of its own, so that keys choose the partition
+    /// Give every record a unique key, and partition by key
     #[arg(long)]
     keys: bool,
-    /// Requests on their way to a broker at once
+    /// Maximum in-flight requests per broker
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=64))]
     in_flight: u16,
     #[command(flatten)]

@@ -19,19 +19,20 @@ type Fields = BTreeMap<String, Box<RawValue>>;
 pub(super) fn parse(line: &[u8]) -> Result<ProducerRecord, String> {
     // The mark with which some editors begin a file.
     let line = line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line);
-    let mut object: Fields = serde_json::from_slice(line).map_err(|error| format!("it is no JSON object: {error}"))?;
+    let mut object: Fields =
+        serde_json::from_slice(line).map_err(|error| format!("it is not a JSON object: {error}"))?;
     PLACE.iter().for_each(|name| drop(object.remove(*name)));
     if !object.contains_key("value") && !object.contains_key("value_base64") {
-        return Err("it has no \"value\"; a record that deletes its key has \"value\": null".to_owned());
+        return Err("it has no \"value\"; a tombstone has \"value\": null".to_owned());
     }
     let timestamp = match object.remove("timestamp") {
         None => None,
         Some(value) => serde_json::from_str(value.get())
-            .map_err(|_| "\"timestamp\" is no number of milliseconds since 1970".to_owned())?,
+            .map_err(|_| "\"timestamp\" is not a number of milliseconds since 1970".to_owned())?,
     };
     let headers: Option<Vec<Box<RawValue>>> = match object.remove("headers") {
         None => None,
-        Some(list) => serde_json::from_str(list.get()).map_err(|_| "\"headers\" is no list".to_owned())?,
+        Some(list) => serde_json::from_str(list.get()).map_err(|_| "\"headers\" is not a list".to_owned())?,
     };
     let headers = headers.unwrap_or_default().iter().map(|one| header(one)).collect::<Result<_, _>>()?;
     let (key, value) = (take(&mut object, "key")?, take(&mut object, "value")?);
@@ -41,7 +42,7 @@ pub(super) fn parse(line: &[u8]) -> Result<ProducerRecord, String> {
 
 fn header(header: &RawValue) -> Result<RecordHeader, String> {
     let mut header: Fields = serde_json::from_str(header.get())
-        .map_err(|_| "a header is no object with \"key\" and \"value\"".to_owned())?;
+        .map_err(|_| "a header is not an object with \"key\" and \"value\"".to_owned())?;
     let key = take(&mut header, "key")?.ok_or("a header has no \"key\"")?;
     let value = take(&mut header, "value")?;
     refuse_others(&header)?;
@@ -54,7 +55,7 @@ fn take(object: &mut Fields, name: &str) -> Result<Option<Bytes>, String> {
     if let Some(bytes) = object.remove(&name_of_bytes) {
         let text: Option<String> = serde_json::from_str(bytes.get()).ok();
         let bytes = text.and_then(|text| STANDARD.decode(text).ok());
-        return bytes.map(|bytes| Some(bytes.into())).ok_or(format!("\"{name_of_bytes}\" is no base64"));
+        return bytes.map(|bytes| Some(bytes.into())).ok_or(format!("\"{name_of_bytes}\" is not base64"));
     }
     let Some(value) = object.remove(name) else { return Ok(None) };
     match value.get() {
@@ -72,7 +73,7 @@ fn refuse_others(object: &Fields) -> Result<(), String> {
     match object.keys().next() {
         None => Ok(()),
         Some(name) => {
-            Err(format!("\"{name}\" is none of key, value, headers and timestamp, nor can it stand beside them"))
+            Err(format!("unexpected field \"{name}\"; give key, value, headers and timestamp, each in one form"))
         }
     }
 }
@@ -117,14 +118,14 @@ mod tests {
     #[test]
     fn what_is_wrong_is_named() {
         for (line, problem) in [
-            ("text", "no JSON object"),
+            ("text", "not a JSON object"),
             (r#"{"key": "k"}"#, "no \"value\""),
-            (r#"{"value": "v", "vaule": 1}"#, "\"vaule\" is none of"),
-            (r#"{"value": "v", "timestamp": "now"}"#, "\"timestamp\" is no number"),
-            (r#"{"value": "v", "headers": {"a": "b"}}"#, "\"headers\" is no list"),
+            (r#"{"value": "v", "vaule": 1}"#, "unexpected field \"vaule\""),
+            (r#"{"value": "v", "timestamp": "now"}"#, "\"timestamp\" is not a number"),
+            (r#"{"value": "v", "headers": {"a": "b"}}"#, "\"headers\" is not a list"),
             (r#"{"value": "v", "headers": [{"value": "b"}]}"#, "no \"key\""),
-            (r#"{"value_base64": "?"}"#, "no base64"),
-            (r#"{"value": "v", "value_base64": "AA=="}"#, "\"value\" is none of"),
+            (r#"{"value_base64": "?"}"#, "not base64"),
+            (r#"{"value": "v", "value_base64": "AA=="}"#, "unexpected field \"value\""),
         ] {
             let found = parse(line.as_bytes()).expect_err(line);
             assert!(found.contains(problem), "{line}: {found}");

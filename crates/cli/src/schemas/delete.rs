@@ -27,10 +27,10 @@ pub struct DeleteArguments {
     /// Only this version: a number, or latest
     #[arg(long, value_name = "N")]
     version: Option<VersionChoice>,
-    /// For good: records with these schemas can no longer be read by those who need them
+    /// Delete permanently: consumers can no longer decode records that use these schemas
     #[arg(long)]
     permanent: bool,
-    /// Do not ask at a terminal; scripts are never asked
+    /// Do not prompt for confirmation (scripts are never prompted)
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
@@ -45,7 +45,7 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
         Some(VersionChoice::Latest) => format!("the latest version of '{subject}'"),
         Some(VersionChoice::Number(number)) => format!("version {number} of '{subject}'"),
     };
-    let for_good = if permanent { " for good" } else { "" };
+    let for_good = if permanent { " permanently" } else { "" };
     if !arguments.yes {
         confirm(&format!("delete {what}{for_good}"))?;
     }

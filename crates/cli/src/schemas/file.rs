@@ -17,13 +17,13 @@ pub(crate) struct SchemaArguments {
     /// The file with the schema; - is standard input
     #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     file: PathBuf,
-    /// The schema's language [default: by the file's ending: .avsc, .proto or .json]
+    /// The schema type [default: from the file extension: .avsc, .proto or .json]
     #[arg(long = "type", value_name = "TYPE", value_enum, ignore_case = true)]
     schema_type: Option<TypeArgument>,
-    /// A registered schema that this one uses by NAME; may be repeated
+    /// A registered schema that this one references as NAME; may be repeated
     #[arg(long = "reference", value_name = "NAME=SUBJECT:VERSION", value_parser = reference)]
     references: Vec<SchemaReference>,
-    /// Let the order of keys and other details not count
+    /// Normalize the schema before registering it
     #[arg(long)]
     pub(crate) normalize: bool,
 }
@@ -51,7 +51,7 @@ impl SchemaArguments {
         let mut text = String::new();
         let read = source.take(BYTES_MAX + 1).read_to_string(&mut text).map_err(|error| wrong(&error.to_string()))?;
         if read as u64 > BYTES_MAX {
-            return Err(wrong("it has more than 4 MiB, which no registry takes"));
+            return Err(wrong("it is larger than the limit of 4 MiB"));
         }
         let text = text.trim_start_matches('\u{feff}').to_owned();
         if text.trim().is_empty() {
@@ -62,7 +62,7 @@ impl SchemaArguments {
             Some(TypeArgument::Avro) => SchemaType::Avro,
             Some(TypeArgument::Protobuf) => SchemaType::Protobuf,
             None => SchemaType::of_file(&self.file, &text)
-                .ok_or_else(|| wrong("which language is it? add --type json, --type avro or --type protobuf"))?,
+                .ok_or_else(|| wrong("unknown schema type: add --type json, --type avro or --type protobuf"))?,
         };
         Ok(NewSchema { schema_type, text, references: self.references.clone() })
     }

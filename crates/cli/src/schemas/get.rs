@@ -30,7 +30,7 @@ pub struct GetArguments {
     /// Which version: a number, or latest
     #[arg(long, value_name = "N", default_value = "latest")]
     version: VersionChoice,
-    /// The schema of this id, which records carry, whatever its subject
+    /// Get the schema with this id, in any subject
     #[arg(long, value_name = "N", conflicts_with_all = ["subject", "version"], value_parser = clap::value_parser!(i32).range(1..))]
     id: Option<i32>,
     #[command(flatten)]

@@ -23,7 +23,7 @@ const QUESTIONS_MAX: usize = 8;
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ListArguments {
-    /// Also what was deleted, and not with --permanent
+    /// Include soft-deleted subjects and versions
     #[arg(long)]
     deleted: bool,
     #[command(flatten)]

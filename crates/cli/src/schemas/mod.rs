@@ -20,7 +20,7 @@ pub enum SchemasCommand {
     Get(get::GetArguments),
     /// Register a schema as the next version of a subject
     Register(register::RegisterArguments),
-    /// Say whether a schema could be registered, and change nothing
+    /// Check a schema's compatibility without registering it
     Check(check::CheckArguments),
     /// Delete a subject, or one of its versions
     Delete(delete::DeleteArguments),

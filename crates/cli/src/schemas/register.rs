@@ -25,12 +25,12 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RegisterArguments {
-    /// The subject: for records of a topic its name with -value, for their keys with -key
+    /// The subject: TOPIC-value for record values, TOPIC-key for keys
     #[arg(value_parser = NonEmptyStringValueParser::new(), add = ArgValueCandidates::new(completions::subjects))]
     subject: String,
     #[command(flatten)]
     schema: SchemaArguments,
-    /// From now on, let objects of this subject's JSON schemas get new optional fields (compatibilityPolicy LENIENT)
+    /// Allow new optional fields in this subject's JSON schemas from now on (compatibilityPolicy LENIENT)
     #[arg(long)]
     lenient: bool,
     #[command(flatten)]
@@ -49,7 +49,7 @@ pub(crate) async fn run(arguments: RegisterArguments) -> Result<(), CliError> {
                 schema.schema_type.name()
             )));
         }
-        registry.set_lenient(subject).await.tried(|| format!("setting how '{subject}' is compared"))?;
+        registry.set_lenient(subject).await.tried(|| format!("setting the compatibility policy of '{subject}'"))?;
     }
     let tried = || format!("registering {} for '{subject}'", arguments.schema.name());
     let known = match registry.lookup(subject, &schema, normalize).await {

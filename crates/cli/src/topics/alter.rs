@@ -30,7 +30,7 @@ pub struct AlterArguments {
     /// Set a configuration; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting, add = ArgValueCandidates::new(completions::keys_to_set))]
     config: Vec<(String, String)>,
-    /// Set a configuration back to its default; may be repeated
+    /// Reset a configuration to its default; may be repeated
     #[arg(long, value_name = "KEY", add = ArgValueCandidates::new(completions::keys))]
     delete_config: Vec<String>,
     #[command(flatten)]

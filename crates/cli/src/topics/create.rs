@@ -36,7 +36,7 @@ pub struct CreateArguments {
     /// Succeed without a change if the topic exists
     #[arg(long)]
     if_not_exists: bool,
-    /// Check whether the topic could be created, and create nothing
+    /// Only validate the request
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]

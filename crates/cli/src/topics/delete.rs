@@ -26,7 +26,7 @@ pub struct DeleteArguments {
     /// Succeed also when a topic does not exist
     #[arg(long)]
     if_exists: bool,
-    /// Do not ask at a terminal; scripts are never asked
+    /// Do not prompt for confirmation (scripts are never prompted)
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]

@@ -23,7 +23,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct DescribeArguments {
-    /// The topics' names; '*' stands for anything, and without a name it is every topic
+    /// Topic names; '*' is a wildcard [default: all topics]
     #[arg(value_name = "NAME", value_parser = Named::parse, add = ArgValueCandidates::new(completions::topics))]
     names: Vec<Named>,
     #[command(flatten)]
@@ -43,7 +43,9 @@ pub(crate) async fn run(arguments: DescribeArguments) -> Result<(), CliError> {
         let mut configs = match client.describe_configs(&ConfigResource::topic(&name), false).await {
             // Who may read a topic need not be allowed to see how it is configured.
             Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
-                eprintln!("hanzo-stream: warning: the configuration of topic '{name}' may not be seen: {error}");
+                eprintln!(
+                    "hanzo-stream: warning: not authorized to describe the configuration of topic '{name}': {error}"
+                );
                 Vec::new()
             }
             configs => configs.tried(|| format!("describing the configuration of topic '{name}'"))?,
@@ -55,7 +57,7 @@ pub(crate) async fn run(arguments: DescribeArguments) -> Result<(), CliError> {
         return print_json(&described.iter().map(|(topic, configs)| as_json(topic, configs, &moving)).collect());
     }
     if described.is_empty() {
-        return print("no topics; 'hanzo-stream topics create NAME' makes one\n");
+        return print("no topics; 'hanzo-stream topics create NAME' creates one\n");
     }
     for (place, (topic, configs)) in described.iter().enumerate() {
         let gap = if place > 0 { "\n" } else { "" };

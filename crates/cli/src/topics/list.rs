@@ -23,13 +23,13 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ListArguments {
-    /// Only topics with these names; '*' stands for anything
+    /// Only topics with these names; '*' is a wildcard
     #[arg(value_name = "NAME", value_parser = Named::parse, add = ArgValueCandidates::new(completions::topics))]
     names: Vec<Named>,
-    /// Also show topics in which the cluster keeps its own state (JSON always has them)
+    /// Show internal topics (JSON always includes them)
     #[arg(long)]
     internal: bool,
-    /// Leave those topics out of the JSON too
+    /// Exclude internal topics from JSON too
     #[arg(long, conflicts_with = "internal")]
     exclude_internal: bool,
     #[command(flatten)]
@@ -55,7 +55,7 @@ pub(crate) async fn run(arguments: ListArguments) -> Result<(), CliError> {
         return print_json(&as_json(&topics, &contents));
     }
     as_rows(&topics, &contents).print_or(match arguments.names.is_empty() {
-        true => "no topics; 'hanzo-stream topics create NAME' makes one",
+        true => "no topics; 'hanzo-stream topics create NAME' creates one",
         false => "no topic has such a name; 'hanzo-stream topics list' shows all",
     })
 }

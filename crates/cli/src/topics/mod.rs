@@ -22,13 +22,13 @@ pub enum TopicsCommand {
     List(list::ListArguments),
     /// Show partitions, replicas and configuration of topics
     Describe(describe::DescribeArguments),
-    /// Give a topic more partitions, or change its configuration
+    /// Add partitions to a topic, or change its configuration
     Alter(alter::AlterArguments),
-    /// Delete topics and everything in them
+    /// Delete topics and their records
     Delete(delete::DeleteArguments),
-    /// Show where partitions begin and end, or which offset a time has
+    /// Show the earliest and latest offsets, or the offsets for a timestamp
     Offsets(offsets::OffsetsArguments),
-    /// Show the last records that did not fit the topic's schema
+    /// Show the topic's latest schema validation failures
     Problems(problems::ProblemsArguments),
 }
 

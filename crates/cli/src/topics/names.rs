@@ -48,7 +48,7 @@ pub(crate) async fn find(client: &Client, wanted: &[Named], doing: &str) -> Resu
                 fitting.retain(|topic| topic.error_code == 0 && named.means(topic));
                 if fitting.is_empty() {
                     let advice = "'hanzo-stream topics list' shows which topics there are";
-                    return Err(CliError::usage(format!("no topic fits the pattern '{text}'; {advice}")));
+                    return Err(CliError::usage(format!("no topic matches the pattern '{text}'; {advice}")));
                 }
                 topics.extend(fitting);
             }

@@ -16,7 +16,7 @@ const EXAMPLES: &str = "\
 Examples:
   hanzo-stream topics problems llm_usage
   hanzo-stream dead-letters show --topic llm_usage
-      the records themselves, where they were moved away";
+      the records themselves, if they were dead-lettered";
 
 /// Each broker remembers so many: these are the last ones of all.
 const SHOWN_MAX: usize = 20;
@@ -77,9 +77,8 @@ pub(crate) async fn run(arguments: ProblemsArguments) -> Result<(), CliError> {
     }
     if problems.count == 0 {
         let validates = validates(&client, name).await;
-        let why =
-            if validates == Some(false) { "; the topic does not check them: hanzo.validation is off" } else { "" };
-        return print(&format!("no record of topic '{name}' was found wrong since the brokers started{why}\n"));
+        let why = if validates == Some(false) { "; validation is disabled: hanzo.validation is off" } else { "" };
+        return print(&format!("no record of topic '{name}' has failed validation since the brokers started{why}\n"));
     }
     as_rows(&problems.last).print_or("")?;
     print(&summary(problems.count, problems.last.len()))
@@ -88,7 +87,7 @@ pub(crate) async fn run(arguments: ProblemsArguments) -> Result<(), CliError> {
 fn summary(count: u64, shown: usize) -> String {
     let records = if count == 1 { "1 record".to_owned() } else { format!("{count} records") };
     let last = if count > shown as u64 { format!("; these are the last {shown}") } else { String::new() };
-    format!("{records} did not fit since the brokers started{last}\n")
+    format!("{records} failed validation since the brokers started{last}\n")
 }
 
 /// A broker that cannot be asked keeps nobody from hearing of the others.
@@ -106,13 +105,14 @@ async fn ask_all(client: &Client, name: &str) -> Result<Problems, CliError> {
             }
             Err(ClientError::Unsupported { address, .. }) => {
                 let reason = format!(
-                    "{address} does not remember any: it is an older hanzo-stream, or another broker such as Apache Kafka"
+                    "{address} does not report validation failures: it is an older hanzo-stream, or another broker \
+                     such as Apache Kafka"
                 );
                 return Err(CliError::refused(tried(), reason));
             }
             Err(error) if error.is_unreachable() => {
                 let reason = short_reason(&error);
-                eprintln!("hanzo-stream: warning: what broker {} knows is missing: {reason}", broker.id);
+                eprintln!("hanzo-stream: warning: results from broker {} are missing: {reason}", broker.id);
                 unanswered = Some(error);
             }
             Err(error) => return Err(error).tried(tried),
@@ -179,7 +179,10 @@ mod tests {
         assert_eq!((problems.count, times.len()), (200, SHOWN_MAX));
         assert_eq!(times[..3], [29, 28, 27]);
         assert!(times.is_sorted_by(|left, right| left >= right));
-        assert_eq!(summary(200, 20), "200 records did not fit since the brokers started; these are the last 20\n");
-        assert_eq!(summary(1, 1), "1 record did not fit since the brokers started\n");
+        assert_eq!(
+            summary(200, 20),
+            "200 records failed validation since the brokers started; these are the last 20\n"
+        );
+        assert_eq!(summary(1, 1), "1 record failed validation since the brokers started\n");
     }
 }

@@ -15,7 +15,7 @@ use crate::output::{print, print_json};
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream users create billing
-      asks for the password
+      prompts for the password
   hanzo-stream users create billing --password-file /run/secrets/billing
   hanzo-stream users create billing --password-env BILLING_PASSWORD \\
       --mechanism SCRAM-SHA-512 --iterations 8192";
@@ -27,16 +27,16 @@ pub struct CreateArguments {
     /// The user's name
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     name: String,
-    /// Read the password from a variable of the environment
+    /// Read the password from an environment variable
     #[arg(long, value_name = "VARIABLE", conflicts_with = "password_file")]
     password_env: Option<String>,
     /// Read the password from the first line of a file; - is standard input
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
-    /// For which mechanism [default: SCRAM-SHA-256 and SCRAM-SHA-512]
+    /// The SCRAM mechanism [default: SCRAM-SHA-256 and SCRAM-SHA-512]
     #[arg(long, value_enum, ignore_case = true)]
     mechanism: Vec<MechanismArgument>,
-    /// How often the password is hashed; more make guessing and logging in slower
+    /// SCRAM iterations; more slow down both password guessing and authentication
     #[arg(long, value_name = "N", default_value_t = ITERATIONS_MIN, value_parser = clap::value_parser!(u32).range(i64::from(ITERATIONS_MIN)..=i64::from(ITERATIONS_MAX)))]
     iterations: u32,
     #[command(flatten)]
@@ -68,6 +68,6 @@ pub(crate) async fn run(arguments: CreateArguments) -> Result<(), CliError> {
         let iterations = arguments.iterations;
         return print_json(&json!({"name": name, "created": !existed, "mechanisms": names, "iterations": iterations}));
     }
-    let done = if existed { "has another password now" } else { "created" };
+    let done = if existed { "has a new password" } else { "created" };
     print(&format!("{name} {done}: {}\n", names.join(", ")))
 }

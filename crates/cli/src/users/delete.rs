@@ -25,7 +25,7 @@ pub struct DeleteArguments {
     /// Only the credentials for this mechanism
     #[arg(long, value_enum, ignore_case = true)]
     mechanism: Vec<MechanismArgument>,
-    /// Pass over users that do not exist
+    /// Skip users that do not exist
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]

@@ -13,7 +13,7 @@ use crate::error::CliError;
 /// Commands about users who log in by SCRAM.
 #[derive(Debug, Subcommand)]
 pub enum UsersCommand {
-    /// Create a user, or give it another password
+    /// Create a user, or change its password
     Create(create::CreateArguments),
     /// List users and their mechanisms
     List(list::ListArguments),

@@ -14,7 +14,7 @@ const TERMINAL: &str = "/dev/tty";
 
 pub(super) fn from_environment(variable: &str) -> Result<Secret, CliError> {
     let value = std::env::var(variable)
-        .map_err(|_| CliError::usage(format!("--password-env: the environment has no {variable}")))?;
+        .map_err(|_| CliError::usage(format!("--password-env: environment variable {variable} is not set")))?;
     checked(value)
 }
 
@@ -32,10 +32,10 @@ pub(super) fn from_file(path: &Path) -> Result<Secret, CliError> {
 /// Asks at the terminal, twice, without showing what is typed.
 pub(super) fn ask(user: &str) -> Result<Secret, CliError> {
     let terminal = File::options().read(true).write(true).open(TERMINAL).map_err(|_| {
-        CliError::usage("there is no terminal to ask for the password: give --password-env or --password-file")
+        CliError::usage("there is no terminal to prompt for the password: give --password-env or --password-file")
     })?;
     let first = read_hidden(&terminal, &format!("Password for {user}: ")).tried(reading)?;
-    let second = read_hidden(&terminal, "The same again: ").tried(reading)?;
+    let second = read_hidden(&terminal, "Repeat the password: ").tried(reading)?;
     let (first, second) = (checked(first)?, checked(second)?);
     if first != second {
         return Err(CliError::usage("the two passwords differ; nothing was changed"));
@@ -53,7 +53,7 @@ fn checked(text: String) -> Result<Secret, CliError> {
     }
     match left_over(&text) {
         Some(placeholder) => Err(CliError::usage(format!(
-            "the password is the placeholder {placeholder}, which nobody fills in here; write the password in its place"
+            "the password is the unresolved placeholder {placeholder}; replace it with the password"
         ))),
         None => Ok(Secret::new(text)),
     }

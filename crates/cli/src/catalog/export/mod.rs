@@ -41,7 +41,7 @@ pub struct ExportArguments {
     /// Only these kinds, separated by commas
     #[arg(long, value_enum, value_delimiter = ',', value_name = "KIND")]
     only: Vec<Kind>,
-    /// Write each schema to a file in this folder, and its name into the catalog, instead of its text
+    /// Write each schema to a file in this directory, and refer to that file in the catalog
     #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
     schema_files: Option<PathBuf>,
     /// The schema registry [default: schema.registry.url of --command-config or --profile, then $HANZO_STREAM_REGISTRY,
@@ -79,7 +79,7 @@ pub(crate) async fn export(arguments: ExportArguments) -> Result<(), CliError> {
         check_size(&format!("{catalog:#}\n"))?;
         return print_json(&catalog);
     }
-    let heading = "# What the cluster has, for hanzo-stream plan and apply. docs/catalog.md describes every key.\n";
+    let heading = "# The cluster's catalog, for hanzo-stream plan and apply. docs/catalog.md describes every key.\n";
     let remarks: String =
         remarks.iter().map(|remark| format!("# {}\n", remark.replace(char::is_control, " "))).collect();
     let text = format!("{heading}{remarks}{}", yaml::write(&parts));
@@ -91,8 +91,8 @@ pub(crate) async fn export(arguments: ExportArguments) -> Result<(), CliError> {
 fn check_size(text: &str) -> Result<(), CliError> {
     if text.len() > CATALOG_BYTES_MAX {
         let reason = format!(
-            "it would have {} bytes, and {CATALOG_BYTES_MAX} can be read; --schema-files DIR keeps schemas out of it, and --only \
-             makes several of it",
+            "the catalog would have {} bytes, above the limit of {CATALOG_BYTES_MAX}; move schemas out of it with \
+             --schema-files DIR, or split it with --only",
             text.len()
         );
         return Err(CliError::refused("writing the catalog", reason));
@@ -137,7 +137,7 @@ fn declaration(name: &str, topic: &Existing, remarks: &mut Vec<String>) -> Value
             _ if is_topic_setting(key, &setting.value) => {
                 config.insert(key.clone(), value.into());
             }
-            _ => remarks.push(format!("Left out, because it is not known here: {key} of topic {name}.")),
+            _ => remarks.push(format!("Omitted unknown key: {key} of topic {name}.")),
         }
     }
     if !config.is_empty() {
@@ -193,14 +193,13 @@ async fn access(
     };
     if !users.is_empty() {
         remarks.push(
-            "Passwords cannot be read: where these users are to be made, give each password_env or password_file."
-                .to_owned(),
+            "Passwords cannot be exported: to create these users, give each password_env or password_file.".to_owned(),
         );
     }
     let acls = match client.describe_acls(&AclFilter::ALL).await {
         _ if !with_acls => Vec::new(),
         Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => {
-            remarks.push("There are no permissions: the brokers have no authorizer.".to_owned());
+            remarks.push("There are no ACLs: the brokers have no authorizer.".to_owned());
             Vec::new()
         }
         found => found.tried(|| "reading ACLs".to_owned())?,

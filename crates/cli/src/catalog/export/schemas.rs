@@ -39,7 +39,7 @@ pub(super) async fn export(
     let is_required = arguments.only.contains(&Kind::Schemas);
     let registry = match Box::pin(discovery::find(client, named, connection, false)).await {
         Err(error) if !is_required && !registry::is_named(named, connection)? => {
-            remarks.push(format!("Schemas are left out, because no registry tells them: {error}."));
+            remarks.push(format!("Schemas are omitted, because the registry could not be read: {error}."));
             return Ok(());
         }
         registry => registry?,
@@ -47,7 +47,7 @@ pub(super) async fn export(
     let found = match read(&registry).await {
         Err(error) if !is_required => {
             remarks.push(format!(
-                "Schemas are left out, because no registry tells them: {error}. --registry names another one."
+                "Schemas are omitted, because the registry could not be read: {error}. --registry names another one."
             ));
             return Ok(());
         }
@@ -59,7 +59,7 @@ pub(super) async fn export(
     remarks.push(format!("Schemas are the newest ones of the registry {}.", registry.address()));
     if let Some(folder) = &arguments.schema_files {
         fs::create_dir_all(folder)
-            .map_err(|error| CliError::local(format!("making the folder {}", folder.display()), &error))?;
+            .map_err(|error| CliError::local(format!("creating the directory {}", folder.display()), &error))?;
     }
     let newest: BTreeMap<&str, i32> =
         found.iter().map(|(schema, _)| (schema.subject.as_str(), schema.version)).collect();

@@ -214,7 +214,10 @@ impl SchemaWork {
             registry.configure(subject, self.settings).await.tried(|| format!("configuring '{subject}'"))?;
         }
         if let Some(level) = self.level {
-            registry.set_level(Some(subject), level).await.tried(|| format!("setting the level of '{subject}'"))?;
+            registry
+                .set_level(Some(subject), level)
+                .await
+                .tried(|| format!("setting the compatibility level of '{subject}'"))?;
         }
         let Some(schema) = &self.schema else { return Ok(()) };
         let tried = || format!("registering the schema of '{subject}'");

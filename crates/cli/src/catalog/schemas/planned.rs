@@ -64,7 +64,7 @@ pub(super) async fn dependencies(
             Step::Add(dependency) => found.push(dependency),
             Step::Read(reference) if names.contains(&reference.name) => {}
             Step::Read(_) if names.len() == DEPENDENCIES_MAX => {
-                let reason = format!("it needs more than {DEPENDENCIES_MAX} others");
+                let reason = format!("it has more than {DEPENDENCIES_MAX} references");
                 return Err(CliError::refused("reading the schema", reason));
             }
             Step::Read(reference) => {

@@ -111,7 +111,7 @@ fn alterations(topic: &TopicDeclaration, existing: &Existing, comparison: &mut C
     if let Some(count) = partitions {
         differences.push(Difference::new("partitions", Some(existing.partitions), Some(count)));
         dangers.push(
-            "most keys go to another partition than before, so their records are no longer in one order".to_owned(),
+            "most keys move to another partition, so per-key ordering is not preserved across the change".to_owned(),
         );
     } else if let Some(count) = wanted.filter(|count| *count < existing.partitions) {
         comparison.notes.push(format!(
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn what_differs_is_named_with_what_it_means() {
-        let keys = "! most keys go to another partition than before, so their records are no longer in one order";
+        let keys = "! most keys move to another partition, so per-key ordering is not preserved across the change";
         check("{partitions: 4}", Some(existing(2, 1, &[])), &["~ topic t: partitions 2 -> 4", keys]);
         let fewer = "topic t has 8 partitions, and 4 are declared; they are never reduced";
         check("{partitions: 4}", Some(existing(8, 1, &[])), &[fewer]);

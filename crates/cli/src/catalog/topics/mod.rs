@@ -48,7 +48,7 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
     }
     for topic in &declared {
         if is_own_state(&topic.name) {
-            let problem = format!("{} keeps the cluster's own state; take it out of topics", topic.name);
+            let problem = format!("{} is an internal topic; remove it from topics", topic.name);
             return Err(CliError::usage(format!("{} {}: {problem}", context.path.display(), topic.at)));
         }
     }
@@ -58,7 +58,7 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
         return Err(CliError::refused(
             format!("{} {}", context.path.display(), topic.at),
             format!(
-                "topic {} is to have {replicas} replicas, and {brokers} broker{plural} can have one; \
+                "topic {} has replication factor {replicas}, but the cluster has {brokers} available broker{plural}; \
                  start more brokers, or give --replication {brokers}",
                 topic.name
             ),
@@ -67,7 +67,7 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
     if let Some((topic, other)) = difference::collision(&declared, &read) {
         return Err(CliError::refused(
             format!("{} {}", context.path.display(), topic.at),
-            format!("topic {} cannot be beside {other}: to Kafka '.' and '_' are the same in names", topic.name),
+            format!("topic {} collides with {other}: Kafka treats '.' and '_' in names as the same", topic.name),
         ));
     }
     let mut comparison = difference::compare(&declared, &read);

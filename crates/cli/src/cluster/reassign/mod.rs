@@ -28,11 +28,11 @@ Examples:
       of every topic, after a cluster has grown
   hanzo-stream cluster reassign --topic orders --replication-factor 2
   hanzo-stream cluster reassign --remove-broker 3
-      what broker 3 has goes to the others, before it is taken away
+      drains broker 3 before it is decommissioned
   hanzo-stream cluster reassign --spread
-      to a broker that is new, until all have as many
+      balances replicas after a broker was added
   hanzo-stream cluster reassign --cancel
-      partitions that still move stay where they were";
+      partitions still being reassigned keep their old replicas";
 
 /// How often the cluster is asked how far it is.
 const LOOK: Duration = Duration::from_millis(500);
@@ -47,7 +47,7 @@ const REQUEST_MAX: usize = 1_000;
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ReassignArguments {
-    /// Replicas that each partition is to have
+    /// The target replication factor
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     replication_factor: Option<u16>,
     /// Drain this broker: move its replicas to the others and keep new topics off it; may be repeated
@@ -56,19 +56,19 @@ pub struct ReassignArguments {
     /// Balance replicas and leaders across the brokers
     #[arg(long, conflicts_with_all = ["replication_factor", "remove_broker"])]
     spread: bool,
-    /// Only this topic; may be repeated. Without it all, also those of Kafka itself
+    /// Only this topic; may be repeated [default: all topics, including internal ones]
     #[arg(long, value_name = "NAME", add = ArgValueCandidates::new(completions::topics))]
     topic: Vec<String>,
-    /// Take back what is still under way
+    /// Cancel reassignments in progress
     #[arg(long, conflicts_with_all = ["replication_factor", "remove_broker", "spread"])]
     cancel: bool,
     /// Only show what would move
     #[arg(long)]
     dry_run: bool,
-    /// Do not wait until everything has moved
+    /// Do not wait for the reassignment to complete
     #[arg(long)]
     no_wait: bool,
-    /// Do not ask at a terminal; scripts are never asked
+    /// Do not prompt for confirmation (scripts are never prompted)
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
@@ -94,7 +94,7 @@ pub(crate) async fn run(arguments: ReassignArguments) -> Result<(), CliError> {
             eprintln!("hanzo-stream: warning: {error}");
         }
         if !arguments.yes {
-            let verb = if arguments.cancel { "take back the reassignment of" } else { "reassign" };
+            let verb = if arguments.cancel { "cancel the reassignment of" } else { "reassign" };
             confirm(&format!("{verb} {}", partitions(moves.len())))?;
         }
     }
@@ -162,18 +162,18 @@ fn why_stuck(stuck: &[Move]) -> String {
     let brokers: BTreeSet<i32> = stuck.iter().flat_map(|one| one.from.iter().copied()).collect();
     let brokers: Vec<i32> = brokers.into_iter().collect();
     let (brokers, serve) = match &brokers[..] {
-        [broker] => (format!("broker {broker}"), "does not serve"),
-        brokers => (format!("brokers {}", list(brokers)), "do not serve"),
+        [broker] => (format!("broker {broker}"), "is unavailable"),
+        brokers => (format!("brokers {}", list(brokers)), "are unavailable"),
     };
     format!(
-        "nothing can be copied of {}, because {brokers} {serve}; start what is down, or delete the topics",
+        "cannot reassign {}, because {brokers} {serve}; start the stopped brokers, or delete the topics",
         names.join(", "),
     )
 }
 
 /// Gives each partition of a topic so many replicas, and waits until they are in sync.
 pub(crate) async fn set_replication(client: &Client, topic: &str, factor: usize) -> Result<(), CliError> {
-    let tried = || format!("giving topic '{topic}' another number of replicas");
+    let tried = || format!("changing the replication factor of topic '{topic}'");
     let brokers = client.describe_cluster().await.tried(tried)?.brokers;
     let (topics, _) = target_state(client).await.tried(tried)?;
     let drained = drain::drained_brokers(client).await;
@@ -256,7 +256,7 @@ fn show(moves: &[Move], arguments: &ReassignArguments) -> Result<(), CliError> {
     if arguments.connection.is_json() {
         return print_json(&objects.into());
     }
-    rows.print_or(if arguments.cancel { "nothing is being reassigned" } else { "every partition is as it is to be" })
+    rows.print_or(if arguments.cancel { "no reassignment in progress" } else { "no reassignment needed" })
 }
 
 /// Waits until none of these partitions moves any more, or only those do that have had no leader for a while: nothing can be copied of them.
@@ -282,7 +282,7 @@ async fn wait(client: &Client, moves: &[Move], tried: &impl Fn() -> String) -> R
             stuck_since = None;
         } else if stuck_since.get_or_insert_with(Instant::now).elapsed() > STUCK_MAX {
             bar.finish_and_clear();
-            let reason = why_stuck(&stuck) + "; the move goes on then, and --cancel takes it back";
+            let reason = why_stuck(&stuck) + "; the reassignment then continues, and --cancel cancels it";
             return Err(CliError::refused(tried(), reason));
         }
         tokio::time::sleep(LOOK).await;

@@ -133,9 +133,9 @@ pub(super) fn plan(topics: &[Topic], brokers: &[Broker], wanted: &Wanted<'_>) ->
             let others = free.iter().copied().filter(|id| !to.contains(id));
             let held = |id: i32| loads.get(&id).map_or(0, |load| load.replicas);
             let Some(next) = others.min_by_key(|id| (wanted.drained.contains(id), shared(*id), held(*id), *id)) else {
-                let (name, serving) = (&topic.name, if free.len() == 1 { "broker serves" } else { "brokers serve" });
+                let (name, serving) = (&topic.name, if free.len() == 1 { "broker is" } else { "brokers are" });
                 return Err(format!(
-                    "{name} cannot have {factor} replicas: {} {serving} that can have one; --replication-factor says how many are to be",
+                    "{name} cannot have {factor} replicas: {} {serving} available; choose another --replication-factor",
                     free.len()
                 ));
             };
@@ -292,10 +292,7 @@ mod tests {
         assert!(moves.iter().all(|one| !one.to.contains(&4) && one.to.len() == 2), "{moves:?}");
         serving.truncate(1);
         let error = plan(&topics, &serving, &wanted).unwrap_err();
-        assert_eq!(
-            error,
-            "a cannot have 2 replicas: 1 broker serves that can have one; --replication-factor says how many are to be"
-        );
+        assert_eq!(error, "a cannot have 2 replicas: 1 broker is available; choose another --replication-factor");
         // One that is only away keeps what it has.
         assert_eq!(plan(&topics, &serving, &Wanted { removed: &[], ..wanted }), Ok(vec![]));
     }

@@ -85,7 +85,7 @@ pub(super) struct Acls {
 }
 
 impl KafkaTool for Acls {
-    const ABOUT: &'static str = "Say who may do what: add, list and remove ACLs";
+    const ABOUT: &'static str = "Add, list and remove ACLs";
 
     async fn run(mut self) -> Result<(), ToolError> {
         self.check()?;
@@ -248,7 +248,7 @@ fn current(acls: &[Acl]) -> String {
 fn is_confirmed(question: &str) -> Result<bool, ToolError> {
     print(&format!("{question}\n"))?;
     if !stdin().is_terminal() {
-        return Err(ToolError::Failed("there is no terminal to ask at; --force goes on without asking".to_owned()));
+        return Err(ToolError::Failed("there is no terminal to prompt at; --force skips the prompt".to_owned()));
     }
     let mut answer = String::new();
     stdin().lock().read_line(&mut answer).map_err(|error| ToolError::Failed(error.to_string()))?;

@@ -91,7 +91,7 @@ fn credential(mechanism: ScramMechanism, value: &str) -> Result<(NonZeroU32, Sec
     })?;
     match left_over(password) {
         Some(placeholder) => Err(ToolError::usage(format!(
-            "The password is the placeholder {placeholder}, which nobody fills in here; write the password in its place"
+            "The password is the unresolved placeholder {placeholder}; replace it with the password"
         ))),
         None => Ok((enough, Secret::new(password))),
     }

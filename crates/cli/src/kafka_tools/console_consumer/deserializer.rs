@@ -26,7 +26,7 @@ impl Deserializer {
             "LongDeserializer" => Ok(Deserializer::Long),
             "DoubleDeserializer" => Ok(Deserializer::Double),
             _ => Err(ToolError::usage(format!(
-                "{class} is not there; String, ByteArray, Short, Integer, Long and DoubleDeserializer are"
+                "{class} is not supported; use String, ByteArray, Short, Integer, Long or DoubleDeserializer"
             ))),
         }
     }

@@ -73,7 +73,7 @@ pub(super) struct Reassign {
 }
 
 impl KafkaTool for Reassign {
-    const ABOUT: &'static str = "Move partitions between brokers: print a plan, carry it out, see how far it is";
+    const ABOUT: &'static str = "Reassign partitions: generate, execute and verify a plan";
 
     async fn run(mut self) -> Result<(), ToolError> {
         self.check()?;
