@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::accept::{Acceptor, Peer};
-use crate::console::{self, Door};
+use crate::console::{self, Authenticator};
 use crate::guard::{guard, harden};
 use crate::host::only_loopback;
 use crate::metrics::MetricsText;
@@ -39,7 +39,7 @@ const DRAIN_MAX: Duration = Duration::from_secs(1);
 #[allow(missing_debug_implementations)]
 pub enum Site {
     /// Metrics and health, and the console.
-    Broker(Arc<dyn Backend>, Arc<dyn Door>),
+    Broker(Arc<dyn Backend>, Arc<dyn Authenticator>),
     /// The schema registry.
     Registry(Arc<dyn SchemaRegistry>),
 }
@@ -53,10 +53,10 @@ pub async fn serve(
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
     let (router, pages) = match site {
-        Site::Broker(backend, door) => (router(Arc::clone(&backend)), Some((door, backend))),
+        Site::Broker(backend, authenticator) => (router(Arc::clone(&backend)), Some((authenticator, backend))),
         Site::Registry(registry) => (registry::router(registry), None),
     };
-    let hosts: Arc<[String]> = pages.iter().flat_map(|(door, _)| door.hosts()).cloned().collect();
+    let hosts: Arc<[String]> = pages.iter().flat_map(|(authenticator, _)| authenticator.hosts()).cloned().collect();
     let (stop, stopped) = watch::channel(());
     let places = Arc::new(Places::default());
     let mut servers = JoinSet::new();
@@ -66,7 +66,7 @@ pub async fn serve(
         let is_loopback = address.ip().is_loopback();
         let listener = Acceptor::new(listener, Arc::clone(&places), tls.clone());
         let router = match pages.clone() {
-            Some((door, backend)) => router.clone().merge(console::router(door, backend, address)),
+            Some((authenticator, backend)) => router.clone().merge(console::router(authenticator, backend, address)),
             None => router.clone(),
         };
         let check_host = middleware::from_fn_with_state(Arc::clone(&hosts), only_loopback);

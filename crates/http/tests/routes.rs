@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use stream_http::console::{
-    self, Change, Client, ClientAddress, Clients, Cluster, Console, DeadLetters, Door, Effect, Group, GroupRow,
-    History, Later, LetterTopic, Letters, Messages, Mode, Overview, Past, PastOf, Question, Refusal, Refused, Right,
-    Rights, Schema, Subject, Topic, TopicRow, TurnedAway, Visit, Visitor, Wanted,
+    self, Authenticator, Change, Client, ClientAddress, Clients, Cluster, Console, DeadLetters, Effect, Group,
+    GroupRow, History, Later, LetterTopic, Letters, Messages, Mode, Overview, Past, PastOf, Question, Refusal, Refused,
+    Right, Rights, Schema, Subject, Topic, TopicRow, TurnedAway, Visit, Visitor, Wanted,
 };
 use stream_http::{Access, Backend, BodyCharge, Caller, Credentials, Readiness, Resource, Site, Sockets, serve};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -67,7 +67,7 @@ impl Backend for Fake {
     }
 }
 
-impl Door for Fake {
+impl Authenticator for Fake {
     fn mode(&self) -> Mode {
         Mode::On
     }
@@ -77,7 +77,13 @@ impl Door for Fake {
     }
 
     fn enter(&self, _: Visitor) -> Later<'_, Result<Visit, Refusal>> {
-        let visit = Visit { console: Arc::new(Shown), user: None, can_log_in: false, form_key: "key".to_owned() };
+        let visit = Visit {
+            console: Arc::new(Shown),
+            permissions: Arc::new(Shown),
+            user: None,
+            can_log_in: false,
+            form_key: "key".to_owned(),
+        };
         let answer = if self.closed { Err(Refusal::Closed("clients log in".to_owned())) } else { Ok(visit) };
         Box::pin(async { answer })
     }
@@ -91,6 +97,12 @@ impl Door for Fake {
 
 /// As many topics as a large cluster has, and one group whose name would like to be markup. Nobody may see the cluster.
 struct Shown;
+
+impl console::Permissions for Shown {
+    fn allows(&self, action: console::Action<'_>) -> bool {
+        action != console::Action::DescribeCluster
+    }
+}
 
 impl Clients for Shown {
     fn clients(&self) -> Vec<Client> {

@@ -12,7 +12,7 @@ use super::frame::{Page, note};
 use super::parts::figure::count;
 use super::parts::table::{Column, plain};
 use super::parts::text::{foreign, inert};
-use super::{Asked, Mode, forms, json_answer};
+use super::{Asked, forms, json_answer};
 
 /// What a form says beside the change: that it comes from here, that it is to be done, and the name that somebody typed.
 const ABOUT: &[&str] = &["form_key", "execute", "confirm", "edit"];
@@ -22,7 +22,7 @@ pub(super) const ONLY_SHOWS: &str = "The console of this broker only shows: hanz
 /// Answers a form, or the same as JSON.
 pub(super) fn answer(asked: &Asked, parts: &[&str], fields: &Fields) -> Response {
     let Some(change) = Change::of(parts, fields) else { return asked.missing("page") };
-    if asked.site.door.mode() == Mode::ReadOnly {
+    if asked.is_read_only() {
         return asked.told(StatusCode::FORBIDDEN, ONLY_SHOWS);
     }
     if fields.is_set("edit")

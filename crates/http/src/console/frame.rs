@@ -4,7 +4,7 @@ use maud::{DOCTYPE, Markup, html};
 
 use super::address::Address;
 use super::api;
-use super::door::{Mode, Visit};
+use super::auth::{Mode, Visit};
 use super::parts::text::foreign;
 
 /// Where a page belongs, in the order of the menu: its path, its name, and the letter after `g`.
@@ -13,7 +13,9 @@ const MENU: &[(&str, &str, &str)] = &[
     ("/topics", "Topics", "t"),
     ("/groups", "Groups", "g"),
     ("/schemas", "Schemas", "s"),
+    ("/dead-letters", "Dead letters", "d"),
     ("/clients", "Clients", "u"),
+    ("/history", "History", "h"),
     ("/cluster", "Cluster", "c"),
     ("/access", "Access", "a"),
 ];
@@ -23,8 +25,10 @@ const KEYS: &[(&str, &str)] = &[
     ("g o", "overview"),
     ("g t", "topics"),
     ("g g", "groups"),
-    ("g s", "schemas, and records that did not fit them"),
+    ("g s", "schemas"),
+    ("g d", "dead letters"),
     ("g u", "clients"),
+    ("g h", "history"),
     ("g c", "cluster"),
     ("g a", "access"),
     ("f", "follow new messages"),

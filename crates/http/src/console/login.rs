@@ -13,7 +13,7 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use super::address::Address;
-use super::door::{Door, Refusal};
+use super::auth::{Authenticator, Refusal};
 use super::fields::Fields;
 use super::frame::head;
 use super::json_answer;
@@ -127,7 +127,12 @@ pub(super) struct Typed {
 }
 
 /// Answers the form; with what was typed before, if anything was, to be shown again.
-pub(super) async fn log_in(door: &Arc<dyn Door>, peer: &Peer, port: u16, fields: &Fields) -> (Response, Option<Typed>) {
+pub(super) async fn log_in(
+    authenticator: &Arc<dyn Authenticator>,
+    peer: &Peer,
+    port: u16,
+    fields: &Fields,
+) -> (Response, Option<Typed>) {
     let (user, token) = (fields.text("user").unwrap_or_default().trim(), fields.text("token"));
     let credentials = match token {
         Some(token) => Credentials::Bearer(Zeroizing::new(token.trim().to_owned())),
@@ -139,7 +144,7 @@ pub(super) async fn log_in(door: &Arc<dyn Door>, peer: &Peer, port: u16, fields:
     let Peer { address, encrypted, certificate, .. } = peer.clone();
     let caller = Caller { peer: address, encrypted, certificate, credentials: Some(credentials) };
     let (to, typed) = (own_page(fields.text("to")), fields.text("typed").unwrap_or_default());
-    match door.log_in(caller).await {
+    match authenticator.log_in(caller).await {
         Ok(session) => {
             let mut answer = Redirect::to(to).into_response();
             if let Some(cookie) = cookie(port, &session, encrypted) {
@@ -157,9 +162,14 @@ pub(super) async fn log_in(door: &Arc<dyn Door>, peer: &Peer, port: u16, fields:
 }
 
 /// Ends the session that a request names.
-pub(super) fn log_out(door: &Arc<dyn Door>, headers: &HeaderMap, port: u16, encrypted: bool) -> Response {
+pub(super) fn log_out(
+    authenticator: &Arc<dyn Authenticator>,
+    headers: &HeaderMap,
+    port: u16,
+    encrypted: bool,
+) -> Response {
     if let Some(session) = session_of(headers, port) {
-        door.log_out(&session);
+        authenticator.log_out(&session);
     }
     let mut answer = Redirect::to("/").into_response();
     if let Some(cookie) = cookie(port, "", encrypted) {

@@ -2,14 +2,16 @@
 //!
 //! - A page is a function from a model to markup, which escapes whatever clients wrote.
 //! - `GET` changes nothing. `POST` needs a form of ours, or JSON: neither can come from a page of another site.
-//! - Everybody sees and does what they may as a client of the broker (`door`).
+//! - Everybody sees and does what they may as a client of the broker (`auth`).
 //! - Every page works without the script. With it, the live part of a page is asked for again while somebody looks.
 //! - Nothing is kept or computed between requests. What takes time runs on threads that may wait, a few requests at a time.
 
 mod access;
 mod acting;
+mod actions;
 mod address;
 mod api;
+mod auth;
 mod change;
 mod clients;
 mod closed;
@@ -17,7 +19,6 @@ mod cluster;
 mod connect;
 mod course;
 mod dead_letters;
-mod door;
 mod fields;
 mod find;
 mod forms;
@@ -56,16 +57,18 @@ use crate::body::BodyLimits;
 use crate::guard::credentials;
 use crate::places::Ticket;
 use crate::{Backend, Caller, Readiness, Resource};
+use actions::Actions;
 use address::Address;
 use fields::Fields;
 use frame::{Page, frame, note};
 
 pub use crate::host::Route;
 pub use access::{Access, Acl, Question, Quota, Rights, User, Verdict};
+pub use actions::{Action, Permissions};
+pub use auth::{Authenticator, Later, Mode, Refusal, Visit, Visitor};
 pub use change::{Change, Effect, Moved, Place, Refused};
 pub use clients::{ApiUse, Client, Clients, RefusalKind, TurnedAway};
 pub use dead_letters::{DeadLetters, LetterTopic, Letters, Reason};
-pub use door::{Door, Later, Mode, Refusal, Visit, Visitor};
 pub use history::{History, Past, PastOf, Track};
 pub use messages::Cursor;
 pub use model::{
@@ -163,7 +166,7 @@ pub trait Console: Clients + DeadLetters + History + Send + Sync + 'static {
 
 #[derive(Clone)]
 struct Site {
-    door: Arc<dyn Door>,
+    authenticator: Arc<dyn Authenticator>,
     backend: Arc<dyn Backend>,
     /// Where it is served.
     port: u16,
@@ -176,12 +179,12 @@ struct Site {
 }
 
 /// Everything that no other route answers.
-pub(crate) fn router(door: Arc<dyn Door>, backend: Arc<dyn Backend>, address: SocketAddr) -> Router {
+pub(crate) fn router(authenticator: Arc<dyn Authenticator>, backend: Arc<dyn Backend>, address: SocketAddr) -> Router {
     let turns = |count| Arc::new(Semaphore::new(count));
     let (port, is_loopback) = (address.port(), address.ip().is_loopback());
     let [pages, changes] = [PAGES_MAX, CHANGES_MAX].map(turns);
     let [scans, files] = [messages::SCANS_MAX, messages::FILES_MAX].map(turns);
-    let site = Site { door, backend, port, is_loopback, pages, scans, files, changes };
+    let site = Site { authenticator, backend, port, is_loopback, pages, scans, files, changes };
     Router::new().fallback(handle).with_state(site)
 }
 
@@ -230,8 +233,8 @@ impl Site {
         let Peer { address, encrypted, certificate, .. } = peer.clone();
         let caller = Caller { peer: address, encrypted, certificate, credentials: credentials(headers) };
         let session = login::session_of(headers, self.port);
-        let route = Route::of(headers, address.ip(), self.is_loopback, self.door.hosts());
-        self.door.enter(Visitor { caller, session, route }).await
+        let route = Route::of(headers, address.ip(), self.is_loopback, self.authenticator.hosts());
+        self.authenticator.enter(Visitor { caller, session, route }).await
     }
 
     async fn look(&self, peer: &Peer, head: &Parts) -> Response {
@@ -256,7 +259,7 @@ impl Site {
     async fn login_page(&self, peer: &Peer, address: &Address) -> Response {
         let Peer { address: from, encrypted, .. } = peer.clone();
         let caller = Caller { peer: from, encrypted, certificate: None, credentials: None };
-        match self.door.enter(Visitor { caller, session: None, route: Route::Remote }).await {
+        match self.authenticator.enter(Visitor { caller, session: None, route: Route::Remote }).await {
             Err(Refusal::Login { bearer }) => login::empty(bearer),
             Err(Refusal::Closed(why)) => closed::answer(address, &why),
             Ok(_) => Redirect::to("/").into_response(),
@@ -322,7 +325,7 @@ impl Site {
                 .await;
         }
         if address.path() == "/logout" {
-            return login::log_out(&self.door, &head.headers, self.port, peer.encrypted);
+            return login::log_out(&self.authenticator, &head.headers, self.port, peer.encrypted);
         }
         self.make(peer, address, visit, &self.changes, move |asked| asked.take(&fields)).await
     }
@@ -335,12 +338,12 @@ impl Site {
             Err(error) => return error.into_response(),
         };
         let fields = Fields::of_form(&String::from_utf8_lossy(&body));
-        let (answer, typed) = login::log_in(&self.door, peer, self.port, &fields).await;
+        let (answer, typed) = login::log_in(&self.authenticator, peer, self.port, &fields).await;
         let Some(login::Typed { path, fields, session }) = typed else { return answer };
         let Peer { address, encrypted, .. } = peer.clone();
         let caller = Caller { peer: address, encrypted, certificate: None, credentials: None };
         let visitor = Visitor { caller, session: Some(session), route: Route::Remote };
-        let Ok(visit) = self.door.enter(visitor).await else { return answer };
+        let Ok(visit) = self.authenticator.enter(visitor).await else { return answer };
         let cookie = answer.headers().get(header::SET_COOKIE).cloned();
         let address = Address::parse(&path, "");
         let make = move |asked: &Asked| acting::again(asked, &fields).unwrap_or(answer);
@@ -459,7 +462,7 @@ impl Asked {
             ["access", principal] => access::one(self, principal),
             ["cluster"] => self.show(&console.cluster(), cluster::page),
             ["find"] => self.find(),
-            _ if self.site.door.mode() == Mode::ReadOnly && forms::is_there(self, &parts) => {
+            _ if self.is_read_only() && forms::is_there(self, &parts) => {
                 self.told(StatusCode::FORBIDDEN, acting::ONLY_SHOWS)
             }
             _ => match forms::form(self, &parts, &Fields::of(address), None) {
@@ -471,6 +474,23 @@ impl Asked {
 
     fn is_json(&self) -> bool {
         self.address.parts().starts_with(&["api".to_owned(), "v1".to_owned()])
+    }
+
+    fn is_read_only(&self) -> bool {
+        self.site.authenticator.mode() == Mode::ReadOnly
+    }
+
+    fn actions(&self) -> Actions<'_> {
+        Actions(&*self.visit.permissions)
+    }
+
+    #[allow(dead_code)]
+    fn may(&self, action: Action<'_>) -> bool {
+        self.actions().may(action)
+    }
+
+    fn button(&self, action: Action<'_>, label: &str) -> Markup {
+        self.actions().button(action, label)
     }
 
     /// What forms carry to show that they are ours.
@@ -498,7 +518,7 @@ impl Asked {
         let markup = if self.address.text("part").is_some() {
             page.live.clone()
         } else {
-            frame(&self.address, page, &self.visit, self.site.door.mode())
+            frame(&self.address, page, &self.visit, self.site.authenticator.mode())
         };
         (status, [(header::CONTENT_TYPE, "text/html; charset=utf-8")], markup.into_string()).into_response()
     }

@@ -7,7 +7,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::Asked;
-use super::address::{Address, path};
+use super::actions::Action;
+use super::address::path;
 use super::frame::Page;
 use super::parts::difference::{Line, difference};
 use super::parts::table::{Column, Rows, choose, table};
@@ -78,7 +79,7 @@ pub(super) fn answer(asked: &Asked) -> Response {
     match asked.visit.console.subjects() {
         Ok(subjects) => {
             let rows = choose(address, COLUMNS, subjects, Some(|subject| &subject.subject));
-            asked.show(&rows, |rows| page(address, rows))
+            asked.show(&rows, |rows| page(asked, rows))
         }
         Err(why) => asked.told(StatusCode::SERVICE_UNAVAILABLE, &why),
     }
@@ -87,29 +88,30 @@ pub(super) fn answer(asked: &Asked) -> Response {
 pub(super) fn one(asked: &Asked, subject: &str) -> Response {
     let address = &asked.address;
     match asked.visit.console.schema(subject, address.number("version"), address.number("with")) {
-        Ok(schema) => asked.show(&schema, |schema| schema_page(address, schema)),
+        Ok(schema) => asked.show(&schema, |schema| schema_page(asked, schema)),
         Err(why) => asked.told(StatusCode::NOT_FOUND, &why),
     }
 }
 
-fn page(address: &Address, rows: &Rows<Subject>) -> Page {
+fn page(asked: &Asked, rows: &Rows<Subject>) -> Page {
     let live = html! {
         h1 { "Schemas" }
-        p.actions { a.button.change href="/register-schema" { "Register a schema" } a.button href="/dead-letters" { "Records that did not fit" } }
+        p.actions { (asked.button(Action::RegisterSchema(None), "Register a schema")) }
         @if rows.total == 0 {
             section.empty { p { "No schema is registered. Clients with a serializer do it with their first record, and so does " code { "hanzo-stream schemas register" } "." } }
-        } @else { (table(address, "Subjects", COLUMNS, rows)) }
+        } @else { (table(&asked.address, "Subjects", COLUMNS, rows)) }
     };
     Page { title: "Schemas".to_owned(), live, still: Markup::default() }
 }
 
-fn schema_page(address: &Address, schema: &Schema) -> Page {
+fn schema_page(asked: &Asked, schema: &Schema) -> Page {
+    let address = &asked.address;
     let Subject { subject, kind, version, id } = &schema.subject;
     let still = html! {
         p.trail { a href="/schemas" { "Schemas" } }
         h1 { (foreign(subject)) }
         p { (kind) ", version " (version) ", id " (id) ", for the records of " a href=(path(&["topics", &schema.topic])) { (foreign(&schema.topic)) } ". New versions have to fit: " (schema.compatibility) "." }
-        p.actions { a.button.change href=(path(&["schemas", subject, "register"])) { "Register a new version" } }
+        p.actions { (asked.button(Action::RegisterSchema(Some(subject)), "Register a new version")) }
         form.filter {
             label { "Version " (choice("version", &schema.versions, Some(*version), None)) }
             label { "compared with " (choice("with", &schema.versions, schema.before.as_ref().map(|(with, _)| *with), Some("none"))) }

@@ -1,16 +1,17 @@
 //! What the web console shows, from what this broker has in its memory at that moment; records alone are read from their logs. Who looks sees
-//! what they may see as a client (`door`), and what they change is asked of the handlers for clients (`change`).
+//! what they may see as a client (`auth`), and what they change is asked of the handlers for clients (`change`).
 
 mod access;
+mod auth;
 mod change;
 mod clients;
 mod cluster;
 mod dead_letters;
-mod door;
 mod groups;
 mod history;
 mod messages;
 mod offsets;
+mod permissions;
 mod remote;
 mod schemas;
 mod topics;
@@ -28,7 +29,7 @@ use crate::config::ConsoleMode;
 use crate::net::Session;
 use crate::problems::REDACTED;
 
-pub(crate) use door::Entrance;
+pub(crate) use auth::ConsoleAuthenticator;
 
 /// The broker as somebody sees it.
 #[derive(Debug)]

@@ -15,7 +15,7 @@ use super::families::to_text;
 use super::sampler::keep_history;
 use crate::broker::Broker;
 use crate::config::{HTTP_LISTENER, HttpListener, ServerConfig};
-use crate::console::Entrance;
+use crate::console::ConsoleAuthenticator;
 use crate::health::readiness::StartProgress;
 use crate::http_access::HttpAccess;
 use crate::net::{HttpBodies, ListenerTls};
@@ -95,7 +95,7 @@ pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, registry: Op
             }
         });
         let (backend, stopping) = (Arc::clone(&health), Arc::clone(broker));
-        let site = Site::Broker(backend, Arc::new(Entrance::new(broker, tls.clone(), registry)));
+        let site = Site::Broker(backend, Arc::new(ConsoleAuthenticator::new(broker, tls.clone(), registry)));
         let tls = tls.map(|tls| tls as Arc<dyn Tls>);
         tokio::spawn(async move {
             let shutdown = async move { stopping.stopping.asked().await };

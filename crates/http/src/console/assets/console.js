@@ -9,6 +9,10 @@ const find = document.getElementById("find");
 const keys = document.getElementById("keys");
 root.classList.add("script");
 
+// `hanzo.console.path.prefix`, or "". Links have it already.
+const prefix = new URL(document.currentScript.src).pathname.replace(/\/assets\/console\.js$/, "");
+const apiUrl = (link) => `${prefix}/api/v1${link.pathname.slice(prefix.length)}${link.search}`;
+
 // The broker's own markup, which it has escaped; it is parsed into a document in which nothing runs.
 const policy = window.trustedTypes ? trustedTypes.createPolicy("live", { createHTML: (text) => text }) : { createHTML: (text) => text };
 const parse = (text) => localized(new DOMParser().parseFromString(policy.createHTML(text), "text/html").body);

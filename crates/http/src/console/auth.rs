@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use zeroize::Zeroizing;
 
-use super::{ClientAddress, Console};
+use super::{ClientAddress, Console, Permissions};
 use crate::Caller;
 use crate::host::Route;
 
@@ -40,6 +40,8 @@ pub struct Visitor {
 pub struct Visit {
     /// What they see, and may do.
     pub console: Arc<dyn Console>,
+    /// The actions that pages offer them.
+    pub permissions: Arc<dyn Permissions>,
     /// Who they are; none for anybody.
     pub user: Option<String>,
     /// Whether they could be somebody else.
@@ -61,7 +63,7 @@ pub enum Refusal {
 }
 
 /// The way into the console.
-pub trait Door: Send + Sync + 'static {
+pub trait Authenticator: Send + Sync + 'static {
     /// What it is for.
     fn mode(&self) -> Mode;
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stream_http::Caller;
-use stream_http::console::{ClientAddress, Console, Door, Later, Mode, Refusal, Route, Visit, Visitor};
+use stream_http::console::{Authenticator, ClientAddress, Console, Later, Mode, Refusal, Route, Visit, Visitor};
 use stream_metadata::SecurityProtocol;
 use stream_security::Secret;
 use stream_types::WallMillis;
@@ -27,7 +27,7 @@ const SESSIONS_MAX: usize = 1_000;
 
 /// The way into the console.
 #[derive(Debug)]
-pub(crate) struct Entrance {
+pub(crate) struct ConsoleAuthenticator {
     broker: Arc<Broker>,
     access: HttpAccess,
     /// Where the schema registry is, if it has its port.
@@ -67,18 +67,28 @@ fn random_name() -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-impl Entrance {
+impl ConsoleAuthenticator {
     /// Computes nothing until somebody looks.
-    pub(crate) fn new(broker: &Arc<Broker>, tls: Option<Arc<ListenerTls>>, registry: Option<String>) -> Entrance {
+    pub(crate) fn new(
+        broker: &Arc<Broker>,
+        tls: Option<Arc<ListenerTls>>,
+        registry: Option<String>,
+    ) -> ConsoleAuthenticator {
         let access = HttpAccess::new(broker, HTTP_LISTENER, tls);
-        Entrance { broker: Arc::clone(broker), access, registry, form_key: random_name(), sessions: Mutex::default() }
+        ConsoleAuthenticator {
+            broker: Arc::clone(broker),
+            access,
+            registry,
+            form_key: random_name(),
+            sessions: Mutex::default(),
+        }
     }
 
     fn visit(&self, session: Session, form_key: String, is_user: bool) -> Visit {
         let user = is_user.then(|| session.principal.to_string());
         let can_log_in = !is_user && self.access.has_users();
-        let pages = Pages { broker: Arc::clone(&self.broker), address: self.address(), session };
-        Visit { console: Arc::new(pages) as Arc<dyn Console>, user, can_log_in, form_key }
+        let pages = Arc::new(Pages { broker: Arc::clone(&self.broker), address: self.address(), session });
+        Visit { console: Arc::clone(&pages) as Arc<dyn Console>, permissions: pages, user, can_log_in, form_key }
     }
 
     /// The session of this name, if it has not ended.
@@ -130,7 +140,7 @@ impl Entrance {
         if !shows_something && admits_anonymous(&self.broker.config, route) {
             return Ok(self.visit(self.access.anybody(caller.peer), self.form_key.clone(), false));
         }
-        if !Entrance::is_safe(&caller) || (!self.access.has_users() && !shows_something) {
+        if !ConsoleAuthenticator::is_safe(&caller) || (!self.access.has_users() && !shows_something) {
             return Err(self.closed_elsewhere());
         }
         if !shows_something {
@@ -141,7 +151,7 @@ impl Entrance {
     }
 
     async fn begin(&self, caller: Caller) -> Result<Zeroizing<String>, Refusal> {
-        if !Entrance::is_safe(&caller) {
+        if !ConsoleAuthenticator::is_safe(&caller) {
             return Err(self.closed_elsewhere());
         }
         let (session, token_ends) = self.access.user(&self.broker, caller).await.map_err(refusal)?;
@@ -168,7 +178,7 @@ fn refusal(refusal: http_access::Refusal) -> Refusal {
     }
 }
 
-impl Door for Entrance {
+impl Authenticator for ConsoleAuthenticator {
     fn mode(&self) -> Mode {
         match self.broker.config.console {
             ConsoleMode::On => Mode::On,

@@ -1,0 +1,105 @@
+//! The actions that pages offer. A page leaves out those that ACLs or `hanzo.console=read-only` forbid; this is a convenience, and every
+//! request is still authorized when it arrives.
+
+use maud::{Markup, html};
+
+use super::address::path;
+
+/// Something that a link or button leads to, with the name of its topic, group or subject.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Action<'a> {
+    /// Create a topic of some name.
+    CreateTopic,
+    /// Browse a topic's records.
+    ReadRecords(&'a str),
+    /// Produce a record.
+    Produce(&'a str),
+    /// Change a topic's configuration.
+    AlterConfigs(&'a str),
+    /// Add partitions to a topic.
+    AddPartitions(&'a str),
+    /// Delete a topic's records.
+    Purge(&'a str),
+    /// Delete a topic.
+    DeleteTopic(&'a str),
+    /// Reset a group's offsets.
+    ResetOffsets(&'a str),
+    /// Delete a group.
+    DeleteGroup(&'a str),
+    /// Register a version of this subject, or of some subject.
+    RegisterSchema(Option<&'a str>),
+    /// Replay the records of a dead-letter topic.
+    Replay(&'a str),
+    /// Open the pages about brokers, clients and ACLs.
+    DescribeCluster,
+}
+
+impl Action<'_> {
+    /// Whether read-only mode forbids it.
+    pub fn is_change(self) -> bool {
+        !matches!(self, Action::ReadRecords(_) | Action::DescribeCluster)
+    }
+
+    fn path(self) -> String {
+        match self {
+            Action::CreateTopic => path(&["create-topic"]),
+            Action::ReadRecords(topic) => path(&["topics", topic, "messages"]),
+            Action::Produce(topic) => path(&["topics", topic, "send"]),
+            Action::AlterConfigs(topic) => path(&["topics", topic, "configuration"]),
+            Action::AddPartitions(topic) => path(&["topics", topic, "partitions"]),
+            Action::Purge(topic) => path(&["topics", topic, "purge"]),
+            Action::DeleteTopic(topic) => path(&["topics", topic, "delete"]),
+            Action::ResetOffsets(group) => path(&["groups", group, "offsets"]),
+            Action::DeleteGroup(group) => path(&["groups", group, "delete"]),
+            Action::RegisterSchema(None) => path(&["register-schema"]),
+            Action::RegisterSchema(Some(subject)) => path(&["schemas", subject, "register"]),
+            Action::Replay(topic) => path(&["dead-letters", topic, "replay"]),
+            Action::DescribeCluster => path(&["cluster"]),
+        }
+    }
+}
+
+/// What one user may do.
+pub trait Permissions: Send + Sync + 'static {
+    /// Whether ACLs and the console's mode allow the action. A refusal is not audited.
+    fn allows(&self, action: Action<'_>) -> bool;
+}
+
+/// Renders the actions that a user may take.
+#[derive(Clone, Copy)]
+pub(crate) struct Actions<'a>(pub(super) &'a dyn Permissions);
+
+impl Actions<'_> {
+    pub(crate) fn may(self, action: Action<'_>) -> bool {
+        self.0.allows(action)
+    }
+
+    /// A button that leads to the action's page, or nothing.
+    pub(crate) fn button(self, action: Action<'_>, label: &str) -> Markup {
+        html! { @if self.may(action) { a.button href=(action.path()) { (label) } } }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Only(fn(Action<'_>) -> bool);
+
+    impl Permissions for Only {
+        fn allows(&self, action: Action<'_>) -> bool {
+            self.0(action)
+        }
+    }
+
+    impl Actions<'static> {
+        pub(crate) const ALL: Actions<'static> = Actions(&Only(|_| true));
+    }
+
+    #[test]
+    fn a_forbidden_action_has_no_button() {
+        let delete = |actions: Actions<'_>| actions.button(Action::DeleteGroup("a/b"), "Delete").into_string();
+        assert_eq!(delete(Actions::ALL), "<a class=\"button\" href=\"/groups/a%2Fb/delete\">Delete</a>");
+        assert_eq!(delete(Actions(&Only(|action| !action.is_change()))), "");
+    }
+}

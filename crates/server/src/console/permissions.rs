@@ -1,0 +1,41 @@
+//! The ACL operations behind each action that pages offer.
+
+use stream_http::console::{Action, Permissions};
+use stream_metadata::image::is_internal_topic;
+use stream_schema::registry::Subject;
+use stream_security::acl::{Operation, ResourceType};
+
+use super::Pages;
+use crate::config::ConsoleMode;
+
+impl Permissions for Pages {
+    fn allows(&self, action: Action<'_>) -> bool {
+        let (broker, session) = (&self.broker, &self.session);
+        if action.is_change() && broker.config.console != ConsoleMode::On {
+            return false;
+        }
+        let on_topic = |operation, name: &str| broker.would_let(session, operation, ResourceType::Topic, name);
+        let on_group = |operation, name: &str| broker.would_let(session, operation, ResourceType::Group, name);
+        let on_any_topic = |operation| broker.would_let_on_any(session, operation, ResourceType::Topic);
+        // Only brokers write internal topics.
+        let on_user_topic = |operation, name: &str| on_topic(operation, name) && !is_internal_topic(name);
+        match action {
+            Action::CreateTopic => {
+                broker.would_let_on_cluster(session, Operation::Create) || on_any_topic(Operation::Create)
+            }
+            Action::ReadRecords(topic) => on_topic(Operation::Read, topic),
+            Action::Produce(topic) => on_user_topic(Operation::Write, topic),
+            Action::AlterConfigs(topic) => on_topic(Operation::AlterConfigs, topic),
+            Action::AddPartitions(topic) => on_user_topic(Operation::Alter, topic),
+            Action::Purge(topic) | Action::DeleteTopic(topic) => on_user_topic(Operation::Delete, topic),
+            Action::ResetOffsets(group) => on_group(Operation::Read, group) && on_any_topic(Operation::Read),
+            Action::DeleteGroup(group) => on_group(Operation::Delete, group),
+            Action::RegisterSchema(None) => on_any_topic(Operation::Write),
+            Action::RegisterSchema(Some(subject)) => {
+                Subject::parse(subject).is_ok_and(|subject| on_topic(Operation::Write, subject.topic()))
+            }
+            Action::Replay(topic) => on_topic(Operation::Read, topic) && on_any_topic(Operation::Write),
+            Action::DescribeCluster => broker.would_let_on_cluster(session, Operation::Describe),
+        }
+    }
+}
