@@ -122,7 +122,7 @@ def test_everything_goes_on(kafka_data, tmp_path, version):
     broker.start()
     broker.stop()
     second = adopt(data)
-    assert (second.returncode, second.stdout) == (0, f"{data} is hanzo-stream's already: there is nothing to adopt\n")
+    assert (second.returncode, second.stdout) == (0, f"{data} is already a hanzo-stream directory: there is nothing to adopt\n")
 
 
 def quota_of_alice(broker: HanzoStream) -> dict[str, float]:
@@ -171,9 +171,9 @@ def test_a_secured_cluster_is_never_opened_unsecured(kafka_data, tmp_path):
     assert adopt(data).returncode == 0
     bare = node(tmp_path / "bare", data, secured=False)
     for _ in range(2):
-        assert "has 5 ACLs, and without an authorizer everybody may do everything; set authorizer.class.name=" in refused_to_start(bare)
+        assert "has 5 ACLs, and without an authorizer all requests are allowed; set authorizer.class.name=" in refused_to_start(bare)
     nobody_asks = node(tmp_path / "asks", data, secured=False, authorizer_class_name=STANDARD, super_users="User:ANONYMOUS")
-    assert "has SCRAM users, and no listener asks who a client is" in refused_to_start(nobody_asks)
+    assert "has SCRAM users, and no listener has SASL enabled" in refused_to_start(nobody_asks)
     # A refusal leaves a clean directory; a good start in between changes nothing about the rule.
     secured = node(tmp_path / "secured", data)
     secured.start()
@@ -189,7 +189,7 @@ def test_a_server_adopts_what_it_is_started_on(kafka_data, tmp_path):
     data = kafka_data("4.3.1")
     before = everything(data)
     assert "has 5 ACLs" in refused_to_start(node(tmp_path / "bare", data, secured=False))
-    assert "it is of node 3; set node.id=3" in refused_to_start(node(tmp_path / "other", data, node_id="1"))
+    assert "it belongs to node 3; set node.id=3" in refused_to_start(node(tmp_path / "other", data, node_id="1"))
     (data / ".kafka_cleanshutdown").rename(tmp_path / "mark")
     assert "Kafka did not stop cleanly" in refused_to_start(node(tmp_path / "unclean", data))
     (tmp_path / "mark").rename(data / ".kafka_cleanshutdown")

@@ -77,7 +77,7 @@ def test_there_and_back_in_the_middle_of_transactions(tmp_path):
 
         report = json.loads(adopt(kafka.data, "--output", "json").stdout)
         assert (report["adopted"], report["not_carried"]) == (True, [])
-        assert "transactions are open; they go on, or time out: new-protocol, old-protocol" in report["changed"]
+        assert "transactions are open; they continue or time out: new-protocol, old-protocol" in report["changed"]
         assert not [line for line in report["changed"] if "hang" in line]
         ours.start()
         with Router.of_address(ours.bootstrap) as router:

@@ -88,7 +88,7 @@ def test_kafka_goes_on_where_we_stopped(kafka_data, tmp_path, long_run, version)
     assert "undone; start Apache Kafka with node.id=3" in done.stdout
     assert names_of_metadata(data) == NAMES
     again = adopt(data, "--undo")
-    assert (again.returncode, again.stdout) == (0, f"{data} is Apache Kafka's again already\n")
+    assert (again.returncode, again.stdout) == (0, f"{data} has already been returned to Apache Kafka\n")
 
     process, port = record.start(version, data.parent, ours["offsets"])
     try:

@@ -34,7 +34,7 @@ def hosts():
 def test_kgo(hosts, own_broker, tmp_path):
     broker = own_broker(SETTINGS, listeners={"SCRAM": "SASL_PLAINTEXT"})
     broker.prefix = ("ip", "netns", "exec", hosts.host(1))
-    broker.expect_complaint("may do everything, because there is no authorizer")
+    broker.expect_complaint("has full access, because there is no authorizer")
     broker.launch()
 
     def create_user() -> bool:

@@ -235,7 +235,7 @@ def test_naming_rules_and_the_migration_policy_apply(own_broker, tmp_path):
     catalog = tmp_path / "catalog.yaml"
     catalog.write_text("naming: {groups: kebab-case}\n")
     broker = own_broker(BROKER_SETTINGS | {"group.consumer.migration.policy": "disabled"})
-    broker.expect_complaint("a new group is refused")
+    broker.expect_complaint("a new group is rejected")
     broker.start()
     with Router.of_address(broker.bootstrap) as router:
         router.create_topic("events", 1)

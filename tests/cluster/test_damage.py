@@ -68,7 +68,7 @@ def cluster(own_cluster, topic_name):
 
 
 def wait_until_repaired(cluster, topic: str, broker) -> None:
-    wait_for(lambda: any("the damaged log is given up" in line for line in broker.log_lines()), 30, lambda: broker.log_tail())
+    wait_for(lambda: any("the damaged log is discarded" in line for line in broker.log_lines()), 30, lambda: broker.log_tail())
     cluster.wait_until_in_sync(topic, seconds=30)
 
 
@@ -98,7 +98,7 @@ def flip_behind_a_backup(broker, topic: str, place: float) -> None:
 def test_a_leader_reads_what_is_damaged(cluster, damage):
     cluster, topic = cluster
     leader = cluster.brokers[cluster.leader_of(topic)]
-    leader.expect_complaint("the disk has changed records|a file of the log has become shorter")
+    leader.expect_complaint("records are corrupt on disk|a log file has become shorter")
     damage(leader, topic, 0.3)
     read_all(cluster, topic)
     wait_until_repaired(cluster, topic, leader)

@@ -136,4 +136,4 @@ def test_a_single_node_reports_its_hung_disk_and_resumes(make_disk, own_cluster,
         with frozen(disk):
             wait_until_reported(cluster, 1, directory)
         check_recovery(cluster, workload, 1, directory)
-    assert not any("turns clients away" in line for line in cluster.brokers[1].log_lines())
+    assert not any("is fenced and rejects clients" in line for line in cluster.brokers[1].log_lines())

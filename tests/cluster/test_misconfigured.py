@@ -29,7 +29,7 @@ def test_a_node_of_another_cluster(own_cluster):
     stranger.stop()
     stranger.settings["controller.quorum.voters"] = everybody
     for broker in cluster.brokers.values():
-        broker.expect_complaint("does not fit into this cluster|waiting for a majority|cannot be reached")
+        broker.expect_complaint("does not belong to this cluster|waiting for a majority|cannot be reached")
     cluster.start(3)
     # A new cluster waits for all that are listed: the first two have to be told about each other alone.
     for number in (1, 2):
@@ -47,7 +47,7 @@ def test_two_clusters_with_one_id(own_cluster):
         broker.start()
         broker.stop()
         broker.settings["controller.quorum.voters"] = everybody
-        broker.expect_complaint("does not fit into this cluster")
+        broker.expect_complaint("does not belong to this cluster")
     cluster.start()
     for broker in cluster.brokers.values():
         wait_until_said(broker, "it leads a cluster of its own with the same id")
@@ -70,7 +70,7 @@ def test_two_nodes_with_one_id(own_cluster):
         second.start()
     said = [line for number in (1, 2, 3) for line in cluster.brokers[number].log_lines() if "another node with this node.id" in line]
     assert said
-    assert [line for line in second.log_lines() if "if they run, their logs say why they do not answer" in line]
+    assert [line for line in second.log_lines() if "if they are running, check their logs" in line]
     before = {member["node"]: member["directory_id"] for member in json.loads(cluster.command("cluster", "quorum", "--output", "json"))["replicas"]}
     assert sorted(before) == [1, 2, 3]
     cluster.command("cluster", "status", "--check", "--wait", "10s")
@@ -84,10 +84,10 @@ def test_a_node_that_is_taken_for_another(own_cluster):
     third.settings["node.id"] = "2"
     third.seconds_to_start = 15
     for broker in cluster.brokers.values():
-        broker.expect_complaint("does not fit into this cluster|waiting for a majority|cannot be reached")
+        broker.expect_complaint("does not belong to this cluster|waiting for a majority|cannot be reached")
     with pytest.raises(RuntimeError):
         cluster.start(3, 1)
-    assert [line for line in third.log_lines() if "it takes this node for node 3, but node.id is 2 here" in line]
+    assert [line for line in third.log_lines() if "it expects node 3 at this address, but node.id is 2 here" in line]
 
 
 @pytest.mark.timeout(180)
@@ -98,11 +98,11 @@ def test_voter_lists_that_disagree(own_cluster):
     cluster.brokers[2].settings["controller.quorum.voters"] = everybody.partition(",")[2]
     for broker in cluster.brokers.values():
         broker.seconds_to_start = 8
-        broker.expect_complaint("does not fit into this cluster|waiting for|cannot be reached")
+        broker.expect_complaint("does not belong to this cluster|waiting for|cannot be reached")
     with pytest.raises(RuntimeError):
         cluster.start()
     cluster.kill()
-    wait_until_said(cluster.brokers[2], "it lists the voters 1, 2, 3, and this node 2, 3: they found a cluster once controller.quorum.voters is the same")
+    wait_until_said(cluster.brokers[2], "it lists the voters 1, 2, 3, and this node 2, 3: they form a cluster once controller.quorum.voters is the same")
     assert not [line for broker in cluster.brokers.values() for line in broker.log_lines() if "is the active controller" in line]
 
     cluster.brokers[2].settings["controller.quorum.voters"] = everybody
@@ -119,6 +119,6 @@ def test_a_new_cluster_says_for_whom_it_waits(own_cluster):
         cluster.brokers[number].expect_complaint("waiting for|cannot be reached")
         cluster.brokers[number].launch()
     third = cluster.brokers[3]
-    wait_until_said(cluster.brokers[1], f"waiting for 3@{third.host}:{third.controller_port}: a new cluster begins when all voters")
+    wait_until_said(cluster.brokers[1], f"waiting for 3@{third.host}:{third.controller_port}: a new cluster forms once all voters")
     for number in (1, 2):
         cluster.brokers[number].stop()

@@ -17,7 +17,7 @@ from lib.workload import CLIENT
 
 PASSWORD = "of-every-user-1"
 STAGED = "no listener has SASL enabled yet"
-REFUSED = "has SCRAM users, and no listener asks"
+REFUSED = "has SCRAM users, and no listener has SASL enabled;"
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"}
 CATALOG = REPOSITORY / "config/topics.yaml"
 

@@ -47,7 +47,7 @@ def test_nodes_log_in_at_each_other(own_cluster, topic_name, seed, tmp_path):
     # The others know this user, who may do nothing there.
     stranger.settings.update(settings(certificates, user="other"))
     stranger.seconds_to_start = 30
-    with pytest.raises(RuntimeError, match="give the user that it logs in with ClusterAction on the cluster"):
+    with pytest.raises(RuntimeError, match="grant its principal ClusterAction on the cluster"):
         stranger.start()
     stranger.settings.update(settings(certificates))
     stranger.seconds_to_start = 30

@@ -229,7 +229,7 @@ def test_an_invalid_record_of_a_transaction_is_rejected_and_never_a_dead_letter(
     data = [{"name": "_schemas", "partition_data": [{"index": 0, "records": batch.encode()}]}]
     response = router.ask(schemas, "Produce", 11, transactional_id=topic, acks=-1, timeout_ms=30_000, topic_data=data)
     (result,) = response.responses[0].partition_responses
-    assert (error_name(result.error_code), "no transactional records" in result.error_message) == ("INVALID_RECORD", True)
+    assert (error_name(result.error_code), "does not accept transactional records" in result.error_message) == ("INVALID_RECORD", True)
     producer.must(producer.end, False)
     assert (producer.describe().transaction_state, router.end_offset(schemas)) == ("CompleteAbort", end)
 

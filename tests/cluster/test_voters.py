@@ -79,7 +79,7 @@ def test_what_cannot_be_changed(cluster):
     assert answer("RemoveRaftVoter", cluster_id=None, voter_id=4, voter_directory_id=NO_ID) == (VOTER_NOT_FOUND, "node 4 is not a voter")
     assert answer("RemoveRaftVoter", cluster_id=None, voter_id=1, voter_directory_id=uuid.uuid4())[0] == VOTER_NOT_FOUND
     assert answer("UnregisterBroker", broker_id=9) == (NOT_REGISTERED, "broker 9 is not registered")
-    assert "does not take part in the cluster" in cluster.refusal("cluster", "quorum", "--add", "5", "--timeout", "2s")
+    assert "is not part of the cluster" in cluster.refusal("cluster", "quorum", "--add", "5", "--timeout", "2s")
 
 
 @pytest.mark.timeout(120)
@@ -89,7 +89,7 @@ def test_a_majority_stays(own_cluster):
     cluster.start()
     wait_for(lambda: roles(cluster) == with_roles("123"), 30, lambda: f"three vote: {roles(cluster)}")
     cluster.kill(3)
-    assert "because node 3 does not answer" in cluster.refusal("cluster", "quorum", "--remove", "1", broker=2)
+    assert "because node 3 does not respond" in cluster.refusal("cluster", "quorum", "--remove", "1", broker=2)
     assert roles(cluster) == with_roles("123")
     cluster.command("cluster", "quorum", "--remove", "3", broker=2)
     assert roles(cluster) == with_roles("12")

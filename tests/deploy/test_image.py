@@ -109,7 +109,7 @@ def test_the_stateful_set_of_today_runs_its_runbook(pod):
 
     warnings = [line for line in broker.log().splitlines() if " WARN " in line or " ERROR " in line]
     # Its controller listens to other pods, and says so at each of the two starts.
-    unexpected = [line for line in warnings if "other machines reach the controller on CONTROLLER://:9094" not in line]
+    unexpected = [line for line in warnings if "other machines can reach the controller on CONTROLLER://:9094" not in line]
     assert not unexpected and len(warnings) == 2, warnings
 
 

@@ -45,7 +45,7 @@ def costly_broker(request, own_broker):
     if request.config.getoption("--kafka"):
         pytest.skip("Apache Kafka's heap is not measured, and some of these end it")
     broker = own_broker(SETTINGS, listeners={"CLIENT": "SASL_PLAINTEXT"})
-    broker.expect_complaint("passwords and tokens can be read on the way")
+    broker.expect_complaint("passwords and tokens are sent unencrypted")
     broker.start()
     return broker
 

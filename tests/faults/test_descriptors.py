@@ -86,7 +86,7 @@ def test_who_says_nothing_takes_nobodys_descriptor(limited):
 def test_more_clients_than_descriptors(limited, topic_name):
     """Those who come late are sent away, and the others are served: also where that needs descriptors."""
     broker = limited(DESCRIPTORS)
-    broker.expect_complaint("cannot accept connections until others end: .* 300 files")
+    broker.expect_complaint("cannot accept connections until others close: .* 300 files")
     broker.start()
     with Connection(broker.bootstrap, 60) as connection:
         topic = create_topic(connection, topic_name(), 8)

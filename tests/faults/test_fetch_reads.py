@@ -93,7 +93,7 @@ def test_bytes_read_per_byte_fetched(broker, connection, topic_name, tmp_path):
 @pytest.mark.parametrize("first_reader", ["Fetch", "ListOffsets"])
 def test_recent_records_are_verified_after_an_eviction(broker, connection, topic_name, first_reader):
     """Whichever read misses the page cache, the kernel reads ahead, and the Fetch may then find all its pages cached."""
-    broker.expect_complaint("the disk has changed records")
+    broker.expect_complaint("records are corrupt on disk")
     topic = create_topic(connection, topic_name())
     append(connection, topic, LARGE, BATCHES)
     segment = segment_of(broker, topic)
@@ -107,7 +107,7 @@ def test_recent_records_are_verified_after_an_eviction(broker, connection, topic
             assert offset_for(connection, topic, 1).offset == 0
     segment.read_bytes()
     fetch(connection, topic, 30)
-    wait_for(lambda: any("the disk has changed records" in line for line in broker.log_lines()), 30, broker.log_tail)
+    wait_for(lambda: any("records are corrupt on disk" in line for line in broker.log_lines()), 30, broker.log_tail)
 
 
 def test_appends_do_not_make_waiting_fetches_read_again(broker, connection, topic_name, tmp_path):

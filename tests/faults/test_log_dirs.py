@@ -69,7 +69,7 @@ def two_disks(own_broker, topic_name, tmp_path):
     broker.start()
     topic = topic_with_records(broker, topic_name())
     broker.stop()
-    broker.expect_complaint("log directory .*second is missing, and 2 partitions are offline")
+    broker.expect_complaint("log directory .*second is missing, and 2 partitions that are in no other directory are offline")
     return broker, topic, first, second
 
 
@@ -174,7 +174,7 @@ def test_a_disk_that_was_taken_off_the_list_is_given_up(two_disks):
     assert checked.returncode == 0 and f"log directory {second} is missing: the partitions in it will be offline" in checked.stderr
     broker.start()
     assert sorted(write_to_all(broker, topic)) == [0, 0, KAFKA_STORAGE_ERROR, KAFKA_STORAGE_ERROR]
-    for wrong, why in ((first, f"log directory {first} is there"), ("/nowhere", "no missing log directory /nowhere")):
+    for wrong, why in ((first, f"log directory {first} is present"), ("/nowhere", "no missing log directory /nowhere")):
         refused = log_dirs(broker, "--forget", wrong)
         assert refused.returncode == 1 and why in refused.stderr and f"missing: {second}" in refused.stderr
     command = [release_binary(), "cluster", "log-dirs", "--bootstrap-server", broker.bootstrap, "--forget", second]

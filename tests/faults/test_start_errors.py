@@ -118,7 +118,7 @@ def test_a_directory_that_is_given_up_in_a_moment(own_broker):
     last = own_broker()
     last.start()
     following = own_broker(data=last.data)
-    following.expect_complaint("WARN .*waiting up to 60 s from the start for this to pass: data directory .* is in use")
+    following.expect_complaint("WARN .*waiting up to 60 s from startup for this to clear: data directory .* is in use")
     with open(following.log_file, "ab") as log:
         following.process = subprocess.Popen(following.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
     wait_for(lambda: "waiting up to" in following.log_tail(), 10, "it does not wait")
@@ -216,7 +216,7 @@ def test_a_host_that_is_not_here(tmp_path):
     waited = server(tmp_path / "data", listeners="PLAINTEXT://192.0.2.1:9092", **{"hanzo.start.wait.ms": "700"})
     waiting, refused = waited.stderr.splitlines()
     assert waited.returncode == 2 and "192.0.2.1" in refused
-    assert "waiting up to 0.7 s from the start for this to pass: cannot listen on PLAINTEXT://192.0.2.1:9092" in waiting
+    assert "waiting up to 0.7 s from startup for this to clear: cannot listen on PLAINTEXT://192.0.2.1:9092" in waiting
     assert not (tmp_path / "data").exists()
 
 
@@ -247,12 +247,12 @@ def test_a_value_that_is_out_of_range(tmp_path, key, value):
 
 # What somebody relies on and is not there: what it says, and what to do instead.
 RELIED_ON = {
-    "create.topic.policy.class.name": ("org.example.TopicPolicy", "the right to Create topics"),
-    "alter.config.policy.class.name": ("org.example.ConfigPolicy", "the right to AlterConfigs"),
+    "create.topic.policy.class.name": ("org.example.TopicPolicy", "grant Create only"),
+    "alter.config.policy.class.name": ("org.example.ConfigPolicy", "grant AlterConfigs only"),
     "client.quota.callback.class": ("org.example.Quotas", "set quotas with kafka-configs.sh"),
     "broker.rack": ("${file:/etc/rack:name}", "add 'file' to config.providers"),
-    "cordoned.log.dirs": ("/data/old", "take the key away"),
-    "remote.log.storage.system.enable": ("true", "give the disks room"),
+    "cordoned.log.dirs": ("/data/old", "remove the key"),
+    "remote.log.storage.system.enable": ("true", "size the disks"),
     "metadata.log.dir": ("/metadata", "list this directory first"),
     "controller.quorum.bootstrap.servers": ("kafka-1:9094,kafka-2:9094", "list the nodes in controller.quorum.voters"),
 }
@@ -340,7 +340,7 @@ def test_what_is_open_is_said_at_start(own_broker):
         "sasl.enabled.mechanisms": "PLAIN", "listener.name.clients.plain.sasl.jaas.config": login,
         "listeners": broker.listener_settings()["listeners"].replace("CONTROLLER://127.0.0.1", "CONTROLLER://0.0.0.0"),
     }  # fmt: skip
-    broker.expect_complaint("other machines reach the controller")
+    broker.expect_complaint("other machines can reach the controller")
     broker.start()
     # It serves a moment before it has said everything.
     wait_for(lambda: any(" ready: " in line for line in broker.log_lines()), 20, broker.log_tail)

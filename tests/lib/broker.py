@@ -174,7 +174,7 @@ class HanzoStream(Broker):
 
     def start(self) -> float:
         if any(protocol.startswith("SASL_") for protocol in self.protocols.values()) and "authorizer.class.name" not in self.settings:
-            self.expect_complaint("WARN .*whoever logs in on .* may do everything, because there is no authorizer")
+            self.expect_complaint("WARN .* on .* (has full access|may do everything), because there is no authorizer")
         return super().start()
 
     def command(self) -> list[str]:

@@ -156,7 +156,7 @@ def test_a_broken_schema_with_new_references_changes_nothing(node):
 def test_a_schema_that_cannot_validate_is_refused_only_with_validation(node):
     node.write("schemas/usage.json", {"type": "string", "pattern": "^(?!x)"})
     node.apply("03-off.yaml")
-    node.refuses("01-usage.yaml", "looks around")
+    node.refuses("01-usage.yaml", "uses look-around")
 
 
 def test_shared_types_refer_only_to_what_they_use(node):

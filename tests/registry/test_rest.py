@@ -111,7 +111,7 @@ def test_rights_follow_topics(own_broker):
         "sasl.enabled.mechanisms": "PLAIN",
     }
     broker = own_broker(settings, listeners={"CLIENTS": "SASL_PLAINTEXT"})
-    broker.expect_complaint("passwords and tokens can be read|authentication failed|denied")
+    broker.expect_complaint("passwords and tokens are sent unencrypted|authentication failed|denied")
     broker.start()
 
     def login(user: str, password: str | None = None) -> Rest:

@@ -155,10 +155,10 @@ def test_wrong_addresses_are_one_line(broker, tmp_path):
     schemas = Schemas(broker.registry, tmp_path)
     for words, status, part in [
         (["list", "--registry", "ftp://localhost"], 2, "--registry: it begins neither with http:// nor"),
-        (["list", "--registry", "http://ada:lovelace@localhost"], 2, "--registry: there is a login in it, which others may see; write basic.auth"),
+        (["list", "--registry", "http://ada:lovelace@localhost"], 2, "--registry: it contains a login, which other users could see; write basic.auth"),
         (["list", "--registry", f"http://{broker.bootstrap}"], 3, "closed the connection"),
-        (["list", "--registry", f"http://127.0.0.1:{broker.http_port}"], 1, "does not answer as a schema registry does: "),
-        (["list", "--registry", f"https://127.0.0.1:{broker.registry_port}"], 3, "it does not answer in TLS; http://"),
+        (["list", "--registry", f"http://127.0.0.1:{broker.http_port}"], 1, "does not respond like a schema registry: "),
+        (["list", "--registry", f"https://127.0.0.1:{broker.registry_port}"], 3, "it does not respond with TLS; if the listener has no TLS, use http://"),
         (["list", "--registry", f"http://127.0.0.1:{free_port()}"], 3, "connection refused; is a schema registry running there?"),
     ]:
         assert part in schemas.refused(*words, status=status, stdin="{}")
@@ -188,7 +188,7 @@ def test_a_login_over_tls(own_broker, tmp_path):
     )
     url = f"https://{broker.host}:{broker.registry_port}"
     broker.settings["hanzo.registry.listener"] = url
-    broker.expect_complaint("passwords and tokens can be read|authentication failed|denied")
+    broker.expect_complaint("passwords and tokens are sent unencrypted|authentication failed|denied")
     broker.start()
     schemas = Schemas(None, tmp_path)
     schemas.write("order.avsc", ORDER_AVRO)
@@ -201,7 +201,7 @@ def test_a_login_over_tls(own_broker, tmp_path):
     assert "safe" in schemas.says("list", "--command-config", "confluent.properties")
     assert "--command-config names a file with the credentials" in schemas.refused("list", "--command-config", "wrong.properties")
     assert "safe" in schemas.says("list", "--command-config", "nobody.properties"), "the listener PLAINTEXT takes everybody here"
-    assert "nobody that is trusted" in schemas.refused("list", "--registry", url, status=3)
+    assert "signed by an untrusted CA" in schemas.refused("list", "--registry", url, status=3)
 
 
 def test_redirects_are_not_followed(tmp_path):

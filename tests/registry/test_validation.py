@@ -131,7 +131,7 @@ topics: {llm_usage: {}}
 def test_only_well_named_and_declared_topics_come_into_being(own_deployment, tmp_path):
     (tmp_path / "catalog.yaml").write_text(CATALOG)
     deployment = own_deployment({"hanzo.catalog.file": str(tmp_path / "catalog.yaml"), "hanzo.catalog.enforce": "registered"})
-    deployment.expect_complaint("is not created|a new group is refused")
+    deployment.expect_complaint("automatic topic creation was rejected|a new group is rejected")
     deployment.start()
     for name, part in [("llmUsage", '"llm_usage" would be allowed'), ("other", "declare it")]:
         with pytest.raises(KafkaException, match=part) as refused:

@@ -71,7 +71,7 @@ def test_transactions_and_consumer_groups_wait_for_the_upgrade_command(broker_on
         joined = router.ask(1, "ConsumerGroupHeartbeat", 1, group_id="readers", **join)
         for response in (found, joined):
             assert response.error_code != 0 and "hanzo-stream cluster upgrade" in response.error_message, response
-        wait_for(lambda: any("a consumer was refused" in line for line in broker.log_lines()), 30, broker.log_tail)
+        wait_for(lambda: any("a consumer was rejected" in line for line in broker.log_lines()), 30, broker.log_tail)
         assert "transaction.version raised from 0 to 2" in run([release_binary(), "cluster", "upgrade", "--bootstrap-server", broker.bootstrap])
         assert cluster(broker) == before
         router.create_internal_topics()

@@ -86,6 +86,6 @@ def test_clients_are_read_as_kafkas_tools_read_them(own_broker, tmp_path):
 
 def test_a_client_file_is_refused_for_what_matters():
     placeholder = run("topics", "list", "--command-config", BROUGHT / "02-literal-client.properties")
-    assert placeholder.returncode == 2 and "nobody fills in its placeholder ${env:ADMIN_PW}" in placeholder.stderr, placeholder.stderr
+    assert placeholder.returncode == 2 and "no config provider resolves its placeholder ${env:ADMIN_PW}" in placeholder.stderr, placeholder.stderr
     broker_key = run("topics", "list", "--command-config", BROUGHT / "09-client.properties")
     assert broker_key.returncode == 2 and "ssl.truststore.location: cannot read trust.jks" in broker_key.stderr, broker_key.stderr

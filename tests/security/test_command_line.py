@@ -189,11 +189,11 @@ class TestTls:
     def test_failures_say_what_to_do(self, broker, certificates, properties, trust):
         other = {"ssl_truststore_type": "PEM", "ssl_truststore_location": certificates.other_authority.pem_file}
         _, errors = topics(broker.address("TLS"), properties("SSL", **other), status=3, timeout="3s")
-        assert "signed by nobody that is trusted" in errors
+        assert "signed by an untrusted CA" in errors
         _, errors = run("topics", "list", address=broker.bootstrap, properties=properties("SSL", **trust), status=3, timeout="3s")
         assert "security.protocol=PLAINTEXT" in errors
         _, errors = run("topics", "list", address=broker.address("TLS"), status=3, timeout="3s")
-        assert "security.protocol=SSL" in errors or "is security.protocol the one" in errors
+        assert "security.protocol=SSL" in errors or "that security.protocol matches" in errors
 
     def test_certificates_that_are_not_to_be_believed(self, broker, properties, trust):
         _, errors = topics(broker.address("EXPIRED"), properties("SSL", **trust), status=3)
@@ -247,7 +247,7 @@ class TestSasl:
         assert "SCRAM-SHA-512 authentication failed: SASL_AUTHENTICATION_FAILED" in errors
         missing = properties("SASL_SSL", sasl_mechanism="PLAIN", sasl_jaas_config=login("Plain", USER, PASSWORD), **trust)
         _, errors = topics(broker.address("SCRAM"), missing, status=1)
-        assert "it does not offer that; sasl.mechanism can be SCRAM-SHA-512" in errors
+        assert "the listener does not enable this mechanism; sasl.mechanism can be SCRAM-SHA-512" in errors
 
         again = ("--password-env", "PW", "--mechanism", "SCRAM-SHA-512", "--iterations", "8192")
         assert "has a new password" in run("users", "create", NEW_USER, *again, **admin, PW=NEW_PASSWORD)[0]

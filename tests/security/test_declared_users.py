@@ -109,7 +109,7 @@ def test_passwords_in_files_and_one_warning_about_open_ones(start, tmp_path):
     "variables, protocol, expected",
     [
         ({"KAFKA_CLIENT_USERS": "ada,bob", "KAFKA_CLIENT_PASSWORDS": ADA.password}, "SASL_PLAINTEXT", "names 2 and KAFKA_CLIENT_PASSWORDS names 1"),
-        ({"KAFKA_CLIENT_USERS": "ada", "KAFKA_CLIENT_PASSWORDS": ADA.password}, "PLAINTEXT", "no listener asks for one"),
+        ({"KAFKA_CLIENT_USERS": "ada", "KAFKA_CLIENT_PASSWORDS": ADA.password}, "PLAINTEXT", "but no listener has SASL enabled"),
         ({"KAFKA_INTER_BROKER_PASSWORD_FILE": "/nowhere"}, "SASL_PLAINTEXT", "cannot read /nowhere named by KAFKA_INTER_BROKER_PASSWORD_FILE"),
     ],
 )  # fmt: skip

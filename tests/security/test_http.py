@@ -163,7 +163,7 @@ def test_keys_open_and_close_metrics_and_health(secured, certificates):
 
 def test_without_tls_passwords_are_taken_from_this_machine_alone(secured):
     broker = secured(scheme="http", host="0.0.0.0")
-    broker.expect_complaint("/metrics is refused to other machines")
+    broker.expect_complaint("/metrics is denied to other machines")
     assert ask(broker, user=ALICE)[0] == 200
     assert any("hanzo.http.metrics.auth=open" in line for line in broker.log_lines() if " WARN " in line)
     status, _, body = ask(broker, user=ALICE, host=other_address())
@@ -237,7 +237,7 @@ def test_a_renewed_certificate_is_shown(secured, certificates, tmp_path):
 @pytest.mark.parametrize(
     ("settings", "says"),
     [
-        ({"hanzo.http.metrics.auth": "required"}, "nobody could say who they are"),
+        ({"hanzo.http.metrics.auth": "required"}, "no user could authenticate"),
         ({"hanzo.http.metrics.auth": "maybe"}, "auto, open, required"),
         ({"hanzo.http.listener": "https://127.0.0.1:17999"}, "ssl.keystore.location"),
         ({"hanzo.http.listener": "ftp://127.0.0.1:17999"}, "https://HOST:PORT"),

@@ -56,7 +56,7 @@ def test_the_variables_of_tls_open_the_images_stores(request, certificates, tmp_
     if client_auth:
         broker.variables["KAFKA_TLS_CLIENT_AUTH"] = client_auth
     else:
-        broker.expect_complaint("WARN .*clients of CLIENTS have to show a certificate: the Bitnami image asks for one")
+        broker.expect_complaint("WARN .*clients of CLIENTS must present a certificate: the Bitnami image requires one")
     broker.start()
     try:
         assert reaches(broker, certificates, certificates.client())

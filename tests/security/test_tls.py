@@ -158,16 +158,16 @@ def test_required_means_required(broker, certificates):
     assert answers(broker.address("REQUESTED"), context(certificates))
     before = len(broker.log_lines())
     assert not answers(broker.address("REQUIRED"), context(certificates))
-    wait_for(lambda: logged(broker, "the client showed no certificate", before), 5, "the line about the refusal")
+    wait_for(lambda: logged(broker, "the client presented no certificate", before), 5, "the line about the refusal")
 
 
 @pytest.mark.parametrize(
     "whose,line",
     [
-        ("stranger", "signed by nobody of the trust store"),
+        ("stranger", "signed by an untrusted CA"),
         ("expired_client", "the client's certificate has expired"),
         ("future_client", "the client's certificate is not valid yet"),
-        ("client_for_servers_only", "the client's certificate is not for clients"),
+        ("client_for_servers_only", "the client's certificate is not valid for client authentication"),
     ],
 )
 @pytest.mark.parametrize("listener", ["REQUESTED", "REQUIRED"])
@@ -344,7 +344,7 @@ def test_a_new_certificate_is_for_the_same_names(own_broker, certificates, tmp_p
         settings[f"listener.name.{name.lower()}.ssl.keystore.location"] = str(tmp_path / name)
     settings |= {"listener.name.mayother.ssl.allow.dn.changes": "true", "listener.name.mayfewer.ssl.allow.san.changes": "true"}
     broker = own_broker(settings, listeners=dict.fromkeys(changes, "SSL"))
-    broker.expect_complaint("ERROR .*cannot be used, the old one stays in use: (the name is|these alternative names are gone: IPAddress\\(::1\\);) ")
+    broker.expect_complaint("ERROR .*cannot be used, the old one stays in use: (the name is|these subject alternative names are missing: IPAddress\\(::1\\);) ")
     broker.start()
     for name, new in changes.items():
         (tmp_path / name).write_bytes(new.key_pem + new.chain_pem)
@@ -442,8 +442,8 @@ def test_what_does_not_fit_is_one_line_and_exit_2(certificates, tmp_path):
     wrong_password = {"ssl.keystore.type": "PKCS12", "ssl.keystore.location": str(certificates.server.pkcs12_file), "ssl.keystore.password": "wrong-secret"}
     for settings, words in [
         ({"ssl.keystore.location": str(tmp_path / "nowhere.pem")}, "nowhere.pem: it cannot be read"),
-        (wrong_password, "the password does not open it"),
-        ({"ssl.keystore.location": str(pair)}, "the private key does not fit the certificate"),
+        (wrong_password, "the password is wrong"),
+        ({"ssl.keystore.location": str(pair)}, "the private key does not match the certificate"),
         ({"ssl.keystore.location": str(certificates.server.certificate_file)}, "there is no private key in it"),
         ({"ssl.keystore.location": str(certificates.server.encrypted_pem_file)}, "its private key is encrypted"),
         ({"ssl.keystore.type": "PKCS12", "ssl.keystore.location": str(broken)}, "keytool -importkeystore"),

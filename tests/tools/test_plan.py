@@ -322,15 +322,15 @@ def test_a_new_schema_is_tried_on_records_that_exist(cluster):
 
 WRONG = {
     "topics: [": "topics.yaml line 2 column 1: this is not YAML",
-    "topics: {orders: {partitons: 3}}": 'topics.yaml line 1 column 19: "partitons" is no key of a topic; did you mean partitions?',
+    "topics: {orders: {partitons: 3}}": 'topics.yaml line 1 column 19: "partitons" is not a key of a topic; did you mean partitions?',
     "topics: {orders: {partitions: 0}}": "line 1 column 31: partitions must be a whole number from 1",
     "topics: {orders: {retention: soon}}": "line 1 column 30: retention: write a number and a unit (ms, s, m, h, d, w), such as 14d, or forever",
-    "topics: {orders: {config: {segment.msx: 1d}}}": 'line 1 column 28: "segment.msx" is no configuration of a topic; did you mean segment.ms?',
+    "topics: {orders: {config: {segment.msx: 1d}}}": 'line 1 column 28: "segment.msx" is not a configuration of a topic; did you mean segment.ms?',
     "topics: {orders: {config: {cleanup.policy: never}}}": "line 1 column 44: invalid value never for configuration cleanup.policy",
     "topics: {orders: {replication: 3}}": "topic orders has replication factor 3, but the cluster has 1 available broker; start more brokers, or give --replication 1",
     "topics: {orders: {schema: nowhere.json}}": "the schema nowhere.json of topic orders cannot be read: No such file",
     "topics: {orders: {schema: topics.yaml}}": "the schema topics.yaml of topic orders is not JSON",
-    "naming: {topics: snake_case}\ntopics: {orders: {}, Orders: {}}": 'line 2 column 22: topic "Orders" is not named as naming.topics asks (snake_case)',
+    "naming: {topics: snake_case}\ntopics: {orders: {}, Orders: {}}": 'line 2 column 22: topic "Orders" does not match naming.topics (snake_case)',
     "topics: {orders: {}, __consumer_offsets: {}}": "__consumer_offsets is an internal topic; remove it from topics",
     "topics: {orders: {}}\ncredentials: [{username: ada, password_env: NOBODY}]": "user ada has no password: the environment variable NOBODY is not set",
 }
@@ -363,7 +363,7 @@ def test_a_broker_says_what_it_does_not_make(tmp_path):
     file.write_text("acls: [{principal: ada, deny: [WRITE], topic: t}]")
     command = [release_binary(), "server", "--check", "--set", f"hanzo.catalog.file={file}", "--data-dir", tmp_path / "data"]
     checked = subprocess.run(command, check=True, capture_output=True, text=True, timeout=30)
-    assert f"{file} line 1 column 8: a broker does not make the ACLs under acls" in checked.stdout + checked.stderr
+    assert f"{file} line 1 column 8: a broker does not create the ACLs under acls" in checked.stdout + checked.stderr
 
 
 def test_replication_grows_with_the_cluster(own_cluster):

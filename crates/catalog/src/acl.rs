@@ -70,7 +70,7 @@ impl AclDeclaration {
         let is_prefix = fields.flag("prefixed")?;
         let (resource, name) = resource(fields)?;
         if is_prefix && resource == "CLUSTER" {
-            return Err(CatalogError::new(fields.at, "prefixed is about names, and the cluster has none"));
+            return Err(CatalogError::new(fields.at, "prefixed applies to names, and the cluster has none"));
         }
         Ok(AclDeclaration {
             at: fields.at,
@@ -87,11 +87,9 @@ impl AclDeclaration {
 
 fn operation(at: Position, name: &str) -> Result<&'static str, CatalogError> {
     let wanted = name.replace('-', "_");
-    OPERATIONS
-        .iter()
-        .copied()
-        .find(|operation| operation.eq_ignore_ascii_case(&wanted))
-        .ok_or_else(|| CatalogError::new(at, format!("{name:?} is no operation; there are {}", OPERATIONS.join(", "))))
+    OPERATIONS.iter().copied().find(|operation| operation.eq_ignore_ascii_case(&wanted)).ok_or_else(|| {
+        CatalogError::new(at, format!("{name:?} is not an operation; use one of {}", OPERATIONS.join(", ")))
+    })
 }
 
 /// The one thing that the ACL names.
@@ -108,7 +106,8 @@ fn resource(fields: Fields<'_>) -> Result<(&'static str, String), CatalogError> 
     match (found.pop(), found.is_empty()) {
         (Some((resource, name)), true) if !name.is_empty() => Ok((resource, name)),
         _ => {
-            let problem = "an ACL is about one thing: give topic, group, transactional_id, delegation_token, user or cluster: true";
+            let problem = "an ACL has exactly one resource: give topic, group, transactional_id, delegation_token, user or \
+                 cluster: true";
             Err(CatalogError::new(fields.at, problem))
         }
     }

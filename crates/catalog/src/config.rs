@@ -22,7 +22,10 @@ pub(crate) fn config(
                 Some(nearest) => format!("did you mean {nearest}?"),
                 None => "docs/configuration.md lists them".to_owned(),
             };
-            return Err(CatalogError::new(entry.at, format!("{:?} is no configuration of {what}; {hint}", entry.key)));
+            return Err(CatalogError::new(
+                entry.at,
+                format!("{:?} is not a configuration of {what}; {hint}", entry.key),
+            ));
         };
         let value = plain_value(key.name, text(&entry.node, &entry.key)?);
         validate_value(key, &value).map_err(|problem| CatalogError::new(entry.node.at, problem))?;

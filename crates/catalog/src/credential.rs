@@ -53,7 +53,7 @@ impl Credential {
             }
             (Some(variable), None) => {
                 if variable.is_empty() || variable.contains(['=', '\0']) {
-                    return Err(CatalogError::new(place("password_env"), "password_env is no name of a variable"));
+                    return Err(CatalogError::new(place("password_env"), "password_env is not a valid variable name"));
                 }
                 Some(PasswordSource::Environment(variable.to_owned()))
             }
@@ -105,7 +105,7 @@ fn check_username(name: &str) -> Result<(), String> {
     }
     // `User:*` is everybody, and ANONYMOUS is whoever did not say who they are.
     if name == "*" || name == "ANONYMOUS" {
-        return Err(format!("{name:?} would be everybody or nobody in particular; name one user"));
+        return Err(format!("{name:?} is a wildcard or a reserved name; name one user"));
     }
     if name.chars().any(|character| character.is_control() || character.is_whitespace()) {
         return Err(format!("the username {name:?} has white space or control characters"));

@@ -26,7 +26,7 @@ impl<'a> Fields<'a> {
                 Some(nearest) => format!("did you mean {nearest}?"),
                 None => format!("{what} has {}", known.join(", ")),
             };
-            return Err(CatalogError::new(entry.at, format!("{:?} is no key of {what}; {hint}", entry.key)));
+            return Err(CatalogError::new(entry.at, format!("{:?} is not a key of {what}; {hint}", entry.key)));
         }
         Ok(Fields { at: node.at, entries })
     }
@@ -98,7 +98,7 @@ pub(crate) fn map<'a>(node: &'a Node, what: &str) -> Result<&'a [Entry], Catalog
 pub(crate) fn text<'a>(node: &'a Node, what: &str) -> Result<&'a str, CatalogError> {
     match &node.value {
         Value::Text(text) => Ok(text),
-        other => Err(CatalogError::new(node.at, format!("{what} must be a text, and is {}", other.kind()))),
+        other => Err(CatalogError::new(node.at, format!("{what} must be a string, and is {}", other.kind()))),
     }
 }
 

@@ -97,20 +97,20 @@ impl NamingPolicy {
             Some(TopicStyle::Dotted) => (name.split('.').all(|part| words(part, '_')), "dotted"),
             Some(TopicStyle::Pattern(pattern)) => (pattern.is_match(name), pattern.as_str()),
         };
-        if fits { Ok(()) } else { Err(format!("topic {name:?} is not named as naming.topics asks ({style})")) }
+        if fits { Ok(()) } else { Err(format!("topic {name:?} does not match naming.topics ({style})")) }
     }
 
     /// Whether a group may have this name; the error is one sentence.
     pub fn check_group(&self, name: &str) -> Result<(), String> {
         if name.is_empty() || name == "*" || name.len() > GROUP_NAME_BYTES_MAX || name.chars().any(char::is_control) {
-            return Err(format!("{name:?} is no name of one group"));
+            return Err(format!("{name:?} is not a valid group name"));
         }
         let (fits, style) = match &self.groups {
             None => return Ok(()),
             Some(GroupStyle::KebabCase) => (words(name, '-'), "kebab-case"),
             Some(GroupStyle::Pattern(pattern)) => (pattern.is_match(name), pattern.as_str()),
         };
-        if fits { Ok(()) } else { Err(format!("group {name:?} is not named as naming.groups asks ({style})")) }
+        if fits { Ok(()) } else { Err(format!("group {name:?} does not match naming.groups ({style})")) }
     }
 }
 
@@ -126,7 +126,7 @@ fn words(name: &str, separator: char) -> bool {
 fn exception(at: Position, text: &str) -> Result<Regex, CatalogError> {
     let is_name = |character: char| character.is_ascii_alphanumeric() || "._-*".contains(character);
     if text.is_empty() || text == "*" || text.starts_with(".*") || !text.chars().all(is_name) {
-        let problem = format!("{text:?} is no pattern of names; write the name, with * for anything: \"*-changelog\"");
+        let problem = format!("{text:?} is not a name pattern; write the name, with * for anything: \"*-changelog\"");
         return Err(CatalogError::new(at, problem));
     }
     let pattern = regex::escape(text).replace(r"\*", ".*");

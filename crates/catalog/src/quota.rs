@@ -62,7 +62,10 @@ impl QuotaDeclaration {
             limits.insert((*key).to_owned(), limit);
         }
         if limits.is_empty() {
-            return Err(CatalogError::new(fields.at, format!("a quota has no limit; there are {}", LIMITS.join(", "))));
+            return Err(CatalogError::new(
+                fields.at,
+                format!("a quota has no limit; give one of {}", LIMITS.join(", ")),
+            ));
         }
         Ok(QuotaDeclaration { at: fields.at, entity, limits })
     }

@@ -82,10 +82,7 @@ impl SchemaDeclaration {
         };
         let schema_type = match fields.text("type")? {
             None if matches!(source, SchemaSource::Text(_)) => {
-                return Err(CatalogError::new(
-                    at,
-                    "the language of the text is missing; give type: JSON, AVRO or PROTOBUF",
-                ));
+                return Err(CatalogError::new(at, "the schema type is missing; give type: JSON, AVRO or PROTOBUF"));
             }
             None => None,
             Some(name) => {
@@ -134,7 +131,7 @@ pub(crate) fn in_order(mut left: Vec<SchemaDeclaration>) -> Result<Vec<SchemaDec
         if ready.is_empty() {
             return Err(CatalogError::new(
                 at,
-                format!("the schema of {subject} waits for one that uses it, or for one that does"),
+                format!("the schema of {subject} has a circular reference, or depends on one"),
             ));
         }
         ordered.extend(ready);
@@ -166,7 +163,7 @@ mod tests {
         );
         check(
             "schemas:\n  a: {file: a.json, references: [{name: b, subject: b}]}\n  b: {file: b.json, references: [{name: a, subject: a}]}",
-            Err("line 2 column 3: the schema of a waits for one that uses it"),
+            Err("line 2 column 3: the schema of a has a circular reference"),
         );
     }
 

@@ -157,7 +157,10 @@ impl TopicDeclaration {
         }
         let compatibility = compatibility(fields)?;
         if compatibility.is_some() && schema.is_none() {
-            return Err(CatalogError::new(place("compatibility"), "there is no schema that it is about; give schema"));
+            return Err(CatalogError::new(
+                place("compatibility"),
+                "there is no schema that it applies to; give schema",
+            ));
         }
         let retention_ms = retention(fields)?;
         let config = config(fields, "a topic", topic_keys())?;

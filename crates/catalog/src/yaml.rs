@@ -132,12 +132,12 @@ impl Tree {
 
     fn open(&mut self, at: Position, open: Open) -> Result<(), CatalogError> {
         if let Some(Open::Map { key: None, .. }) = self.open.last() {
-            return Err(CatalogError::new(at, "a key must be a text"));
+            return Err(CatalogError::new(at, "a key must be a string"));
         }
         if self.open.len() == CATALOG_DEPTH_MAX {
             return Err(CatalogError::new(
                 at,
-                format!("more than {CATALOG_DEPTH_MAX} lists and mappings in each other"),
+                format!("lists and mappings are nested more than {CATALOG_DEPTH_MAX} deep"),
             ));
         }
         self.open.push(open);
@@ -152,7 +152,7 @@ impl Tree {
                 Some((at, key)) => entries.push(Entry { at, key, node }),
                 None => {
                     let Value::Text(text) = node.value else {
-                        return Err(CatalogError::new(node.at, "a key must be a text"));
+                        return Err(CatalogError::new(node.at, "a key must be a string"));
                     };
                     if let Some(line) = key_lines.insert(text.clone(), node.at.line) {
                         let problem = format!("{text:?} was given on line {line} already");
@@ -216,14 +216,14 @@ mod tests {
             ("a: !!str 1\n", "tags (!name) are not read"),
             ("a: 1\nb: 2\na: 3\n", "line 3 column 1: \"a\" was given on line 1 already"),
             ("a: 1\n---\nb: 1\n", "a second document begins"),
-            ("? [a]\n: b\n", "a key must be a text"),
+            ("? [a]\n: b\n", "a key must be a string"),
             ("a: [1\n", "this is not YAML"),
             ("a:\n\tb: 1\n", "line 2"),
         ] {
             let found = refused(text);
             assert!(found.contains(expected), "{text:?}: {found}");
         }
-        assert!(refused(&("[".repeat(20) + &"]".repeat(20))).contains("lists and mappings in each other"));
+        assert!(refused(&("[".repeat(20) + &"]".repeat(20))).contains("lists and mappings are nested more than"));
         assert!(parse(&"[".repeat(100_000)).is_err());
         assert!(refused(&"a".repeat(CATALOG_BYTES_MAX + 1)).contains("bytes, at most"));
         assert!(parse(&"- 1\n".repeat(30_000)).is_ok());

@@ -152,22 +152,25 @@ fn dead_letters_of_each_topic_are_for_those_who_name_it() {
 #[test]
 fn a_mistake_is_named_with_its_place_and_what_was_meant() {
     for (text, expected) in [
-        ("credential: []", "line 1 column 1: \"credential\" is no key of a catalog; did you mean credentials?"),
+        ("credential: []", "line 1 column 1: \"credential\" is not a key of a catalog; did you mean credentials?"),
         (
             "topics:\n  a:\n    partition: 3",
-            "line 3 column 5: \"partition\" is no key of a topic; did you mean partitions?",
+            "line 3 column 5: \"partition\" is not a key of a topic; did you mean partitions?",
         ),
         ("topics: {a: {partitions: 0}}", "line 1 column 26: partitions must be a whole number from 1"),
         ("topics: {a: {retention: 14}}", "retention: write a number and a unit"),
         ("topics: {a: {validation: reject}}", "there is no schema to validate against"),
         ("topics: [a]", "line 1 column 9: topics must be a mapping of keys, and is a list"),
-        ("naming: {topics: snake_case}\ntopics: {LLM: {}}", "line 2 column 10: topic \"LLM\" is not named as"),
+        (
+            "naming: {topics: snake_case}\ntopics: {LLM: {}}",
+            "line 2 column 10: topic \"LLM\" does not match naming.topics",
+        ),
         ("credentials: {}", "credentials must be a list"),
         ("credentials:\n- {password_env: A}", "line 2 column 3: a credential has no username"),
-        ("credentials: [{username: '*', password_env: A}]", "would be everybody"),
+        ("credentials: [{username: '*', password_env: A}]", "is a wildcard"),
         ("credentials: [{username: ANONYMOUS, password_env: A}]", "name one user"),
         ("credentials: [{username: a, password_env: A, read: ['*']}]", "contains '*'"),
-        ("credentials: [{username: a, password_env: A, groups: ['*']}]", "is no name of one group"),
+        ("credentials: [{username: a, password_env: A, groups: ['*']}]", "is not a valid group name"),
         ("credentials: [{username: a, password_env: A, password_file: b}]", "keep one"),
         ("credentials: [{username: a}, {username: a}]", "the username a is given twice"),
         ("credentials: [{username: a, read: x}]", "read must be a list, such as read: [a, b], and is a text"),
@@ -185,7 +188,7 @@ fn a_mistake_is_named_with_its_place_and_what_was_meant() {
 #[test]
 fn a_password_in_the_file_is_not_quoted() {
     let found = refused("credentials: [{username: a, password: hunter2}]");
-    assert!(found.contains("\"password\" is no key of a credential") && !found.contains("hunter2"), "{found}");
+    assert!(found.contains("\"password\" is not a key of a credential") && !found.contains("hunter2"), "{found}");
 }
 
 #[test]
@@ -294,13 +297,13 @@ fn what_cannot_be_is_refused_with_its_place() {
             "topics: {a: {retention: 1d, config: {retention.ms: 1d}}}",
             "retention and retention.ms are the same; keep one",
         ),
-        ("topics: {a: {compatibility: BACKWARD}}", "there is no schema that it is about"),
+        ("topics: {a: {compatibility: BACKWARD}}", "there is no schema that it applies to"),
         ("topics: {a: {schema: a.json, compatibility: ALWAYS}}", "compatibility is one of NONE, BACKWARD"),
         ("topics: {a: {replication: 40000}}", "replication is at most 32767"),
         ("acls: [{principal: a, topic: t}]", "an ACL has either allow or deny"),
-        ("acls: [{principal: a, allow: [READ]}]", "an ACL is about one thing"),
-        ("acls: [{principal: a, allow: [READ], topic: t, group: g}]", "an ACL is about one thing"),
-        ("acls: [{principal: a, allow: [REED], topic: t}]", "line 1 column 31: \"REED\" is no operation"),
+        ("acls: [{principal: a, allow: [READ]}]", "an ACL has exactly one resource"),
+        ("acls: [{principal: a, allow: [READ], topic: t, group: g}]", "an ACL has exactly one resource"),
+        ("acls: [{principal: a, allow: [REED], topic: t}]", "line 1 column 31: \"REED\" is not an operation"),
         ("quotas: [{user: a}]", "a quota has no limit"),
         ("quotas: [{user: a, producer_byte_rate: much}]", "must be a number above 0, or for bytes a size such as 10MB"),
         ("quotas: [{ip: '::1', producer_byte_rate: 1}]", "producer_byte_rate is not for an ip"),

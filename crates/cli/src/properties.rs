@@ -124,7 +124,7 @@ mod tests {
             assert!(refusal(&format!("security.protocol={protocol}")).contains("is none of"), "{protocol}");
         }
         for key in ["ssl.engine.factory.class", "sasl.client.callback.handler.class", "ssl.trustore.location"] {
-            let expected = format!("{key}: this security key is not supported; take it out or correct it");
+            let expected = format!("{key}: this security key is not supported; remove or correct it");
             assert_eq!(refusal(&format!("{key}=x")), expected);
         }
         assert!(refusal("security.protocol=SSL\nssl.truststore.location=/nowhere/ca.pem").contains("cannot read"));
@@ -152,10 +152,10 @@ mod tests {
             (format!("{sasl}a.ScramLoginModule required password=\"hunter2\";"), "there is no username"),
             (
                 format!("{sasl}a.Krb5LoginModule required password=\"hunter2\";"),
-                "Krb5LoginModule is no login module of",
+                "Krb5LoginModule is not a login module for",
             ),
-            ("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI".to_owned(), "'GSSAPI' is not spoken"),
-            ("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER".to_owned(), "where is the token?"),
+            ("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI".to_owned(), "'GSSAPI' is not supported"),
+            ("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER".to_owned(), "no token is configured"),
         ] {
             let found = refusal(&text);
             assert!(found.contains(problem), "{found}");
@@ -181,7 +181,10 @@ mod tests {
             )
         };
         let problem = refusal(&login("${env:CARGO_PKG_NAME}"));
-        assert!(problem.starts_with("sasl.jaas.config: nobody fills in its placeholder ${env:CARGO"), "{problem}");
+        assert!(
+            problem.starts_with("sasl.jaas.config: no config provider resolves its placeholder ${env:CARGO"),
+            "{problem}"
+        );
         assert!(refusal(&login("${ADMIN_PW}")).contains("the password is still the placeholder ${ADMIN_PW}"));
         let provider = "config.providers=env\n\
                         config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n";

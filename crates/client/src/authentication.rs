@@ -53,13 +53,13 @@ pub(crate) async fn authenticate(
             }
             Ok(Step::Send(next)) => message = next,
             Err(error @ ExchangeError::Refused { .. }) => {
-                return Err(failed(format!("{error}; are user name and password right?")));
+                return Err(failed(format!("{error}; check the user name and password")));
             }
             Err(error) => return Err(failed(format!("{error}; do not trust it"))),
         }
         refused = String::from_utf8_lossy(&response.auth_bytes).into_owned();
     }
-    Err(failed("it does not come to an end".to_owned()))
+    Err(failed("the exchange does not finish".to_owned()))
 }
 
 /// What the broker said, and what to look at.
@@ -70,7 +70,7 @@ fn refusal(code: i16, before: &str, words: &str) -> String {
         [words, before].iter().filter(|text| text.is_ascii() && !text.starts_with("r=")).map(|&text| text.to_owned()),
     );
     parts.retain(|part| !part.is_empty());
-    format!("{}; are user name and password (or token) right?", parts.join(": "))
+    format!("{}; check the user name and password (or token)", parts.join(": "))
 }
 
 async fn choose_mechanism(connection: &Connection, sasl: &Sasl, wait: Duration) -> Result<(), ClientError> {
@@ -82,10 +82,10 @@ async fn choose_mechanism(connection: &Connection, sasl: &Sasl, wait: Duration) 
         Some(ErrorCode::None) => return Ok(()),
         Some(ErrorCode::UnsupportedSaslMechanism) => {
             let offered: Vec<&str> = response.mechanisms.iter().map(|name| name.as_str()).collect();
-            format!("it does not offer that; sasl.mechanism can be {}", offered.join(", "))
+            format!("the listener does not enable this mechanism; sasl.mechanism can be {}", offered.join(", "))
         }
         Some(ErrorCode::IllegalSaslState) => {
-            "its listener has no SASL; security.protocol=PLAINTEXT or SSL is for those".to_owned()
+            "the listener has no SASL; use security.protocol=PLAINTEXT or SSL".to_owned()
         }
         _ => error_name(response.error_code),
     };

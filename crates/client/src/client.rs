@@ -228,7 +228,7 @@ impl Client {
         find().ok_or_else(|| ClientError::Refused {
             what: format!("broker {id}"),
             code: ErrorCode::LeaderNotAvailable.code(),
-            message: Some("no broker with this number serves".to_owned()),
+            message: Some("no broker with this id is available".to_owned()),
         })
     }
 

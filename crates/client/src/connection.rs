@@ -104,7 +104,7 @@ impl Closed {
         };
         // One that wants TLS answers nothing, one that wants SASL only which versions it knows.
         let is_surprise = matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe) && answers <= 1;
-        let hint = "; is it a Kafka listener, and is security.protocol the one that it wants?";
+        let hint = "; check that it is a Kafka listener and that security.protocol matches";
         Closed::Other(if is_surprise { reason + hint } else { reason })
     }
 }
@@ -335,7 +335,7 @@ impl Connection {
 /// A stream to the broker, in its two halves.
 async fn dial(address: &str, security: &Security, wait: Duration) -> Result<(Reader, Writer), ClientError> {
     let connect = |reason: String, kind| ClientError::Connect { address: address.to_owned(), reason, kind };
-    let late = |_| connect(format!("no answer within {} ms", wait.as_millis()), ErrorKind::TimedOut);
+    let late = |_| connect(format!("no response within {} ms", wait.as_millis()), ErrorKind::TimedOut);
     if let Some(link) = &security.link {
         let connected = timeout(wait, link.connect(address)).await.map_err(late)?;
         let stream = connected.map_err(|error| connect(plain(&error), error.kind()))?;
@@ -357,7 +357,7 @@ async fn dial(address: &str, security: &Security, wait: Duration) -> Result<(Rea
         }
         Some(tls) => {
             let late = |_| {
-                let reason = format!("the TLS handshake did not end within {} ms", wait.as_millis());
+                let reason = format!("the TLS handshake did not finish within {} ms", wait.as_millis());
                 connect(reason, ErrorKind::TimedOut)
             };
             let stream = timeout(wait, tls.connect(address, stream, tls_error::PLAIN_KAFKA)).await.map_err(late)??;
@@ -414,7 +414,7 @@ async fn read_answer(socket: &mut Reader, buffer: &mut BytesMut) -> std::io::Res
     let mut prefix = [0; frame::SIZE_BYTES];
     socket.read_exact(&mut prefix).await?;
     if prefix.starts_with(&TLS_ALERT) {
-        return Err(std::io::Error::other("its listener speaks TLS; security.protocol=SSL or SASL_SSL is for those"));
+        return Err(std::io::Error::other("the listener uses TLS; use security.protocol=SSL or SASL_SSL"));
     }
     let size = frame::size(prefix, ANSWER_BYTES_MAX).map_err(std::io::Error::other)?;
     if size < ANSWER_SMALL_MAX {
@@ -437,7 +437,7 @@ async fn read_answer(socket: &mut Reader, buffer: &mut BytesMut) -> std::io::Res
 
 fn deliver(shared: &Shared, answer: Bytes) -> Result<(), String> {
     let Some(id) = answer.first_chunk::<4>().map(|id| i32::from_be_bytes(*id)) else {
-        return Err("an answer without a correlation id".to_owned());
+        return Err("a response without a correlation id".to_owned());
     };
     let next = {
         let mut state = shared.state.lock();
@@ -445,10 +445,10 @@ fn deliver(shared: &Shared, answer: Bytes) -> Result<(), String> {
         state.waiting.pop_front()
     };
     let Some((expected, waiter)) = next else {
-        return Err("an answer that nobody asked for".to_owned());
+        return Err("a response without a request".to_owned());
     };
     if id != expected {
-        return Err(format!("answer {id} came where {expected} was due"));
+        return Err(format!("response {id} arrived where {expected} was expected"));
     }
     // Whoever gave up waiting has dropped the other end.
     let _ = waiter.send(answer);

@@ -19,7 +19,7 @@ pub enum ClientError {
         kind: std::io::ErrorKind,
     },
     /// The two sides do not agree on TLS: certificates, names, versions.
-    #[error("no TLS with {address}: {reason}")]
+    #[error("TLS with {address} failed: {reason}")]
     Tls {
         /// The broker's address.
         address: String,
@@ -53,7 +53,7 @@ pub enum ClientError {
         reason: String,
     },
     /// No answer in time.
-    #[error("{address} did not answer {api} within {} ms", .waited.as_millis())]
+    #[error("{address} did not respond to {api} within {} ms", .waited.as_millis())]
     NoAnswer {
         /// The broker's address.
         address: String,
@@ -79,7 +79,7 @@ pub enum ClientError {
         versions: Option<(i16, i16)>,
     },
     /// The answer is not one.
-    #[error("{address} answered {api} with something else: {source}")]
+    #[error("{address} sent a malformed {api} response: {source}")]
     Malformed {
         /// The broker's address.
         address: String,
@@ -89,7 +89,7 @@ pub enum ClientError {
         source: DecodeError,
     },
     /// The request cannot be written in the version that the broker offers.
-    #[error("{api} cannot be asked of {address}: {source}")]
+    #[error("cannot encode the {api} request for {address}: {source}")]
     Unencodable {
         /// The broker's address.
         address: String,

@@ -79,7 +79,7 @@ impl<'a> Providers<'a> {
 
     fn value(&self, placeholder: &Placeholder<'_>) -> Result<String, String> {
         let Placeholder { provider: name, path, key } = *placeholder;
-        let shown = format!("nobody fills in its placeholder {placeholder}");
+        let shown = format!("no config provider resolves its placeholder {placeholder}");
         let provider = match self.by_name.get(name) {
             Some(Ok(provider)) => provider,
             Some(Err(problem)) => return Err(format!("{shown}: {problem}")),
@@ -112,7 +112,7 @@ impl Provider {
             Some("EnvVarConfigProvider") => {
                 let pattern = parameter("allowlist.pattern").map(Regex::new).transpose();
                 let allowed = pattern
-                    .map_err(|_| format!("{PROVIDERS}.{name}.param.allowlist.pattern is no regular expression"))?;
+                    .map_err(|_| format!("{PROVIDERS}.{name}.param.allowlist.pattern is not a regular expression"))?;
                 Ok(Provider::Environment { allowed })
             }
             Some("FileConfigProvider") => Ok(Provider::File { allowed: allowed_paths(parameter("allowed.paths"))? }),
@@ -121,8 +121,8 @@ impl Provider {
             }
             _ if class.is_empty() => Err(format!("{key} is not set; write {key}={PACKAGE}{}", class_of(name))),
             _ => Err(format!(
-                "{key}={class} is a class of Java, which cannot be loaded; there are EnvVarConfigProvider, FileConfigProvider and \
-                 DirectoryConfigProvider of {}",
+                "{key}={class} is a Java class, which cannot be loaded; supported are EnvVarConfigProvider, \
+                 FileConfigProvider and DirectoryConfigProvider of {}",
                 PACKAGE.trim_end_matches('.')
             )),
         }
@@ -131,7 +131,7 @@ impl Provider {
     fn value(&self, path: &str, key: &str, outside: Outside<'_>) -> Result<String, String> {
         match self {
             Provider::Environment { .. } if !path.is_empty() => {
-                Err("a variable of the environment has no path; write ${NAME:VARIABLE}".to_owned())
+                Err("an environment variable has no path; write ${NAME:VARIABLE}".to_owned())
             }
             Provider::Environment { allowed: Some(allowed) } if !allowed.is_match(key) => {
                 Err(format!("param.allowlist.pattern does not allow the environment variable {key}"))
@@ -174,7 +174,7 @@ fn allowed_paths(text: Option<&str>) -> Result<Option<Vec<PathBuf>>, String> {
     let mut paths = Vec::new();
     for path in text.split(',').map(str::trim) {
         let real = fs::canonicalize(path).ok().filter(|_| path.starts_with('/'));
-        paths.push(real.ok_or_else(|| format!("'{path}' of param.allowed.paths is no absolute path that exists"))?);
+        paths.push(real.ok_or_else(|| format!("'{path}' of param.allowed.paths is not an existing absolute path"))?);
     }
     Ok(Some(paths))
 }
@@ -263,13 +263,13 @@ mod tests {
     #[test]
     fn a_placeholder_that_nobody_fills_in_is_an_error_that_says_what_is_missing() {
         for (text, part) in [
-            ("${env:B}", "nobody fills in its placeholder ${env:B}: environment variable B is not set"),
-            ("x${env:/p:A}", "a variable of the environment has no path"),
+            ("${env:B}", "no config provider resolves its placeholder ${env:B}: environment variable B is not set"),
+            ("x${env:/p:A}", "an environment variable has no path"),
             ("${some:A}", "param.allowlist.pattern does not allow the environment variable A"),
             ("${file:/etc/secrets:other}", "/etc/secrets has no key other"),
             ("${file:/etc/nothing:key}", "cannot read /etc/nothing"),
             ("${directory:/run/secrets:../word}", "it must name a file of the directory"),
-            ("${vault:a:b}", "config.providers.vault.class=com.example.VaultConfigProvider is a class of Java"),
+            ("${vault:a:b}", "config.providers.vault.class=com.example.VaultConfigProvider is a Java class"),
             ("${bare:A}", "config.providers.bare.class is not set; write config.providers.bare.class=org.apache"),
             (
                 "${dir:/a:b}",

@@ -45,7 +45,7 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, &'static str> {
         return text.map(Cow::Owned).ok_or("it is marked as UTF-16 and is not; save it as UTF-8");
     }
     if bytes.contains(&0) {
-        return Err("it is no text, or UTF-16 without a mark; save it as UTF-8");
+        return Err("it is not text, or is UTF-16 without a byte order mark; save it as UTF-8");
     }
     Ok(match std::str::from_utf8(bytes) {
         Ok(text) => Cow::Borrowed(text),

@@ -20,7 +20,7 @@ const QUIET_MAX: Duration = Duration::from_secs(90);
 const LOOK: Duration = Duration::from_secs(1);
 /// The size of one read. The HTTP library grows a connection's buffer with its reads, outside of the memory budget.
 const READ_BYTES_MAX: usize = 15 * 1024;
-const LOST: &str = "others needed its place";
+const LOST: &str = "evicted for a new connection";
 
 /// What is between the socket and HTTP.
 #[derive(Debug)]

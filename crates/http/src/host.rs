@@ -44,7 +44,7 @@ impl Route {
 /// Refuses requests to a loopback listener that were meant for another host.
 pub(crate) async fn only_loopback(State(hosts): State<Arc<[String]>>, request: Request, next: Next) -> Response {
     if host_name(request.headers()).is_some_and(|name| !cannot_be_rebound(name) && !is_listed(name, &hosts)) {
-        let text = "this listener is on loopback and answers to localhost and to addresses only\n";
+        let text = "this listener is on loopback and accepts only localhost or an IP address as Host\n";
         return (StatusCode::MISDIRECTED_REQUEST, text).into_response();
     }
     next.run(request).await

@@ -59,7 +59,7 @@ pub enum CheckError {
         batch_bytes: usize,
     },
     /// The batch is larger than `max.message.bytes`.
-    #[error("batch of {bytes} bytes, the topic takes {bytes_max}")]
+    #[error("batch of {bytes} bytes exceeds the topic's limit of {bytes_max}")]
     TooLarge {
         /// Size of the batch.
         bytes: usize,
@@ -67,7 +67,7 @@ pub enum CheckError {
         bytes_max: usize,
     },
     /// A compressed record is larger than `max.decompressed.message.bytes`.
-    #[error("record of {bytes} bytes once it is decompressed, the topic takes {bytes_max}")]
+    #[error("record of {bytes} bytes after decompression exceeds the topic's limit of {bytes_max}")]
     RecordTooLarge {
         /// Size of the largest record.
         bytes: usize,

@@ -115,7 +115,7 @@ pub enum LogError {
         reason: String,
     },
     /// The log was to be closed before a sync that is under way was reported.
-    #[error("{}: a sync is under way", dir.display())]
+    #[error("{}: a sync is in progress", dir.display())]
     SyncUnderWay {
         /// The partition's directory.
         dir: PathBuf,

@@ -16,12 +16,12 @@ pub enum MetadataError {
     #[error("a metadata record introduces topic {name} with id {topic_id}, but id {existing} has that name")]
     TopicNameTaken { name: String, topic_id: Uuid, existing: Uuid },
     /// A field holds a value that Kafka does not know.
-    #[error("a {record} metadata record holds {value} in {field}, which means nothing")]
+    #[error("a {record} metadata record holds {value} in {field}, which is invalid")]
     BadField { record: &'static str, field: &'static str, value: i64 },
     /// The bytes of a record do not follow its schema.
     #[error("a metadata record cannot be read: {reason}")]
     Malformed { reason: String },
     /// A record of a kind or version that this broker does not know.
-    #[error("a metadata record of kind {api_key} version {version} is not known here")]
+    #[error("a metadata record of kind {api_key} version {version} is not supported")]
     UnknownRecord { api_key: i16, version: i16 },
 }

@@ -36,10 +36,10 @@ pub enum Pace {
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum FollowError {
     /// The log does not take what the leader sent.
-    #[error("the log does not take what the leader sent: {0}")]
+    #[error("cannot append the leader's records: {0}")]
     Append(#[from] AppendError),
     /// The log cannot be cut where the leader's differs.
-    #[error("the log cannot be cut where the leader's differs: {0}")]
+    #[error("cannot truncate the log to match the leader's: {0}")]
     Cut(#[from] LogError),
 }
 

@@ -98,10 +98,10 @@ pub enum ProposeError {
         bytes: usize,
     },
     /// Too many bytes wait to be committed, or leadership is being handed over: try again.
-    #[error("too much waits to be committed")]
+    #[error("too many entries are waiting to be committed")]
     Busy,
     /// A change of the voters or learners is under way: try again.
-    #[error("another change of the quorum's members is under way")]
+    #[error("another change of the quorum's voters is in progress")]
     ChangeInProgress,
     /// The replica is not a member, so that it cannot be promoted or removed.
     #[error("no such replica in the quorum")]
@@ -139,7 +139,7 @@ pub enum StepError {
     },
     /// The peer takes this node for another one.
     #[error(
-        "it takes this node for node {meant}, but node.id is {ours} here: see node.id and controller.quorum.voters"
+        "it expects node {meant} at this address, but node.id is {ours} here: see node.id and controller.quorum.voters"
     )]
     WrongReceiver {
         /// The node that the message is for.
@@ -152,7 +152,7 @@ pub enum StepError {
     SecondOfItsId,
     /// Nodes that are to found a cluster do not agree on who votes in it.
     #[error(
-        "it lists the voters {theirs}, and this node {ours}: they found a cluster once controller.quorum.voters is the same on all of them"
+        "it lists the voters {theirs}, and this node {ours}: they form a cluster once controller.quorum.voters is the same on all of them"
     )]
     OtherVoters {
         /// The nodes that this one lists.

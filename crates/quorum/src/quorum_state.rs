@@ -81,7 +81,7 @@ fn decode_bytes(content: &Bytes) -> Result<QuorumState, String> {
 }
 
 fn number<T: FromStr>(text: &str) -> Result<T, String> {
-    text.parse().map_err(|_| format!("{text:?} is no valid value"))
+    text.parse().map_err(|_| format!("{text:?} is not a valid value"))
 }
 
 #[cfg(test)]

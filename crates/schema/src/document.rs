@@ -178,7 +178,7 @@ impl Reader<'_> {
         self.at += 1;
         let quoted = self.text.get(start..self.at).unwrap_or_default();
         serde_json::from_str(quoted)
-            .map_err(|_| SchemaError::syntax(self.text, start, "this text has half a character (\\uD800)"))
+            .map_err(|_| SchemaError::syntax(self.text, start, "this string has an unpaired surrogate (\\uD800)"))
     }
 
     fn list(&mut self) -> Result<Document, SchemaError> {
@@ -252,10 +252,10 @@ mod tests {
         for (text, expected) in [
             ("", "line 1 column 1: the schema is empty"),
             ("{\n \"a\": }", "line 2 column 7: this is not JSON: expected value"),
-            (r#"{"a": "\ud800"}"#, "line 1 column 7: this text has half a character"),
+            (r#"{"a": "\ud800"}"#, "line 1 column 7: this string has an unpaired surrogate"),
             ("{} {}", "line 1 column 4: this is not JSON: trailing characters"),
             (&"[".repeat(500_000), "line 1 column 500000: this is not JSON"),
-            (&("[".repeat(50_000) + &"]".repeat(50_000)), "more than 64 parts in each other"),
+            (&("[".repeat(50_000) + &"]".repeat(50_000)), "the schema is nested more than 64 deep"),
             (&format!("[{}1]", "1,".repeat(300_000)), "more than 20000 parts"),
         ] {
             let found = Document::parse(text).unwrap_err().to_string();

@@ -23,7 +23,7 @@ pub enum SchemaError {
         bytes: usize,
     },
     /// Parts in parts in parts.
-    #[error("more than {SCHEMA_DEPTH_MAX} parts in each other; give the inner ones names and refer to them")]
+    #[error("the schema is nested more than {SCHEMA_DEPTH_MAX} deep; give the inner parts names and refer to them")]
     Depth,
     /// Too many types, fields or subschemas.
     #[error("the schema and what it refers to have more than {SCHEMA_NODES_MAX} parts")]

@@ -32,15 +32,15 @@ fn what_is_wrong_is_told_with_its_place() {
         ("{}", "the schema: it needs a \"type\""),
         (r#"{"type": "record", "fields": []}"#, "the schema: a type of this kind needs a name"),
         (r#"{"type": "record", "name": "R"}"#, "a record needs \"fields\""),
-        (&record(r#"{"name": "a-b", "type": "int"}"#), "/fields/a-b: \"a-b\" is no name"),
+        (&record(r#"{"name": "a-b", "type": "int"}"#), "/fields/a-b: \"a-b\" is not a valid name"),
         (&record(r#"{"name": "a", "type": "int"}, {"name": "a", "type": "int"}"#), "/fields/a: there are two fields"),
         (&record(r#"{"name": "a"}"#), "/fields/a: a field needs a \"type\""),
         (&record(r#"{"name": "a", "type": "Other"}"#), "/fields/a refers to \"Other\", which is neither"),
         (
             &record(r#"{"name": "a", "type": "int", "default": "x"}"#),
-            "/fields/a: its default \"x\" does not fit its type, int",
+            "/fields/a: its default \"x\" does not match its type, int",
         ),
-        (&record(r#"{"name": "a", "type": ["int", "string"], "default": null}"#), "its default null does not fit"),
+        (&record(r#"{"name": "a", "type": ["int", "string"], "default": null}"#), "its default null does not match"),
         (
             &record(r#"{"name": "a", "type": {"type": "record", "name": "R", "fields": []}}"#),
             "/fields/a: R is defined twice",
@@ -51,7 +51,7 @@ fn what_is_wrong_is_told_with_its_place() {
         (r#"{"type": "enum", "name": "E", "symbols": ["A"], "default": "B"}"#, "/default: the default must be one"),
         (r#"{"type": "fixed", "name": "F", "size": -1}"#, "fixed needs \"size\""),
         (r#"{"type": "array"}"#, "array needs \"items\""),
-        (r#"{"type": "record", "name": "int", "fields": []}"#, "int is the name of a type of Avro's"),
+        (r#"{"type": "record", "name": "int", "fields": []}"#, "int is the name of an Avro type"),
     ] {
         let found = parse(text, &[]).unwrap_err().to_string();
         assert!(found.contains(expected), "{text}: {found}");

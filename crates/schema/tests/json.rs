@@ -27,12 +27,12 @@ fn what_is_wrong_is_told_with_its_place() {
         ("", "line 1 column 1: the schema is empty"),
         ("{\"type\": }", "line 1 column 10: this is not JSON: expected value"),
         ("[1]", "the schema: a JSON Schema is an object"),
-        (r#"{"type": "strin"}"#, "/type: \"strin\" is no type; there are null, boolean"),
+        (r#"{"type": "strin"}"#, "/type: \"strin\" is not a type; use null, boolean"),
         (r#"{"properties": {"a": {"minimum": "5"}}}"#, "/properties/a/minimum: \"5\" is not of type \"number\""),
-        (r#"{"$schema": "http://example.org/x"}"#, "/$schema: \"http://example.org/x\" is no draft"),
-        (r#"{"pattern": "(?=a"}"#, "is no regular expression"),
+        (r#"{"$schema": "http://example.org/x"}"#, "/$schema: \"http://example.org/x\" is not a known draft"),
+        (r#"{"pattern": "(?=a"}"#, "is not a usable regular expression"),
         (r#"{"pattern": "(?=a)", "minimum": "5"}"#, "/minimum"),
-        (r#"{"pattern": "(a"}"#, "/pattern: \"(a\" is no regular expression"),
+        (r#"{"pattern": "(a"}"#, "/pattern: \"(a\" is not a usable regular expression"),
         (r#"{"pattern": "\\w{1000}{1000}"}"#, "it is too large"),
     ] {
         let found = parse(text, &[]).unwrap_err().to_string();
@@ -258,8 +258,8 @@ fn old_drafts_ignore_rules_beside_a_reference() {
 fn patterns_that_backtrack_are_refused_only_for_validation() {
     for (text, expected) in [
         (r#"{"properties": {"a": {"pattern": "^(?=a)"}}}"#, "/properties/a/pattern: \"^(?=a)\" looks around"),
-        (r#"{"patternProperties": {"(?<!a)b": {}}}"#, "looks around, which takes more than linear time"),
-        (r#"{"pattern": "(a)\\1"}"#, "refers back"),
+        (r#"{"patternProperties": {"(?<!a)b": {}}}"#, "uses look-around, which takes more than linear time"),
+        (r#"{"pattern": "(a)\\1"}"#, "has backreferences"),
     ] {
         let found = parse(text, &[]).unwrap().validator().unwrap_err().to_string();
         assert!(found.contains(expected), "{text}: {found}");

@@ -183,11 +183,11 @@ fn messages_are_told_what_is_wrong() {
         ("040002090000000000000040".to_owned(), "fits"),
         ("00".to_owned(), "fits"),
         ("00a2060161".to_owned(), "fits"),
-        (String::new(), " the payload does not begin with the way to its message type"),
+        (String::new(), " the payload does not begin with message indexes"),
         ("0206".to_owned(), " there is no message type at [3]"),
         (
             "000805".to_owned(),
-            "/team_id byte 2: it is encoded as a number of variable length, and the schema asks for bytes",
+            "/team_id byte 2: it is encoded as a varint, and the schema requires length-delimited bytes",
         ),
         ("000a05".to_owned(), "/team_id byte 2: a length goes beyond the end"),
         ("000a02fffe".to_owned(), "/team_id byte 2: this text is not UTF-8"),

@@ -20,7 +20,7 @@ pub enum MappingError {
         rule: String,
     },
     /// A pattern that is no regular expression, or one that cannot run in linear time.
-    #[error("the pattern {pattern} is no regular expression that can run in linear time: {problem}")]
+    #[error("the pattern {pattern} is not a regular expression that can run in linear time: {problem}")]
     Pattern {
         /// As written.
         pattern: String,

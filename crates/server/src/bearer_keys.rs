@@ -94,7 +94,7 @@ async fn keep_fresh(source: Arc<Source>, stopping: Stopping) {
         match read(&source.url).await {
             Ok(keys) => {
                 if keys != **source.keys.load() {
-                    tracing::info!(url = source.url, "{} keys of the identity provider read", keys.len());
+                    tracing::info!(url = source.url, "loaded {} keys of the identity provider", keys.len());
                     source.keys.store(Arc::new(keys));
                 }
                 is_known = true;

@@ -133,7 +133,7 @@ impl Users for ListenerUsers<'_> {
     }
 
     fn bearer(&self, token: &str, now: WallMillis) -> Result<BearerLogin, String> {
-        let Some(bearer) = &self.listener.bearer else { return Err("the listener takes no tokens".to_owned()) };
+        let Some(bearer) = &self.listener.bearer else { return Err("the listener does not accept tokens".to_owned()) };
         let keys = self.credentials.bearer_keys.of(&bearer.keys_url);
         bearer.policy.check(token, &keys, now).map_err(|error| {
             if matches!(error, BearerError::UnknownKey(_)) {

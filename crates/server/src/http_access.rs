@@ -27,8 +27,8 @@ use crate::net::{Closer, ListenerInfo, ListenerTls, Muter, Session};
 /// Passwords that are checked at the same time, for metrics and for health each: a probe waits for no scrape.
 const CHECKS_MAX: usize = 1;
 
-const NEEDS_TLS: &str = "passwords and tokens are not taken here from other machines without TLS: \
-                         hanzo.http.listener=https://HOST:PORT, or hanzo.http.metrics.auth=open";
+const NEEDS_TLS: &str = "passwords and tokens from other machines require TLS: hanzo.http.listener=https://HOST:PORT, or \
+     hanzo.http.metrics.auth=open";
 
 /// What requests are decided by.
 #[derive(Debug)]
@@ -118,9 +118,8 @@ impl HttpAccess {
     ) -> Result<(Session, Option<WallMillis>), Refusal> {
         if !caller.encrypted && !caller.peer.ip().is_loopback() {
             let key = self.listener.name.to_ascii_lowercase();
-            let line = format!(
-                "passwords and tokens are not taken here from other machines without TLS: hanzo.{key}.listener=https://HOST:PORT"
-            );
+            let line =
+                format!("passwords and tokens from other machines require TLS: hanzo.{key}.listener=https://HOST:PORT");
             return Err(Refusal::NeedsTls(line));
         }
         let known = self.log_in(broker, caller, &self.metrics_checks).await;

@@ -51,28 +51,28 @@ Examples:
       --set listeners=PLAINTEXT://0.0.0.0:9092
       the same for other machines
   hanzo-stream server --config server.properties --check
-      what a configuration comes to, without starting
+      prints the effective configuration without starting
   hanzo-stream server --ephemeral
-      for tests: prints the address that it got, such as 127.0.0.1:40123, once it serves
+      for tests: prints its address, such as 127.0.0.1:40123, once it is ready
 
 Keys are those of Kafka's server.properties, and a few of our own that begin with 'hanzo.'.
 Later sources win: the file, the environment (KAFKA_CFG_NUM_PARTITIONS=8 or
 KAFKA_NUM_PARTITIONS=8), --set.
 
-Exit status: 0 stopped as told, 2 wrong usage or configuration, 4 the storage failed.";
+Exit status: 0 stopped on request, 2 wrong usage or configuration, 4 the storage failed.";
 
 const ADOPT_EXAMPLES: &str = "\
 Examples:
   hanzo-stream adopt /bitnami/kafka/data --dry-run
-      what is there, and what of it cannot be carried; nothing is changed
+      reports what was found and what cannot be migrated; nothing is changed
   hanzo-stream adopt /bitnami/kafka/data
       the same, and then the directory is this broker's: Kafka will not start on it any more
   hanzo-stream adopt /disk1/kafka /disk2/kafka
       a node with several log.dirs
   hanzo-stream adopt --undo /bitnami/kafka/data
-      the way back: Apache Kafka starts on the directory again, with what was written since
+      rollback: Apache Kafka starts on the directory again, with what was written since
 
-Exit status: 0 done (with --dry-run: it can be), 2 it cannot be, 4 the storage failed.";
+Exit status: 0 done (with --dry-run: possible), 2 refused, 4 the storage failed.";
 
 const RESTORE_EXAMPLES: &str = "\
 Examples:
@@ -290,7 +290,7 @@ fn server(arguments: ServerArguments) -> ExitCode {
     let temporary = match ephemeral.then(EphemeralDir::create).transpose() {
         Ok(temporary) => temporary,
         Err(error) => {
-            eprintln!("hanzo-stream: cannot make a data directory in {}: {error}", std::env::temp_dir().display());
+            eprintln!("hanzo-stream: cannot create a data directory in {}: {error}", std::env::temp_dir().display());
             return ExitCode::from(EXIT_CONFIGURATION);
         }
     };

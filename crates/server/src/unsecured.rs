@@ -17,15 +17,16 @@ pub(crate) fn refusal(config: &ServerConfig, image: &MetadataImage) -> Option<St
     let security = image.security();
     if !security.acls.is_empty() && config.authorizer.is_none() {
         return Some(format!(
-            "the cluster has {} ACLs, and without an authorizer everybody may do everything; set \
-             authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer, or {ALLOW}=true to start it open",
+            "the cluster has {} ACLs, and without an authorizer all requests are allowed; set \
+             authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer, or {ALLOW}=true to start \
+             it unsecured",
             security.acls.len(),
         ));
     }
     if ignores_users(config, image) && !are_users_staged(image) {
         return Some(format!(
-            "the cluster has SCRAM users, and no listener asks who a client is; map one to SASL_SSL or SASL_PLAINTEXT in \
-             listener.security.protocol.map, or set {ALLOW}=true to start it open",
+            "the cluster has SCRAM users, and no listener has SASL enabled; map one to SASL_SSL or SASL_PLAINTEXT in \
+             listener.security.protocol.map, or set {ALLOW}=true to start it unsecured",
         ));
     }
     None
@@ -38,9 +39,9 @@ pub(crate) fn warnings(config: &ServerConfig) -> Vec<String> {
     let passwords: Vec<_> = config.listeners.iter().filter(|listener| listener.protocol.speaks_sasl()).collect();
     if !passwords.is_empty() && config.authorizer.is_none() && !config.allow_unsecured {
         lines.push(format!(
-            "whoever logs in on {} may do everything, because there is no authorizer; set \
-             authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer and super.users, or {ALLOW}=true if \
-             that is meant",
+            "every user who authenticates on {} has full access, because there is no authorizer; set \
+             authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer and super.users, or \
+             {ALLOW}=true if that is intended",
             names(passwords)
         ));
     }
@@ -48,8 +49,9 @@ pub(crate) fn warnings(config: &ServerConfig) -> Vec<String> {
     let controllers: Vec<_> = config.controller_listeners.iter().filter(is_open).collect();
     if !controllers.is_empty() {
         lines.push(format!(
-            "other machines reach the controller on {} without saying who they are; a single node needs that for itself alone: set \
-             its host to localhost in listeners, or its protocol to SASL_SSL in listener.security.protocol.map",
+            "other machines can reach the controller on {} without authentication; a single node needs that listener \
+             only for itself: set its host to localhost in listeners, or its protocol to SASL_SSL in \
+             listener.security.protocol.map",
             names(controllers)
         ));
     }

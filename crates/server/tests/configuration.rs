@@ -134,7 +134,7 @@ fn the_environments_of_the_documents_come_to_what_they_say() {
     // Variables of clients are no configuration of a broker.
     let nothing_given = [
         "controller.listener.names=CONTROLLER # inferred from the names and ports of the listeners",
-        "controller.quorum.voters=1@localhost:9094 # inferred from this node being the whole cluster",
+        "controller.quorum.voters=1@localhost:9094 # inferred from this being a single-node cluster",
         "inter.broker.listener.name=PLAINTEXT # inferred from the listeners",
         "listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9094 # inferred from its being left out",
         "log.dirs=./data # inferred from no log.dirs being given",
@@ -153,7 +153,7 @@ fn the_environments_of_the_documents_come_to_what_they_say() {
         &[
             "broker.id=3 # environment variable KAFKA_BROKER_ID",
             "controller.listener.names=CONTROLLER # inferred from the names and ports of the listeners",
-            "controller.quorum.voters=3@localhost:9094 # inferred from this node being the whole cluster",
+            "controller.quorum.voters=3@localhost:9094 # inferred from this being a single-node cluster",
             "inter.broker.listener.name=PLAINTEXT # inferred from the listeners",
             "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL \
              # environment variable KAFKA_LISTENER_SECURITY_PROTOCOL_MAP",
@@ -181,15 +181,15 @@ const WRONG_VALUES: &[(&str, &str)] = &[
         "listeners=PLAINTEXT://:1,PLAINTEXT://:2",
         "the name PLAINTEXT is used twice; give each listener a name of its own",
     ),
-    ("listeners=PLAINTEXT://:1,", "an entry of the list is empty; take the comma away"),
+    ("listeners=PLAINTEXT://:1,", "an entry of the list is empty; remove the extra comma"),
     (
         "listeners=CLIENT://:9092",
-        "listener CLIENT has no security protocol; add CLIENT:PLAINTEXT to listener.security.protocol.map, or what it is to speak",
+        "listener CLIENT has no security protocol; add CLIENT:PLAINTEXT to listener.security.protocol.map, or another protocol",
     ),
     ("listener.security.protocol.map=PLAINTEXT", "'PLAINTEXT' is not LISTENER:PROTOCOL, such as CLIENT:SSL"),
     (
         "listener.security.protocol.map=PLAINTEXT:TLS",
-        "TLS is no security protocol; give PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL",
+        "TLS is not a security protocol; give PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL",
     ),
     ("inter.broker.listener.name=X", "no listener for clients has this name"),
     ("advertised.listeners=X://h:1", "there is no listener X; add it to listeners"),
@@ -229,14 +229,14 @@ const WRONG_VALUES: &[(&str, &str)] = &[
     ),
     (
         "max.connections.per.ip=0",
-        "nobody could connect; give at least 1, or name addresses in max.connections.per.ip.overrides",
+        "no client could connect; give at least 1, or name addresses in max.connections.per.ip.overrides",
     ),
-    ("max.connections=0", "nobody could connect; give at least 1"),
-    ("max.connection.creation.rate=0", "nobody could connect; give at least 1"),
-    ("listener.name.plaintext.max.connections=0", "nobody could connect; give at least 1"),
+    ("max.connections=0", "no client could connect; give at least 1"),
+    ("max.connection.creation.rate=0", "no client could connect; give at least 1"),
+    ("listener.name.plaintext.max.connections=0", "no client could connect; give at least 1"),
     (
         "max.connections.per.ip.overrides=10.0.0.1:0",
-        "0 would let nobody in from 10.0.0.1, also not to take it back; give at least 1",
+        "0 would block every connection from 10.0.0.1, including one to undo this; give at least 1",
     ),
     ("max.connections.per.ip.overrides=h:1", "'h:1' is not ADDRESS:COUNT, such as 10.0.0.1:100 or localhost:100"),
     ("hanzo.log.level=loud", "give off, error, warn, info, debug or trace, or pairs such as info,stream_server=debug"),
@@ -244,12 +244,12 @@ const WRONG_VALUES: &[(&str, &str)] = &[
     ("ssl.client.auth=maybe", "it must be one of required, requested, none"),
     (
         "super.users=User:a",
-        "nobody is refused anything without \
+        "all requests are allowed without \
          authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer; add that",
     ),
     (
         "authorizer.class.name=x.Y",
-        "classes cannot be loaded here; write org.apache.kafka.metadata.authorizer.StandardAuthorizer, or nothing",
+        "Java classes cannot be loaded; write org.apache.kafka.metadata.authorizer.StandardAuthorizer, or leave it empty",
     ),
 ];
 
@@ -274,9 +274,9 @@ const WRONG_ARGUMENTS: &[(&[&str], &str)] = &[
     ),
     (
         &["--set", "listeners=SASL_PLAINTEXT://:9093"],
-        "sasl.enabled.mechanisms=GSSAPI (the default): listener SASL_PLAINTEXT: nobody could log in, \
+        "sasl.enabled.mechanisms=GSSAPI (the default): listener SASL_PLAINTEXT: no client could authenticate, \
          because no user is declared and no mechanism is chosen: name users in hanzo.catalog.file or KAFKA_CLIENT_USERS, \
-         or choose PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER (Kafka's default, Kerberos, is not spoken here)",
+         or choose PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER (Kafka's default, Kerberos, is not supported)",
     ),
     (
         &["--set", "controller.quorum.voters=2@h:1,1@g:1"],
@@ -286,7 +286,7 @@ const WRONG_ARGUMENTS: &[(&[&str], &str)] = &[
     (
         &["--set", "node.id=9", "--set", "controller.quorum.voters=2@h:1,1@g:1"],
         "controller.quorum.voters=2@h:1,1@g:1 (--set): this node's id 9 is not listed; add 9@host:9094, or set process.roles=broker if it \
-         is not to vote",
+         is not a voter",
     ),
     (
         &["--set", "hanzo.catalog.file=/nowhere"],
@@ -295,17 +295,17 @@ const WRONG_ARGUMENTS: &[(&[&str], &str)] = &[
     ),
     (
         &["--set", "principal.builder.class=x.Y"],
-        "principal.builder.class (--set) asks for security that this broker does not have: classes of Java cannot be loaded; remove it \
+        "principal.builder.class (--set) is a security setting that this broker does not support: Java classes cannot be loaded; remove it \
          only if nothing relies on it",
     ),
     (
         &["--set", "sasl.kerberos.service.name=kafka"],
-        "sasl.kerberos.service.name (--set) asks for security that this broker does not have: Kerberos is not spoken; remove it only if \
+        "sasl.kerberos.service.name (--set) is a security setting that this broker does not support: Kerberos is not supported; remove it only if \
          nothing relies on it",
     ),
     (
         &["--set", "password.encoder.secret=hunter2"],
-        "password.encoder.secret (--set) asks for security that this broker does not have: nothing here does what it says; remove it only \
+        "password.encoder.secret (--set) is a security setting that this broker does not support: this setting is not implemented; remove it only \
          if nothing relies on it",
     ),
 ];
@@ -322,7 +322,7 @@ const WRONG_VARIABLES: &[(&[(&str, &str)], &str)] = &[
     ),
     (
         &[("KAFKA_CLIENT_USERS", "ada"), ("KAFKA_CLIENT_PASSWORDS", "hunter2")],
-        "ada has a password (environment variable KAFKA_CLIENT_USERS), and no listener asks for one; give a listener SASL_SSL or \
+        "ada has a password (environment variable KAFKA_CLIENT_USERS), but no listener has SASL enabled; map a listener to SASL_SSL or \
          SASL_PLAINTEXT in listener.security.protocol.map",
     ),
     (
@@ -332,8 +332,8 @@ const WRONG_VARIABLES: &[(&[(&str, &str)], &str)] = &[
     ),
     (
         &[("KAFKA_INTER_BROKER_CLIENT_SECRET", "hunter2")],
-        "KAFKA_INTER_BROKER_CLIENT_SECRET (environment variable KAFKA_INTER_BROKER_CLIENT_SECRET) asks for security that this broker does \
-         not have: there are no users to give these credentials to; remove it only if nothing relies on it",
+        "KAFKA_INTER_BROKER_CLIENT_SECRET (environment variable KAFKA_INTER_BROKER_CLIENT_SECRET) is a security setting that this broker does \
+         not support: there are no users to give these credentials to; remove it only if nothing relies on it",
     ),
 ];
 
@@ -391,9 +391,9 @@ fn keys_that_are_not_needed_or_not_known_are_one_warning_each() {
     let zookeeper = "belongs to ZooKeeper mode; metadata is kept by the controller quorum here, remove it";
     let expected = [
         format!("inter.broker.protocol.version ({path} line 4) {zookeeper}"),
-        format!("made.up.by.me ({path} line 6) is no known key"),
-        format!("num.io.threads ({path} line 1) is a key of Kafka's that this broker does not need"),
-        format!("num.partition ({path} line 5) is no known key; did you mean num.partitions?"),
+        format!("made.up.by.me ({path} line 6) is not a known key"),
+        format!("num.io.threads ({path} line 1) is a Kafka key that has no effect on this broker"),
+        format!("num.partition ({path} line 5) is not a known key; did you mean num.partitions?"),
         format!("zookeeper.connect ({path} line 2) {zookeeper}"),
     ];
     assert_eq!(told, expected);

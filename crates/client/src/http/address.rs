@@ -27,7 +27,7 @@ impl HttpAddress {
     pub(crate) fn parse(text: &str) -> Result<HttpAddress, &'static str> {
         let text = text.trim();
         let text = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
-        const NO_ADDRESS: &str = "it is no address: write http://HOST:PORT";
+        const NO_ADDRESS: &str = "it is not an address: write http://HOST:PORT";
         let uri: Uri = text.parse().map_err(|_| NO_ADDRESS)?;
         let is_tls = match uri.scheme_str() {
             Some("http") => false,
@@ -36,7 +36,7 @@ impl HttpAddress {
         };
         let authority = uri.authority().map_or("", |authority| authority.as_str());
         if authority.contains('@') {
-            return Err("there is a login in it, which others may see");
+            return Err("it contains a login, which other users could see");
         }
         let host = uri.host().unwrap_or_default();
         // The library takes what is no port for none.

@@ -22,7 +22,7 @@ const TIME_MAX: Duration = Duration::from_secs(10);
 pub async fn get(url: &str, bytes_max: usize) -> Result<Bytes, String> {
     match timeout(TIME_MAX, get_for_ever(url, bytes_max)).await {
         Ok(outcome) => outcome,
-        Err(_) => Err(format!("no answer in {} s", TIME_MAX.as_secs())),
+        Err(_) => Err(format!("no response in {} s", TIME_MAX.as_secs())),
     }
 }
 
@@ -41,7 +41,7 @@ async fn get_for_ever(url: &str, bytes_max: usize) -> Result<Bytes, String> {
     };
     match answer.await {
         Ok((StatusCode::OK, body)) => Ok(body),
-        Ok((status, _)) => Err(format!("the answer is {status}")),
+        Ok((status, _)) => Err(format!("the response is {status}")),
         Err(error) => Err(error.to_string()),
     }
 }

@@ -39,7 +39,7 @@ impl HttpConnection {
         wait: Duration,
     ) -> Result<HttpConnection, ClientError> {
         timeout(wait, dial(address, machines, tls)).await.unwrap_or_else(|_| {
-            let reason = format!("no answer within {} ms", wait.as_millis());
+            let reason = format!("no response within {} ms", wait.as_millis());
             Err(ClientError::Connect { address: address.authority(), reason, kind: ErrorKind::TimedOut })
         })
     }
@@ -59,7 +59,7 @@ impl HttpConnection {
         let status = response.status();
         let body = Limited::new(response.into_body(), bytes_max).collect().await;
         let body = body.map_err(|error| {
-            let reason = format!("its answer cannot be read: {error}");
+            let reason = format!("its response cannot be read: {error}");
             ClientError::Http { address: self.address.authority(), reason }
         })?;
         Ok((status, body.to_bytes()))
@@ -101,9 +101,9 @@ fn failed(address: &HttpAddress, error: &hyper::Error) -> ClientError {
         let reason = tls_error::words(refusal, tls_error::PLAIN_HTTP);
         return ClientError::Tls { address: address.authority(), reason };
     }
-    let speaks = if address.is_tls { "" } else { "; if it wants TLS, write https://" };
+    let speaks = if address.is_tls { "" } else { "; if it uses TLS, write https://" };
     if error.is_parse() {
-        let reason = format!("it does not answer in HTTP{speaks}");
+        let reason = format!("it does not respond with HTTP{speaks}");
         return ClientError::Http { address: address.authority(), reason };
     }
     ClientError::Disconnected { address: address.authority(), reason: format!("{error}{speaks}") }

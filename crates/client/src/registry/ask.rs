@@ -106,7 +106,7 @@ impl Connections {
 
     /// For an answer that is JSON and not what was asked for.
     pub(super) fn unreadable(&self) -> RegistryError {
-        RegistryError::NoRegistry { address: self.address(), reason: "something is missing in its answer".to_owned() }
+        RegistryError::NoRegistry { address: self.address(), reason: "its response is incomplete".to_owned() }
     }
 }
 
@@ -178,7 +178,7 @@ mod tests {
         assert_eq!(check(200, "[1]"), Ok(serde_json::json!([1])));
         let refusal = r#"{"error_code": 40401, "message": "Subject 'a' not found."}"#;
         assert_eq!(check(404, refusal), Err("Subject 'a' not found. (error 40401)".to_owned()));
-        let start = "http://localhost:8081 does not answer as a schema registry does: ";
+        let start = "http://localhost:8081 does not respond like a schema registry: ";
         assert_eq!(check(404, "no page"), Err(format!("{start}404 Not Found: no page")));
         assert_eq!(check(404, r#"{"error": "x"}"#), Err(format!(r#"{start}404 Not Found: {{"error": "x"}}"#)));
         assert_eq!(check(302, ""), Err(format!("{start}302 Found, and redirects are not followed")));

@@ -16,7 +16,7 @@ pub enum RegistryError {
     #[error(transparent)]
     Settings(#[from] SecurityError),
     /// The login would be readable on its way.
-    #[error("the login is not sent to {address}: everybody on the way could read it")]
+    #[error("credentials are not sent to {address}: the connection is not encrypted")]
     Readable {
         /// The registry.
         address: String,
@@ -25,7 +25,7 @@ pub enum RegistryError {
     #[error(transparent)]
     Connection(#[from] ClientError),
     /// Somebody answers who is no schema registry.
-    #[error("{address} does not answer as a schema registry does: {reason}")]
+    #[error("{address} does not respond like a schema registry: {reason}")]
     NoRegistry {
         /// Who was asked.
         address: String,

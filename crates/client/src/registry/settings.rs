@@ -142,7 +142,7 @@ mod tests {
     fn what_cannot_be_honoured_is_refused_without_the_password() {
         for (urls, key, value, part) in [
             ("", "x", "y", "there is no address"),
-            ("http://a:hunter2@b", "x", "y", "there is a login in it"),
+            ("http://a:hunter2@b", "x", "y", "it contains a login"),
             ("b", "basic.auth.user.info", "hunter2", "write USER:PASSWORD"),
             ("b", "basic.auth.user.info", "a:${SECRET}", "still the placeholder ${SECRET}"),
             ("b", "basic.auth.credentials.source", "KEYCHAIN", "'KEYCHAIN' is none of"),

@@ -75,7 +75,7 @@ impl<'a> Keys<'a> {
             let has_no_effect = is_kafkas_own || WITHOUT_EFFECT.iter().any(|start| key.starts_with(start));
             let is_honoured = HONOURED.iter().chain(TLS_KEYS).any(|honoured| honoured == key);
             if !has_no_effect && !is_honoured {
-                return Err(SecurityError::new(key, "this security key is not supported; take it out or correct it"));
+                return Err(SecurityError::new(key, "this security key is not supported; remove or correct it"));
             }
         }
         Ok(Keys(properties))

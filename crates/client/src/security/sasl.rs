@@ -51,11 +51,11 @@ impl Sasl {
         let name = keys.text(MECHANISM).ok_or_else(|| {
             SecurityError::new(
                 MECHANISM,
-                format!("it is missing, and Kafka's default GSSAPI is not spoken: give one of {known}"),
+                format!("it is missing, and Kafka's default GSSAPI is not supported: give one of {known}"),
             )
         })?;
         let mechanism = Mechanism::from_name(name)
-            .ok_or_else(|| SecurityError::new(MECHANISM, format!("'{name}' is not spoken: give one of {known}")))?;
+            .ok_or_else(|| SecurityError::new(MECHANISM, format!("'{name}' is not supported: give one of {known}")))?;
         let module = match keys.secret(JAAS) {
             Some(text) => Some(single_module(text)?),
             None => None,
@@ -65,8 +65,7 @@ impl Sasl {
             _ => Source::Fixed(password(mechanism, module.as_ref())?),
         };
         if mechanism == Mechanism::Plain && !is_encrypted {
-            warnings
-                .push("PLAIN over SASL_PLAINTEXT shows the password to everybody on the way; use SASL_SSL".to_owned());
+            warnings.push("PLAIN over SASL_PLAINTEXT sends the password unencrypted; use SASL_SSL".to_owned());
         }
         Ok(Sasl { mechanism, source: Arc::new(source) })
     }
@@ -114,7 +113,7 @@ fn password(mechanism: Mechanism, module: Option<&LoginModule>) -> Result<Creden
     let example = format!("write {JAAS}={class} required username=\"...\" password=\"...\";");
     let module = module.ok_or_else(|| SecurityError::new(JAAS, format!("it is missing: {example}")))?;
     if !matches!(module.class_name(), "PlainLoginModule" | "ScramLoginModule") {
-        let problem = format!("{} is no login module of {mechanism}: {example}", module.class_name());
+        let problem = format!("{} is not a login module for {mechanism}: {example}", module.class_name());
         return Err(SecurityError::new(JAAS, problem));
     }
     let option = |name: &str| {
@@ -158,13 +157,14 @@ fn bearer(keys: &Keys<'_>, module: Option<&LoginModule>) -> Result<Source, Secur
             Ok(Source::TokenFile { path, extensions })
         }
         (None, Some(variable)) => {
-            let missing = || SecurityError::new(TOKEN_ENVIRONMENT, format!("the environment has no {variable}"));
+            let missing =
+                || SecurityError::new(TOKEN_ENVIRONMENT, format!("environment variable {variable} is not set"));
             let token = std::env::var(variable).map(Secret::new).map_err(|_| missing())?;
             let token = checked_token(TOKEN_ENVIRONMENT, token.as_bytes())?;
             Ok(Source::Fixed(Credentials::Bearer { token, extensions }))
         }
         (None, None) => {
-            let problem = format!("where is the token? give file:///PATH, or {TOKEN_ENVIRONMENT}=VARIABLE");
+            let problem = format!("no token is configured: give file:///PATH, or {TOKEN_ENVIRONMENT}=VARIABLE");
             Err(SecurityError::new(TOKEN_URL, problem))
         }
         (Some(_), Some(_)) => Err(SecurityError::new(TOKEN_ENVIRONMENT, format!("{TOKEN_URL} is given too"))),

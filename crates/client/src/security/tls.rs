@@ -61,7 +61,8 @@ impl Tls {
             Some(name) if name.eq_ignore_ascii_case("https") => true,
             Some("") => {
                 warnings.push(format!(
-                    "{IDENTIFICATION} is empty: brokers may be anybody with a certificate of a trusted CA"
+                    "{IDENTIFICATION} is empty: host names are not verified, so any certificate from a trusted CA is \
+                     accepted"
                 ));
                 false
             }
@@ -82,7 +83,7 @@ impl Tls {
         let config = match material {
             Some((key, material)) => builder
                 .with_client_auth_cert(material.chain, material.key)
-                .map_err(|error| SecurityError::new(key, format!("key and certificate do not fit: {error}")))?,
+                .map_err(|error| SecurityError::new(key, format!("key and certificate do not match: {error}")))?,
             None => builder.with_no_client_auth(),
         };
         Ok(Tls { current: Arc::new(Mutex::new(Stores { config: Arc::new(config), certificate })) })
@@ -152,7 +153,7 @@ fn cipher_suites(keys: &Keys<'_>) -> Result<Vec<rustls::SupportedCipherSuite>, S
     let chosen: Vec<_> = all.iter().filter(|suite| wanted.contains(&name(suite).as_str())).copied().collect();
     if chosen.is_empty() {
         let known: Vec<String> = all.iter().map(name).collect();
-        return Err(SecurityError::new(CIPHERS, format!("none of these is spoken; there are {}", known.join(", "))));
+        return Err(SecurityError::new(CIPHERS, format!("none of these is supported; use {}", known.join(", "))));
     }
     Ok(chosen)
 }

@@ -18,7 +18,8 @@ pub(crate) fn explain(address: &str, error: &io::Error, plain: &str) -> ClientEr
         Some(error) => ClientError::Tls { address, reason: words(error, plain) },
         // Somebody who starts again ends connections too, so this is worth another try.
         None if error.kind() == io::ErrorKind::UnexpectedEof || error.kind() == io::ErrorKind::ConnectionReset => {
-            let reason = format!("it ended the TLS handshake; does it speak TLS? {plain} is for those that do not");
+            let reason =
+                format!("it closed the connection during the TLS handshake; if the listener has no TLS, use {plain}");
             ClientError::Connect { address, reason, kind: error.kind() }
         }
         None => ClientError::Connect { address, reason: crate::connection::plain(error), kind: error.kind() },
@@ -36,9 +37,9 @@ pub(crate) fn words(error: &Error, plain: &str) -> String {
         Error::InvalidCertificate(problem) => certificate(problem),
         Error::AlertReceived(alert) => refusal(*alert),
         Error::InvalidMessage(_) | Error::InappropriateMessage { .. } => {
-            format!("it does not answer in TLS; {plain} is for those that do not speak it")
+            format!("it does not respond with TLS; if the listener has no TLS, use {plain}")
         }
-        Error::PeerIncompatible(_) => "no version or cipher of TLS in common; see ssl.enabled.protocols".to_owned(),
+        Error::PeerIncompatible(_) => "no TLS version or cipher suite in common; see ssl.enabled.protocols".to_owned(),
         other => other.to_string(),
     }
 }
@@ -47,11 +48,11 @@ fn certificate(problem: &CertificateError) -> String {
     use CertificateError::*;
     match problem {
         UnknownIssuer | BadSignature => {
-            "its certificate is signed by nobody that is trusted; put its CA's certificate into ssl.truststore.location"
+            "its certificate is signed by an untrusted CA; add the CA's certificate to ssl.truststore.location"
                 .to_owned()
         }
         Expired | ExpiredContext { .. } => "its certificate has expired; it has to be renewed there".to_owned(),
-        NotValidYet | NotValidYetContext { .. } => "its certificate is not valid yet; are the clocks right?".to_owned(),
+        NotValidYet | NotValidYetContext { .. } => "its certificate is not valid yet; check the clocks".to_owned(),
         NotValidForName => "its certificate is for another host name".to_owned(),
         NotValidForNameContext { expected, presented } => {
             let names = presented.join(", ");
@@ -60,7 +61,7 @@ fn certificate(problem: &CertificateError) -> String {
         }
         Revoked => "its certificate has been revoked".to_owned(),
         Other(error) if error.to_string().contains("CaUsedAsEndEntity") => {
-            "its certificate is one of a CA and not itself trusted; put it into ssl.truststore.location".to_owned()
+            "its certificate is an untrusted CA certificate; add it to ssl.truststore.location".to_owned()
         }
         other => format!("its certificate is not accepted: {other}"),
     }
@@ -71,12 +72,12 @@ fn refusal(alert: AlertDescription) -> String {
     match alert {
         CertificateRequired | BadCertificate | UnknownCA | CertificateUnknown | CertificateExpired
         | CertificateRevoked | UnsupportedCertificate => {
-            format!("it wants a client certificate that it trusts; see ssl.keystore.location ({alert:?})")
+            format!("it requires a trusted client certificate; see ssl.keystore.location ({alert:?})")
         }
-        ProtocolVersion => "it speaks another version of TLS; see ssl.enabled.protocols".to_owned(),
+        ProtocolVersion => "it uses another TLS version; see ssl.enabled.protocols".to_owned(),
         HandshakeFailure => {
-            "it broke off the handshake (HandshakeFailure); it may want a client certificate (ssl.keystore.location), or speak other versions (ssl.enabled.protocols)".to_owned()
+            "it aborted the handshake (HandshakeFailure); it may require a client certificate (ssl.keystore.location), or other TLS versions (ssl.enabled.protocols)".to_owned()
         }
-        other => format!("it broke off TLS ({other:?})"),
+        other => format!("it aborted TLS ({other:?})"),
     }
 }

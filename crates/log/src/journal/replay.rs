@@ -75,7 +75,7 @@ pub fn replay(
         }
         None => Replayed::default(),
         // A backup was copied over the directory, or another program may have changed the segments.
-        Some(_) if guard::is_set(disk, dir)? == Some(false) => damaged("meta.properties is from a time without it"),
+        Some(_) if guard::is_set(disk, dir)? == Some(false) => damaged("meta.properties predates it"),
         Some(file) => match Header::read(&*file).context("read", &path)? {
             Some(header) => Replay::new(disk, dir)?.run(&*file, header)?,
             None => damaged("both copies of its header are damaged"),

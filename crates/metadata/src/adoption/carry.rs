@@ -58,7 +58,9 @@ impl Adoption {
         let mut adoption = Adoption::default();
         adoption.check_cluster(metadata, holdings);
         for ((api_key, version), count) in metadata.unknown() {
-            let text = format!("{count} metadata records of kind {api_key} version {version}, which is not known here");
+            let text = format!(
+                "{count} metadata records of kind {api_key} version {version}, which this broker does not support"
+            );
             adoption.not_carried.push(text);
         }
         let image = metadata.image();
@@ -111,7 +113,7 @@ impl Adoption {
         let voters = metadata.voters();
         if !voters.is_empty() && !voters.contains(&node) {
             self.refused.push(format!(
-                "node {node} does not vote in its metadata quorum ({}): what it knows may be behind; adopt a node that \
+                "node {node} is not a voter in its metadata quorum ({}): its metadata may be stale; adopt a node that \
                  is broker and controller",
                 list(voters.iter().map(NodeId::to_string)),
             ));
@@ -128,7 +130,7 @@ impl Adoption {
         let others: Vec<String> =
             metadata.image().brokers().filter(|broker| broker.id != node).map(|broker| broker.id.to_string()).collect();
         if !others.is_empty() {
-            self.changed.push(format!("node {node} is the whole cluster from now on: forgotten are {}", list(others)));
+            self.changed.push(format!("node {node} becomes a single-node cluster; unregistered: {}", list(others)));
         }
         let registered = metadata.image().broker(node).map(|broker| broker.log_dirs.len()).unwrap_or_default();
         if registered > holdings.directories.len() {
@@ -277,7 +279,7 @@ impl Partitions {
                 .push(format!("{} partitions have this node as their only replica from now on", self.shrunk));
         }
         if !self.reassigning.is_empty() {
-            adoption.changed.push(format!("reassignments that are under way end: {}", list(self.reassigning)));
+            adoption.changed.push(format!("reassignments in progress are cancelled: {}", list(self.reassigning)));
         }
     }
 }

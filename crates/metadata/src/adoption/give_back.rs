@@ -68,7 +68,7 @@ impl WayBack {
             image.brokers().filter(|broker| broker.id != node).map(|broker| broker.id.to_string()).collect();
         if !others.is_empty() {
             back.refused.push(format!(
-                "the cluster has other brokers: {}; only a cluster of one node can go back",
+                "the cluster has other brokers: {}; only a single-node cluster can be returned to Kafka",
                 list(others)
             ));
         }
@@ -179,7 +179,7 @@ impl WayBack {
                     groups.insert(config.resource_name.to_string());
                 }
                 MetadataRecord::DeclaredAcls(declared) => self.changed.push(format!(
-                    "{} ACLs that came from the file of topics as code stay, and nothing takes them away any more",
+                    "{} ACLs that came from the catalog file stay, and are no longer removed with their declaration",
                     declared.ids.len(),
                 )),
                 other if other.api_key() >= OWN_RECORDS_FROM => {}

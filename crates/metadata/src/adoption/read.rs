@@ -38,7 +38,7 @@ pub enum AdoptionError {
     #[error("the record at offset {offset}: {source}")]
     Record { offset: Offset, source: MetadataError },
     /// Offsets are missing.
-    #[error("it goes on at offset {found} where {expected} is expected")]
+    #[error("it continues at offset {found} where {expected} is expected")]
     Gap { expected: Offset, found: Offset },
     /// The snapshot was not written to its end.
     #[error("the snapshot has no end")]

@@ -155,7 +155,7 @@ fn what_one_node_cannot_know_or_have_is_refused() {
     let here = || partition(&[3], &[3], None);
     assert_eq!(refusals(&begin(&[3], here())), "");
     assert!(refusals(&begin(&[3, 4, 5], here())).contains("its metadata quorum has 3 voters"));
-    assert!(refusals(&begin(&[8], here())).contains("node 3 does not vote in its metadata quorum (8)"));
+    assert!(refusals(&begin(&[8], here())).contains("node 3 is not a voter in its metadata quorum (8)"));
     for elsewhere in [partition(&[4], &[4], None), partition(&[3, 4], &[4], None)] {
         assert!(
             refusals(&begin(&[3], elsewhere)).contains("1 partitions are on other nodes, or behind here: orders-0")
@@ -241,5 +241,5 @@ fn without_kafkas_old_log_every_release_can_read_the_new_one() {
     let mut shared = image.clone();
     shared.replay(&registered.into()).unwrap();
     let refused = WayBack::decide(&shared, NodeId(3), 50, None).refused;
-    assert_eq!(refused, ["the cluster has other brokers: 4; only a cluster of one node can go back"]);
+    assert_eq!(refused, ["the cluster has other brokers: 4; only a single-node cluster can be returned to Kafka"]);
 }

@@ -32,7 +32,7 @@ pub fn address_counts(text: &str) -> Result<BTreeMap<IpAddr, usize>, String> {
 /// Says which address has no connection left, if one has none.
 pub fn locked_out(counts: &BTreeMap<IpAddr, usize>) -> Option<String> {
     let (address, _) = counts.iter().find(|(_, count)| **count == 0)?;
-    Some(format!("0 would let nobody in from {address}, also not to take it back; give at least 1"))
+    Some(format!("0 would block every connection from {address}, including one to undo this; give at least 1"))
 }
 
 #[cfg(test)]

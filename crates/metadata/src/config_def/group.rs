@@ -22,7 +22,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(1)
         .synonyms(&[same("group.consumer.session.timeout.ms")])
         .honoured()
-        .doc("After how long without a heartbeat a member of the group is taken for dead."),
+        .doc("The session timeout of the group's members."),
     boolean("errors.deadletterqueue.copy.record.enable", "false")
         .doc("Whether a record that the share group gave up is copied with its key and value."),
     string("errors.deadletterqueue.topic.name", "")
@@ -41,7 +41,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("share.delivery.count.limit", "5")
         .from(2)
         .synonyms(&[same("group.share.delivery.count.limit")])
-        .doc("How often a record is handed out before the share group gives it up."),
+        .doc("How often a record is delivered before the share group gives it up."),
     int("share.heartbeat.interval.ms", "5000")
         .from(1)
         .synonyms(&[same("group.share.heartbeat.interval.ms")])
@@ -52,17 +52,17 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("share.partition.max.record.locks", "2000")
         .from(100)
         .synonyms(&[same("group.share.partition.max.record.locks")])
-        .doc("How many records of one partition the share group may have handed out at a time."),
+        .doc("How many records of one partition the share group may have in flight at a time."),
     int("share.record.lock.duration.ms", "30000")
         .from(1000)
         .synonyms(&[same("group.share.record.lock.duration.ms")])
-        .doc("How long a record is handed out before the share group may hand it to another member."),
+        .doc("How long a record is delivered before the share group may hand it to another member."),
     boolean("share.renew.acknowledge.enable", "true")
-        .doc("Whether members of the share group may ask for more time with a record."),
+        .doc("Whether members of the share group may request more time with a record."),
     int("share.session.timeout.ms", "45000")
         .from(1)
         .synonyms(&[same("group.share.session.timeout.ms")])
-        .doc("After how long without a heartbeat a member of the share group is taken for dead."),
+        .doc("The session timeout of the share group's members."),
     long("streams.acceptable.recovery.lag", "10000")
         .from(0)
         .synonyms(&[same("group.streams.acceptable.recovery.lag")])
@@ -89,7 +89,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("streams.num.standby.replicas", "0")
         .from(0)
         .synonyms(&[same("group.streams.num.standby.replicas")])
-        .doc("How many standby copies of each task's state the streams group keeps."),
+        .doc("How many standby replicas of each task's state the streams group keeps."),
     int("streams.num.warmup.replicas", "2")
         .from(0)
         .synonyms(&[same("group.streams.num.warmup.replicas")])
@@ -98,11 +98,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
     list("streams.rack.aware.assignment.tags", "")
         .synonyms(&[same("group.streams.rack.aware.assignment.tags")])
         .low()
-        .doc("Tags of clients over whose values the standby copies of a task are spread."),
+        .doc("Tags of clients over whose values the standby replicas of a task are spread."),
     int("streams.session.timeout.ms", "45000")
         .from(1)
         .synonyms(&[same("group.streams.session.timeout.ms")])
-        .doc("After how long without a heartbeat a member of the streams group is taken for dead."),
+        .doc("The session timeout of the streams group's members."),
     int("streams.task.offset.interval.ms", "60000")
         .from(1)
         .synonyms(&[same("group.streams.task.offset.interval.ms")])

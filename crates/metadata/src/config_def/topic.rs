@@ -3,7 +3,7 @@
 use super::key::{Check, ConfigKey, ConfigType, boolean, double, hours, int, list, long, minutes, same, string, unset};
 
 const FOREVER: &str = "9223372036854775807";
-const NO_TIERS: &str = "There is no tiered storage: `retention.bytes` and `retention.ms` say what stays.";
+const NO_TIERS: &str = "Tiered storage is not supported: `retention.bytes` and `retention.ms` apply.";
 
 pub(super) static KEYS: &[ConfigKey] = &[
     list("cleanup.policy", "delete")
@@ -15,11 +15,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .check(Check::RangeOr(1, 9, -1))
         .synonyms(&[same("compression.gzip.level")])
         .honoured()
-        .doc("How hard gzip tries when the broker compresses: 1 is fastest, 9 is smallest, -1 is gzip's own choice."),
+        .doc("The gzip level when the broker compresses: 1 is fastest, 9 is smallest, -1 is gzip's default."),
     int("compression.lz4.level", "9")
         .range(1, 17)
         .synonyms(&[same("compression.lz4.level")])
-        .doc("How hard lz4 tries when the broker compresses.")
+        .doc("The lz4 level when the broker compresses.")
         .note("The level has no effect here."),
     string("compression.type", "producer")
         .one_of(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"])
@@ -30,7 +30,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .range(-131_072, 22)
         .synonyms(&[same("compression.zstd.level")])
         .honoured()
-        .doc("How hard zstd tries when the broker compresses."),
+        .doc("The zstd level when the broker compresses."),
     long("delete.retention.ms", "86400000")
         .from(0)
         .synonyms(&[same("log.cleaner.delete.retention.ms")])
@@ -48,33 +48,33 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(1)
         .synonyms(&[same("log.flush.interval.messages")])
         .honoured()
-        .doc("Before so many records are acknowledged, a sync is forced.")
+        .doc("The number of records after which an fsync is forced.")
         .note("With 1 no record is acknowledged before its sync, also with `hanzo.flush.policy=never` and acks=1."),
     long("flush.ms", FOREVER)
         .from(0)
         .synonyms(&[same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")])
         .honoured()
-        .doc("After how long a sync is forced.")
+        .doc("The time after which an fsync is forced.")
         .note("Exact to a second, and only with `hanzo.flush.policy=never`; the other policies sync sooner."),
     list("follower.replication.throttled.replicas", "")
         .check(Check::ThrottledReplicas)
         .honoured()
-        .doc("The replicas whose fetching is slowed down while partitions move, as partition:broker, or * for all.")
+        .doc("The follower replicas that are throttled during a reassignment, as partition:broker, or * for all.")
         .note("The rate is each broker's `follower.replication.throttled.rate`."),
     string("hanzo.dead.letter.topic", "dead_letter")
         .honoured()
-        .doc("Where records go that validation takes out; {topic} in it stands for the topic's own name."),
+        .doc("The dead-letter topic for records that fail validation; {topic} stands for the source topic's name."),
     string("hanzo.validation", "off")
         .one_of(&["off", "reject", "dead_letter"])
         .honoured()
-        .doc("Whether each record must fit its schema: reject refuses those that do not, dead_letter moves them away.")
-        .note("docs/validation.md says how records are judged."),
+        .doc("Schema validation: reject fails invalid records, dead_letter moves them to the dead-letter topic.")
+        .note("See docs/validation.md."),
     string("hanzo.validation.key", "")
         .honoured()
         .doc("The field of the value, such as team_id or /data/team_id, that the record's key must be equal to."),
     string("hanzo.validation.subject", "{topic}-value")
         .honoured()
-        .doc("The subject of the schema registry whose schemas count for the topic's values."),
+        .doc("The schema registry subject that the topic's values are validated against."),
     int("index.interval.bytes", "4096")
         .from(0)
         .synonyms(&[same("log.index.interval.bytes")])
@@ -86,7 +86,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     list("leader.replication.throttled.replicas", "")
         .check(Check::ThrottledReplicas)
         .honoured()
-        .doc("The replicas whose leaders send slower while partitions move, as partition:broker, or * for all.")
+        .doc("The leader replicas that are throttled during a reassignment, as partition:broker, or * for all.")
         .note("The rate is each broker's `leader.replication.throttled.rate`."),
     long("local.retention.bytes", "-2")
         .from(-2)
@@ -103,18 +103,18 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .synonyms(&[same("log.cleaner.max.compaction.lag.ms")])
         .honoured()
         .doc("The longest that a record may wait for compaction.")
-        .note("Its segment is closed then, and compacted whatever `min.cleanable.dirty.ratio` says."),
+        .note("Its segment is then rolled and compacted regardless of `min.cleanable.dirty.ratio`."),
     int("max.decompressed.message.bytes", "2147483639")
         .range(1, 2_147_483_639)
         .synonyms(&[same("max.decompressed.message.bytes")])
         .honoured()
-        .doc("The largest record that is taken in a compressed batch, in bytes after it is decompressed.")
+        .doc("The largest record accepted in a compressed batch, in bytes after it is decompressed.")
         .note("A batch may never have more than 128 MiB after decompression."),
     int("max.message.bytes", "1048588")
         .from(0)
         .synonyms(&[same("message.max.bytes")])
         .honoured()
-        .doc("The largest record batch that is taken, in bytes after compression."),
+        .doc("The largest record batch accepted, in bytes after compression."),
     long("message.timestamp.after.max.ms", "3600000")
         .from(0)
         .synonyms(&[same("log.message.timestamp.after.max.ms")])
@@ -129,12 +129,12 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .one_of(&["CreateTime", "LogAppendTime"])
         .synonyms(&[same("log.message.timestamp.type")])
         .honoured()
-        .doc("Whether a record carries the time its producer made it or the time the broker stored it."),
+        .doc("Whether a record's timestamp is set by the producer (CreateTime) or by the broker (LogAppendTime)."),
     double("min.cleanable.dirty.ratio", "0.5")
         .check(Check::Between(0.0, 1.0))
         .synonyms(&[same("log.cleaner.min.cleanable.ratio")])
         .honoured()
-        .doc("The share of a log that must be new since the last compaction before it is compacted again."),
+        .doc("The fraction of a log that must be uncompacted before it is compacted again."),
     long("min.compaction.lag.ms", "0")
         .from(0)
         .synonyms(&[same("log.cleaner.min.compaction.lag.ms")])
@@ -145,12 +145,12 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(1)
         .synonyms(&[same("min.insync.replicas")])
         .honoured()
-        .doc("How many replicas must be in sync for a produce request with acks=all to be taken.")
+        .doc("How many replicas must be in sync for a produce request with acks=all to be accepted.")
         .note("Never more than the partition has."),
     boolean("preallocate", "false")
         .synonyms(&[same("log.preallocate")])
-        .doc("Whether a segment takes all its disk space when it begins.")
-        .note("Here it takes space as it grows."),
+        .doc("Whether segment files are preallocated.")
+        .note("Here segment files grow as they are written."),
     long("remote.copy.lag.bytes", "-1")
         .from(-1)
         .synonyms(&[same("log.remote.copy.lag.bytes")])
@@ -178,30 +178,30 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(-1)
         .synonyms(&[same("log.retention.ms"), minutes("log.retention.minutes"), hours("log.retention.hours")])
         .honoured()
-        .doc("How long records are kept before their segment is deleted; -1 is for ever."),
+        .doc("How long records are kept before their segment is deleted; -1 is forever."),
     int("segment.bytes", "1073741824")
         .from(1_048_576)
         .synonyms(&[same("log.segment.bytes")])
         .honoured()
-        .doc("How large a segment file grows before the next one begins."),
+        .doc("The size at which a new segment is rolled."),
     int("segment.index.bytes", "10485760")
         .from(4)
         .synonyms(&[same("log.index.size.max.bytes")])
         .honoured()
-        .doc("How large a segment's index may grow before the next segment begins."),
+        .doc("The index size at which a new segment is rolled."),
     long("segment.jitter.ms", "0")
         .from(0)
         .synonyms(&[same("log.roll.jitter.ms"), hours("log.roll.jitter.hours")])
         .honoured()
-        .doc("A random time up to this is taken off segment.ms, so that segments do not all roll at once."),
+        .doc("The maximum random jitter subtracted from segment.ms, so that segments do not all roll at once."),
     long("segment.ms", "604800000")
         .from(1)
         .synonyms(&[same("log.roll.ms"), hours("log.roll.hours")])
         .honoured()
-        .doc("After how long the next segment begins, even if the last one is not full."),
+        .doc("The time after which a new segment is rolled, even if the active one is not full."),
     boolean("unclean.leader.election.enable", "false")
         .synonyms(&[same("unclean.leader.election.enable")])
         .honoured()
-        .doc("Whether a replica that is not in sync may become leader when no other is left, and lose records.")
+        .doc("Whether an out-of-sync replica may be elected leader as a last resort, which may lose records.")
         .note("When it is turned on for a partition that has no leader, `hanzo-stream cluster elect-leaders --unclean` gives it one."),
 ];

@@ -111,7 +111,7 @@ fn check_entries(value: &str) -> Result<(), String> {
     let mut seen = BTreeSet::new();
     for entry in value.split(',').map(str::trim) {
         if entry.is_empty() {
-            return Err("an entry of the list is empty; take the comma away".to_owned());
+            return Err("an entry of the list is empty; remove the extra comma".to_owned());
         }
         if !seen.insert(entry) {
             return Err(format!("{entry} is listed twice"));
@@ -246,7 +246,7 @@ pub(crate) fn check_broker_change(resource_name: &str, name: &str, value: &str) 
         return Err(BrokerRefusal::Config(format!("{name}: '{id}' is not a broker id")));
     }
     if LIMITS_OF_CONNECTIONS.contains(&key.name) && whole_number(value) == Some(0) {
-        let text = format!("{name}=0 would let nobody in to take it back; give at least 1");
+        let text = format!("{name}=0 would block every connection, including one to undo this; give at least 1");
         return Err(BrokerRefusal::Config(text));
     }
     validate_value(key, value).map_err(BrokerRefusal::Config)

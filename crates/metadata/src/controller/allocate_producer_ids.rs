@@ -45,7 +45,7 @@ impl Controller {
             first = first.max(unissued_producer_id(now.wall));
         }
         let Some(next) = first.checked_add(PRODUCER_ID_BLOCK_LEN.into()) else {
-            let error = ApiError::new(ErrorCode::UnknownServerError, "every producer id was given out");
+            let error = ApiError::new(ErrorCode::UnknownServerError, "producer ids are exhausted");
             return Decision::nothing(Err(error));
         };
         let record = ProducerIdsRecord {

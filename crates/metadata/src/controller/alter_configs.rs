@@ -210,7 +210,7 @@ impl Controller {
             _ => broker_key(name),
         };
         if key.is_some_and(|key| key.kind != ConfigType::List) {
-            let message = format!("configuration {name} is not a list: values can be neither added nor taken out");
+            let message = format!("configuration {name} is not a list: APPEND and SUBTRACT are not allowed");
             return Err(ApiError::new(ErrorCode::InvalidConfig, message));
         }
         let default = key.and_then(|key| key.default).unwrap_or_default();

@@ -96,11 +96,11 @@ impl Controller {
         }
         let distinct: HashSet<&NodeId> = isr.iter().collect();
         if !isr.contains(&broker) || distinct.len() < isr.len() {
-            let message = format!("the in-sync replicas of {name} must have its leader among them, and nobody twice");
+            let message = format!("the ISR of {name} must contain its leader and no duplicates");
             return refused(ErrorCode::InvalidRequest, message);
         }
         if let Some(stranger) = isr.iter().find(|member| !partition.replicas.contains(member)) {
-            return refused(ErrorCode::InvalidRequest, format!("broker {stranger} is no replica of {name}"));
+            return refused(ErrorCode::InvalidRequest, format!("broker {stranger} is not a replica of {name}"));
         }
         let joins = |member: &&NodeId| !partition.isr.contains(member);
         if let Some(fenced) = isr.iter().filter(joins).find(|member| !self.is_active(**member)) {

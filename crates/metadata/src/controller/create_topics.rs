@@ -206,7 +206,7 @@ impl Controller {
             count => count.into(),
         };
         if count < 1 {
-            let message = format!("a topic cannot have {count} partitions; ask for at least 1, or -1 for the default");
+            let message = format!("a topic cannot have {count} partitions; give at least 1, or -1 for the default");
             return Err(ApiError::new(ErrorCode::InvalidPartitions, message));
         }
         usize::try_from(count)
@@ -221,9 +221,8 @@ impl Controller {
         match usize::try_from(factor) {
             Ok(factor) if factor > 0 => Ok(factor),
             _ => {
-                let message = format!(
-                    "a replication factor of {factor} means nothing; ask for at least 1, or -1 for the default"
-                );
+                let message =
+                    format!("a replication factor of {factor} is invalid; give at least 1, or -1 for the default");
                 Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message))
             }
         }

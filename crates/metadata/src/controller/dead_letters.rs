@@ -21,9 +21,9 @@ pub(super) fn check(topic: &str, configs: &BTreeMap<String, String>) -> Result<(
     };
     let target = value.replace("{topic}", topic);
     let problem = if target == topic {
-        "a topic cannot take its own dead letters".to_owned()
+        "a topic cannot be its own dead-letter topic".to_owned()
     } else if is_internal_topic(&target) || target == SCHEMAS_TOPIC {
-        format!("{target} holds the cluster's own state")
+        format!("{target} is an internal topic")
     } else if let Err(error) = check_topic_name(&target) {
         error.message
     } else {

@@ -34,7 +34,7 @@ pub(super) fn place(
         if broker_count == 0 || replication_factor > registered {
             let known = if registered == 1 { "1 broker is" } else { &format!("{registered} brokers are") };
             let why =
-                if broker_count == 0 { "none of them serves now".to_owned() } else { format!("{known} registered") };
+                if broker_count == 0 { "none of them is available".to_owned() } else { format!("{known} registered") };
             return Err(ApiError::new(
                 ErrorCode::InvalidReplicationFactor,
                 format!("a replication factor of {replication_factor} cannot be reached: {why}"),

@@ -85,8 +85,10 @@ impl Controller {
         let refused = |code, message: String| Decision::nothing(Err(ApiError::new(code, message)));
         let cluster_id = self.image.cluster_id();
         if command.cluster_id != cluster_id {
-            let message =
-                format!("broker {} is of cluster {}, this is {cluster_id}", command.broker_id, command.cluster_id);
+            let message = format!(
+                "broker {} belongs to cluster {}, but this is {cluster_id}",
+                command.broker_id, command.cluster_id
+            );
             return refused(ErrorCode::InconsistentClusterId, message);
         }
         if command.broker_id.get() < 0 {

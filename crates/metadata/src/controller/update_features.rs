@@ -78,7 +78,7 @@ impl Controller {
         if *level < now
             && let Some(obstacle) = features::downgrade_obstacle(name, *level)
         {
-            return Err(format!("{name} cannot go back from {now} to {level}: {obstacle}"));
+            return Err(format!("{name} cannot be downgraded from {now} to {level}: {obstacle}"));
         }
         Ok(*level != now)
     }
@@ -93,7 +93,8 @@ impl Controller {
             let highest = features.get(name).map_or(0, |supported| supported.max);
             if highest < *level {
                 let message = format!(
-                    "broker {id} is too old for this cluster: {name} is at {level}, and it knows levels up to {highest}"
+                    "broker {id} is too old for this cluster: {name} is at {level}, and it supports levels up to \
+                     {highest}"
                 );
                 return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
             }
@@ -107,6 +108,6 @@ fn check(who: &str, name: &str, level: i16, supported: SupportedVersions) -> Res
     if (min..=max).contains(&level) {
         Ok(())
     } else {
-        Err(format!("{who} knows {name} from {min} to {max}, not {level}"))
+        Err(format!("{who} supports {name} from {min} to {max}, not {level}"))
     }
 }

@@ -36,7 +36,7 @@ pub enum GiveUpError {
     #[error("no log directory is missing")]
     NoneMissing,
     /// It is no missing one.
-    #[error("log directory {} is there: only a missing one can be given up; missing: {missing}", dir.display())]
+    #[error("log directory {} is present: only a missing one can be abandoned; missing: {missing}", dir.display())]
     IsThere {
         /// Which one was asked for.
         dir: PathBuf,
@@ -52,7 +52,7 @@ pub enum GiveUpError {
         missing: String,
     },
     /// Groups that read its partitions cannot be asked now.
-    #[error("groups that read its partitions cannot go back to offset 0 now ({}); nothing was given up, try again", .0.name())]
+    #[error("groups that read its partitions cannot be reset to offset 0 now ({}); nothing was changed, retry", .0.name())]
     Groups(ErrorCode),
     /// The disk refused.
     #[error("the list of log directories could not be written: {0}")]

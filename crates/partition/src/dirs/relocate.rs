@@ -42,7 +42,7 @@ impl LogDirs {
         progress: Arc<CopyProgress>,
     ) -> Result<Relocation, LogError> {
         let place = self.dirs.iter().position(|dir| dir.held.path == to);
-        let unknown = || LogError::Offline { reason: format!("{} is no log directory", to.display()) };
+        let unknown = || LogError::Offline { reason: format!("{} is not a log directory", to.display()) };
         let place = place.ok_or_else(unknown)?;
         if let Some(reason) = self.dirs[place].health.failure() {
             return Err(LogError::Offline { reason: reason.to_owned() });

@@ -93,7 +93,7 @@ impl Resolution<'_> {
                 self.tries -= 1;
                 if !found {
                     let was = writers.get(writer).describe();
-                    self.tell(path, format!("{was} fits no type of the union now; add it"));
+                    self.tell(path, format!("{was} matches no type of the union now; add it"));
                 }
                 found
             }

@@ -151,7 +151,7 @@ impl<'a> Datum<'a> {
 
     fn inner(&mut self, step: Step<'a>, type_id: TypeId) -> Result<(), String> {
         if self.path.len() >= PAYLOAD_DEPTH_MAX {
-            return Err(format!("more than {PAYLOAD_DEPTH_MAX} values in each other"));
+            return Err(format!("values are nested more than {PAYLOAD_DEPTH_MAX} deep"));
         }
         self.path.push(step);
         self.value(type_id)?;

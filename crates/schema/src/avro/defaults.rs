@@ -16,7 +16,7 @@ pub(super) fn check(schema: &AvroSchema, type_id: TypeId, value: &Document) -> R
     }
     let of = schema.get(type_id);
     let hint = if matches!(of, Type::Union(_)) { "; the types of the union are possible" } else { "" };
-    Err(format!("its default {told} does not fit its type, {}{hint}", of.describe()))
+    Err(format!("its default {told} does not match its type, {}{hint}", of.describe()))
 }
 
 fn fits(schema: &AvroSchema, type_id: TypeId, value: &Document, depth: usize) -> bool {

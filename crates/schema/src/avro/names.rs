@@ -63,7 +63,7 @@ pub(super) fn defined(document: &Document, namespace: &str, path: &str) -> Resul
         return Err(SchemaError::Names);
     }
     if PRIMITIVES.iter().any(|(primitive, _)| *primitive == full) {
-        return Err(SchemaError::part(path, format!("{full} is the name of a type of Avro's; take another one")));
+        return Err(SchemaError::part(path, format!("{full} is the name of an Avro type; choose another")));
     }
     let namespace = full.rsplit_once('.').map_or("", |(namespace, _)| namespace).to_owned();
     Ok((full, namespace))
@@ -77,5 +77,5 @@ pub(super) fn is_name(name: &str) -> bool {
 
 pub(super) fn not_a_name(name: &str) -> String {
     let name: String = name.chars().take(100).collect();
-    format!("{name:?} is no name; take letters, digits and _, and begin with no digit")
+    format!("{name:?} is not a valid name; use letters, digits and _, and do not begin with a digit")
 }

@@ -47,7 +47,7 @@ impl JsonSchema {
             Some(true) => return Ok(()),
             Some(false) if reasons.is_empty() => {
                 let message =
-                    "some old data fits more than one alternative of `oneOf` now; use `anyOf`, or keep them apart";
+                    "some old data matches more than one alternative of `oneOf` now; use `anyOf`, or keep them apart";
                 reasons.add("", message);
             }
             _ => {}

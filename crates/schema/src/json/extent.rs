@@ -137,13 +137,13 @@ impl<'a> Rows<'a> {
         match self.known.get(&address(schema)) {
             Some(Some(met)) => return Ok(*met),
             Some(None) => {
-                let problem = "it refers to itself without a step into the data; take one of these references out";
+                let problem = "it refers to itself without descending into the data; remove one of these references";
                 return Err(SchemaError::part(place, problem));
             }
             None => {}
         }
         let too_long = || {
-            let problem = format!("more than {IN_PLACE_DEPTH_MAX} schemas judge one value; take references together");
+            let problem = format!("more than {IN_PLACE_DEPTH_MAX} schemas apply to one value; merge some references");
             SchemaError::part(place, problem)
         };
         if depth >= IN_PLACE_DEPTH_MAX {

@@ -83,8 +83,7 @@ fn draft_of(document: &Document) -> Result<Option<Draft>, SchemaError> {
         "json-schema.org/draft/2019-09/schema" => Ok(Some(Draft::Draft201909)),
         "json-schema.org/draft/2020-12/schema" | "json-schema.org/schema" => Ok(Some(Draft::Draft202012)),
         _ => {
-            let problem =
-                format!("{name:?} is no draft that is known; write https://json-schema.org/draft/2020-12/schema");
+            let problem = format!("{name:?} is not a known draft; write https://json-schema.org/draft/2020-12/schema");
             Err(SchemaError::part("/$schema", problem))
         }
     }

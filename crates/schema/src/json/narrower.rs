@@ -342,7 +342,7 @@ impl<'a> Narrower<'a> {
                 match likely {
                     Some(is) => self.compare(was, is, &below(path, &format!("{keyword}/{index}")), depth + 1),
                     None => {
-                        let message = "what was allowed fits no alternative now; keep it as one of them";
+                        let message = "what was allowed matches no alternative now; keep it as one of them";
                         self.reasons.add(&below(path, keyword), message);
                     }
                 }
@@ -352,7 +352,7 @@ impl<'a> Narrower<'a> {
             }
             let is_same = |(was, is)| self.is_same(was, is, 0);
             if !before.contains_key("oneOf") {
-                let message = "`oneOf` is new, and refuses what fits two of its alternatives; use `anyOf`";
+                let message = "`oneOf` is new, and rejects what matches two of its alternatives; use `anyOf`";
                 self.reasons.add(&below(path, keyword), message);
             } else if had.len() != branches.len() || !had.iter().zip(branches).all(is_same) {
                 self.may_overlap = true;

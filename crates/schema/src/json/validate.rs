@@ -80,7 +80,8 @@ impl JsonValidator {
             return key.check(payload, &root).map_err(|violation| vec![violation]);
         }
         if !self.can_explain(&Measure::of(payload)) {
-            let message = "it does not fit the schema; there are too many alternatives, or too much data, to say where";
+            let message =
+                "it does not match the schema; there are too many alternatives, or too much data, to say where";
             return Err(vec![Violation::new("", "", message)]);
         }
         let errors = self.rules.iter_errors(root).take(VIOLATIONS_MAX);
@@ -208,18 +209,16 @@ fn problem(error: &jsonschema::ValidationError<'_>) -> String {
             let pattern = error.instance().as_str().unwrap_or_default();
             if ["(?=", "(?!", "(?<=", "(?<!"].iter().any(|group| pattern.contains(group)) {
                 return format!(
-                    "{pattern:?} looks around, which takes more than linear time; write it without (?= and its like"
+                    "{pattern:?} uses look-around, which takes more than linear time; write it without (?= and \
+                     similar groups"
                 );
             }
             format!(
-                "{pattern:?} is no regular expression that can be used: it is too large, refers back, or is mistaken"
+                "{pattern:?} is not a usable regular expression: it is too large, has backreferences, or is invalid"
             )
         }
         ValidationErrorKind::AnyOf { .. } if path.ends_with("/type") => {
-            format!(
-                "{} is no type; there are null, boolean, integer, number, string, array and object",
-                error.instance()
-            )
+            format!("{} is not a type; use null, boolean, integer, number, string, array or object", error.instance())
         }
         _ => error.to_string(),
     }

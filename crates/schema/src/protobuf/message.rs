@@ -25,7 +25,7 @@ impl ProtobufSchema {
     pub(super) fn message_of<'a>(&self, payload: &'a [u8]) -> Result<(&Shape, &'a [u8]), Violation> {
         let mut rest = payload;
         let Some(way) = way_of(&mut rest) else {
-            let message = "the payload does not begin with the way to its message type (00 for the first one)";
+            let message = "the payload does not begin with message indexes (00 for the first message type)";
             return Err(Violation::new("", "message indexes", message));
         };
         // Some clients count the hidden messages of map fields, and some do not.
@@ -138,10 +138,10 @@ impl<'a> Walk<'a> {
         }
         if wire != expected {
             let (is, should) = (encoding(wire), encoding(expected));
-            return Err((left, format!("it is encoded as {is}, and the schema asks for {should}")));
+            return Err((left, format!("it is encoded as {is}, and the schema requires {should}")));
         }
         if self.path.len() > PAYLOAD_DEPTH_MAX {
-            return Err((left, format!("more than {PAYLOAD_DEPTH_MAX} messages in each other")));
+            return Err((left, format!("messages are nested more than {PAYLOAD_DEPTH_MAX} deep")));
         }
         let shapes = self.shapes;
         match field.value {
@@ -206,11 +206,11 @@ fn skip(number: u32, wire: u8, rest: &mut &[u8], depth: usize) -> Result<(), Pro
 
 fn encoding(wire: u8) -> &'static str {
     match wire {
-        0 => "a number of variable length",
+        0 => "a varint",
         1 => "8 bytes",
-        2 => "bytes with their length",
+        2 => "length-delimited bytes",
         3 => "a group",
         5 => "4 bytes",
-        _ => "nothing that is known",
+        _ => "an unknown wire type",
     }
 }

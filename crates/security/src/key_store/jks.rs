@@ -157,7 +157,7 @@ impl<'a> Reader<'a> {
 
     fn certificate(&mut self) -> Result<CertificateDer<'static>, KeyStoreError> {
         if self.text()? != b"X.509" {
-            return Err(malformed("a certificate is no X.509 certificate"));
+            return Err(malformed("a certificate is not an X.509 certificate"));
         }
         Ok(CertificateDer::from(self.bytes()?.to_vec()))
     }

@@ -53,7 +53,7 @@ impl fmt::Debug for KeyMaterial {
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum KeyStoreError {
     /// It cannot be opened with the password.
-    #[error("the password does not open it")]
+    #[error("the password is wrong")]
     WrongPassword,
     /// Its key is encrypted, and nobody gave a password.
     #[error("its private key is encrypted, and there is no password for it")]
@@ -149,9 +149,12 @@ fn contents(kind: StoreType, bytes: &[u8]) -> Result<StoreType, KeyStoreError> {
         StoreType::Pem => Err(KeyStoreError::OtherKind { expected: "PEM", problem: "it has no BEGIN line" }),
         _ if is_jks => Ok(StoreType::Jks),
         _ if is_der => Ok(StoreType::Pkcs12),
-        _ if is_pem => {
-            Err(KeyStoreError::OtherKind { expected: "a PKCS12 or JKS store", problem: "it is PEM; say type PEM" })
+        _ if is_pem => Err(KeyStoreError::OtherKind {
+            expected: "a PKCS12 or JKS store",
+            problem: "it is PEM; set the type to PEM",
+        }),
+        _ => {
+            Err(KeyStoreError::OtherKind { expected: "a PKCS12 or JKS store", problem: "its format is not recognized" })
         }
-        _ => Err(KeyStoreError::OtherKind { expected: "a PKCS12 or JKS store", problem: "it begins like none" }),
     }
 }

@@ -11,7 +11,8 @@ use super::{KeyMaterial, KeyStoreError, malformed, pkcs12};
 pub(super) const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";
 const DASHES: &str = "-----";
-pub(super) const OTHER_ENCRYPTION: &str = "its private key is encrypted in a way that is not read here; 'openssl pkcs8 -topk8 -in OLD -out NEW' writes it anew";
+pub(super) const OTHER_ENCRYPTION: &str =
+    "its private key uses an unsupported encryption; convert it with 'openssl pkcs8 -topk8 -in OLD -out NEW'";
 
 struct Section<'a> {
     label: &'a str,
@@ -21,7 +22,9 @@ struct Section<'a> {
 impl Section<'_> {
     fn bytes(&self) -> Result<Zeroizing<Vec<u8>>, KeyStoreError> {
         if self.body.contains(':') {
-            return Err(malformed("its key is encrypted in OpenSSL's old way; convert it with 'openssl pkcs8 -topk8'"));
+            return Err(malformed(
+                "its key is encrypted in OpenSSL's legacy format; convert it with 'openssl pkcs8 -topk8'",
+            ));
         }
         let text: Zeroizing<Vec<u8>> =
             Zeroizing::new(self.body.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect());
@@ -73,7 +76,7 @@ fn decrypt(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, KeyStor
 }
 
 fn sections(bytes: &[u8]) -> Result<Vec<Section<'_>>, KeyStoreError> {
-    let text = std::str::from_utf8(bytes).map_err(|_| malformed("it is no text"))?;
+    let text = std::str::from_utf8(bytes).map_err(|_| malformed("it is not text"))?;
     let mut sections = Vec::new();
     let mut rest = text;
     while let Some((_, after)) = rest.split_once(BEGIN) {

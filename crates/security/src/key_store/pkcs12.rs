@@ -13,7 +13,7 @@ const ISSUERS_MAX: usize = 16;
 fn open(bytes: &[u8], password: &str) -> Result<Pkcs12Archive, KeyStoreError> {
     Pkcs12Archive::from_pkcs12(bytes, password).map_err(|error| match error {
         Error::MacError(_) | Error::Pkcs5Error(_) | Error::UnpadError => KeyStoreError::WrongPassword,
-        Error::DerError(_) => malformed("it is no PKCS12 store"),
+        Error::DerError(_) => malformed("it is not a PKCS12 store"),
         other => malformed(other),
     })
 }

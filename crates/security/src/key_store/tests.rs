@@ -66,7 +66,7 @@ fn what_is_wrong_is_said() {
         assert_eq!(key(name, StoreType::Pem, None, Some("x")), wrong, "{name}");
     }
     let other = key("pbe-md5-des.pem", StoreType::Pem, None, Some("changeit")).to_string();
-    assert!(other.ends_with("'openssl pkcs8 -topk8 -in OLD -out NEW' writes it anew"), "{other}");
+    assert!(other.ends_with("'openssl pkcs8 -topk8 -in OLD -out NEW'"), "{other}");
     assert_eq!(key("encrypted.pem", StoreType::Pem, None, None), KeyStoreError::PasswordMissing);
     for name in ["openssl.p12", "openssl-legacy.p12", "keytool.p12"] {
         assert_eq!(key(name, StoreType::Pkcs12, Some("x"), None), wrong, "{name}");

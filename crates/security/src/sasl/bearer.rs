@@ -55,15 +55,15 @@ pub enum BearerError {
 impl fmt::Display for BearerError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            BearerError::Malformed => f.write_str("it is no signed JSON Web Token"),
-            BearerError::Algorithm(name) => write!(f, "algorithm {name} is not taken"),
+            BearerError::Malformed => f.write_str("it is not a signed JSON Web Token"),
+            BearerError::Algorithm(name) => write!(f, "algorithm {name} is not accepted"),
             BearerError::UnknownKey(Some(id)) => write!(f, "the identity provider has no key {id}"),
             BearerError::UnknownKey(None) => f.write_str("the identity provider's keys are not known"),
             BearerError::Signature => f.write_str("the signature is wrong"),
             BearerError::Claim(name) => write!(f, "claim {name} is missing or of another type"),
             BearerError::Expired => f.write_str("it has expired"),
             BearerError::NotYet => f.write_str("it is not valid yet"),
-            BearerError::Issuer => f.write_str("another than the expected issuer made it"),
+            BearerError::Issuer => f.write_str("it is from an unexpected issuer"),
             BearerError::Audience => f.write_str("it is for another audience"),
         }
     }

@@ -60,7 +60,7 @@ impl fmt::Display for JaasError {
             JaasError::Empty => f.write_str("it names no login module"),
             JaasError::NoFlag { class } => write!(f, "{class} is not followed by required"),
             JaasError::NoValue { option } => write!(f, "option {option} has no value; write {option}=\"...\""),
-            JaasError::NoOption { after } => write!(f, "after {after} there is something that is no option"),
+            JaasError::NoOption { after } => write!(f, "after {after} there is something that is not an option"),
             JaasError::OpenQuote { after } => write!(f, "a quotation mark after {after} is not closed"),
             JaasError::NoSemicolon => f.write_str("it does not end with a semicolon"),
             JaasError::NoSection { after } => {
@@ -300,9 +300,9 @@ mod tests {
             ("a.B required user_x=;", "option user_x has no value; write user_x=\"...\""),
             ("a.B required user_x \"hunter2\";", "option user_x has no value; write user_x=\"...\""),
             ("a.B required user_x=\"hunter2;", "a quotation mark after user_x is not closed"),
-            ("a.B required user_x=\"hunter2\" \"hunter2\";", "after user_x there is something that is no option"),
+            ("a.B required user_x=\"hunter2\" \"hunter2\";", "after user_x there is something that is not an option"),
             ("a.B required user_x=\"hunter2\\", "a quotation mark after user_x is not closed"),
-            ("\"hunter2\"", "after its beginning there is something that is no option"),
+            ("\"hunter2\"", "after its beginning there is something that is not an option"),
         ] {
             assert_eq!(parse(text).unwrap_err().to_string(), problem, "{text}");
         }

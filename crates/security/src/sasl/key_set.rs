@@ -84,7 +84,7 @@ impl KeySet {
         let keys = set.get("keys").and_then(Value::as_array).ok_or("it has no list of keys")?;
         let keys: Vec<Key> = keys.iter().filter_map(key).take(KEYS_MAX).collect();
         if keys.is_empty() {
-            return Err("it has no key that signatures can be checked by".to_owned());
+            return Err("it has no key that can verify signatures".to_owned());
         }
         Ok(KeySet { keys })
     }

@@ -25,20 +25,20 @@ pub(crate) fn adopt_at_start(disk: &Arc<dyn Disk>, config: &ServerConfig) -> Res
     let survey = Survey::of(&**disk, &config.log_dirs)?;
     let refuse = |reason: String| Err(AdoptError::Refused { dir: dir.clone(), reason });
     if survey.node_id != config.node_id {
-        return refuse(format!("it is of node {}; set node.id={}", survey.node_id, survey.node_id));
+        return refuse(format!("it belongs to node {}; set node.id={}", survey.node_id, survey.node_id));
     }
     if dir != config.first_log_dir() {
         return refuse(format!("Kafka's metadata log is in it; make {} the first of log.dirs", dir.display()));
     }
     if let Some(wanted) = config.cluster_id.as_ref().filter(|wanted| **wanted != survey.cluster_id) {
-        return refuse(format!("it is of cluster {}, not of {wanted}", survey.cluster_id));
+        return refuse(format!("it belongs to cluster {}, not to {wanted}", survey.cluster_id));
     }
     let unclean = survey.dirs.iter().find(|dir| !dir.clean).map(|_| "Kafka did not stop cleanly".to_owned());
     let adoption = &survey.adoption;
     let lost = adoption.refused.iter().chain(&adoption.not_carried).cloned().chain(unclean).next();
     if let Some(lost) = lost {
         return refuse(format!(
-            "{lost}; 'hanzo-stream adopt {} --dry-run' says all that is found, and without --dry-run it adopts what can be",
+            "{lost}; 'hanzo-stream adopt {} --dry-run' lists all findings, and without --dry-run it adopts the rest",
             dir.display(),
         ));
     }

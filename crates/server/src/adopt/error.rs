@@ -19,11 +19,11 @@ pub(crate) enum AdoptError {
     Refused { dir: PathBuf, reason: String },
     #[error("{} has no metadata log of hanzo-stream (hanzo-metadata), so there is nothing to undo; name its log.dirs", dir.display())]
     NotOurs { dir: PathBuf },
-    #[error("cannot give {} back to Apache Kafka: {reason}", dir.display())]
+    #[error("cannot return {} to Apache Kafka: {reason}", dir.display())]
     Kept { dir: PathBuf, reason: String },
     #[error("cannot adopt {}: its metadata log {file}: {source}; restore it, or start Kafka on it once more", dir.display())]
     Metadata { dir: PathBuf, file: String, source: AdoptionError },
-    #[error("cannot adopt {}: its metadata contradicts itself: {source}", dir.display())]
+    #[error("cannot adopt {}: its metadata is inconsistent: {source}", dir.display())]
     Contradiction { dir: PathBuf, source: MetadataError },
     #[error("cannot {action} {}: {source}", path.display())]
     Io { action: &'static str, path: PathBuf, source: io::Error },

@@ -69,7 +69,7 @@ pub(super) fn print_undo(undo: &Undo, format: ReportFormat, is_done: bool, more_
 /// Prints that the directory is Kafka's already.
 pub(super) fn print_undone_before(dir: &Path, format: ReportFormat) -> io::Result<()> {
     match format {
-        ReportFormat::Table => to_stdout(&format!("{} is Apache Kafka's again already\n", dir.display())),
+        ReportFormat::Table => to_stdout(&format!("{} has already been returned to Apache Kafka\n", dir.display())),
         ReportFormat::Json => to_stdout(&format!("{:#}\n", json!({ "undone": true, "already": true }))),
     }
 }
@@ -78,7 +78,7 @@ pub(super) fn print_undone_before(dir: &Path, format: ReportFormat) -> io::Resul
 pub(super) fn print_adopted_before(dir: &Path, format: ReportFormat) -> io::Result<()> {
     match format {
         ReportFormat::Table => {
-            to_stdout(&format!("{} is hanzo-stream's already: there is nothing to adopt\n", dir.display()))
+            to_stdout(&format!("{} is already a hanzo-stream directory: there is nothing to adopt\n", dir.display()))
         }
         ReportFormat::Json => to_stdout(&format!("{:#}\n", json!({ "adopted": true, "already": true }))),
     }
@@ -109,7 +109,7 @@ fn as_table(whose: &str, found: &[(&'static str, usize)], lists: [&Vec<String>; 
     for (name, count) in found {
         text.push_str(&format!("{name:<22}{count:>9}\n"));
     }
-    for (heading, lines) in ["refused", "not carried", "becomes different"].into_iter().zip(lists) {
+    for (heading, lines) in ["refused", "not migrated", "will change"].into_iter().zip(lists) {
         if !lines.is_empty() {
             text.push_str(&format!("\n{heading}:\n"));
         }

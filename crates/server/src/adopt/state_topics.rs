@@ -90,7 +90,7 @@ impl StateTopics {
     pub(super) fn judge(&self, adoption: &mut Adoption) {
         if !self.open.is_empty() {
             adoption.changed.push(format!(
-                "transactions are open; they go on, or time out: {}",
+                "transactions are open; they continue or time out: {}",
                 list(&self.open.keys().cloned().collect()),
             ));
         }

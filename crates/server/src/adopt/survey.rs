@@ -89,17 +89,17 @@ impl Survey {
 fn judge(dirs: &[KafkaDir], read: &ReadMetadata, adoption: &mut Adoption) {
     for dir in dirs.iter().filter(|dir| !dir.clean) {
         adoption.changed.push(format!(
-            "Kafka did not stop cleanly in {}: the first start reads its logs again and cuts off what a crash tore",
+            "Kafka did not stop cleanly in {}: the first start recovers its logs and truncates incomplete writes",
             dir.path.display(),
         ));
     }
     for name in dirs.iter().flat_map(|dir| &dir.moves) {
-        adoption.changed.push(format!("the move of a log to another directory ends: {name}"));
+        adoption.changed.push(format!("a move between log directories is cancelled: {name}"));
     }
     if read.torn_bytes > 0 {
         adoption
             .changed
-            .push(format!("{} bytes of a torn batch at the end of the metadata log are cut off", read.torn_bytes));
+            .push(format!("{} bytes of a torn batch at the end of the metadata log are truncated", read.torn_bytes));
     }
     if dirs.len() > 1 {
         adoption.changed.push(format!("{} has to be the first of log.dirs from now on", dirs[0].path.display()));
@@ -140,8 +140,10 @@ pub(super) fn look_into_all(disk: &dyn Disk, paths: &[PathBuf]) -> Result<(Strin
         let (cluster_id, node_id, dir) = look_into(disk, path)?;
         let (cluster, node) = identity.get_or_insert((cluster_id.clone(), node_id));
         if (&*cluster, *node) != (&cluster_id, node_id) {
-            let problem =
-                format!("it is of node {node_id} of cluster {cluster_id}, the first of node {node} of {cluster}");
+            let problem = format!(
+                "it belongs to node {node_id} of cluster {cluster_id}, the first directory to node {node} of \
+                     {cluster}"
+            );
             return Err(AdoptError::NotKafka { dir: path.clone(), problem });
         }
         dirs.push(dir);

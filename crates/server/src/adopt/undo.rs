@@ -86,7 +86,8 @@ impl Undo {
         let before = read_kafkas(disk, &dir.path, &cluster_id);
         let mut way = WayBack::decide(&image, node_id, applied, before.as_ref().ok());
         if let Err(reason) = before {
-            way.changed.push(format!("{reason}: levels of features become those that every release from 3.7 on has"));
+            way.changed
+                .push(format!("{reason}: feature levels are set to those that every release since 3.7 supports"));
         }
         judge(&dirs, &image, &mut way);
         let state = StateTopics::read(disk, &dirs)?;
@@ -177,7 +178,8 @@ impl Undo {
 fn judge(dirs: &[KafkaDir], image: &MetadataImage, way: &mut WayBack) {
     for dir in dirs.iter().filter(|dir| !dir.clean) {
         way.changed.push(format!(
-            "hanzo-stream did not stop cleanly in {}: its logs are read again first, and what a crash tore is cut off",
+            "hanzo-stream did not stop cleanly in {}: its logs are recovered first, and incomplete writes are \
+             truncated",
             dir.path.display()
         ));
     }

@@ -35,7 +35,7 @@ impl Broker {
             && matches!(consumer_group.wait().await, Ok(GroupReply::DescribeConsumer(Err(_))));
         let problem = self.config.declared.name_rules.as_ref().and_then(|rules| rules.0.check_group(name).err());
         if let Some(problem) = problem.filter(|_| is_new) {
-            tracing::warn!("a new group is refused: {problem}");
+            tracing::warn!("a new group is rejected: {problem}");
         }
         !is_new
     }

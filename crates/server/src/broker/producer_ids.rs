@@ -36,7 +36,7 @@ impl ProducerIds {
                     block.end = ids.first.get() + i64::from(ids.len);
                 }
                 Ok(Reply::AllocateProducerIds(Err(refusal))) => {
-                    tracing::warn!("the controller gave no producer ids: {refusal}");
+                    tracing::warn!("the controller did not allocate producer ids: {refusal}");
                     return Err(ErrorCode::CoordinatorLoadInProgress);
                 }
                 Ok(_) | Err(_) => return Err(ErrorCode::CoordinatorLoadInProgress),

@@ -26,13 +26,13 @@ pub(super) fn resolve(reader: Reader<'_>) -> Result<Option<AuthorizerSettings>, 
         class if OLD.contains(&class) => {
             Err(reader.invalid(CLASS, format!("it kept ACLs in ZooKeeper, which is gone; write {STANDARD}")))
         }
-        _ => Err(reader.invalid(CLASS, format!("classes cannot be loaded here; write {STANDARD}, or nothing"))),
+        _ => Err(reader.invalid(CLASS, format!("Java classes cannot be loaded; write {STANDARD}, or leave it empty"))),
     }
 }
 
 /// Without an authorizer these keys would do nothing, and whoever writes them wants access closed.
 fn refuse_without_authorizer(reader: Reader<'_>) -> Result<(), ConfigError> {
-    let problem = || format!("nobody is refused anything without {CLASS}={STANDARD}; add that");
+    let problem = || format!("all requests are allowed without {CLASS}={STANDARD}; add that");
     if reader.text(SUPER_USERS).is_some_and(|users| !users.trim().is_empty()) {
         return Err(reader.invalid(SUPER_USERS, problem()));
     }

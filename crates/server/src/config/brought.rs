@@ -28,12 +28,12 @@ fn number_2_a_placeholder_is_filled_in_and_never_the_password() {
         (
             file.clone(),
             &[][..],
-            "nobody fills in its placeholder ${env:ADMIN_PW}: environment variable ADMIN_PW is not set",
+            "no config provider resolves its placeholder ${env:ADMIN_PW}: environment variable ADMIN_PW is not set",
         ),
         (
             file.replace("config.providers=env", ""),
             &[],
-            "nobody fills in its placeholder ${env:ADMIN_PW}: add 'env' to config.providers",
+            "no config provider resolves its placeholder ${env:ADMIN_PW}: add 'env' to config.providers",
         ),
         (
             file.replace(ENV_CLASS, "\n"),
@@ -76,9 +76,12 @@ fn other_keys_are_filled_in_too_and_what_nobody_reads_is_left_alone() {
         format!("config.providers=env\n{ENV_CLASS}broker.rack=${{env:RACK}}\nconfluent.license=${{vault:a:b}}\n");
     let Loaded { config, warnings } = load(&text, &[("RACK", "west")], &[]).unwrap();
     assert_eq!(config.rack.as_deref(), Some("west"));
-    assert_eq!(texts(&warnings), ["confluent.license (test.properties line 4) is no known key"]);
+    assert_eq!(texts(&warnings), ["confluent.license (test.properties line 4) is not a known key"]);
     let error = load("broker.rack=${env:RACK}", &[], &[]).unwrap_err().to_string();
-    assert!(error.starts_with("broker.rack=${env:RACK} (test.properties line 1): nobody fills in"), "{error}");
+    assert!(
+        error.starts_with("broker.rack=${env:RACK} (test.properties line 1): no config provider resolves"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -136,7 +139,7 @@ fn number_4_users_come_from_the_login_file_of_the_jvm() {
     let error = load(&server, &[("KAFKA_OPTS", &options("04-sasl.properties"))], &[]).unwrap_err().to_string();
     assert!(error.starts_with("cannot use /brought/04-sasl.properties named by KAFKA_OPTS: "), "{error}");
     let error = load(&server, &[], &[]).unwrap_err().to_string();
-    assert!(error.contains("nobody can log in at listener SASL_PLAINTEXT, which takes PLAIN alone"), "{error}");
+    assert!(error.contains("no user can authenticate on listener SASL_PLAINTEXT, which enables only PLAIN"), "{error}");
     // Nobody reads it where nobody logs in.
     assert!(load("", &[("KAFKA_OPTS", &options("nothing.conf"))], &[]).is_ok());
 }

@@ -84,7 +84,7 @@ impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Warning::NotNeeded { key, given } => {
-                write!(f, "{key} ({given}) is a key of Kafka's that this broker does not need")
+                write!(f, "{key} ({given}) is a Kafka key that has no effect on this broker")
             }
             Warning::ZooKeeper { key, given } => {
                 write!(
@@ -96,34 +96,39 @@ impl fmt::Display for Warning {
                 write!(f, "{key} ({given}) has had no effect since Kafka 3.0; write {instead}")
             }
             Warning::Unknown { key, given, nearest: Some(nearest) } => {
-                write!(f, "{key} ({given}) is no known key; did you mean {nearest}?")
+                write!(f, "{key} ({given}) is not a known key; did you mean {nearest}?")
             }
             Warning::Unknown { key, given, nearest: None } => {
-                write!(f, "{key} ({given}) is no known key")
+                write!(f, "{key} ({given}) is not a known key")
             }
             Warning::Catalog { path, warning } => write!(f, "{} {warning}", path.display()),
             Warning::CertificatesAsked { listeners } => write!(
                 f,
-                "clients of {} have to show a certificate: the Bitnami image asks for one where KAFKA_TLS_CLIENT_AUTH is \
-                 not set; set KAFKA_TLS_CLIENT_AUTH=none to let clients in without one",
+                "clients of {} must present a certificate: the Bitnami image requires one unless \
+                 KAFKA_TLS_CLIENT_AUTH is set; set KAFKA_TLS_CLIENT_AUTH=none to accept clients without one",
                 listeners.join(", ")
             ),
             Warning::CertificatesNotAsked { variable, listeners } => write!(
                 f,
-                "{variable} lets clients of {} in without a certificate; the Bitnami image ignores {variable} and asks for \
-                 one; set KAFKA_TLS_CLIENT_AUTH=none as well if that is meant",
+                "{variable} admits clients of {} without a certificate; the Bitnami image ignores {variable} and \
+                 requires one; set KAFKA_TLS_CLIENT_AUTH=none as well if that is intended",
                 listeners.join(", ")
             ),
             Warning::OtherName { listener, host, names } => write!(
                 f,
-                "clients of listener {listener} are told to connect to {host}, and its certificate is for {}: they will refuse it; \
-                 advertise a name of the certificate (advertised.listeners), or make one with subjectAltName {}:{host}",
+                "listener {listener} advertises {host}, but its certificate is for {}: clients will reject it; \
+                 advertise a name in the certificate (advertised.listeners), or issue one with subjectAltName \
+                 {}:{host}",
                 names.join(", "),
                 if host.parse::<std::net::IpAddr>().is_ok() { "IP" } else { "DNS" }
             ),
             Warning::OpenSecrets { paths } => {
                 let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
-                write!(f, "every user of this machine can read secrets in {}; take that right away", paths.join(", "))
+                write!(
+                    f,
+                    "every user of this machine can read secrets in {}; restrict the file permissions",
+                    paths.join(", ")
+                )
             }
         }
     }

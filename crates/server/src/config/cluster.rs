@@ -177,8 +177,7 @@ fn login_at(
         }
     }
     let security = Security::from_properties(&properties).map_err(|error| {
-        let problem =
-            format!("the other brokers' listener {} cannot be logged in at: {}", listener.name, error.problem);
+        let problem = format!("cannot authenticate to the inter-broker listener {}: {}", listener.name, error.problem);
         let key = format!("{prefix}{}", error.key);
         let given = settings.get(&key).map(|setting| (key.as_str(), setting));
         let (key, setting) = given.map_or((error.key.as_str(), settings.get(&error.key)), |(key, it)| (key, Some(it)));

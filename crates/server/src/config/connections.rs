@@ -16,7 +16,7 @@ const CONNECTIONS: &str = "max.connections";
 const PER_IP: &str = "max.connections.per.ip";
 const OVERRIDES: &str = "max.connections.per.ip.overrides";
 const RATE: &str = "max.connection.creation.rate";
-const NOBODY: &str = "nobody could connect; give at least 1";
+const NOBODY: &str = "no client could connect; give at least 1";
 
 /// How many connections there may be, and how fast they may come.
 #[derive(Clone, PartialEq, Debug)]
@@ -120,7 +120,7 @@ pub(super) fn resolve<'a>(
         }
     }
     if reader.size(PER_IP)? == 0 && reader.text(OVERRIDES).is_none() {
-        let problem = "nobody could connect; give at least 1, or name addresses in max.connections.per.ip.overrides";
+        let problem = "no client could connect; give at least 1, or name addresses in max.connections.per.ip.overrides";
         return Err(reader.invalid(PER_IP, problem));
     }
     Ok(ConnectionLimits {

@@ -104,9 +104,7 @@ impl DeclaredAccess {
             None if enforced == "registered" => {
                 return Err(ConfigError::Missing {
                     key: CATALOG_KEY,
-                    problem: format!(
-                        "{ENFORCE_KEY}=registered lets only those topics be created that a catalog declares"
-                    ),
+                    problem: format!("{ENFORCE_KEY}=registered allows only topics that a catalog declares"),
                 });
             }
             None => access.enforce(enforced, NameRules::standard),
@@ -149,7 +147,7 @@ impl DeclaredAccess {
         let doubt = |warning: CatalogWarning| Warning::Catalog { path: path.to_owned(), warning };
         self.warnings.extend(catalog.warnings().into_iter().map(doubt));
         if let Some(acl) = catalog.acls.first() {
-            let text = "a broker does not make the ACLs under acls; hanzo-stream apply does, with the same file";
+            let text = "a broker does not create the ACLs under acls; hanzo-stream apply does, with the same file";
             self.warnings.push(doubt(CatalogWarning { at: acl.at, text: text.to_owned() }));
         }
         self.acls = catalog.acls().into_iter().map(declared_acl).collect();
@@ -346,7 +344,7 @@ mod tests {
         check_refused(
             "/etc/broken.yaml",
             None,
-            "/etc/broken.yaml line 2 column 4: \"usrname\" is no key of a credential; did you mean username?",
+            "/etc/broken.yaml line 2 column 4: \"usrname\" is not a key of a credential; did you mean username?",
         );
         check_refused(
             "/nowhere",
@@ -380,6 +378,9 @@ mod tests {
         assert_eq!(settings.text(MECHANISMS_KEY), Some(MECHANISMS));
         assert!(access.check_listeners(true).is_ok());
         let error = access.check_listeners(false).unwrap_err().to_string();
-        assert!(error.starts_with("ada has a password (/etc/registry.yaml line 2), and no listener asks"), "{error}");
+        assert!(
+            error.starts_with("ada has a password (/etc/registry.yaml line 2), but no listener has SASL"),
+            "{error}"
+        );
     }
 }

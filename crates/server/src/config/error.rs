@@ -50,7 +50,8 @@ pub enum ConfigError {
     },
     /// A security setting that this broker cannot honour: running without it would be open where its owner wants it closed.
     #[error(
-        "{key} ({given}) asks for security that this broker does not have: {problem}; remove it only if nothing relies on it"
+        "{key} ({given}) is a security setting that this broker does not support: {problem}; remove it only if \
+         nothing relies on it"
     )]
     Security {
         /// The key, or the environment variable.
@@ -152,7 +153,8 @@ pub enum ConfigError {
     },
     /// Users with passwords that nobody would ask for.
     #[error(
-        "{user} has a password ({given}), and no listener asks for one; give a listener SASL_SSL or SASL_PLAINTEXT in listener.security.protocol.map"
+        "{user} has a password ({given}), but no listener has SASL enabled; map a listener to SASL_SSL or \
+         SASL_PLAINTEXT in listener.security.protocol.map"
     )]
     NobodyAsks {
         /// The first of them.

@@ -83,16 +83,15 @@ pub(super) fn resolve(
     let clients_show_certificates =
         tls.iter().filter(shows_certificates).any(|tls| tls.names_clients && tls.client_auth == ClientAuth::Required);
     let can_be_asked = clients_log_in || own_tls.as_ref().is_some_and(|tls| tls.client_auth != ClientAuth::None);
-    let closed = |key| {
-        match reader.text_or_default(key) {
+    let closed = |key| match reader.text_or_default(key) {
         "open" => Ok(false),
         "required" if !can_be_asked => Err(reader.invalid(
             key,
-            "nobody could say who they are: no listener for clients speaks SASL, and no client certificates are asked for over https",
+            "no user could authenticate: no client listener has SASL enabled, and the https listener does not request \
+             client certificates",
         )),
         "required" => Ok(true),
         _ => Ok(clients_log_in || clients_show_certificates),
-    }
     };
     let (metrics_closed, health_closed) = (closed(METRICS)?, closed(HEALTH)?);
     let users = reader.text_or_default(METRICS_USERS).split(',').map(str::trim).filter(|user| !user.is_empty());
@@ -161,14 +160,14 @@ pub(super) fn own_tls(
     listeners: &[Listener],
 ) -> Result<TlsSettings, ConfigError> {
     if listeners.iter().any(|listener| listener.name == name) {
-        return Err(reader.invalid("listeners", format!("{name} is the name of {key}; call this listener otherwise")));
+        return Err(reader.invalid("listeners", format!("{name} is the name of {key}; rename this listener")));
     }
     let listener = Listener { name: name.to_owned(), protocol: SecurityProtocol::Ssl, endpoint: endpoint.clone() };
     let mut tls = ssl::of(reader.settings, &listener).map_err(|error| match error {
         ConfigError::Missing { key: missing, .. } => ConfigError::Missing {
             key: missing,
             problem: format!(
-                "{key} speaks https, which needs a key and its certificates, such as ssl.keystore.type=PEM and \
+                "{key} uses https, which needs a key and its certificates, such as ssl.keystore.type=PEM and \
                  ssl.keystore.location=/etc/tls/broker.pem"
             ),
         },
@@ -205,7 +204,10 @@ mod tests {
         assert_eq!(closed("auto", SecurityProtocol::SaslPlaintext), Ok(true));
         assert_eq!(closed("open", SecurityProtocol::SaslPlaintext), Ok(false));
         assert_eq!(closed("required", SecurityProtocol::SaslPlaintext), Ok(true));
-        assert!(closed("required", SecurityProtocol::Plaintext).is_err_and(|text| text.contains("nobody could say")));
+        assert!(
+            closed("required", SecurityProtocol::Plaintext)
+                .is_err_and(|text| text.contains("no user could authenticate"))
+        );
     }
 
     #[test]

@@ -144,7 +144,7 @@ pub(crate) fn parse_endpoint(text: &str) -> Result<Endpoint, String> {
         None => host,
     };
     if host.chars().any(|character| character.is_whitespace() || character.is_control() || "/@[]".contains(character)) {
-        return Err("has a host that is no name and no address".to_owned());
+        return Err("has an invalid host name or address".to_owned());
     }
     let port = port.parse::<u16>().map_err(|_| "has no port from 0 to 65535".to_owned())?;
     Ok(Endpoint { host: host.to_owned(), port })

@@ -131,8 +131,8 @@ impl ServerConfig {
         const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
         let is_listed = self.source_of("controller.quorum.voters").is_explicit();
         if !is_listed && listener::list(reader.text(BOOTSTRAP).unwrap_or_default()).count() > 1 {
-            let problem = "each node would be a cluster of its own; list the nodes in controller.quorum.voters, such as \
-                           1@HOST:9094,2@HOST:9094,3@HOST:9094";
+            let problem = "each node would form a separate cluster; list the nodes in controller.quorum.voters, such as \
+                 1@HOST:9094,2@HOST:9094,3@HOST:9094";
             return Err(reader.invalid(BOOTSTRAP, problem));
         }
         Ok(())
@@ -366,7 +366,7 @@ fn audit_topic(reader: Reader<'_>) -> Result<Option<String>, ConfigError> {
     const KEY: &str = "hanzo.audit.topic";
     let Some(name) = reader.text(KEY) else { return Ok(None) };
     if is_internal_topic(name) {
-        return Err(reader.invalid(KEY, "this topic belongs to the broker; give the trail one of its own"));
+        return Err(reader.invalid(KEY, "this is an internal topic; give the audit log a separate one"));
     }
     match check_topic_name(name) {
         Ok(()) => Ok(Some(name.to_owned())),
@@ -451,7 +451,9 @@ fn network_settings(reader: Reader<'_>, listeners: &[Listener]) -> Result<Networ
         return Err(reader.invalid(QUEUED, problem));
     }
     if idle >= 0 && reader.long(DELAY)? >= idle {
-        return Err(reader.invalid(DELAY, "it must be below connections.max.idle.ms, which ends the connection before"));
+        return Err(
+            reader.invalid(DELAY, "it must be below connections.max.idle.ms, which would close the connection first")
+        );
     }
     Ok(NetworkSettings {
         request_bytes_max: reader.size("socket.request.max.bytes")?,

@@ -72,7 +72,7 @@ pub(crate) fn infer(settings: &mut Settings) -> Result<(), ConfigError> {
         settings.infer(
             "controller.quorum.voters",
             &format!("{node_id}@localhost:{port}"),
-            "this node being the whole cluster",
+            "this being a single-node cluster",
         );
     }
     Ok(())
@@ -251,7 +251,7 @@ fn check_roles(
         return invalid(
             "controller.quorum.voters",
             format!(
-                "this node's id {node_id} is not listed; add {node_id}@host:9094, or set process.roles=broker if it is not to vote"
+                "this node's id {node_id} is not listed; add {node_id}@host:9094, or set process.roles=broker if it is not a voter"
             ),
         );
     }
@@ -282,7 +282,7 @@ fn inter_broker(reader: Reader<'_>, listeners: &[Listener]) -> Result<String, Co
             if let Some(protocol) = reader.text(PROTOCOL).filter(|_| !listeners.is_empty()) {
                 let by_protocol = listeners.iter().find(|listener| listener.protocol.name() == protocol);
                 let name = by_protocol.map(|listener| listener.name.clone());
-                return name.ok_or_else(|| reader.invalid(PROTOCOL, "no listener for clients speaks it"));
+                return name.ok_or_else(|| reader.invalid(PROTOCOL, "no client listener uses this protocol"));
             }
             let by_name = listeners.iter().find(|listener| listener.name == PLAINTEXT);
             Ok(by_name.or(listeners.first()).map_or(PLAINTEXT, |listener| &listener.name).to_owned())

@@ -57,7 +57,7 @@ pub(super) fn fill(
 
 /// What is wrong with a secret that is still a placeholder.
 pub(super) const TEMPLATE: &str =
-    "a secret is still a placeholder, which everybody knows who has seen the template; write the secret in its place";
+    "a secret is still a placeholder, which is public in the template; replace it with the secret";
 
 /// Whether a secret is a placeholder that nobody filled in.
 pub(super) fn is_template(secret: &str) -> bool {

@@ -19,7 +19,7 @@ pub(crate) fn refuse(reader: Reader<'_>) -> Result<(), ConfigError> {
     if reader.text(METADATA).is_some_and(|dir| first != Some(dir)) {
         return Err(reader.invalid(
             METADATA,
-            "the metadata log is in the first directory of log.dirs; list this directory first there, or take the key away",
+            "the metadata log is in the first directory of log.dirs; list this directory first there, or remove the key",
         ));
     }
     Ok(())

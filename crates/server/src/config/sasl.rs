@@ -20,7 +20,7 @@ use super::settings::{Setting, Settings};
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const JAAS: &str = "sasl.jaas.config";
 const REAUTHENTICATION: &str = "connections.max.reauth.ms";
-const SPOKEN: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER are spoken";
+const SPOKEN: &str = "the supported mechanisms are PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
 /// The prefix of an option of PlainLoginModule that names a user.
 const USER: &str = "user_";
 
@@ -80,7 +80,7 @@ impl SaslSettings {
         let of = |listener: &&Listener| self.listeners.get(&listener.name).is_some_and(is_closed);
         let Some(listener) = listeners.iter().find(of) else { return Ok(()) };
         let problem = format!(
-            "nobody can log in at listener {}, which takes PLAIN alone; name users, such as \
+            "no user can authenticate on listener {}, which enables only PLAIN; declare users, such as \
              listener.name.{}.plain.{JAAS}=org.apache.kafka.common.security.plain.PlainLoginModule required \
              user_NAME=\"PASSWORD\";",
             listener.name,
@@ -166,7 +166,9 @@ pub(super) fn check_own_mechanism(
     let (Some(name), Some(listener)) = (reader.text(key), listener) else { return Ok(()) };
     match Mechanism::from_name(name) {
         Some(mechanism) if listener.mechanism(mechanism).is_some() => Ok(()),
-        _ => Err(reader.invalid(key, format!("the listener for it does not take it; add it to its {MECHANISMS}"))),
+        _ => {
+            Err(reader.invalid(key, format!("its listener does not enable this mechanism; add it to its {MECHANISMS}")))
+        }
     }
 }
 
@@ -214,18 +216,15 @@ impl<'a> ListenerKeys<'a> {
             let Some(mechanism) = Mechanism::from_name(name) else {
                 let problem = if self.find(None, MECHANISMS).is_none() {
                     format!(
-                        "listener {}: nobody could log in, because no user is declared and no mechanism is chosen: \
-                         name users in hanzo.catalog.file or KAFKA_CLIENT_USERS, or choose PLAIN, SCRAM-SHA-256, \
-                         SCRAM-SHA-512 or OAUTHBEARER (Kafka's default, Kerberos, is not spoken here)",
+                        "listener {}: no client could authenticate, because no user is declared and no mechanism is \
+                         chosen: name users in hanzo.catalog.file or KAFKA_CLIENT_USERS, or choose PLAIN, \
+                         SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER (Kafka's default, Kerberos, is not supported)",
                         self.listener
                     )
                 } else if name == "GSSAPI" {
-                    format!(
-                        "listener {}: Kerberos (GSSAPI, Kafka's default) is not spoken here; {SPOKEN}",
-                        self.listener
-                    )
+                    format!("listener {}: Kerberos (GSSAPI, Kafka's default) is not supported; {SPOKEN}", self.listener)
                 } else {
-                    format!("listener {}: {name} is no mechanism; {SPOKEN}", self.listener)
+                    format!("listener {}: {name} is not a SASL mechanism; {SPOKEN}", self.listener)
                 };
                 return Err(self.invalid(MECHANISMS, problem));
             };
@@ -269,8 +268,8 @@ impl<'a> ListenerKeys<'a> {
                 "PlainLoginModule" => &[Mechanism::Plain][..],
                 "ScramLoginModule" => &Mechanism::ALL[1..3],
                 "OAuthBearerLoginModule" => &[Mechanism::OAuthBearer],
-                "Krb5LoginModule" => return Err(refuse("Kerberos is not spoken here".to_owned())),
-                _ => return Err(refuse(format!("{} is no login module that is known here", class.escape_debug()))),
+                "Krb5LoginModule" => return Err(refuse("Kerberos is not supported".to_owned())),
+                _ => return Err(refuse(format!("{} is not a supported login module", class.escape_debug()))),
             };
             if !module_of.contains(&mechanism) {
                 if is_for_mechanism {
@@ -281,7 +280,7 @@ impl<'a> ListenerKeys<'a> {
             if mechanism == Mechanism::OAuthBearer {
                 if options.iter().any(|(name, _)| name.starts_with("unsecured")) {
                     return Err(refuse(
-                        "unsigned tokens (unsecuredLogin..., unsecuredValidator...) are not taken".to_owned(),
+                        "unsigned tokens (unsecuredLogin..., unsecuredValidator...) are not accepted".to_owned(),
                     ));
                 }
                 continue;
@@ -309,9 +308,9 @@ impl<'a> ListenerKeys<'a> {
             return Err(ConfigError::Missing {
                 key: URL,
                 problem: format!(
-                    "listener {} takes OAUTHBEARER; say where the identity provider's keys are, such as \
-                     https://idp.example/keys or file:///etc/kafka/jwks.json (unsigned tokens, which Kafka takes \
-                     without it, are not taken)",
+                    "listener {} enables OAUTHBEARER; give the identity provider's JWKS URL, such as \
+                     https://idp.example/keys or file:///etc/kafka/jwks.json (unsigned tokens, which Kafka accepts \
+                     without it, are not accepted)",
                     self.listener
                 ),
             });
@@ -320,16 +319,13 @@ impl<'a> ListenerKeys<'a> {
             return Err(self.invalid(URL, "give an https:// or http:// address, or file:/// and an absolute path"));
         }
         for (key, allowed, whose) in [
-            (
-                "sasl.oauthbearer.expected.audience",
-                "sasl.oauthbearer.allow.unverified.audience",
-                "for whatever service",
-            ),
-            ("sasl.oauthbearer.expected.issuer", "sasl.oauthbearer.allow.unverified.issuer", "of whatever issuer"),
+            ("sasl.oauthbearer.expected.audience", "sasl.oauthbearer.allow.unverified.audience", "for any audience"),
+            ("sasl.oauthbearer.expected.issuer", "sasl.oauthbearer.allow.unverified.issuer", "from any issuer"),
         ] {
             if text(key).is_empty() && !text(allowed).eq_ignore_ascii_case("true") {
                 let problem = format!(
-                    "listener {} would take OAuth tokens {whose}; name it, or say {allowed}=true if that is meant",
+                    "listener {} would accept OAuth tokens {whose}; set this key, or {allowed}=true if that is \
+                     intended",
                     self.listener
                 );
                 return Err(ConfigError::Missing { key, problem });
@@ -423,15 +419,18 @@ mod tests {
         let keys = ("sasl.oauthbearer.jwks.endpoint.url", "file:///keys.json");
         for (set, part) in [
             (&[][..], "no user is declared and no mechanism is chosen"),
-            (&[("sasl.enabled.mechanisms", "GSSAPI")], "is not spoken here; PLAIN, SCRAM-SHA-256"),
-            (&[("sasl.enabled.mechanisms", "PLAIN,NTLM")], "NTLM is no mechanism"),
+            (
+                &[("sasl.enabled.mechanisms", "GSSAPI")],
+                "is not supported; the supported mechanisms are PLAIN, SCRAM-SHA-256",
+            ),
+            (&[("sasl.enabled.mechanisms", "PLAIN,NTLM")], "NTLM is not a SASL mechanism"),
             (&[("sasl.enabled.mechanisms", "PLAIN,PLAIN")], "listed twice"),
             (&[plain, ("listener.name.clinet.plain.sasl.jaas.config", &nobody)], "there is no listener of this name"),
             (&[plain, (jaas, &open)], "[hidden] (--set): a quotation mark after user_alice is not closed"),
             (&[plain, (jaas, &nobody)], "option user_ has no user or no password"),
-            (&[plain, (jaas, kerberos)], "Kerberos is not spoken here"),
+            (&[plain, (jaas, kerberos)], "Kerberos is not supported"),
             (&[plain, (jaas, scram)], "which is not for PLAIN"),
-            (&[plain, ("sasl.mechanism.inter.broker.protocol", "SCRAM-SHA-512")], "does not take it"),
+            (&[plain, ("sasl.mechanism.inter.broker.protocol", "SCRAM-SHA-512")], "does not enable this mechanism"),
             (&[tokens], "sasl.oauthbearer.jwks.endpoint.url is not set"),
             (&[tokens, ("sasl.oauthbearer.jwks.endpoint.url", "ftp://x")], "give an https://"),
             (&[tokens, keys], "sasl.oauthbearer.expected.audience is not set"),

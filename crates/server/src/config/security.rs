@@ -15,9 +15,9 @@ fn asks_for_nothing(key: &str, text: &str) -> bool {
 
 fn what_is_missing(key: &str) -> &'static str {
     match config_def::broker_key(key).map(|row| row.kind) {
-        Some(ConfigType::Class) => "classes of Java cannot be loaded",
-        _ if key.contains("kerberos") => "Kerberos is not spoken",
-        _ => "nothing here does what it says",
+        Some(ConfigType::Class) => "Java classes cannot be loaded",
+        _ if key.contains("kerberos") => "Kerberos is not supported",
+        _ => "this setting is not implemented",
     }
 }
 
@@ -66,12 +66,13 @@ pub(crate) fn protocol_of(reader: Reader<'_>, name: &str) -> Result<SecurityProt
         // Kafka's own sample maps it, and a map that somebody wrote must name it; without a map it speaks plain text.
         (_, None) if name == "CONTROLLER" && reader.text(MAP).is_none() => Ok(SecurityProtocol::Plaintext),
         (Some(other), None) => {
-            let problem = format!("{other} is no security protocol; give PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL");
+            let problem =
+                format!("{other} is not a security protocol; give PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL");
             Err(reader.invalid(MAP, problem))
         }
         (None, None) => Err(reader.invalid(
             "listeners",
-            format!("listener {name} has no security protocol; add {name}:PLAINTEXT to {MAP}, or what it is to speak"),
+            format!("listener {name} has no security protocol; add {name}:PLAINTEXT to {MAP}, or another protocol"),
         )),
     }
 }

@@ -162,7 +162,7 @@ impl<'a> Keys<'a> {
         let trust_store = self.trust_store()?;
         if client_auth != ClientAuth::None && trust_store.is_none() {
             let (key, setting) = self.client_auth_setting();
-            let problem = "whose certificates are trusted? give ssl.truststore.location or ssl.truststore.certificates";
+            let problem = "there is no truststore: give ssl.truststore.location or ssl.truststore.certificates";
             return Err(invalid(&key, setting, problem));
         }
         Ok(TlsSettings {
@@ -238,7 +238,7 @@ impl<'a> Keys<'a> {
                 StoreContent::Inline { certificates, key: Some(key) }
             }
             (None, Some(_), Some(_)) => {
-                return Err(self.invalid(CHAIN, "it is read with ssl.keystore.type=PEM alone"));
+                return Err(self.invalid(CHAIN, "it requires ssl.keystore.type=PEM"));
             }
             (None, Some(_), None) => return Err(self.invalid(CHAIN, "its private key is missing: ssl.keystore.key")),
             (None, None, Some(_)) => {
@@ -248,8 +248,8 @@ impl<'a> Keys<'a> {
             }
             (None, None, None) => {
                 let problem = format!(
-                    "listener {} speaks {}, which needs a key and its certificates, such as \
-                     ssl.keystore.type=PEM and ssl.keystore.location=/etc/tls/broker.pem",
+                    "listener {} uses {}, which needs a key and its certificates, such as ssl.keystore.type=PEM and \
+                     ssl.keystore.location=/etc/tls/broker.pem",
                     self.listener.name,
                     self.listener.protocol.name()
                 );
@@ -274,7 +274,7 @@ impl<'a> Keys<'a> {
             (None, Some(certificates)) if kind == StoreType::Pem => {
                 (StoreContent::Inline { certificates, key: None }, CERTIFICATES)
             }
-            (None, Some(_)) => return Err(self.invalid(CERTIFICATES, "it is read with ssl.truststore.type=PEM alone")),
+            (None, Some(_)) => return Err(self.invalid(CERTIFICATES, "it requires ssl.truststore.type=PEM")),
         };
         Ok(Some(Store { kind, content, password, named_by: self.get(named_by).0 }))
     }
@@ -311,7 +311,7 @@ impl<'a> Keys<'a> {
                 TLS_1_2 => tls_1_2 = true,
                 TLS_1_3 => tls_1_3 = true,
                 _ => {
-                    let problem = format!("{version} is not spoken; give TLSv1.3, or TLSv1.2,TLSv1.3");
+                    let problem = format!("{version} is not supported; give TLSv1.3, or TLSv1.2,TLSv1.3");
                     return Err(self.invalid(PROTOCOLS, problem));
                 }
             }
@@ -320,7 +320,7 @@ impl<'a> Keys<'a> {
         if tls_1_2 || tls_1_3 {
             Ok((tls_1_2, tls_1_3))
         } else {
-            Err(self.invalid(NEWEST, "it leaves no version of TLS"))
+            Err(self.invalid(NEWEST, "it leaves no TLS version enabled"))
         }
     }
 
@@ -328,7 +328,7 @@ impl<'a> Keys<'a> {
         const KEY: &str = "ssl.cipher.suites";
         let suites: Vec<String> = list(self.text(KEY).unwrap_or_default()).map(str::to_owned).collect();
         if let Some(unknown) = suites.iter().find(|suite| !CIPHER_SUITES.contains(&suite.as_str())) {
-            let problem = format!("{unknown} is not among those there are: {}", CIPHER_SUITES.join(", "));
+            let problem = format!("{unknown} is not among the supported cipher suites: {}", CIPHER_SUITES.join(", "));
             return Err(self.invalid(KEY, problem));
         }
         let is_1_2 = |suite: &String| suite.contains("_WITH_");

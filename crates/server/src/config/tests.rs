@@ -136,7 +136,7 @@ fn what_asks_for_security_is_refused() {
         assert!(matches!(error, ConfigError::Security { .. }), "{error}");
     }
     let error = refused(&[("security.inter.broker.protocol", "SASL_SSL")]);
-    assert!(error.ends_with("no listener for clients speaks it"), "{error}");
+    assert!(error.ends_with("no client listener uses this protocol"), "{error}");
     let user = [("KAFKA_CLIENT_USERS", "ada"), ("KAFKA_CLIENT_PASSWORDS", "hunter2")];
     let error = load("", &user, &[]).unwrap_err().to_string();
     assert!(error.contains("KAFKA_CLIENT_USERS") && !error.contains("hunter2"), "{error}");
@@ -195,7 +195,7 @@ fn the_bitnami_images_tls_asks_for_certificates_unless_it_is_told_not_to() {
     use ClientAuth::{None, Required};
     let (asked, said) = client_certificates(&[PASSWORD], &[]);
     assert_eq!(asked, [Required, Required, None]);
-    assert!(said[0].starts_with("clients of OUTER, INNER have to show a certificate: the Bitnami image"), "{said:?}");
+    assert!(said[0].starts_with("clients of OUTER, INNER must present a certificate: the Bitnami image"), "{said:?}");
     assert_eq!(said.len(), 1);
     // The image's own key store, named by Kafka's key, is the same environment.
     let location = ("KAFKA_CFG_SSL_KEYSTORE_LOCATION", "/opt/bitnami/kafka/config/certs/kafka.keystore.jks");
@@ -215,7 +215,7 @@ fn the_bitnami_images_tls_asks_for_certificates_unless_it_is_told_not_to() {
     // The image ignores this variable; here it counts, and that is said.
     let (asked, said) = client_certificates(&[PASSWORD, ("KAFKA_CFG_SSL_CLIENT_AUTH", "none")], &[]);
     assert_eq!(asked, [None, None, None]);
-    assert!(said[0].starts_with("KAFKA_CFG_SSL_CLIENT_AUTH lets clients of OUTER, INNER in without"), "{said:?}");
+    assert!(said[0].starts_with("KAFKA_CFG_SSL_CLIENT_AUTH admits clients of OUTER, INNER without"), "{said:?}");
 }
 
 #[test]
@@ -234,9 +234,9 @@ fn tls_1_2_is_spoken_where_it_is_named() {
 #[test]
 fn what_tls_cannot_do_is_refused_in_one_line() {
     for (entry, part) in [
-        (("ssl.enabled.protocols", "TLSv1.1"), "TLSv1.1 is not spoken"),
+        (("ssl.enabled.protocols", "TLSv1.1"), "TLSv1.1 is not supported"),
         (("ssl.protocol", "SSLv3"), "give TLSv1.3 or TLSv1.2"),
-        (("ssl.cipher.suites", "TLS_RSA_WITH_AES_128_CBC_SHA"), "is not among those there are"),
+        (("ssl.cipher.suites", "TLS_RSA_WITH_AES_128_CBC_SHA"), "is not among the supported cipher suites"),
         (("ssl.cipher.suites", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"), "none of these is a suite of TLSv1.3"),
         (("ssl.keystore.type", "BCFKS"), "give PEM, PKCS12 or JKS"),
         (("ssl.principal.mapping.rules", "RULE:x"), "is neither DEFAULT nor RULE"),
@@ -248,9 +248,9 @@ fn what_tls_cannot_do_is_refused_in_one_line() {
     }
     assert!(refused(&[TLS, &[("ssl.keystore.key", "x")]].concat()).contains("give the file or those, not both"));
     let error = refused(&[TLS, &[("ssl.truststore.location", "")]].concat());
-    assert!(error.starts_with("ssl.client.auth=requested (--set): whose certificates are trusted?"), "{error}");
+    assert!(error.starts_with("ssl.client.auth=requested (--set): there is no truststore"), "{error}");
     let error = refused(&[("listeners", "SSL://:9093")]);
-    assert!(error.starts_with("ssl.keystore.location is not set: listener SSL speaks SSL"), "{error}");
+    assert!(error.starts_with("ssl.keystore.location is not set: listener SSL uses SSL"), "{error}");
 }
 
 #[test]
@@ -269,10 +269,10 @@ fn an_authorizer_is_kafkas_standard_one_or_none() {
     assert!(open.allow_everyone_if_no_acl_found);
     for (entries, part) in [
         (&[(CLASS, "kafka.security.authorizer.AclAuthorizer")][..], STANDARD),
-        (&[(CLASS, "com.example.Authorizer")], "classes cannot be loaded here"),
+        (&[(CLASS, "com.example.Authorizer")], "Java classes cannot be loaded"),
         (&[(CLASS, STANDARD), ("super.users", "admin")], "'admin' is not Type:name"),
-        (&[("super.users", "User:admin")], "nobody is refused anything without authorizer.class.name"),
-        (&[("allow.everyone.if.no.acl.found", "false")], "nobody is refused anything without authorizer.class.name"),
+        (&[("super.users", "User:admin")], "all requests are allowed without authorizer.class.name"),
+        (&[("allow.everyone.if.no.acl.found", "false")], "all requests are allowed without authorizer.class.name"),
     ] {
         let error = refused(entries);
         assert!(error.contains(part), "{error}");
@@ -356,9 +356,9 @@ fn keys_of_other_times_and_typing_errors_are_warnings() {
     let loaded = load("zookeeper.connect=zk:2181\nnum.partition=3\nnum.network.threads=3\n", &[], &[]).unwrap();
     let warnings = texts(&loaded.warnings);
     assert_eq!(warnings.len(), 3, "{warnings:?}");
-    assert!(warnings[0].starts_with("num.network.threads (test.properties line 3) is a key of Kafka's"));
+    assert!(warnings[0].starts_with("num.network.threads (test.properties line 3) is a Kafka key that has no effect"));
     assert!(
-        warnings[1].contains("num.partition (test.properties line 2) is no known key; did you mean num.partitions?")
+        warnings[1].contains("num.partition (test.properties line 2) is not a known key; did you mean num.partitions?")
     );
     assert!(warnings[2].contains("ZooKeeper mode"));
 }

@@ -87,7 +87,7 @@ impl ControllerHandle {
         let answer = answer.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
         let status: QuorumStatus = serde_json::from_slice(&answer).map_err(|error| {
             tracing::error!(
-                "what the controller says of the quorum cannot be read: {error}; is node {leader} of another version?"
+                "cannot decode the controller's quorum description: {error}; does node {leader} run another version?"
             );
             ErrorCode::UnknownServerError
         })?;
@@ -132,12 +132,14 @@ impl ControllerHandle {
 
     async fn forward(&self, leader: NodeId, command: &Command) -> Result<Decided, ErrorCode> {
         let content = serde_json::to_vec(command).map_err(|error| {
-            tracing::error!("a change of the metadata cannot be sent to the controller: {error}");
+            tracing::error!("cannot send a metadata change to the controller: {error}");
             ErrorCode::UnknownServerError
         })?;
         let answer = self.ask_leader(leader, MessageKind::Command, Bytes::from(content), ASK_MAX).await?;
         serde_json::from_slice(&answer).map_err(|error| {
-            tracing::error!("the controller's answer cannot be read: {error}; is node {leader} of another version?");
+            tracing::error!(
+                "cannot decode the controller's response: {error}; does node {leader} run another version?"
+            );
             ErrorCode::UnknownServerError
         })
     }

@@ -357,7 +357,7 @@ impl Driver {
         }
         match error {
             StepError::EntriesLost { .. } => tracing::warn!("{error}"),
-            _ => tracing::warn!("node {from} does not fit into this cluster: {error}"),
+            _ => tracing::warn!("node {from} does not belong to this cluster: {error}"),
         }
     }
 
@@ -402,8 +402,8 @@ impl Driver {
         if is_missed && std::mem::take(&mut self.will_miss_leader) {
             let voters: Vec<String> = status.voters.iter().map(|voter| voter.replica.node.to_string()).collect();
             tracing::warn!(
-                "the cluster has no active controller, so topics, users and configurations cannot be changed: most of the voters {} have to \
-                 run, and to reach each other",
+                "the cluster has no active controller, so topics, users and configurations cannot be changed: a \
+                 majority of the voters {} must be running and able to reach each other",
                 voters.join(", ")
             );
         }
@@ -432,7 +432,7 @@ impl Driver {
         let has_image = !is_rejoining && (was_withheld || turn.has_image());
         for Refused { token, reason } in turn.refused {
             if let Some(reason) = reason {
-                tracing::warn!("the controller could not write a change of the metadata: {reason}");
+                tracing::warn!("the controller could not write a metadata change: {reason}");
             }
             // The caller may be gone; nothing was changed.
             let _ = token.send(Err(ErrorCode::NotController));

@@ -29,7 +29,7 @@ pub(super) fn end(error: &ControllerError) -> ! {
         _ => {
             // Votes and entries that cannot be stored must not be promised.
             tracing::error!("{error}");
-            last_words(format_args!("{error}; the process ends so that it promises nothing more"));
+            last_words(format_args!("{error}; exiting to avoid acknowledging writes that cannot be stored"));
             exit(EXIT_STORAGE)
         }
     }

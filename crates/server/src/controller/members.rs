@@ -43,13 +43,12 @@ impl ControllerHandle {
                 };
             }
             let Some(observer) = find(&status.observers, node, directory) else {
-                let reason = format!(
-                    "node {node} does not take part in the cluster: start it first, with the voters' addresses"
-                );
+                let reason =
+                    format!("node {node} is not part of the cluster: start it first, with the voters' addresses");
                 return Ok(Left::Wait(reason));
             };
             if observer.log_end_offset < status.high_watermark {
-                return Ok(Left::Wait(format!("node {node} still copies the metadata log")));
+                return Ok(Left::Wait(format!("node {node} is still catching up with the metadata log")));
             }
             is_asked = true;
             Ok(Left::Propose(MemberChange::Promote(observer.replica)))
@@ -76,14 +75,15 @@ impl ControllerHandle {
                     Err(ApiError::new(ErrorCode::VoterNotFound, message))
                 };
             };
-            let now = status.voters.iter().filter_map(|voter| Some(voter.last_fetch?.monotonic)).max().unwrap_or_default();
+            let now =
+                status.voters.iter().filter_map(|voter| Some(voter.last_fetch?.monotonic)).max().unwrap_or_default();
             // Each leader has a clock of its own.
             let since = begun.filter(|(leader, _)| *leader == status.leader).map_or(now, |(_, since)| since);
             begun = Some((status.leader, since));
             if let Some(silent) = lost_majority(&status.voters, voter.replica, since) {
                 let message = format!(
-                    "without node {node} the voters would have no majority, because {silent} not answer; start what does not run, or take \
-                     its vote away first"
+                    "without node {node} the voters would have no majority, because {silent} not respond; start the \
+                     stopped voters, or remove them first"
                 );
                 return match self.clock.has_passed(patience) {
                     true => Err(ApiError::new(ErrorCode::InvalidRequest, message)),
@@ -104,7 +104,7 @@ impl ControllerHandle {
         let mut is_asked = false;
         self.change_members(wait, |status| {
             if find(&status.voters, node, Uuid::ZERO).is_some() {
-                let message = format!("node {node} votes in the metadata quorum: remove it from the voters first");
+                let message = format!("node {node} is a voter in the metadata quorum: remove it from the voters first");
                 return Err(ApiError::new(ErrorCode::InvalidRequest, message));
             }
             let Some(observer) = find(&status.observers, node, Uuid::ZERO) else { return Ok(Left::Nothing) };
@@ -129,7 +129,7 @@ impl ControllerHandle {
                     Left::Nothing => return Ok(()),
                     Left::Wait(what) => reason = what,
                     Left::Propose(change) => {
-                        "the metadata quorum has not agreed on the change in time".clone_into(&mut reason);
+                        "the metadata quorum did not commit the change in time".clone_into(&mut reason);
                         self.propose(status.leader, change).await?;
                     }
                 }

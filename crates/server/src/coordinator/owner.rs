@@ -171,7 +171,7 @@ impl<K: Kind> Owner<K> {
                 if !self.shards.appended(now, id, base_offset) {
                     tracing::error!(
                         shard = id.shard, %base_offset,
-                        "the {} coordinator's records have other offsets than expected: somebody else wrote to its partition",
+                        "the {} coordinator's records have unexpected offsets: another writer appended to its partition",
                         K::NAME
                     );
                 }

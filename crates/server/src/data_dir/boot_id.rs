@@ -22,6 +22,6 @@ pub(crate) fn note(metadata_dir: &Path) {
     }
     let noted = fs::read(OF_MACHINE).and_then(|id| fs::write(metadata_dir.join(NOTED), id));
     if let Err(error) = noted {
-        tracing::debug!("the id of this machine's start is not noted: {error}");
+        tracing::debug!("cannot record this machine's boot id: {error}");
     }
 }

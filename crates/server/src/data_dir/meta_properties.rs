@@ -17,7 +17,7 @@ pub(super) struct MetaProperties {
 impl MetaProperties {
     /// Reads the file's bytes; the error is one clause.
     pub(super) fn parse(bytes: &[u8]) -> Result<MetaProperties, String> {
-        let text = std::str::from_utf8(bytes).map_err(|_| "its meta.properties is no text".to_owned())?;
+        let text = std::str::from_utf8(bytes).map_err(|_| "its meta.properties is not text".to_owned())?;
         let properties = parse_properties(text)
             .map_err(|error| format!("line {} of its meta.properties: {}", error.line, error.problem))?;
         let get = |key: &str| {

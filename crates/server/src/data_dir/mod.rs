@@ -97,7 +97,8 @@ pub(crate) enum DataDirError {
     #[error("cannot {action} data directory {}: {error}; make it writable, or choose another with --data-dir", dir.display())]
     Unusable { dir: PathBuf, action: &'static str, error: io::Error },
     #[error(
-        "data directory {} belongs to cluster {found}, not to {wanted}; choose another with --data-dir, or ask for cluster {found}",
+        "data directory {} belongs to cluster {found}, not to {wanted}; choose another with --data-dir, or configure \
+         cluster {found}",
         dir.display()
     )]
     OtherCluster { dir: PathBuf, found: String, wanted: String },
@@ -119,7 +120,8 @@ pub(crate) enum DataDirError {
     )]
     NoMetadataLog { found: String },
     #[error(
-        "there is a metadata log, {METADATA_DIR}, in {} and in {}; take the directory out of log.dirs that is not this cluster's, or is an old copy",
+        "there is a metadata log, {METADATA_DIR}, in {} and in {}; remove from log.dirs the directory that belongs to \
+         another cluster or is an old copy",
         one.display(),
         other.display()
     )]

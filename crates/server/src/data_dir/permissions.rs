@@ -49,7 +49,8 @@ pub(crate) fn close_to_others(log_dir: &Path) {
         }
         if let Err(error) = fs::set_permissions(&dir, Permissions::from_mode(mode & !OTHERS)) {
             tracing::warn!(
-                "every user of this machine can read the keys of users in {}: {error}; take that right away (chmod o= on the directory)",
+                "every user of this machine can read the SCRAM credentials in {}: {error}; restrict the permissions \
+                 (chmod o= on the directory)",
                 dir.display()
             );
         }

@@ -74,7 +74,7 @@ fn result(broker: &Broker, session: &Session, group_id: &Str, reply: Result<Grou
         },
         Ok(GroupReply::DescribeConsumer(Ok(_))) => base(
             ErrorCode::TopicAuthorizationFailed,
-            Some("The group reads topics that the client may not describe.".into()),
+            Some("The group reads topics that the client is not authorized to describe.".into()),
         ),
         Ok(GroupReply::DescribeConsumer(Err(rejection))) => base(rejection.error, Some(rejection.message.into())),
         Ok(_) => base(ErrorCode::UnknownServerError, None),

@@ -155,7 +155,7 @@ fn response(accepted: AcceptedHeartbeat) -> ConsumerGroupHeartbeatResponse {
 fn rejected(session: &Session, Rejection { mut error, message }: Rejection) -> ConsumerGroupHeartbeatResponse {
     if error == ErrorCode::UnsupportedVersion {
         // librdkafka does not show the message.
-        tracing::warn!(peer = %session.peer, "a consumer was refused. {message}");
+        tracing::warn!(peer = %session.peer, "a consumer was rejected. {message}");
     }
     // The Java consumer replaces the message of UNSUPPORTED_VERSION with its own, and ours names the command that enables the
     // protocol. Both codes are fatal to it. Other clients need Kafka's code to fall back to the classic protocol.

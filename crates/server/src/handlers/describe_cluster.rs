@@ -89,10 +89,10 @@ fn check_endpoint_type(asked: i8, is_controller: bool) -> Result<(), (ErrorCode,
     match (asked, is_controller) {
         (BROKERS, false) | (CONTROLLERS, true) => Ok(()),
         (BROKERS, true) => {
-            Err((ErrorCode::MismatchedEndpointType, "brokers were asked for, but this is a controller's listener"))
+            Err((ErrorCode::MismatchedEndpointType, "the request is for brokers, but this is a controller listener"))
         }
         (CONTROLLERS, false) => {
-            Err((ErrorCode::MismatchedEndpointType, "controllers were asked for, but this is a broker's listener"))
+            Err((ErrorCode::MismatchedEndpointType, "the request is for controllers, but this is a broker listener"))
         }
         _ => Err((ErrorCode::UnsupportedEndpointType, "the endpoint type is neither 1 (brokers) nor 2 (controllers)")),
     }

@@ -93,7 +93,9 @@ fn find<'a>(
         }
         ConfigResourceType::Broker if !name.is_empty() => match name.parse::<i32>() {
             Ok(id) if id == broker.node_id().get() => {}
-            Ok(id) => return invalid(format!("broker {id} was asked for, this is broker {}", broker.node_id())),
+            Ok(id) => {
+                return invalid(format!("the request is for broker {id}, but this is broker {}", broker.node_id()));
+            }
             Err(_) => return invalid(format!("'{name}' is not a broker id")),
         },
         ConfigResourceType::Group | ConfigResourceType::ClientMetrics if name.is_empty() => {

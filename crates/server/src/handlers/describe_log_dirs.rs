@@ -74,7 +74,7 @@ fn describe(broker: &Broker, wanted: Option<&[DescribableLogDirTopic]>) -> Vec<D
                     result.usable_bytes = i64::try_from(space.free_bytes).unwrap_or(i64::MAX);
                 }
                 Err(error) => {
-                    tracing::error!(dir = %path.display(), "cannot ask the file system for its space: {error}");
+                    tracing::error!(dir = %path.display(), "cannot read the file system's free space: {error}");
                     result.error_code = ErrorCode::KafkaStorageError.code();
                 }
             }

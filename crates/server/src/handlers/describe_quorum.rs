@@ -97,7 +97,7 @@ fn leaderless(status: &QuorumStatus, answering: &[NodeId], now: WallMillis) -> R
         let last_fetch_timestamp = if answering.contains(&replica.replica.node) { now.0 } else { -1 };
         ReplicaState { last_fetch_timestamp, ..state(replica, None, now) }
     };
-    let message = format!("no leader; {} of {} voters answer", answering.len(), status.voters.len());
+    let message = format!("no leader; {} of {} voters respond", answering.len(), status.voters.len());
     ResponsePartitionData {
         error_message: Some(message.into()),
         leader_epoch: status.leader_epoch.get(),

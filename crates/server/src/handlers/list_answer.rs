@@ -124,12 +124,12 @@ impl ListAnswer {
         let Responder { api, version, correlation_id } = self.responder;
         if let Some(error) = self.failure {
             // A field set that the version lacks: ours to mend, not the client's to suffer silently.
-            tracing::error!(%api, version, correlation_id, "answer cannot be encoded: {error}");
-            return Answer::Close(format!("{api} v{version} answer cannot be encoded: {error}"));
+            tracing::error!(%api, version, correlation_id, "response cannot be encoded: {error}");
+            return Answer::Close(format!("{api} v{version} response cannot be encoded: {error}"));
         }
         let size = i32::try_from(self.head.len() - frame::SIZE_BYTES + self.len);
         let Some(size) = size.ok().filter(|_| !self.is_too_large()) else {
-            return Answer::Close(format!("the answer to a {api} v{version} request would be too large"));
+            return Answer::Close(format!("the response to a {api} v{version} request would be too large"));
         };
         self.head.patch_i32(0, size);
         let mut segments = Vec::with_capacity(self.segments.len() + 1);

@@ -76,7 +76,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             });
             match found.await {
                 Ok(found) => *lookup = found,
-                Err(error) => return Answer::Close(format!("the offset lookup ended without an answer: {error}")),
+                Err(error) => return Answer::Close(format!("the offset lookup ended without a response: {error}")),
             }
         }
         responder.respond(&answer(&body, lookups))

@@ -146,7 +146,7 @@ fn ended(error: &JoinError) -> Pending {
 }
 
 fn reason(error: &JoinError) -> String {
-    format!("its request ended without an answer: {error}")
+    format!("its request ended without a response: {error}")
 }
 
 /// None: the operating system gives no threads, and requests are answered where they arrive.

@@ -118,7 +118,7 @@ fn topics_to_create(broker: &Broker, session: &Session, version: i16, body: &Met
         .filter(|name| match broker.check_new_topic(name) {
             Ok(()) => true,
             Err(problem) => {
-                tracing::warn!("a topic that a client asks for is not created: {problem}");
+                tracing::warn!("automatic topic creation was rejected: {problem}");
                 false
             }
         })

@@ -91,7 +91,7 @@ fn from_peer(broker: &Arc<Broker>, request: &Request, body: NodeMessageRequest) 
             let command: Command = match serde_json::from_slice(&body.content) {
                 Ok(command) => command,
                 Err(error) => {
-                    tracing::error!("node {} asks for a change that is not known here: {error}", body.sender_id);
+                    tracing::error!("node {} requested an unknown metadata change: {error}", body.sender_id);
                     return request.ready(&refused(ErrorCode::InvalidRequest));
                 }
             };
@@ -100,7 +100,7 @@ fn from_peer(broker: &Arc<Broker>, request: &Request, body: NodeMessageRequest) 
                 let decided = broker.controller.decide(command).await;
                 let content = decided.and_then(|decided| {
                     serde_json::to_vec(&decided).map_err(|error| {
-                        tracing::error!("the answer to another node cannot be written: {error}");
+                        tracing::error!("cannot encode the response to another node: {error}");
                         ErrorCode::UnknownServerError
                     })
                 });
@@ -120,7 +120,7 @@ fn from_peer(broker: &Arc<Broker>, request: &Request, body: NodeMessageRequest) 
                     request.ready(&NodeMessageResponse { content: Bytes::from(content), ..Default::default() })
                 }
                 Err(error) => {
-                    tracing::error!("what is known of the quorum cannot be written: {error}");
+                    tracing::error!("cannot encode the quorum description: {error}");
                     request.ready(&refused(ErrorCode::UnknownServerError))
                 }
             }
@@ -241,7 +241,7 @@ fn report_health(broker: &Arc<Broker>, request: &Request, body: &NodeMessageRequ
 /// A broker passes on what its schema registry was asked, and has decided who may.
 fn ask_registry(broker: &Arc<Broker>, request: &Request, body: &NodeMessageRequest) -> Pending {
     let Ok(question) = serde_json::from_slice(&body.content) else {
-        tracing::error!("node {} asks the schema registry what is not known here", body.sender_id);
+        tracing::error!("node {} sent an unknown schema registry request", body.sender_id);
         return request.ready(&refused(ErrorCode::InvalidRequest));
     };
     let (broker, responder) = (Arc::clone(broker), request.responder);
@@ -255,7 +255,7 @@ fn ask_registry(broker: &Arc<Broker>, request: &Request, body: &NodeMessageReque
 /// Somebody else is to vote in the quorum.
 fn change_members(broker: &Arc<Broker>, request: &Request, body: &NodeMessageRequest) -> Pending {
     let Ok(change) = serde_json::from_slice(&body.content) else {
-        tracing::error!("node {} asks for a change of the voters that is not known here", body.sender_id);
+        tracing::error!("node {} requested an unknown voter change", body.sender_id);
         return request.ready(&refused(ErrorCode::InvalidRequest));
     };
     let (broker, responder) = (Arc::clone(broker), request.responder);

@@ -133,7 +133,7 @@ fn store(
         respond(results)
     });
     Pending::beginning(async move {
-        let ended = |error| Answer::Close(format!("an OffsetCommit request ended without an answer: {error}"));
+        let ended = |error| Answer::Close(format!("an OffsetCommit request ended without a response: {error}"));
         Pending::Ready(stored.await.unwrap_or_else(ended))
     })
 }

@@ -115,8 +115,9 @@ impl Responder {
             Ok(segments) => segments,
             Err(error) => {
                 // A field set that the version lacks: ours to mend, not the client's to suffer silently.
-                tracing::error!(api = %self.api, version, correlation_id = self.correlation_id, "answer cannot be encoded: {error}");
-                return Answer::Close(format!("{} v{version} answer cannot be encoded: {error}", self.api));
+                tracing::error!(api = %self.api, version, correlation_id = self.correlation_id,
+                    "response cannot be encoded: {error}");
+                return Answer::Close(format!("{} v{version} response cannot be encoded: {error}", self.api));
             }
         };
         let mut segments = Vec::with_capacity(encoded.len());
@@ -125,7 +126,7 @@ impl Responder {
                 Segment::Bytes(bytes) => OutputSegment::Bytes(bytes),
                 Segment::External { id, len } => {
                     let Some(range) = files.get(id as usize) else {
-                        return Answer::Close("an answer names a file range that it does not have".into());
+                        return Answer::Close("a response refers to a file range that it does not have".into());
                     };
                     OutputSegment::File { file: Arc::clone(&range.file), position: range.position, len }
                 }

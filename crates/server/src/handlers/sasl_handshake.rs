@@ -33,7 +33,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request, authentication: &m
         Err(HandshakeError::Illegal) => request.ready(&answer(ErrorCode::IllegalSaslState, Vec::new())),
         Err(HandshakeError::Unsupported) => {
             let name: String = body.mechanism.chars().take(64).collect();
-            note_failure(&**broker, &request.session, &name, None, "the listener does not take this mechanism");
+            note_failure(&**broker, &request.session, &name, None, "the listener does not enable this mechanism");
             broker.metrics.authenticated(None, false);
             let answer = answer(ErrorCode::UnsupportedSaslMechanism, enabled());
             after_delay(broker, request.responder.respond(&answer))

@@ -21,7 +21,7 @@ pub(super) fn admit(broker: &Broker, session: &Session, operation: Operation, id
         return Err(ErrorCode::TransactionalIdAuthorizationFailed);
     }
     if !are_transactions_enabled(&broker.image()) {
-        tracing::warn!(peer = %session.peer, "a transactional client was refused. {DISABLED}");
+        tracing::warn!(peer = %session.peer, "a transactional client was rejected. {DISABLED}");
         return Err(ErrorCode::TransactionalIdAuthorizationFailed);
     }
     Ok(())

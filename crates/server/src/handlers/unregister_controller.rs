@@ -54,7 +54,7 @@ async fn forget(broker: &Broker, controller_id: NodeId) -> Result<(), ApiError> 
     match broker.controller.submit(command).await {
         Ok(Reply::UnregisterController(Err(_))) if followed => Ok(()),
         Ok(Reply::UnregisterController(reply)) => reply,
-        Ok(_) => Err(ApiError::new(ErrorCode::UnknownServerError, "the controller answered with something else")),
-        Err(error) => Err(ApiError::new(error, "no controller has answered")),
+        Ok(_) => Err(ApiError::new(ErrorCode::UnknownServerError, "unexpected response from the controller")),
+        Err(error) => Err(ApiError::new(error, "no controller has responded")),
     }
 }

@@ -45,8 +45,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     Pending::later(async move {
         let done = match broker.change(&session, Command::UpdateFeatures(command)).await {
             Ok(Reply::UpdateFeatures(done)) => done,
-            Ok(_) => Err(ApiError::new(ErrorCode::UnknownServerError, "the controller answered with something else")),
-            Err(error) => Err(ApiError::new(error, "no controller has answered")),
+            Ok(_) => Err(ApiError::new(ErrorCode::UnknownServerError, "unexpected response from the controller")),
+            Err(error) => Err(ApiError::new(error, "no controller has responded")),
         };
         let (error, message) = match done {
             Ok(()) => (ErrorCode::None, None),

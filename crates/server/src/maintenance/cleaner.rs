@@ -122,7 +122,8 @@ impl Work {
                 Err(_) if partition.reader().is_none() => {}
                 Err(CleanError::Log(LogError::Offline { .. })) => {}
                 Err(error @ CleanError::Run(CompactionError::Corrupt { .. })) => {
-                    tracing::error!(partition = %partition.id, "compaction is given up until restart: {error}");
+                    tracing::error!(partition = %partition.id,
+                        "compaction is disabled for this partition until restart: {error}");
                     self.uncleanable.insert(key);
                 }
                 Err(CleanError::Run(CompactionError::Disk(error))) if !error.is_no_space() => {

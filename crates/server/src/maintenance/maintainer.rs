@@ -152,7 +152,7 @@ impl Maintainer {
         if wants_cleaner && self.broker.config.log.cleaner_enable && self.cleaner.is_none() {
             match Cleaner::start(&self.broker, &self.signal) {
                 Ok(cleaner) => self.cleaner = Some(cleaner),
-                Err(error) => tracing::error!("cannot start the thread that compacts: {error}"),
+                Err(error) => tracing::error!("cannot start the compaction thread: {error}"),
             }
         }
     }
@@ -210,7 +210,7 @@ impl Maintainer {
         let now = self.broker.clock.now();
         let jumped = has_jumped(self.last.unwrap_or(start), now);
         if jumped {
-            tracing::warn!("the wall clock has jumped: nothing is deleted by age before the next look at retention");
+            tracing::warn!("the wall clock has jumped: time-based retention is skipped until the next retention check");
         }
         // Each log compares the clocks too, but from its second look on only.
         let is_first = self.last.replace(now).is_none();

@@ -42,19 +42,19 @@ fn write_topics(series: &mut Series<'_>, metrics: &Metrics, state: &ClusterState
             family.integer(&[("topic", topic)], value(count));
         });
     };
-    family("kafka_topic_messages_in_total", "Records appended for producers, by topic.", |count| count.messages_in);
-    family("kafka_topic_bytes_in_total", "Bytes of batches appended for producers, by topic.", |count| count.bytes_in);
-    family("kafka_topic_bytes_out_total", "Bytes of batches sent to consumers, by topic.", |count| count.bytes_out);
+    family("kafka_topic_messages_in_total", "Records produced, by topic.", |count| count.messages_in);
+    family("kafka_topic_bytes_in_total", "Bytes produced, by topic.", |count| count.bytes_in);
+    family("kafka_topic_bytes_out_total", "Bytes fetched by consumers, by topic.", |count| count.bytes_out);
     let mut family = |name, help, value: fn(&RateValues) -> f64| {
         series.family((name, Kind::Gauge, help), topics.iter(), |family, (topic, _, rates)| {
             family.sample(&[("topic", topic)], value(rates));
         });
     };
-    let help = "Records appended for producers, by topic (one-minute moving rate).";
+    let help = "Records produced, by topic (one-minute moving rate).";
     family("kafka_topic_messages_in_per_second", help, |rates| rates.messages_in);
-    let help = "Bytes of batches appended for producers, by topic (one-minute moving rate).";
+    let help = "Bytes produced, by topic (one-minute moving rate).";
     family("kafka_topic_bytes_in_per_second", help, |rates| rates.bytes_in);
-    let help = "Bytes of batches sent to consumers, by topic (one-minute moving rate).";
+    let help = "Bytes fetched by consumers, by topic (one-minute moving rate).";
     family("kafka_topic_bytes_out_per_second", help, |rates| rates.bytes_out);
     let family = ("kafka_topic_partitions", Kind::Gauge, "Partitions of a topic.");
     series.family(family, state.topics.iter(), |family, (topic, partitions)| {
@@ -74,7 +74,7 @@ fn write_partitions(series: &mut Series<'_>, partitions: &[PartitionState]) {
     };
     family("kafka_log_size_bytes", "Bytes of the partition's segments on this broker.", |p| p.size_bytes as i64);
     family("kafka_log_segments", "Segments of the partition on this broker.", |p| p.segment_count as i64);
-    family("kafka_log_start_offset", "The partition's first offset.", |p| p.log_start);
+    family("kafka_log_start_offset", "The partition's log start offset.", |p| p.log_start);
     family("kafka_high_watermark", "The offset after the partition's last committed record.", |p| p.high_watermark);
 }
 
@@ -105,9 +105,9 @@ fn write_lags(series: &mut Series<'_>, lags: &[GroupLag]) {
         let known = lags.iter().filter_map(|lag| Some((lag, value(lag.backlog?)?)));
         series.family((name, Kind::Gauge, help), known, |family, (lag, value)| write_lag(family, lag, value));
     };
-    let help = "Offsets in the log that the group has not committed as read.";
+    let help = "Consumer lag: offsets in the log after the group's committed offset.";
     family("kafka_consumer_group_lag", help, |lag| Some(lag.lag as f64));
-    let help = "Time since the oldest record was written that the group has not read; 0 if it has read all (seconds).";
+    let help = "Age of the oldest record that the group has not consumed; 0 without lag (seconds).";
     family("kafka_consumer_group_lag_seconds", help, |lag| lag.age_seconds);
     let help = "Records that were deleted before the group had read them.";
     family("kafka_consumer_group_lost_records", help, |lag| lag.lost.map(|lost| lost as f64));
@@ -139,7 +139,7 @@ fn write_groups(series: &mut Series<'_>, state: &ClusterState) {
     let mut by_group: Vec<(&str, u64)> = totals.filter_map(|(group, total)| Some((group, total?.lag))).collect();
     // The largest first, as above.
     by_group.sort_by_key(|(_, lag)| std::cmp::Reverse(*lag));
-    let family = ("kafka_consumer_lag", Kind::Gauge, "The group's lag in all its partitions.");
+    let family = ("kafka_consumer_lag", Kind::Gauge, "The group's total lag across its partitions.");
     series.family(family, by_group.into_iter(), |family, (group, lag)| family.integer(&[("group", group)], lag));
     let family = ("kafka_groups", Kind::Gauge, "Groups that this broker coordinates, by state.");
     series.family(family, state.groups.iter(), |family, (state, count)| {

@@ -24,7 +24,7 @@ impl HealthGauges {
     }
 
     pub(super) fn write(&self, families: &mut Families) {
-        let help = "Partitions led here that refuse acks=all: fewer replicas are in sync than min.insync.replicas.";
+        let help = "Partitions led by this broker that reject acks=all: the ISR is smaller than min.insync.replicas.";
         families.gauge("kafka_under_min_isr_partitions", help, self.under_min_isr_partitions as f64);
         families.gauge("kafka_fenced_brokers", "Brokers that are registered and fenced.", self.fenced_brokers as f64);
         let help = "Partitions of __consumer_offsets or __transaction_state led here that are still not loaded after 10 seconds.";

@@ -30,7 +30,7 @@ pub(crate) async fn bind(config: &ServerConfig) -> Result<Option<Sockets>, BindE
         Ok(sockets) => Ok(Some(sockets)),
         Err(error) if listener.explicit => Err(error),
         Err(error) => {
-            tracing::warn!("{error}; running without metrics and health, set hanzo.http.listener to have them");
+            tracing::warn!("{error}; running without metrics and health, set hanzo.http.listener to enable them");
             Ok(None)
         }
     }
@@ -82,7 +82,7 @@ pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, registry: Op
         }
         if broker.config.http_listener.as_ref().is_some_and(HttpListener::refuses_all_from_elsewhere) {
             tracing::warn!(
-                "/metrics is refused to other machines: clients have to log in here, and passwords are not taken without TLS; set \
+                "/metrics is denied to other machines: it requires authentication, and passwords require TLS; set \
                  hanzo.http.listener=https://HOST:PORT, or hanzo.http.metrics.auth=open"
             );
         }

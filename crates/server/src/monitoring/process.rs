@@ -24,16 +24,16 @@ pub(super) fn write(families: &mut Families) {
     }
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     if let Some(bytes) = kibibytes(&status, "VmRSS:") {
-        families.gauge("process_resident_memory_bytes", "Memory in RAM.", bytes);
+        families.gauge("process_resident_memory_bytes", "Resident memory (bytes).", bytes);
     }
     if let Some(bytes) = kibibytes(&status, "VmSize:") {
-        families.gauge("process_virtual_memory_bytes", "Address space.", bytes);
+        families.gauge("process_virtual_memory_bytes", "Virtual memory (bytes).", bytes);
     }
     if let Ok(entries) = fs::read_dir("/proc/self/fd") {
         families.gauge("process_open_fds", "Open file descriptors.", entries.count() as f64);
     }
     if let Some(limit) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
-        families.gauge("process_max_fds", "File descriptors that may be open.", limit as f64);
+        families.gauge("process_max_fds", "Limit on open file descriptors.", limit as f64);
     }
 }
 

@@ -50,7 +50,7 @@ pub(super) async fn keep_history(broker: &Arc<Broker>) {
         match taken.await {
             Ok(after) => sampler = after,
             Err(error) => {
-                tracing::error!("the history of this broker ends here: {error}");
+                tracing::error!("metrics history has stopped on this broker: {error}");
                 return;
             }
         }

@@ -146,31 +146,31 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
 
 fn write_info(families: &mut Families, state: &ClusterState) {
     families
-        .family("hanzo_build_info", Kind::Gauge, "Always 1; the label says which version runs.")
+        .family("hanzo_build_info", Kind::Gauge, "Always 1; the label is the running version.")
         .integer(&[("version", env!("CARGO_PKG_VERSION"))], 1);
     families
-        .family("hanzo_flush_policy", Kind::Gauge, "Always 1; the label says when appended data is synced.")
+        .family("hanzo_flush_policy", Kind::Gauge, "Always 1; the label is the fsync policy (hanzo.flush.policy).")
         .integer(&[("policy", state.flush_policy)], 1);
 }
 
 fn write_traffic(families: &mut Families, metrics: &Metrics) {
     let (totals, rates) = (metrics.totals(), metrics.rates());
-    let in_rate = "Records appended for producers (per second, one-minute moving rate).";
+    let in_rate = "Records produced (per second, one-minute moving rate).";
     families.gauge("kafka_messages_in_per_sec", in_rate, rates.messages_in);
-    families.counter("kafka_messages_in_total", "Records appended for producers.", totals.messages_in);
-    let in_rate = "Bytes of batches appended for producers (per second, one-minute moving rate).";
+    families.counter("kafka_messages_in_total", "Records produced.", totals.messages_in);
+    let in_rate = "Bytes produced (per second, one-minute moving rate).";
     families.gauge("kafka_bytes_in_per_sec", in_rate, rates.bytes_in);
-    families.counter("kafka_bytes_in_total", "Bytes of batches appended for producers.", totals.bytes_in);
-    let out_rate = "Bytes of batches sent to consumers (per second, one-minute moving rate).";
+    families.counter("kafka_bytes_in_total", "Bytes produced.", totals.bytes_in);
+    let out_rate = "Bytes fetched by consumers (per second, one-minute moving rate).";
     families.gauge("kafka_bytes_out_per_sec", out_rate, rates.bytes_out);
-    families.counter("kafka_bytes_out_total", "Bytes of batches sent to consumers.", totals.bytes_out);
+    families.counter("kafka_bytes_out_total", "Bytes fetched by consumers.", totals.bytes_out);
 }
 
 fn write_cluster(families: &mut Families, state: &ClusterState) {
     let mut gauge = |name, help, value: usize| families.gauge(name, help, value as f64);
     gauge(
         "kafka_under_replicated_partitions",
-        "Partitions led here with fewer in-sync replicas than they are to have; those that a reassignment adds do not count yet.",
+        "Under-replicated partitions led by this broker; replicas that a reassignment is adding do not count.",
         state.under_replicated_partitions,
     );
     gauge(
@@ -189,20 +189,20 @@ fn write_cluster(families: &mut Families, state: &ClusterState) {
     gauge("kafka_partitions", "Partitions with a replica on this broker.", state.partitions.len());
     let leaders = state.partitions.iter().filter(|partition| partition.leads).count();
     gauge("kafka_leader_partitions", "Partitions that this broker leads.", leaders);
-    gauge("schema_registry_schemas_total", "Schemas of the registry, as this broker knows them.", state.schemas);
+    gauge("schema_registry_schemas_total", "Schemas in this broker's replica of the schema registry.", state.schemas);
 }
 
 fn write_quorum(families: &mut Families, quorum: &QuorumState) {
     let mut gauge = |name, help, value: i64| families.family(name, Kind::Gauge, help).signed(&[], value);
     gauge("kafka_quorum_leader_id", "The active controller; -1 for none.", quorum.leader_id.into());
     gauge("kafka_quorum_epoch", "The metadata quorum's epoch: it grows with each election.", quorum.epoch.into());
-    let help = "The offset after the last committed record of the metadata log.";
+    let help = "The metadata log's high watermark.";
     gauge("kafka_quorum_high_watermark", help, quorum.high_watermark);
-    let help = "The offset after the last record of the metadata log on this node.";
+    let help = "The metadata log's end offset on this node.";
     gauge("kafka_quorum_log_end_offset", help, quorum.log_end_offset);
-    gauge("kafka_quorum_voters", "Nodes that vote in the metadata quorum.", quorum.voters as i64);
-    gauge("kafka_quorum_observers", "Nodes that follow the metadata quorum without a vote.", quorum.observers as i64);
-    let help = "Records of the metadata log that a node does not have yet; known to the active controller only.";
+    gauge("kafka_quorum_voters", "Voters in the metadata quorum.", quorum.voters as i64);
+    gauge("kafka_quorum_observers", "Observers of the metadata quorum.", quorum.observers as i64);
+    let help = "A node's lag behind the metadata log (records); reported by the active controller only.";
     let mut family = families.family("kafka_quorum_replica_lag", Kind::Gauge, help);
     for (replica, lag) in &quorum.replica_lags {
         family.integer(&[("replica", &replica.to_string())], *lag);
@@ -218,13 +218,13 @@ fn write_log_dirs(families: &mut Families, state: &ClusterState) {
     };
     let help = "Size of the log directory's file system.";
     family("hanzo_log_directory_size_bytes", help, |dir| dir.total_bytes);
-    let help = "What this process may still write to the log directory's file system.";
+    let help = "Usable space on the log directory's file system.";
     family("hanzo_log_directory_free_bytes", help, |dir| dir.free_bytes);
-    let help = "1 while producers are refused because the log directory is full, else 0.";
+    let help = "1 while produce requests are rejected because the log directory is full, else 0.";
     family("hanzo_log_directory_full", help, |dir| dir.is_full.into());
     let help = "1 while a disk operation in the log directory exceeds hanzo.disk.timeout.ms, else 0.";
     family("hanzo_log_directory_hung", help, |dir| dir.is_hung.into());
-    let help = "Below so many free bytes a log directory is full.";
+    let help = "The log directory counts as full below this many free bytes.";
     families.gauge("hanzo_disk_reserve_bytes", help, state.disk_reserve_bytes as f64);
     let help = "Size of the records that truncation, recovery or repair have set aside in the log directory.";
     let mut family = families.family("hanzo_log_set_aside_bytes", Kind::Gauge, help);
@@ -238,7 +238,8 @@ fn write_requests(families: &mut Families, metrics: &Metrics, state: &ClusterSta
     for (api, requests) in metrics.requests() {
         family.integer(&[("api", api)], requests);
     }
-    let help = "From a request read to its answer ready to leave, waiting for data or members included (seconds).";
+    let help = "Request latency, from reading the request until its response is ready, including waits for data or group \
+         members (seconds).";
     let mut family = families.family("kafka_request_duration_seconds", Kind::Histogram, help);
     for (api, latency) in metrics.latencies() {
         family.histogram(&[("api", api)], &LATENCY_BOUNDS, &latency.counts, latency.seconds);
@@ -246,17 +247,17 @@ fn write_requests(families: &mut Families, metrics: &Metrics, state: &ClusterSta
     let mut family = families.family(
         "kafka_request_errors_total",
         Kind::Counter,
-        "Errors in answers, by API and Kafka's error name.",
+        "Errors in responses, by API and Kafka's error name.",
     );
     for (api, error, count) in metrics.errors() {
         family.integer(&[("api", api), ("error", error.name())], count);
     }
-    let help = "Requests that wait: for bytes, for the commit of each partition's records, or for the group's members.";
+    let help = "Delayed requests (purgatory): waiting for data, for replication, or for group members.";
     let mut family = families.family("kafka_purgatory_requests", Kind::Gauge, help);
     for (operation, count) in &state.waiting {
         family.integer(&[("operation", operation)], *count as u64);
     }
-    let (flushes, help) = (metrics.flushes.count(), "How long syncs of logs took (seconds).");
+    let (flushes, help) = (metrics.flushes.count(), "Latency of log fsyncs (seconds).");
     families.family("kafka_log_flush_duration_seconds", Kind::Histogram, help).histogram(
         &[],
         &LATENCY_BOUNDS,
@@ -271,25 +272,25 @@ fn write_network(families: &mut Families, metrics: &Metrics, state: &ClusterStat
     families.gauge("kafka_connections", "Open connections.", connections as f64);
     families.counter("kafka_connections_total", "Connections that were accepted.", opened);
     let unknown = metrics.unauthenticated.load(Ordering::Relaxed);
-    let help = "Open connections of SASL listeners whose client is not known yet.";
+    let help = "Open connections on SASL listeners that have not authenticated yet.";
     families.gauge("kafka_unauthenticated_connections", help, unknown as f64);
-    let help = "Logins over SASL and HTTP, by mechanism and result (success, failure).";
+    let help = "Authentications over SASL and HTTP, by mechanism and result (success, failure).";
     let mut family = families.family("kafka_authentications_total", Kind::Counter, help);
     for (mechanism, [successes, failures]) in metrics.authentications() {
         family.integer(&[("mechanism", mechanism), ("result", "success")], successes);
         family.integer(&[("mechanism", mechanism), ("result", "failure")], failures);
     }
-    let help = "Connections that were closed at once, by the limit that they were above.";
+    let help = "Connections rejected, by the limit that they exceeded.";
     let mut family = families.family("kafka_connections_refused_total", Kind::Counter, help);
     for (limit, count) in &state.refused_connections {
         family.integer(&[("limit", limit)], *count);
     }
     families.counter("kafka_network_bytes_in_total", "Bytes of requests.", received);
-    families.counter("kafka_network_bytes_out_total", "Bytes of answers.", sent);
+    families.counter("kafka_network_bytes_out_total", "Bytes of responses.", sent);
     let mut family = families.family(
         "kafka_ssl_certificate_expiry_timestamp_seconds",
         Kind::Gauge,
-        "When the certificate of a listener that speaks TLS ends (seconds since 1970).",
+        "Expiry time of a TLS listener's certificate (seconds since 1970).",
     );
     for (listener, end) in &state.certificate_ends {
         family.signed(&[("listener", listener)], *end);
@@ -299,11 +300,10 @@ fn write_network(families: &mut Families, metrics: &Metrics, state: &ClusterStat
 
 fn write_memory(families: &mut Families, memory: &MemoryUse) {
     let MemoryUse { bytes_max, requests, answers, tail_caches } = *memory;
-    let help = "Bytes of requests that are read and not answered yet.";
+    let help = "Bytes of requests that have been read and have no response yet.";
     families.gauge("hanzo_request_memory_bytes", help, requests as f64);
-    families.gauge("hanzo_memory_limit_bytes", "hanzo.memory.bytes: what all uses of memory share.", bytes_max as f64);
-    let help = "What the shared memory is used for: requests, answers (with what is built, decompressed or compacted), \
-                tail_caches.";
+    families.gauge("hanzo_memory_limit_bytes", "The shared memory budget, hanzo.memory.bytes.", bytes_max as f64);
+    let help = "Use of the memory budget: requests, answers (responses, decompression and compaction), tail_caches.";
     let mut family = families.family("hanzo_memory_used_bytes", Kind::Gauge, help);
     for (purpose, bytes) in [("requests", requests), ("answers", answers), ("tail_caches", tail_caches)] {
         family.integer(&[("purpose", purpose)], bytes as u64);
@@ -311,7 +311,7 @@ fn write_memory(families: &mut Families, memory: &MemoryUse) {
 }
 
 fn write_misfits(families: &mut Families, misfits: &[(Arc<str>, u64)]) {
-    let help = "Records that did not fit their schema, by topic.";
+    let help = "Records that failed schema validation, by topic.";
     let mut family = families.family("hanzo_validation_failed_records_total", Kind::Counter, help);
     for (topic, count) in misfits {
         family.integer(&[("topic", topic)], *count);
@@ -321,10 +321,10 @@ fn write_misfits(families: &mut Families, misfits: &[(Arc<str>, u64)]) {
 fn write_audit(families: &mut Families, audit: &AuditCount) {
     let AuditCount { denied, authentication_failed, changed, dropped } = *audit;
     let mut counter = |name, help, value| families.counter(name, help, value);
-    counter("hanzo_audit_denied_total", "Operations that were denied.", denied);
-    counter("hanzo_audit_authentication_failed_total", "Authentications that failed.", authentication_failed);
+    counter("hanzo_audit_denied_total", "Operations denied by the authorizer.", denied);
+    counter("hanzo_audit_authentication_failed_total", "Failed authentications.", authentication_failed);
     counter("hanzo_audit_changed_total", "Administrative changes.", changed);
-    counter("hanzo_audit_dropped_total", "Events that are missing in the audit trail's topic.", dropped);
+    counter("hanzo_audit_dropped_total", "Events that could not be written to the audit topic.", dropped);
 }
 
 #[cfg(test)]

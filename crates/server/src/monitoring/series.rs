@@ -39,7 +39,7 @@ impl<'a> Series<'a> {
 
     /// Writes what was left out.
     pub(super) fn finish(self) {
-        let help = "Samples that this scrape leaves out, by family: hanzo.metrics.max.series is smaller.";
+        let help = "Samples omitted from this scrape because of hanzo.metrics.max.series, by family.";
         let mut family = self.families.family("hanzo_metrics_series_left_out", Kind::Gauge, help);
         for (name, count) in self.left_out {
             family.integer(&[("family", name)], count as u64);

@@ -30,7 +30,7 @@ use crate::config::{ConnectionLimits, ListenerLimits};
 const LINE_INTERVAL: Duration = Duration::from_secs(1);
 /// Newcomers that make room at once where descriptors are short.
 const DESCRIPTORS_AT_ONCE: usize = 32;
-const MADE_ROOM: &str = "others needed its place, and it had neither logged in nor sent a request";
+const MADE_ROOM: &str = "evicted for a new connection, as it had neither authenticated nor sent a request";
 
 /// Why a connection is refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -58,9 +58,9 @@ impl Refusal {
     /// The same in words.
     pub(crate) fn reason(self) -> &'static str {
         match self {
-            Refusal::Connections => "there are as many connections as max.connections allows",
-            Refusal::ConnectionsPerIp => "its address has as many connections as max.connections.per.ip allows",
-            Refusal::CreationRate => "connections come faster than max.connection.creation.rate or a quota allows",
+            Refusal::Connections => "max.connections is reached",
+            Refusal::ConnectionsPerIp => "max.connections.per.ip is reached for its address",
+            Refusal::CreationRate => "the connection rate exceeds max.connection.creation.rate or a quota",
         }
     }
 }

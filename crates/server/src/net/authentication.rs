@@ -132,7 +132,7 @@ impl Authentication {
             Stage::Open => {
                 let is_over = self.known.as_ref().and_then(|known| known.expires).is_some_and(|end| now >= end);
                 if is_over && api != ApiKey::SaslHandshake {
-                    return Err(format!("{api} request after the session's time was over"));
+                    return Err(format!("{api} request after the SASL session expired"));
                 }
                 true
             }
@@ -140,7 +140,7 @@ impl Authentication {
             Stage::Exchanging { .. } | Stage::OtherMechanism(_) => api == ApiKey::SaslAuthenticate,
             Stage::Failed => false,
         };
-        if is_expected { Ok(()) } else { Err(format!("unexpected {api} request before the client is known")) }
+        if is_expected { Ok(()) } else { Err(format!("unexpected {api} request before authentication")) }
     }
 
     /// Takes the client's choice of a mechanism.

@@ -292,7 +292,7 @@ impl<S: Service> Connection<S> {
             let written = match self.transport.write_some(&mut self.output) {
                 Ok(written) => written,
                 Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => return Err(error.to_string()),
-                Err(_) => return Err("the client left before its answer was sent".into()),
+                Err(_) => return Err("the client disconnected before its response was sent".into()),
             };
             if written > 0 {
                 self.last_write = self.service.clock().monotonic();
@@ -432,7 +432,7 @@ impl<S: Service> Connection<S> {
     fn check(&mut self) -> Result<(), Option<String>> {
         let now = self.service.clock().monotonic();
         if self.authentication.is_overdue(now) {
-            return Err(Some("the client took too long to say who it is".into()));
+            return Err(Some("the client did not authenticate in time".into()));
         }
         let idle_max = self.service.idle_max();
         let is_over = |last: Monotonic| idle_max.is_some_and(|limit| now.since(last) >= limit);
@@ -451,14 +451,14 @@ impl<S: Service> Connection<S> {
         }
         let is_hoarding = self.output.memory_bytes() > OUTPUT_BYTES_SHORT_MAX && self.service.memory().is_awaited();
         if is_hoarding && now.since(self.last_write) >= HOARDING_READER_MAX {
-            return Err(Some("the client did not take an answer in time while others need its memory".into()));
+            return Err(Some("the client did not read a response in time while memory was scarce".into()));
         }
         let progress = std::mem::take(&mut self.bytes_since_check);
         // Who is made to wait is late only if there is nothing to read.
         let waits = std::mem::take(&mut self.made_to_wait) && self.transport.has_unread();
         let crowded = self.service.memory().is_crowded();
         if self.memory.unfinished() > 0 && crowded && progress < LARGE_FRAME_PROGRESS_BYTES_MIN && !waits {
-            return Err(Some("a large request was not finished in time while others need its memory".into()));
+            return Err(Some("a large request did not arrive in time while memory was scarce".into()));
         }
         Ok(())
     }

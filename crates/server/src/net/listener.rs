@@ -170,8 +170,8 @@ impl Shortage {
             let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current.unwrap_or(u64::MAX);
             tracing::warn!(
                 listener,
-                "cannot accept connections until others end: {reason}; this process may have {limit} files open (ulimit -n, \
-                 LimitNOFILE= of systemd)"
+                "cannot accept connections until others close: {reason}; this process may have {limit} files open \
+                 (ulimit -n, LimitNOFILE= of systemd)"
             );
         }
     }

@@ -61,7 +61,7 @@ async fn write(broker: Arc<Broker>, topic: String, mut queue: mpsc::Receiver<Que
             let now = broker.clock.monotonic();
             if complained.is_none_or(|last| now.since(last) >= COMPLAINT_INTERVAL) {
                 complained = Some(now);
-                tracing::warn!("{records} events of the audit trail cannot be written to {topic}: {error}");
+                tracing::warn!("{records} audit events cannot be written to {topic}: {error}");
             }
         }
         if let Some(done) = finished {

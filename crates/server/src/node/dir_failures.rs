@@ -50,7 +50,8 @@ pub(super) async fn watch(broker: Arc<Broker>) {
 
 fn end(dir: &FailedDir, why: &str) -> ! {
     last_words(format_args!(
-        "log directory {} failed, and {why}: {}; the process ends so that it promises nothing more, check the disk and start again",
+        "log directory {} failed, and {why}: {}; exiting to avoid acknowledging writes that cannot be stored; check \
+         the disk and restart",
         dir.path.display(),
         dir.reason
     ));

@@ -17,11 +17,11 @@ pub(super) fn start(broker: &Arc<Broker>) {
             match broker.controller.submit(Command::RemoveExpiredTokens).await {
                 Ok(Reply::RemoveExpiredTokens(ids)) => {
                     for id in ids {
-                        broker.audit.changed_by_broker("ExpireDelegationToken", format_args!("token {id} is over"));
+                        broker.audit.changed_by_broker("ExpireDelegationToken", format_args!("token {id} has expired"));
                     }
                 }
                 Ok(_) => {}
-                Err(error) => tracing::debug!("expired delegation tokens stay for now: {error}"),
+                Err(error) => tracing::debug!("cannot remove expired delegation tokens yet: {error}"),
             }
         }
     });

@@ -66,7 +66,7 @@ fn resign(broker: &Broker) {
 
 /// Turns clients away until the disk responds and this broker knows what it no longer leads.
 async fn withdraw(broker: &Broker, fenced_at: i64) {
-    tracing::warn!("this broker is fenced and turns clients away until its disk responds");
+    tracing::warn!("this broker is fenced and rejects clients until its disk responds");
     let watch = &broker.disk_watch;
     watch.set_withdrawn(true);
     watch.disconnect.notify_waiters();

@@ -45,7 +45,7 @@ async fn come_back(broker: &Broker, registration: RegisterBroker) {
     if let Ok(Reply::RegisterBroker(Ok(epoch))) = answer {
         broker.current_epoch.store(epoch, Ordering::Relaxed);
         broker.replication.set_registered(epoch);
-        tracing::info!("this broker was unregistered while it runs, and has registered again: stop it first");
+        tracing::info!("this broker was unregistered while running, and has registered again: stop it first");
     }
 }
 
@@ -79,7 +79,7 @@ pub(super) async fn hand_over(broker: &Broker) {
     };
     if !is_handed_over {
         tracing::warn!(
-            "no controller has moved what this broker leads: clients find the new leaders after it has stopped"
+            "no controller completed the controlled shutdown: clients find the new leaders after this broker has stopped"
         );
     }
     broker.controller.resign();

@@ -102,7 +102,7 @@ impl Publisher {
         let opening: Vec<Opening> = partitions.into_iter().filter_map(open).collect();
         let count = opening.len();
         self.opened(opening, false).await;
-        tracing::info!("{count} replicas restart with empty logs, because their log directory was given up");
+        tracing::info!("{count} replicas restart with empty logs, because their log directory was abandoned");
     }
 
     /// Waits for logs to be open, or to be left for later; with `may_be_stray` gives back the partitions whose directory

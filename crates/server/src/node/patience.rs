@@ -38,7 +38,7 @@ impl Patience {
                 Err(error) if may_pass(&error) && !self.clock.has_passed(self.deadline) => {
                     if !std::mem::replace(&mut is_said, true) {
                         let seconds = self.most.as_secs_f32();
-                        tracing::warn!("waiting up to {seconds} s from the start for this to pass: {error}");
+                        tracing::warn!("waiting up to {seconds} s from startup for this to clear: {error}");
                     }
                 }
                 done => return done,

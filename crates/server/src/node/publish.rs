@@ -258,8 +258,10 @@ impl Publisher {
     fn tell_of_others(&self, before: &MetadataImage, image: &MetadataImage) {
         for broker in image.brokers().filter(|broker| broker.id != self.broker.node_id()) {
             match (before.broker(broker.id).map(|before| before.fenced), broker.fenced) {
-                (Some(false), true) => tracing::info!("broker {} is down: others lead what it led", broker.id),
-                (None | Some(true), false) => tracing::info!("broker {} serves", broker.id),
+                (Some(false), true) => {
+                    tracing::info!("broker {} fenced; its partitions move to other leaders where possible", broker.id)
+                }
+                (None | Some(true), false) => tracing::info!("broker {} unfenced", broker.id),
                 _ => {}
             }
         }
@@ -272,7 +274,7 @@ impl Publisher {
             for (key, value) in image.configs().get(&resource).into_iter().flat_map(|stored| stored.iter()) {
                 let is_new = before.configs().value(&resource, key) != Some(value.as_str());
                 if is_new && config_def::broker_key(key).is_some_and(ConfigKey::has_no_use) {
-                    tracing::warn!("{key} is set for this broker and changes nothing: there is no use for it here");
+                    tracing::warn!("{key} is set for this broker but has no effect");
                 }
             }
         }
@@ -326,7 +328,7 @@ fn mark_deleted(broker: &Broker, partition: &Partition, log: Log) -> Option<Path
             Some(dir)
         }
         Err(error) => {
-            tracing::error!(partition = %partition.id, "cannot remove the files of this deleted partition, the next start tries again: {error}");
+            tracing::error!(partition = %partition.id, "cannot remove the files of this deleted partition, the next start retries: {error}");
             None
         }
     }

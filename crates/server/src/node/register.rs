@@ -74,10 +74,10 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
             // Whatever happens while it runs, its logs are as it left them.
             Ok(Some(RegisterBroker { is_whole: true, disks: None, ..command }))
         }
-        Ok(_) => Err(storage("the controller answered the registration with something else")),
+        Ok(_) => Err(storage("unexpected response from the controller to the registration")),
         Err(ErrorCode::ClusterAuthorizationFailed) => Err(surroundings(
-            "the controller does not let this broker register: give the user that it logs in with ClusterAction on the cluster, or list it \
-             in super.users of every node",
+            "the controller denied this broker's registration: grant its principal ClusterAction on the cluster, or \
+             list it in super.users of every node",
         )),
         Err(ErrorCode::InvalidRequest) => Err(surroundings(
             "the controller did not understand this broker: does controller.quorum.voters name the CONTROLLER listener of every node, and \
@@ -119,13 +119,14 @@ fn awaited(broker: &Broker) -> String {
     if missing.is_empty() {
         let voters: Vec<String> = listed.iter().map(ToString::to_string).collect();
         return format!(
-            "waiting for a majority of the voters {}; if they run, their logs say why they do not answer",
+            "waiting for a majority of the voters {}; if they are running, check their logs",
             voters.join(", ")
         );
     }
     format!(
-        "waiting for {}: a new cluster begins when all voters of controller.quorum.voters have met; if they run, their logs say why they do \
-         not answer; if most voters have lost their disks, run `hanzo-stream recover-quorum` on the one that has not",
+        "waiting for {}: a new cluster forms once all voters of controller.quorum.voters are connected; if they are \
+         running, check their logs; if most voters have lost their disks, run `hanzo-stream recover-quorum` on the \
+         one that has not",
         missing.join(", ")
     )
 }
@@ -141,7 +142,8 @@ async fn set_unknown_aside(broker: &Arc<Broker>) -> Result<(), StartError> {
         let names: Vec<_> = stray.iter().take(NAMES_MAX).map(|dir| dir.display().to_string()).collect();
         let more = if stray.len() > NAMES_MAX { ", ..." } else { "" };
         tracing::warn!(
-            "{} directories belong to no topic that the cluster knows, or are old copies of partitions; they are kept as {}{more}: remove them if nobody misses them",
+            "{} directories belong to no topic that the cluster knows, or are old copies of partitions; they are kept \
+             as {}{more}: remove them if they are not needed",
             stray.len(),
             names.join(", ")
         );
@@ -161,8 +163,9 @@ fn report_missing_dirs(broker: &Broker) {
         }
         let dir = dir.display();
         tracing::error!(
-            "log directory {dir} is missing, and {offline} partitions are offline whose logs are in no other: mount its disk, or put it back \
-             into log.dirs, and start again; to go on without it: hanzo-stream cluster log-dirs --forget {dir}"
+            "log directory {dir} is missing, and {offline} partitions that are in no other directory are offline: \
+             mount its disk, or put it back into log.dirs, and restart; to continue without it: hanzo-stream cluster \
+             log-dirs --forget {dir}"
         );
     }
 }
@@ -180,11 +183,11 @@ pub(super) async fn declare_acls(broker: &Arc<Broker>) -> Result<(), StartError>
                 acls.iter().for_each(|acl| broker.audit.changed_by_broker(action, crate::config::acl_text(acl)));
             }
             if added.len() + removed.len() > 0 {
-                tracing::info!("the catalog file added {} ACLs and took {} away", added.len(), removed.len());
+                tracing::info!("the catalog file added {} ACLs and removed {}", added.len(), removed.len());
             }
             Ok(())
         }
-        Ok(_) => Err(storage("the controller gave an unexpected answer to the ACLs of the catalog file")),
-        Err(error) => Err(storage(format!("the controller did not take the declared ACLs: {error}"))),
+        Ok(_) => Err(storage("unexpected response from the controller to the ACLs of the catalog file")),
+        Err(error) => Err(storage(format!("the controller did not accept the declared ACLs: {error}"))),
     }
 }

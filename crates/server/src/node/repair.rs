@@ -43,7 +43,8 @@ async fn repair(broker: &Arc<Broker>, partition: &Arc<Partition>, state: &mut Op
         RepairStep::StepAside => step_aside(broker, false, vec![(partition.topic_id, partition.id.partition)]).await,
         RepairStep::Discard { leader } => {
             if begin_anew(broker, partition).await {
-                tracing::info!(partition = %partition.id, "the damaged log is given up, and broker {leader} is copied");
+                tracing::info!(partition = %partition.id,
+                    "the damaged log is discarded, and replicated again from broker {leader}");
                 broker.replication.begin_anew();
                 *state = None;
             }

@@ -391,7 +391,7 @@ fn announce(broker: &Broker, data_dir: &DataDir) {
     let open = config.sasl.readable_passwords(&config.listeners, &config.controller_listeners);
     if !open.is_empty() {
         tracing::warn!(
-            "passwords and tokens can be read on the way to {}: PLAIN or OAUTHBEARER without TLS",
+            "passwords and tokens are sent unencrypted to {}: PLAIN or OAUTHBEARER without TLS",
             open.join(", ")
         );
     }

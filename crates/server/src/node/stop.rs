@@ -25,7 +25,7 @@ pub(super) fn survive_quit() -> io::Result<()> {
     let mut quit = signal(SignalKind::quit())?;
     tokio::spawn(async move {
         while quit.recv().await.is_some() {
-            tracing::info!("SIGQUIT: there is no JVM whose threads could be shown; the broker goes on");
+            tracing::info!("SIGQUIT ignored: there is no JVM to dump threads from");
         }
     });
     Ok(())
@@ -90,7 +90,7 @@ pub(super) async fn while_waiting(broker: &Arc<Broker>) {
     let controller = broker.controller.clone();
     // A panic in the controller has aborted the process already.
     let _ = tokio::task::spawn_blocking(move || controller.stop()).await;
-    tracing::info!("stopped before it was part of the cluster");
+    tracing::info!("stopped before joining the cluster");
 }
 
 /// Stops the broker in order.

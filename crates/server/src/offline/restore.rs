@@ -39,7 +39,7 @@ pub fn restore_in_place(config: &ServerConfig, dry_run: bool) -> Result<(), Offl
     let partitions: usize = image.topics().iter().map(|topic| topic.partition_count()).sum();
     node.report(&[
         ("next producer id", format!("{} (was {})", image.next_producer_id(), node.image.next_producer_id())),
-        ("partitions", format!("{partitions}: producer sequences forgotten, leader epochs raised by {SKIPPED_EPOCHS}")),
+        ("partitions", format!("{partitions}: producer sequences reset, leader epochs raised by {SKIPPED_EPOCHS}")),
         ("committed offsets", lowered),
         ("transactional ids", fenced),
     ]);

@@ -31,8 +31,8 @@ impl Partition {
         let is_cut = self.is_leading() && file.len().is_ok_and(|size| size < position + len as u64);
         let error = match check_range(file, position, len) {
             Ok(()) if !is_cut => return true,
-            Ok(()) => "a file of the log has become shorter".to_owned(),
-            Err(error) => format!("the disk has changed records: {error}"),
+            Ok(()) => "a log file has become shorter".to_owned(),
+            Err(error) => format!("records are corrupt on disk: {error}"),
         };
         self.found_damaged(&error);
         false
@@ -47,7 +47,7 @@ impl Partition {
         let mut said = self.doubts.not_followed.lock();
         let is_news = said.as_ref().is_none_or(|(text, at)| *text != error || now.since(*at) >= SAID_AGAIN);
         if is_news && !self.is_offline() {
-            tracing::warn!(partition = %self.id, "cannot follow the partition's leader: {error}");
+            tracing::warn!(partition = %self.id, "cannot replicate from the partition's leader: {error}");
             *said = Some((error, now));
         }
     }
@@ -55,7 +55,8 @@ impl Partition {
     /// The log has records that are damaged, for a reason that is said once.
     pub(crate) fn found_damaged(&self, reason: &str) {
         if self.note_damaged() {
-            tracing::error!(partition = %self.id, "{reason}; if another replica is in sync, its records are copied");
+            tracing::error!(partition = %self.id,
+                "{reason}; if another replica is in sync, the log is replicated from it");
         }
     }
 

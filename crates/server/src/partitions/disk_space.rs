@@ -128,7 +128,7 @@ impl DiskSpace {
                 return;
             }
             Err(error) => {
-                tracing::debug!(dir = %dir.path.display(), "cannot ask for free space: {error}");
+                tracing::debug!(dir = %dir.path.display(), "cannot read the free disk space: {error}");
                 return;
             }
         };
@@ -142,8 +142,8 @@ impl DiskSpace {
         let (path, free, reserve) = (dir.path.display(), space.free_bytes, self.reserve_bytes);
         if room.is_full {
             tracing::warn!(
-                "log directory {path} is full: {free} bytes are free, hanzo.disk.reserve.bytes is {reserve}; \
-                 records are refused until there is more"
+                "log directory {path} is full: {free} bytes are free, hanzo.disk.reserve.bytes is {reserve}; records \
+                 are rejected until more is free"
             );
         } else {
             tracing::info!("log directory {path} has room again: {free} bytes are free, records are accepted again");

@@ -140,7 +140,7 @@ impl LogDirs {
     /// of logs that were not open are marked here.
     pub(crate) fn remove(&self, closed: &[Arc<Partition>], marked: Vec<PathBuf>) {
         for (partition, error) in self.dirs.remove(closed.iter().map(|partition| &***partition), marked) {
-            tracing::error!(%partition, "cannot remove the files of this deleted partition, the next start tries again: {error}");
+            tracing::error!(%partition, "cannot remove the files of this deleted partition, the next start retries: {error}");
         }
     }
 
@@ -199,7 +199,7 @@ impl LogDirs {
         let partitions = table.all();
         let replicas: Vec<_> = partitions.iter().map(|partition| &***partition).collect();
         for reason in self.dirs.close(&replicas, broker_epoch)? {
-            tracing::info!("this is no clean stop, the next start checks the logs: {reason}");
+            tracing::info!("unclean shutdown, the next start recovers the logs: {reason}");
         }
         Ok(())
     }

@@ -52,7 +52,7 @@ impl OtherReplicas {
         let Some(job) = self.job.upgrade() else { return };
         for (slot, partition) in &self.slots {
             if partition.has_others_in_sync() {
-                let message = format!("not every in-sync replica had it after {} ms", self.wait.as_millis());
+                let message = format!("not replicated to every in-sync replica within {} ms", self.wait.as_millis());
                 job.complete(*slot, AppendOutcome::refused(ErrorCode::RequestTimedOut, message));
             }
         }

@@ -201,7 +201,7 @@ impl Partition {
         if let Some(Cut { offset, bytes, reason }) = opened.cut {
             tracing::info!(
                 partition = %self.id,
-                "recovery has cut off {bytes} bytes from offset {offset} on, which no sync had reached before the crash: {reason}"
+                "recovery truncated {bytes} bytes from offset {offset} on, which were not synced before the crash: {reason}"
             );
         }
         self.report_set_aside(self.writer().log());

@@ -67,7 +67,7 @@ fn run(disk: &dyn Disk, queue: &Mutex<Queue>) {
             match log_dir::remove(disk, log_dir, of_one_disk) {
                 Ok(written) => left.extend(written),
                 Err(error) => {
-                    tracing::error!("cannot remove the files of deleted topics, the next start tries again: {error}")
+                    tracing::error!("cannot remove the files of deleted topics, the next start retries: {error}")
                 }
             }
         }

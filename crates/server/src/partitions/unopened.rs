@@ -93,7 +93,7 @@ impl UnopenedLogs {
             said.push(lack);
             tracing::error!(
                 partition = %partition.id,
-                "cannot open the log, its partition is offline, as are others that are not named here, until it is possible: {reason}"
+                "cannot open the log, its partition is offline (further partitions are not logged) until a retry succeeds: {reason}"
             );
         }
     }

@@ -185,7 +185,7 @@ impl Link {
     fn say(&self, error: Option<&ClientError>) {
         match error {
             Some(error) => tracing::warn!("node {} of the cluster cannot be reached: {error}", self.to),
-            None => tracing::info!("node {} of the cluster is reached at {}", self.to, self.address),
+            None => tracing::info!("node {} of the cluster is reachable at {}", self.to, self.address),
         }
     }
 
@@ -196,7 +196,7 @@ impl Link {
                 Some(connection) => Arc::clone(connection),
                 None => {
                     let dialled = self.dial().await.map_err(|error| {
-                        tracing::debug!("node {} cannot be asked: {error}", self.to);
+                        tracing::debug!("request to node {} failed: {error}", self.to);
                         ErrorCode::NetworkException
                     })?;
                     Arc::clone(questions.insert(Arc::new(dialled)))

@@ -67,13 +67,12 @@ pub(super) async fn as_leader(broker: &Arc<Broker>, request: Request) -> Result<
     };
     let end = reader.log_end();
     if !broker.schemas.wait_for(topic, end, REPLAY_WAIT_MAX).await {
-        return Err(timed_out("not everything in _schemas is on enough replicas yet"));
+        return Err(timed_out("_schemas is not fully replicated yet"));
     }
     let registry = broker.schemas.registry();
     let decided = spawn_blocking(move || registry.decide(&request)).await;
-    let decision = decided.unwrap_or_else(|_| {
-        Err(RegistryError::new(50001, "the schema could not be judged; the broker's log says why"))
-    })?;
+    let decision = decided
+        .unwrap_or_else(|_| Err(RegistryError::new(50001, "the schema could not be checked; see the broker's log")))?;
     if decision.records.is_empty() {
         return Ok(Some(Answered { answer: decision.answer, is_changed: false, topic, end }));
     }

@@ -72,14 +72,14 @@ async fn fetch(broker: &Broker, topic: Uuid, from: Offset) -> Result<Option<(byt
     let connection = broker.links.to(&image, leader, Traffic::SchemaFetch, listener, security).await?;
     let response = connection.call(&request, FETCH_VERSION, ANSWER_MAX).await.map_err(|error| error.to_string())?;
     let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
-    let data = data.ok_or_else(|| format!("broker {leader} answers error {}", response.error_code))?;
+    let data = data.ok_or_else(|| format!("broker {leader} responded with error {}", response.error_code))?;
     match ErrorCode::from_code(data.error_code) {
         Some(ErrorCode::None) => {
             let records = data.records.and_then(|records| records.to_bytes()).unwrap_or_default();
             Ok(Some((records, Offset(data.high_watermark))))
         }
         Some(ErrorCode::OffsetOutOfRange) => Ok(None),
-        Some(error) => Err(format!("broker {leader} answers {error}")),
-        None => Err(format!("broker {leader} answers error {}", data.error_code)),
+        Some(error) => Err(format!("broker {leader} responded with {error}")),
+        None => Err(format!("broker {leader} responded with error {}", data.error_code)),
     }
 }

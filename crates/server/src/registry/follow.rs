@@ -63,7 +63,7 @@ async fn replay(broker: &Broker, topic: Uuid, partition: Arc<Partition>) {
         if let Some(reader) = partition.reader() {
             // The log may have been replicated again meanwhile, without the tombstones of schemas that are still known here.
             if *generation.get_or_insert(reader.generation()) != reader.generation() {
-                tracing::warn!("records of {SCHEMAS_TOPIC} are gone that were there: it is read again from its start");
+                tracing::warn!("records of {SCHEMAS_TOPIC} have disappeared: it is read again from its start");
                 return;
             }
             if next < reader.high_watermark() {
@@ -120,7 +120,7 @@ pub(super) fn replay_batch(batch: &Batch, registry: &mut Registry) {
     }
     let base = batch.header().base_offset;
     let complain = |problem: &dyn std::fmt::Display| {
-        tracing::warn!("a record of {SCHEMAS_TOPIC} in the batch at offset {base} is passed over: {problem}");
+        tracing::warn!("a record of {SCHEMAS_TOPIC} in the batch at offset {base} is skipped: {problem}");
     };
     let records = match batch.records(limits::DECOMPRESSED_BATCH_BYTES_MAX) {
         Ok(records) => records,

@@ -21,7 +21,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(30);
 
 /// Has the leader answer, which may be this broker. The topic is created if it is missing.
 pub(super) async fn to_leader(broker: &Arc<Broker>, request: &Request) -> Result<Answered, RegistryError> {
-    let mut problem = "nobody leads the topic _schemas".to_owned();
+    let mut problem = "the topic _schemas has no leader".to_owned();
     for _ in 0..TRIES {
         let place = change::ensure_topic(broker).await?;
         let reply = match place.leader {
@@ -60,7 +60,7 @@ pub(super) async fn ask(
     let response = connection.call(&message, 0, wait).await.map_err(|error| error.to_string())?;
     match ErrorCode::from_code(response.error_code) {
         Some(ErrorCode::None) => serde_json::from_slice(&response.content).map_err(|error| error.to_string()),
-        Some(error) => Err(format!("broker {leader} answers {error}")),
-        None => Err(format!("broker {leader} answers error {}", response.error_code)),
+        Some(error) => Err(format!("broker {leader} responded with {error}")),
+        None => Err(format!("broker {leader} responded with error {}", response.error_code)),
     }
 }

@@ -36,7 +36,7 @@ pub(crate) async fn bind(config: &ServerConfig) -> Result<Option<Sockets>, BindE
         Ok(sockets) => Ok(Some(sockets)),
         Err(error) if listener.explicit => Err(error),
         Err(error) => {
-            tracing::warn!("{error}; running without a schema registry, set hanzo.registry.listener to have one");
+            tracing::warn!("{error}; running without a schema registry, set hanzo.registry.listener to enable it");
             Ok(None)
         }
     }

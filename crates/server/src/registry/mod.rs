@@ -117,7 +117,7 @@ async fn read(broker: &Arc<Broker>, session: &Session, request: Request) -> Resu
         registry.read_visible(&request, &|subject| access::is_visible(&broker, &session, subject))
     })
     .await;
-    read.unwrap_or_else(|_| Err(RegistryError::new(50001, "the schema could not be judged; the broker's log says why")))
+    read.unwrap_or_else(|_| Err(RegistryError::new(50001, "the schema could not be checked; see the broker's log")))
 }
 
 /// Answers another broker, which has asked who may.

@@ -120,8 +120,8 @@ impl Fetcher {
             if fetched.is_ok() != is_reached {
                 is_reached = fetched.is_ok();
                 match &fetched {
-                    Ok(()) => tracing::info!("broker {} is followed again", self.leader),
-                    Err(error) => tracing::warn!("broker {} cannot be followed: {error}", self.leader),
+                    Ok(()) => tracing::info!("replication from broker {} has resumed", self.leader),
+                    Err(error) => tracing::warn!("cannot replicate from broker {}: {error}", self.leader),
                 }
             }
             if fetched.is_err() {

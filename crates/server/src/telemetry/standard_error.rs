@@ -92,7 +92,7 @@ impl Queue {
             // Whoever read them may be gone, and then nobody misses them.
             let _ = output.write_all(&lines);
             if dropped > 0 {
-                tracing::warn!("{dropped} log lines were dropped, because nobody read standard error in time");
+                tracing::warn!("{dropped} log lines were dropped, because standard error was not read in time");
             }
         }
     }

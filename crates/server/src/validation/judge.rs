@@ -106,7 +106,7 @@ fn find(
     let Some(id) = registry.judged_by(subject, named) else {
         if registry.judged_by(subject, Named::No).is_none() {
             return Err(format!(
-                "the topic takes records that fit the schema of {subject}, and none is registered there"
+                "the topic validates records against subject {subject}, which has no registered schema"
             ));
         }
         return Ok(None);
@@ -118,7 +118,7 @@ fn find(
         Pace::InItsTime => schemas.validator(registry, subject, id),
     };
     let (_, validator) =
-        judge.map_err(|error| format!("the schema {id} of {subject} cannot judge records: {error}"))?;
+        judge.map_err(|error| format!("the schema {id} of {subject} cannot be used for validation: {error}"))?;
     Ok(Some(Last { named, id, validator }))
 }
 

@@ -90,7 +90,7 @@ pub(crate) fn conclude(
         Ok(faults) if faults.is_empty() => return Verdict::Append(batch, Vec::new()),
         // A replay can start over at any time.
         _ if must_retry || (is_replaying && replayed.topic.is_none()) => {
-            let message = "the schemas are still being read; send the records again".to_owned();
+            let message = "the schemas are still loading; retry".to_owned();
             return Verdict::Refuse(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
         }
         Ok(faults) => faults,
@@ -138,7 +138,7 @@ fn may_lack_schemas(broker: &Broker) -> bool {
 
 fn refusal(faults: &[Fault]) -> AppendOutcome {
     let first = faults.first().map(ToString::to_string).unwrap_or_default();
-    let message = format!("{} records do not fit their schema; the first: {first}", faults.len());
+    let message = format!("{} records failed schema validation; the first: {first}", faults.len());
     AppendOutcome {
         record_errors: faults.iter().take(NAMED_MAX).map(|fault| (fault.place, fault.to_string())).collect(),
         ..AppendOutcome::refused(ErrorCode::InvalidRecord, message)
@@ -177,8 +177,8 @@ pub(crate) async fn deliver(
                 tracing::warn!(partition = %partition.id, "batch rejected: {message}");
                 return Err(AppendOutcome::refused(error, message));
             }
-            tracing::warn!(partition = %partition.id, "dead letters cannot be written to {topic}, and producers have to wait: {error}");
-            let message = format!("records that do not fit their schema could not be moved to {topic}: {error}");
+            tracing::warn!(partition = %partition.id, "dead letters cannot be written to {topic}, so producers must retry: {error}");
+            let message = format!("records that failed schema validation could not be moved to {topic}: {error}");
             return Err(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
         }
     }

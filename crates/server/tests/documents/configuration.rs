@@ -1,6 +1,7 @@
 //! docs/configuration.md's tables and config/server.properties, written from the table of keys.
 
 use std::fmt::Write;
+use std::process::Command;
 
 use stream_metadata::config_def::{
     ConfigKey, Scope, broker_key, broker_key_parts, client_metrics_keys, group_keys, is_security_key, topic_keys,
@@ -10,9 +11,36 @@ use super::{replace, replace_or_check};
 
 const CONFIGURATION: &str = "docs/configuration.md";
 const SAMPLE: &str = "config/server.properties";
-const OUR_OWN: &str = "Our own";
+const OUR_OWN: &str = "hanzo-stream keys";
+
+/// The key table holds Kafka's defaults. These are the values that startup uses instead when nothing is configured.
+const STARTUP_DEFAULTS: &[(&str, &str)] = &[
+    ("controller.listener.names", "CONTROLLER"),
+    ("controller.quorum.voters", "1@localhost:9094"),
+    ("inter.broker.listener.name", "PLAINTEXT"),
+    ("listeners", "PLAINTEXT://localhost:9092,CONTROLLER://localhost:9094"),
+    ("log.dirs", "./data"),
+    ("node.id", "1"),
+    ("process.roles", "broker,controller"),
+];
+
+/// Defaults that differ from Kafka's and that `server --check` does not print without a TLS or SASL listener.
+const DESCRIBED_DEFAULTS: &[(&str, &str)] = &[
+    ("log.dir", "none"),
+    ("sasl.enabled.mechanisms", "`PLAIN,SCRAM-SHA-256,SCRAM-SHA-512` if users are declared, else none"),
+    ("sasl.mechanism.controller.protocol", NODE_MECHANISM),
+    ("sasl.mechanism.inter.broker.protocol", NODE_MECHANISM),
+    ("ssl.enabled.protocols", "`TLSv1.3`"),
+];
+const NODE_MECHANISM: &str = "`PLAIN` if enabled, else the first enabled SCRAM mechanism";
 
 fn default_of(key: &ConfigKey) -> String {
+    if let Some((_, value)) = STARTUP_DEFAULTS.iter().find(|(name, _)| *name == key.name) {
+        return format!("`{value}`");
+    }
+    if let Some((_, text)) = DESCRIBED_DEFAULTS.iter().find(|(name, _)| *name == key.name) {
+        return (*text).to_owned();
+    }
     match key.default {
         None => "none".to_owned(),
         Some("") => "empty".to_owned(),
@@ -25,17 +53,17 @@ fn meaning(key: &ConfigKey) -> String {
     [key.doc, key.note].join(" ").trim().replace('|', "\\|")
 }
 
-/// Where a change of it is taken while the broker runs.
+/// The key's dynamic update mode, in Kafka's words.
 fn while_running(key: &ConfigKey) -> &'static str {
     match key.live_scope() {
-        Scope::ReadOnly => "no",
-        Scope::PerBroker => "a broker",
-        Scope::ClusterWide => "a broker, all",
+        Scope::ReadOnly => "read-only",
+        Scope::PerBroker => "per-broker",
+        Scope::ClusterWide => "cluster-wide",
     }
 }
 
 fn honoured<'a>(keys: impl IntoIterator<Item = &'a ConfigKey>) -> String {
-    let mut table = "| Key | Values | Default | Changes while it runs | Meaning |\n|---|---|---|---|---|\n".to_owned();
+    let mut table = "| Key | Values | Default | Update mode | Meaning |\n|---|---|---|---|---|\n".to_owned();
     for key in keys {
         let (name, values, default) = (key.name, key.values(), default_of(key));
         let _ = writeln!(table, "| `{name}` | {values} | {default} | {} | {} |", while_running(key), meaning(key));
@@ -52,6 +80,20 @@ fn listed<'a>(keys: impl IntoIterator<Item = &'a ConfigKey>) -> String {
     table
 }
 
+/// The names of keys without effect, then the notes of those that have one.
+fn names(keys: Vec<&'static ConfigKey>) -> String {
+    let names: Vec<String> = keys.iter().map(|key| format!("`{}`", key.name)).collect();
+    let mut text = wrap("", &format!("{}.", names.join(", ")));
+    let mut noted = keys.into_iter().filter(|key| !key.note.is_empty()).peekable();
+    if noted.peek().is_some() {
+        text.push('\n');
+    }
+    for key in noted {
+        let _ = writeln!(text, "- `{}`: {}", key.name, key.note);
+    }
+    text
+}
+
 fn relied_on() -> String {
     let mut table = "| Key | Meaning | Why it is refused, and what to do |\n|---|---|---|\n".to_owned();
     for key in broker_key_parts().iter().flat_map(|(_, keys)| *keys).filter(|key| !key.instead.is_empty()) {
@@ -62,7 +104,7 @@ fn relied_on() -> String {
 
 fn topics() -> String {
     let mut table =
-        "| Key | Values | Default | Default's key | Effect | Meaning |\n|---|---|---|---|---|---|\n".to_owned();
+        "| Key | Values | Default | Broker default | Effect | Meaning |\n|---|---|---|---|---|---|\n".to_owned();
     for key in topic_keys().iter().filter(|key| !key.internal) {
         let names: Vec<String> = key.synonyms.iter().map(|synonym| format!("`{}`", synonym.name)).collect();
         let effect = if key.honoured { "yes" } else { "none" };
@@ -97,12 +139,22 @@ fn the_tables_of_the_configuration_document_are_the_tables_of_the_code() {
             ("topics", topics()),
             ("groups", listed(group_keys().iter().filter(|key| !key.internal))),
             ("client metrics", listed(client_metrics_keys())),
-            ("keys without a use", parts(|key| !key.honoured && !is_refused(key), listed).replace("###", "####")),
+            ("keys without a use", parts(|key| !key.honoured && !is_refused(key), names).replace("###", "####")),
             ("keys that somebody relies on", relied_on()),
             ("refused keys", listed(security.iter().filter(|key| is_refused(key)))),
         ];
         tables.iter().fold(found.to_owned(), |text, (name, table)| replace(&text, name, table))
     });
+}
+
+#[test]
+fn the_documented_defaults_are_those_of_a_server_without_configuration() {
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_hanzo-stream")).env_clear().args(["server", "--check"]).output().unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
+    for (name, value) in STARTUP_DEFAULTS {
+        assert!(printed.lines().any(|line| line == format!("{name}={value}")), "{name} is not {value} in\n{printed}");
+    }
 }
 
 /// A line of the sample.
@@ -121,36 +173,36 @@ const HEADER: &str = "\
 # A broker that other machines can reach. Every line is optional: without a file the broker serves localhost only.
 # Start it with:  hanzo-stream server --config config/server.properties
 # All keys and their defaults: docs/configuration.md, or  hanzo-stream server --check
-# This file is written from the table of keys by the test of documents.
+# Generated from the key table by crates/server/tests/documents.rs.
 ";
 
 const LINES: &[Line] = &[
-    Line::Title("Which node this is, and who votes on metadata: here this node alone"),
+    Line::Title("Node and metadata quorum: a single-node cluster"),
     Line::Set("process.roles", "broker,controller", ""),
     Line::Set("node.id", "1", ""),
     Line::Set("controller.quorum.voters", "1@localhost:9094", ""),
     Line::Example("broker.rack", "rack-1"),
-    Line::Title("Where it listens"),
+    Line::Title("Listeners"),
     Line::Set(
         "listeners",
         "PLAINTEXT://:9092,CONTROLLER://localhost:9094",
-        "These speak plain text and let everybody do everything: keep the port away from others, or see below.",
+        "These have no TLS, authentication or ACLs: firewall the port, or see Security below.",
     ),
     Line::Example("advertised.listeners", "PLAINTEXT://kafka.example.org:9092"),
     Line::Default("socket.request.max.bytes"),
     Line::Default("connections.max.idle.ms"),
-    Line::Title("Who may connect, and do what (docs/security.md)"),
+    Line::Title("Security (docs/security.md)"),
     Line::Example("listener.security.protocol.map", "PLAINTEXT:SASL_SSL,CONTROLLER:PLAINTEXT"),
     Line::Example("ssl.keystore.type", "PEM"),
     Line::Example("ssl.keystore.location", "/etc/hanzo-stream/broker.pem"),
     Line::Example("sasl.enabled.mechanisms", "SCRAM-SHA-512"),
     Line::Example("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
     Line::Example("super.users", "User:admin"),
-    Line::Title("Where the data is, and when it is safe"),
+    Line::Title("Storage and durability"),
     Line::Set("log.dirs", "./data", ""),
     Line::Default("hanzo.flush.policy"),
     Line::Default("hanzo.disk.reserve.bytes"),
-    Line::Title("Topics that say nothing else"),
+    Line::Title("Topic defaults"),
     Line::Default("num.partitions"),
     Line::Default("default.replication.factor"),
     Line::Default("min.insync.replicas"),
@@ -159,30 +211,30 @@ const LINES: &[Line] = &[
     Line::Default("log.retention.bytes"),
     Line::Default("log.segment.bytes"),
     Line::Default("message.max.bytes"),
-    Line::Title("Groups"),
+    Line::Title("Consumer groups"),
     Line::Default("group.initial.rebalance.delay.ms"),
     Line::Default("offsets.retention.minutes"),
     Line::Default("offsets.topic.replication.factor"),
-    Line::Title("The server itself"),
+    Line::Title("HTTP listener, logging and memory"),
     Line::Default("hanzo.http.listener"),
     Line::Default("hanzo.log.format"),
     Line::Default("hanzo.log.level"),
     Line::Example("hanzo.memory.bytes", "536870912"),
 ];
 
-/// A comment of at most 120 columns.
-fn comment(text: &str) -> String {
+/// Lines of at most 120 columns that begin with `mark`.
+fn wrap(mark: &str, text: &str) -> String {
     let mut lines = String::new();
-    let mut line = "#".to_owned();
-    for word in text.replace('`', "").split_whitespace() {
+    let mut line = mark.to_owned();
+    for word in text.split_whitespace() {
         if line.len() + 1 + word.len() > 120 {
-            let _ = writeln!(lines, "{line}");
-            "#".clone_into(&mut line);
+            let _ = writeln!(lines, "{}", line.trim_start());
+            mark.clone_into(&mut line);
         }
         let _ = write!(line, " {word}");
     }
-    if line.len() > 1 {
-        let _ = writeln!(lines, "{line}");
+    if line.len() > mark.len() {
+        let _ = writeln!(lines, "{}", line.trim_start());
     }
     lines
 }
@@ -201,7 +253,7 @@ fn sample() -> String {
         };
         let key = broker_key(name).unwrap();
         assert!(key.honoured, "{name} is of no use in a sample");
-        let _ = write!(text, "\n{}{mark}{name}={value}\n", comment(&format!("{} {why}", key.doc)));
+        let _ = write!(text, "\n{}{mark}{name}={value}\n", wrap("#", &format!("{} {why}", key.doc).replace('`', "")));
     }
     text
 }

@@ -9,7 +9,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .high()
         .doc("Whether leadership goes back to preferred replicas by itself."),
-    int("broker.heartbeat.interval.ms", "2000").doc("How often a broker tells the controller that it is alive."),
+    int("broker.heartbeat.interval.ms", "2000").doc("How often a broker sends a heartbeat to the controller."),
     int("broker.id", "-1")
         .synonyms(&[same("broker.id"), same("node.id")])
         .high()
@@ -21,13 +21,13 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("broker.session.timeout.ms", "9000").honoured().doc("After how long without a heartbeat a broker is fenced."),
     boolean("controlled.shutdown.enable", "true")
         .honoured()
-        .doc("Whether a broker hands over its partitions before it stops."),
+        .doc("Whether a broker does a controlled shutdown: it moves its leaderships away before it stops."),
     unset("controller.listener.names", ConfigType::List)
         .check(Check::NonEmpty)
         .high()
         .honoured()
         .doc("Which listeners belong to the controller.")
-        .note("`CONTROLLER` by default, or the name of the listener on this voter's port; Kafka has no default."),
+        .note("If a listener is on this voter's port, the default is its name. Kafka has no default."),
     long("controller.performance.always.log.threshold.ms", "2000")
         .from(0)
         .internal()
@@ -38,7 +38,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How often the controller logs how long its events take."),
     int("controller.quorum.append.linger.ms", "25")
         .from(0)
-        .doc("How long the leader of the quorum gathers records before it writes them."),
+        .doc("How long the leader of the quorum batches records before it writes them."),
     boolean("controller.quorum.auto.join.enable", "false")
         .low()
         .doc("Whether a controller joins the quorum's voters by itself."),
@@ -50,7 +50,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("controller.quorum.election.backoff.max.ms", "1000")
         .from(0)
         .high()
-        .doc("The longest wait before another election after one that nobody won."),
+        .doc("The longest backoff after a failed election."),
     int("controller.quorum.election.timeout.ms", "1000")
         .from(0)
         .high()
@@ -66,19 +66,19 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("controller.quorum.fetch.timeout.ms", "2000")
         .from(0)
         .high()
-        .doc("How long a voter hears nothing from the leader before it asks for an election."),
+        .doc("How long a voter goes without hearing from the leader before it starts an election."),
     int("controller.quorum.request.timeout.ms", "2000")
         .from(0)
-        .doc("How long one quorum node waits for the answer of another."),
+        .doc("The timeout of requests between quorum nodes."),
     int("controller.quorum.retry.backoff.ms", "20")
         .from(0)
         .low()
-        .doc("How long a quorum node waits before it asks again."),
+        .doc("The backoff before a quorum node retries a request."),
     list("controller.quorum.voters", "")
         .high()
         .honoured()
         .doc("The voters of the metadata quorum, as id@host:port.")
-        .note("This node alone by default. Every node of a cluster has the same list."),
+        .note("The default is this node alone. All nodes of a cluster have the same list."),
     int("controller.quota.window.num", "11")
         .from(1)
         .low()
@@ -89,7 +89,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .low()
         .honoured()
         .doc("How long one sample of the quota for topic changes is."),
-    int("controller.socket.timeout.ms", "30000").doc("How long a broker waits for the controller's answer."),
+    int("controller.socket.timeout.ms", "30000").doc("The timeout of a broker's requests to the controller."),
     unset("early.start.listeners", ConfigType::List)
         .high()
         .doc("Listeners that open before the broker's metadata is complete."),
@@ -142,7 +142,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("metadata.max.idle.interval.ms", "500")
         .from(0)
         .low()
-        .doc("How often the active controller writes a record that says nothing, so that progress shows."),
+        .doc("How often the active controller writes a no-op record."),
     long("metadata.max.retention.bytes", "104857600")
         .high()
         .doc("How large metadata log and snapshots may grow before old ones are deleted."),
@@ -152,7 +152,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .synonyms(&[same("node.id"), same("broker.id")])
         .high()
         .honoured()
-        .doc("The number of this node in the cluster.")
+        .doc("The id of this node in the cluster.")
         .note("The default is the only voter's id, or 1; Kafka has none. With several voters it must be given."),
     unset("num.replica.alter.log.dirs.threads", ConfigType::Int)
         .high()
@@ -186,7 +186,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("replica.fetch.wait.max.ms", "500").honoured().high().doc("How long a follower's fetch waits."),
     long("replica.high.watermark.checkpoint.interval.ms", "5000")
         .high()
-        .doc("How often high watermarks are written down."),
+        .doc("How often high watermarks are checkpointed."),
     long("replica.lag.time.max.ms", "30000")
         .honoured()
         .high()
@@ -201,7 +201,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("replica.socket.receive.buffer.bytes", "65536")
         .high()
         .doc("The receive buffer of a follower's connection; -1 is the system's default."),
-    int("replica.socket.timeout.ms", "30000").high().doc("How long a follower waits for the leader's answer."),
+    int("replica.socket.timeout.ms", "30000").high().doc("The timeout of a follower's requests to the leader."),
     int("replication.quota.window.num", "11").from(1).low().doc("How many samples the quota for replication keeps."),
     int("replication.quota.window.size.seconds", "1")
         .from(1)

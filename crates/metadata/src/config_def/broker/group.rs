@@ -11,14 +11,14 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("add.partitions.to.txn.retry.backoff.ms", "20")
         .from(1)
         .high()
-        .doc("How long the broker first waits before it tries again to add a partition to a transaction.")
+        .doc("How long the broker first waits before it retries adding a partition to a transaction.")
         .note("Not needed: the request continues as soon as the markers are written."),
     boolean("errors.deadletterqueue.auto.create.topics.enable", "false")
         .cluster_wide()
         .doc("Whether the topic for records that a share group gave up is created when it is missing."),
     string("errors.deadletterqueue.topic.name.prefix", "dlq.")
         .cluster_wide()
-        .doc("How the names of topics for records that share groups gave up must begin."),
+        .doc("How the names of topics for dead letters of share groups must begin."),
     int("group.consumer.assignment.interval.ms", "1000")
         .from(0)
         .cluster_wide()
@@ -40,15 +40,15 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("group.consumer.max.assignment.interval.ms", "15000")
         .from(0)
         .honoured()
-        .doc("The most that a group may set as its assignment interval."),
+        .doc("The maximum that a group may set as its assignment interval."),
     int("group.consumer.max.heartbeat.interval.ms", "15000")
         .from(1)
         .honoured()
-        .doc("The most that a group may set as its heartbeat interval."),
+        .doc("The maximum that a group may set as its heartbeat interval."),
     int("group.consumer.max.session.timeout.ms", "60000")
         .from(1)
         .honoured()
-        .doc("The most that a group may set as its session timeout."),
+        .doc("The maximum that a group may set as its session timeout."),
     int("group.consumer.max.size", "2147483647").from(1).honoured().doc("How many members a consumer group can have."),
     string("group.consumer.migration.policy", "bidirectional")
         .check(Check::OneOfIgnoringCase(&["DISABLED", "DOWNGRADE", "UPGRADE", "BIDIRECTIONAL"]))
@@ -57,15 +57,15 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("group.consumer.min.assignment.interval.ms", "0")
         .from(0)
         .honoured()
-        .doc("The least that a group may set as its assignment interval."),
+        .doc("The minimum that a group may set as its assignment interval."),
     int("group.consumer.min.heartbeat.interval.ms", "5000")
         .from(1)
         .honoured()
-        .doc("The least that a group may set as its heartbeat interval."),
+        .doc("The minimum that a group may set as its heartbeat interval."),
     int("group.consumer.min.session.timeout.ms", "45000")
         .from(1)
         .honoured()
-        .doc("The least that a group may set as its session timeout."),
+        .doc("The minimum that a group may set as its session timeout."),
     int("group.consumer.regex.refresh.interval.ms", "600000")
         .from(10_000)
         .internal()
@@ -74,10 +74,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("group.consumer.session.timeout.ms", "45000")
         .from(1)
         .honoured()
-        .doc("After how long without a heartbeat a member of a consumer group is taken for dead."),
+        .doc("The session timeout of consumer group members."),
     int("group.coordinator.append.linger.ms", "-1")
         .from(-1)
-        .doc("How long the group coordinator gathers records before it writes them; -1 is as long as it is busy."),
+        .doc("How long the group coordinator batches records before it writes them; -1 is as long as it is busy."),
     int("group.coordinator.background.threads", "2")
         .from(1)
         .high()
@@ -95,11 +95,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How long an empty group waits for more members before its first assignment."),
     int("group.max.session.timeout.ms", "1800000")
         .honoured()
-        .doc("The longest session timeout that a member may ask for."),
+        .doc("The longest session timeout that a member may request."),
     int("group.max.size", "2147483647").from(1).honoured().doc("How many members a group can have."),
     int("group.min.session.timeout.ms", "6000")
         .honoured()
-        .doc("The shortest session timeout that a member may ask for."),
+        .doc("The shortest session timeout that a member may request."),
     int("group.share.assignment.interval.ms", "1000")
         .from(0)
         .cluster_wide()
@@ -113,66 +113,64 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How the broker assigns partitions to share groups."),
     int("group.share.delivery.count.limit", "5")
         .range(2, 10)
-        .doc("How often a record is handed out before a share group gives it up."),
+        .doc("How often a record is delivered before a share group gives it up."),
     string("group.share.dlq.manager.class.name", "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager")
         .internal()
-        .doc("The class that writes records that share groups gave up."),
+        .doc("The class that writes dead letters of share groups."),
     int("group.share.heartbeat.interval.ms", "5000").from(1).doc("How often members of share groups send a heartbeat."),
     int("group.share.initialize.retry.interval.ms", "30000")
         .from(1)
         .low()
         .internal()
-        .doc("How long to wait before setting up a share group's state is tried again."),
+        .doc("How long to wait before setting up a share group's state is retried."),
     int("group.share.max.assignment.interval.ms", "15000")
         .from(0)
-        .doc("The most that a share group may set as its assignment interval."),
+        .doc("The maximum that a share group may set as its assignment interval."),
     int("group.share.max.delivery.count.limit", "10")
         .range(5, 25)
-        .doc("The most that a share group may set as its delivery limit."),
+        .doc("The maximum that a share group may set as its delivery limit."),
     int("group.share.max.heartbeat.interval.ms", "15000")
         .from(1)
-        .doc("The most that a share group may set as its heartbeat interval."),
+        .doc("The maximum that a share group may set as its heartbeat interval."),
     int("group.share.max.partition.max.record.locks", "4000")
         .range(2_000, 10_000)
-        .doc("The most that a share group may set as its number of records handed out at a time."),
+        .doc("The maximum that a share group may set as its number of record locks."),
     int("group.share.max.record.lock.duration.ms", "60000")
         .range(30_000, 3_600_000)
-        .doc("The most that a share group may set as its lock duration."),
+        .doc("The maximum that a share group may set as its lock duration."),
     int("group.share.max.session.timeout.ms", "60000")
         .from(1)
-        .doc("The most that a share group may set as its session timeout."),
+        .doc("The maximum that a share group may set as its session timeout."),
     int("group.share.max.share.sessions", "2000").from(1).doc("How many share sessions the broker keeps."),
     int("group.share.max.size", "200").range(1, 1_000).doc("How many members a share group can have."),
     int("group.share.min.assignment.interval.ms", "0")
         .from(0)
-        .doc("The least that a share group may set as its assignment interval."),
+        .doc("The minimum that a share group may set as its assignment interval."),
     int("group.share.min.delivery.count.limit", "2")
         .range(2, 5)
-        .doc("The least that a share group may set as its delivery limit."),
+        .doc("The minimum that a share group may set as its delivery limit."),
     int("group.share.min.heartbeat.interval.ms", "5000")
         .from(1)
-        .doc("The least that a share group may set as its heartbeat interval."),
+        .doc("The minimum that a share group may set as its heartbeat interval."),
     int("group.share.min.partition.max.record.locks", "100")
         .range(100, 2_000)
-        .doc("The least that a share group may set as its number of records handed out at a time."),
+        .doc("The minimum that a share group may set as its number of record locks."),
     int("group.share.min.record.lock.duration.ms", "15000")
         .range(1_000, 30_000)
-        .doc("The least that a share group may set as its lock duration."),
+        .doc("The minimum that a share group may set as its lock duration."),
     int("group.share.min.session.timeout.ms", "45000")
         .from(1)
-        .doc("The least that a share group may set as its session timeout."),
+        .doc("The minimum that a share group may set as its session timeout."),
     int("group.share.partition.max.record.locks", "2000")
         .range(100, 10_000)
-        .doc("How many records of one partition a share group may have handed out at a time."),
+        .doc("How many records of one partition a share group may have in flight at a time."),
     string("group.share.persister.class.name", "org.apache.kafka.server.share.persister.DefaultStatePersister")
         .internal()
         .doc("The class that stores the state of share groups."),
     int("group.share.record.lock.duration.ms", "30000")
         .range(1_000, 3_600_000)
-        .doc("How long a record is handed out before a share group may hand it to another member."),
-    int("group.share.session.timeout.ms", "45000")
-        .from(1)
-        .doc("After how long without a heartbeat a member of a share group is taken for dead."),
+        .doc("How long a record is delivered before a share group may hand it to another member."),
+    int("group.share.session.timeout.ms", "45000").from(1).doc("The session timeout of share group members."),
     long("group.streams.acceptable.recovery.lag", "10000")
         .from(0)
         .internal()
@@ -196,54 +194,55 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How long an empty streams group waits for more members before it assigns tasks."),
     int("group.streams.max.assignment.interval.ms", "15000")
         .from(0)
-        .doc("The most that a streams group may set as its assignment interval."),
+        .doc("The maximum that a streams group may set as its assignment interval."),
     int("group.streams.max.heartbeat.interval.ms", "15000")
         .from(1)
-        .doc("The most that a streams group may set as its heartbeat interval."),
+        .doc("The maximum that a streams group may set as its heartbeat interval."),
     int("group.streams.max.session.timeout.ms", "60000")
         .from(1)
-        .doc("The most that a streams group may set as its session timeout."),
+        .doc("The maximum that a streams group may set as its session timeout."),
     int("group.streams.max.size", "2147483647").from(1).doc("How many members a streams group can have."),
     int("group.streams.max.standby.replicas", "2")
         .from(0)
-        .doc("The most standby copies that a streams group may ask for."),
+        .doc("The most standby replicas that a streams group may request."),
     int("group.streams.max.warmup.replicas", "20")
         .from(0)
         .internal()
-        .doc("The most copies of state being built that a streams group may ask for."),
+        .doc("The most warm-up replicas that a streams group may request."),
     int("group.streams.min.assignment.interval.ms", "0")
         .from(0)
-        .doc("The least that a streams group may set as its assignment interval."),
+        .doc("The minimum that a streams group may set as its assignment interval."),
     int("group.streams.min.heartbeat.interval.ms", "5000")
         .from(1)
-        .doc("The least that a streams group may set as its heartbeat interval."),
+        .doc("The minimum that a streams group may set as its heartbeat interval."),
     int("group.streams.min.session.timeout.ms", "45000")
         .from(1)
-        .doc("The least that a streams group may set as its session timeout."),
+        .doc("The minimum that a streams group may set as its session timeout."),
     int("group.streams.min.task.offset.interval.ms", "15000")
         .from(1)
         .internal()
-        .doc("The least that a streams group may set as its interval for reports of task offsets."),
+        .doc("The minimum that a streams group may set as its interval for reports of task offsets."),
     int("group.streams.num.standby.replicas", "0")
         .from(0)
-        .doc("How many standby copies of each task's state a streams group keeps."),
+        .doc("How many standby replicas of each task's state a streams group keeps."),
     int("group.streams.num.warmup.replicas", "2")
         .from(0)
         .internal()
         .doc("How many copies of state a streams group builds at a time before it moves tasks."),
     list("group.streams.rack.aware.assignment.tags", "")
         .low()
-        .doc("Tags of clients over whose values the standby copies of a task are spread."),
-    int("group.streams.session.timeout.ms", "45000")
-        .from(1)
-        .doc("After how long without a heartbeat a member of a streams group is taken for dead."),
+        .doc("Tags of clients over whose values the standby replicas of a task are spread."),
+    int("group.streams.session.timeout.ms", "45000").from(1).doc("The session timeout of streams group members."),
     int("group.streams.task.offset.interval.ms", "60000")
         .from(1)
         .internal()
         .doc("How often members of streams groups report how far their tasks' state is."),
     unset("group.streams.topology.description.plugin.class", ConfigType::Class)
         .doc("A class that stores what streams groups say of their topology."),
-    int("offset.metadata.max.bytes", "4096").high().honoured().doc("How much text may accompany a committed offset."),
+    int("offset.metadata.max.bytes", "4096")
+        .high()
+        .honoured()
+        .doc("The maximum size of the metadata of a committed offset."),
     int("offsets.commit.timeout.ms", "5000")
         .from(1)
         .high()
@@ -281,7 +280,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How large segments of the offsets topic grow; small ones load faster."),
     int("share.coordinator.append.linger.ms", "-1")
         .from(-1)
-        .doc("How long the share coordinator gathers records before it writes them; -1 is as long as it is busy."),
+        .doc("How long the share coordinator batches records before it writes them; -1 is as long as it is busy."),
     int("share.coordinator.cached.buffer.max.bytes", "1048588")
         .from(524_288)
         .cluster_wide()
@@ -328,7 +327,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .high()
         .doc("How long a write of the share coordinator waits for the replicas."),
     int("share.fetch.purgatory.purge.interval.requests", "1000")
-        .doc("How many finished share fetches gather before they are cleared away."),
+        .doc("The purge interval of the share fetch purgatory, in requests."),
     int("transaction.abort.timed.out.transaction.cleanup.interval.ms", "10000")
         .from(1)
         .low()
@@ -338,17 +337,17 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(1)
         .high()
         .honoured()
-        .doc("The longest timeout that a transaction may ask for."),
+        .doc("The longest timeout that a transaction may request."),
     boolean("transaction.partition.verification.enable", "true")
         .cluster_wide()
         .low()
         .live()
-        .doc("Whether a partition asks the coordinator if a transaction is really open."),
+        .doc("Whether a partition leader verifies with the coordinator that a transaction is open."),
     int("transaction.remove.expired.transaction.cleanup.interval.ms", "3600000")
         .from(1)
         .low()
         .honoured()
-        .doc("How often expired transactional ids are forgotten."),
+        .doc("How often expired transactional ids are removed."),
     int("transaction.state.log.load.buffer.size", "5242880")
         .from(1)
         .high()

@@ -5,33 +5,39 @@ use super::super::key::{ConfigKey, ConfigType, boolean, list, long, string, unse
 pub(super) static KEYS: &[ConfigKey] = &[
     boolean("hanzo.allow.unsecured", "false")
         .honoured()
-        .doc("Whether a cluster with ACLs or SCRAM users may start without an authorizer or logins.")
+        .doc("Whether a cluster with ACLs or SCRAM users may start without an authorizer or authentication.")
         .note("Without it such a start is refused, except for users created ahead of a move to SASL (docs/security.md)."),
     unset("hanzo.audit.topic", ConfigType::String)
         .honoured()
-        .doc("The topic of the audit trail: failed authentications, denials, administrative changes; beside the log.")
+        .doc(
+            "The topic of the audit log: failed authentications, denials and administrative changes, in addition to \
+             the server log."
+        )
         .note("Created if it is missing, and no client may write to it (docs/security.md)."),
     string("hanzo.catalog.enforce", "off")
         .one_of(&["off", "names", "registered"])
         .honoured()
-        .doc("Whether new topics and groups need good names, or topics have to be in the catalog.")
+        .doc("Whether new topics and groups must follow the naming rules, or topics must be declared in the catalog.")
         .note(
-            "`names`: as `naming` of the catalog says; without it snake_case or dotted names, no prod_ or stg_ in front, and \
-             groups in kebab-case. `registered`: only topics that the catalog declares, beside `naming.except` (docs/catalog.md).",
+            "`names`: the catalog's `naming` rules; without it snake_case or dotted names, no prod_ or stg_ prefix, \
+             and groups in kebab-case. `registered`: only topics that the catalog declares, apart from \
+             `naming.except` (docs/catalog.md).",
         ),
     unset("hanzo.catalog.file", ConfigType::String)
         .honoured()
-        .doc("The YAML file of topics as code, of which the server reads credentials, groups and dead letters.")
-        .note("docs/catalog.md says what is in it."),
+        .doc("The catalog file (YAML), from which the server reads credentials, groups and dead-letter settings.")
+        .note("See docs/catalog.md."),
     unset("hanzo.cluster.id", ConfigType::String)
         .honoured()
         .doc("The cluster's id for a data directory that has none yet.")
-        .note("Any text; by default 22 random characters, as Kafka's own. One that exists must have this id."),
+        .note(
+            "Any text; by default 22 random characters, as Kafka's own. An existing data directory must have this id."
+        ),
     string("hanzo.console", "on")
         .one_of(&["on", "read-only", "off"])
         .honoured()
-        .doc("Whether the web console shows the broker, and whether people can change something there.")
-        .note("What each of them may see and change is what they may as a client (docs/console.md)."),
+        .doc("Whether the web console is enabled, and whether it allows changes.")
+        .note("Console users have the same permissions as they have as clients (docs/console.md)."),
     list("hanzo.console.hosts", "")
         .honoured()
         .doc("Host names under which the console is served through a proxy or a published container port.")
@@ -40,7 +46,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(0)
         .honoured()
         .doc("How much disk stays free for the metadata log and committed offsets when records fill the rest.")
-        .note("With less free space a log directory takes no records until retention or deletion has made room."),
+        .note("With less free space a log directory rejects records until retention or deletion frees space."),
     long("hanzo.disk.timeout.ms", "10000")
         .from(0)
         .honoured()
@@ -55,16 +61,16 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .one_of(&["auto", "always", "never"])
         .high()
         .honoured()
-        .doc("When an acknowledged record is synced: auto syncs at once while one replica is in sync.")
+        .doc("The fsync policy: auto syncs before acknowledging while only one replica is in sync.")
         .note(
-            "`auto`: before the answer while the in-sync set has one member, in the background with more. `always`: \
-             every in-sync replica syncs before it reports an offset. `never`: whenever the operating system does \
-             it, as Apache Kafka by default, or as `flush.messages` and `flush.ms` of a topic say.",
+            "`auto`: fsync before the response while the ISR has one member, in the background with more. `always`: \
+             every in-sync replica syncs before it reports an offset. `never`: left to the operating system, as in \
+             Apache Kafka by default, or to the topic's `flush.messages` and `flush.ms`.",
         ),
     string("hanzo.http.health.auth", "open")
         .one_of(&["open", "required"])
         .honoured()
-        .doc("Whether /healthz and /readyz need a login."),
+        .doc("Whether /healthz and /readyz require authentication."),
     string("hanzo.http.listener", "localhost:8080")
         .honoured()
         .doc("The address for the console, metrics and health probes, with https:// before it for TLS; empty turns them off.")
@@ -75,7 +81,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     string("hanzo.http.metrics.auth", "auto")
         .one_of(&["auto", "open", "required"])
         .honoured()
-        .doc("Whether /metrics needs a login; auto: if clients of the broker have to log in."),
+        .doc("Whether /metrics requires authentication; auto: if Kafka clients must authenticate."),
     string("hanzo.http.metrics.users", "")
         .honoured()
         .doc("Users who may read /metrics without an ACL, separated by commas: Prometheus, for example.")
@@ -88,21 +94,21 @@ pub(super) static KEYS: &[ConfigKey] = &[
     string("hanzo.log.format", "text")
         .one_of(&["text", "json"])
         .honoured()
-        .doc("Whether the server's own log lines are for people or for programs.")
+        .doc("The format of the server's log: text or JSON.")
         .note("One event a line, on standard error."),
     string("hanzo.log.level", "info")
         .honoured()
-        .doc("Which log lines the server writes.")
+        .doc("The server's log level.")
         .note("`off`, `error`, `warn`, `info`, `debug` or `trace`; also by target: `info,stream_server=debug`."),
     unset("hanzo.memory.bytes", ConfigType::Long)
         .from(16_777_216)
         .honoured()
-        .doc("How much memory requests, answers and caches share; a quarter of the machine or container if not set.")
-        .note("The server needs some memory in addition (operations.md)."),
+        .doc("How much memory requests, responses and caches share; a quarter of the machine or container if not set.")
+        .note("The server needs some memory in addition (docs/production.md)."),
     long("hanzo.metrics.max.series", "20000")
         .from(1)
         .honoured()
-        .doc("How many series one metric may have; further ones are left out.")
+        .doc("How many series one metric may have; further ones are omitted.")
         .note("`hanzo_metrics_series_left_out` counts it."),
     boolean("hanzo.metrics.partition.labels", "true")
         .honoured()
@@ -122,9 +128,9 @@ pub(super) static KEYS: &[ConfigKey] = &[
     long("hanzo.start.wait.ms", "60000")
         .from(0)
         .honoured()
-        .doc("How long a start tries again if a problem may go away by itself.")
+        .doc("How long startup retries after a transient problem.")
         .note(
-            "Such problems are a host name in `listeners` that does not resolve, an address that this machine does \
-             not have, and a data directory that another process uses.",
+            "Transient problems are a host name in `listeners` that does not resolve, an address that this machine \
+             does not have, and a data directory that another process uses.",
         ),
 ];

@@ -9,24 +9,24 @@ const FOREVER: &str = "9223372036854775807";
 pub(super) static KEYS: &[ConfigKey] = &[
     unset("alter.config.policy.class.name", ConfigType::Class)
         .low()
-        .doc("A class that may refuse configuration changes.")
+        .doc("A class that may reject configuration changes.")
         .refused(
-            "no class of Java runs here, and changes that it refuses would be made; take the key away, and give only those \
-             who keep the policy the right to AlterConfigs (docs/security.md)",
+            "Java classes cannot be loaded, so changes that the policy rejects would be made; remove the key, and \
+             grant AlterConfigs only to users who follow the policy (docs/security.md)",
         ),
     boolean("auto.create.topics.enable", "true")
         .high()
         .honoured()
-        .doc("Whether a topic is created when a client asks for one that does not exist."),
+        .doc("Whether a topic is created automatically when a client requests one that does not exist."),
     int("compression.gzip.level", "-1")
         .check(Check::RangeOr(1, 9, -1))
         .cluster_wide()
         .live()
-        .doc("How hard gzip tries when the broker compresses: 1 is fastest, 9 is smallest, -1 is its own choice."),
+        .doc("The gzip level when the broker compresses: 1 is fastest, 9 is smallest, -1 is gzip's default."),
     int("compression.lz4.level", "9")
         .range(1, 17)
         .cluster_wide()
-        .doc("How hard lz4 tries in topics that ask the broker to compress.")
+        .doc("The lz4 level when the broker compresses.")
         .note("The level has no effect here."),
     string("compression.type", "producer")
         .one_of(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"])
@@ -38,21 +38,19 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .range(-131_072, 22)
         .cluster_wide()
         .live()
-        .doc("How hard zstd tries in topics that ask the broker to compress."),
+        .doc("The zstd level when the broker compresses."),
     list("cordoned.log.dirs", "")
         .per_broker()
         .doc("Log directories that take no new partitions.")
-        .refused("new partitions would go there all the same; take the key away"),
+        .refused("new partitions would still be placed there; remove the key"),
     unset("create.topic.policy.class.name", ConfigType::Class)
         .low()
-        .doc("A class that may refuse new topics.")
+        .doc("A class that may reject new topics.")
         .refused(
-            "no class of Java runs here, and topics that it refuses would be created; take the key away, and give only those \
-             who keep the policy the right to Create topics (docs/security.md)",
+            "Java classes cannot be loaded, so topics that the policy rejects would be created; remove the key, and \
+             grant Create only to users who follow the policy (docs/security.md)",
         ),
-    int("default.replication.factor", "1").honoured().doc(
-            "How many replicas a new topic gets if the request does not say.",
-        ),
+    int("default.replication.factor", "1").honoured().doc("The default replication factor of new topics."),
     boolean("delete.topic.enable", "true").high().honoured().doc("Whether topics can be deleted."),
     long("log.cleaner.backoff.ms", "15000")
         .from(0)
@@ -62,7 +60,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     long("log.cleaner.dedupe.buffer.size", "134217728")
         .cluster_wide()
         .live()
-        .doc("How much memory all compaction threads use to remember keys.")
+        .doc("The memory of all compaction threads for deduplicating keys.")
         .note("At most an eighth of `hanzo.memory.bytes` is used."),
     long("log.cleaner.delete.retention.ms", "86400000")
         .from(0)
@@ -71,8 +69,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How long compaction keeps a tombstone, unless the topic sets it."),
     boolean("log.cleaner.enable", "true")
         .honoured()
-        .doc("Whether logs are compacted at all; `__consumer_offsets` grows without end if not."),
-    double("log.cleaner.io.buffer.load.factor", "0.9").cluster_wide().doc("How full the memory for keys may get."),
+        .doc("Whether logs are compacted at all; `__consumer_offsets` grows without bound if not."),
+    double("log.cleaner.io.buffer.load.factor", "0.9")
+        .cluster_wide()
+        .doc("The load factor of the deduplication buffer."),
     int("log.cleaner.io.buffer.size", "524288")
         .from(0)
         .cluster_wide()
@@ -89,7 +89,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .check(Check::Between(0.0, 1.0))
         .cluster_wide()
         .live()
-        .doc("The share of a log that must be new before it is compacted again, unless the topic sets it."),
+        .doc("The fraction of a log that must be uncompacted before it is compacted again, unless the topic sets it."),
     long("log.cleaner.min.compaction.lag.ms", "0")
         .from(0)
         .cluster_wide()
@@ -110,20 +110,20 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .check(Check::NonEmpty)
         .high()
         .honoured()
-        .doc("The directory of the data, where `log.dirs` is not set.")
-        .note("It has no default here: see `log.dirs`."),
+        .doc("The log directory, if `log.dirs` is not set.")
+        .note("Kafka's default, `/tmp/kafka-logs`, is never used."),
     long("log.dir.failure.timeout.ms", "30000")
         .from(1)
         .low()
-        .doc("How long a broker that cannot report a failed log directory goes on before it stops."),
+        .doc("How long a broker that cannot report a failed log directory keeps running before it stops."),
     unset("log.dirs", ConfigType::List)
         .check(Check::NonEmpty)
         .synonyms(&[same("log.dirs"), same("log.dir")])
         .high()
         .honoured()
-        .doc("The directories of the data, separated by commas.")
+        .doc("The log directories, separated by commas.")
         .note(
-            "`./data` by default, or `/bitnami/kafka/data` where that volume and `KAFKA_CFG_` variables are there. \
+            "The default is `/bitnami/kafka/data` if that volume exists and `KAFKA_CFG_` variables are set. \
              The metadata log of a new cluster begins in the first directory.",
         ),
     long("log.flush.interval.messages", FOREVER)
@@ -131,18 +131,18 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .cluster_wide()
         .high()
         .live()
-        .doc("Before so many records are acknowledged, a sync is forced, unless the topic sets it."),
+        .doc("The number of records after which an fsync is forced, unless the topic sets it."),
     unset("log.flush.interval.ms", ConfigType::Long)
         .synonyms(&[same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")])
         .cluster_wide()
         .high()
         .live()
-        .doc("After how long a sync is forced, unless the topic sets it."),
+        .doc("The time after which an fsync is forced, unless the topic sets it."),
     int("log.flush.offset.checkpoint.interval.ms", "60000")
         .from(0)
         .high()
         .honoured()
-        .doc("How often the broker writes down up to which offset each log is synced.")
+        .doc("How often the broker checkpoints the recovery point of each log.")
         .note("Ten times a second at most."),
     long("log.flush.scheduler.interval.ms", FOREVER)
         .high()
@@ -152,10 +152,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("log.flush.start.offset.checkpoint.interval.ms", "60000")
         .from(0)
         .high()
-        .doc("How often the broker writes down the first offset of each log.")
+        .doc("How often the broker checkpoints the log start offsets.")
         .note(
-            "Here this happens every `log.flush.offset.checkpoint.interval.ms`, and before DeleteRecords is \
-             answered.",
+            "Here this happens every `log.flush.offset.checkpoint.interval.ms`, and before the response to \
+             DeleteRecords.",
         ),
     int("log.index.interval.bytes", "4096")
         .from(0)
@@ -194,17 +194,14 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .one_of(&["CreateTime", "LogAppendTime"])
         .cluster_wide()
         .live()
-        .doc("Which time records have, unless the topic sets it."),
+        .doc("Whether records have CreateTime or LogAppendTime timestamps, unless the topic sets it."),
     boolean("log.preallocate", "false")
         .cluster_wide()
-        .doc("Whether segments take all their disk space when they begin, unless the topic sets it."),
-    long("log.remote.copy.lag.bytes", "-1")
-        .from(-1)
-        .cluster_wide()
-        .doc(
-            "How many bytes of closed segments wait before they are copied to tiered storage, unless the topic sets \
+        .doc("Whether segment files are preallocated, unless the topic sets it."),
+    long("log.remote.copy.lag.bytes", "-1").from(-1).cluster_wide().doc(
+        "How many bytes of closed segments wait before they are copied to tiered storage, unless the topic sets \
              it.",
-        ),
+    ),
     long("log.remote.copy.lag.ms", "0")
         .from(-1)
         .cluster_wide()
@@ -234,66 +231,60 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .cluster_wide()
         .high()
         .live()
-        .doc("How long records are kept, unless the topic sets it; -1 is for ever."),
+        .doc("How long records are kept, unless the topic sets it; -1 is forever."),
     int("log.roll.hours", "168")
         .from(1)
         .high()
         .honoured()
-        .doc("After how many hours the next segment begins, where milliseconds are not set."),
+        .doc("The time after which a new segment is rolled, in hours, if milliseconds are not set."),
     int("log.roll.jitter.hours", "0")
         .from(0)
         .high()
         .honoured()
-        .doc("A random time up to this many hours is taken off the roll time, where milliseconds are not set."),
+        .doc("The maximum random jitter subtracted from the roll time, in hours, if milliseconds are not set."),
     unset("log.roll.jitter.ms", ConfigType::Long)
         .from(0)
         .synonyms(&[same("log.roll.jitter.ms"), hours("log.roll.jitter.hours")])
         .cluster_wide()
         .high()
         .live()
-        .doc("A random time up to this is taken off the roll time, unless the topic sets it."),
+        .doc("The maximum random jitter subtracted from the roll time, unless the topic sets it."),
     unset("log.roll.ms", ConfigType::Long)
         .from(1)
         .synonyms(&[same("log.roll.ms"), hours("log.roll.hours")])
         .cluster_wide()
         .high()
         .live()
-        .doc("After how long the next segment begins, unless the topic sets it."),
+        .doc("The time after which a new segment is rolled, unless the topic sets it."),
     int("log.segment.bytes", "1073741824")
         .from(1_048_576)
         .cluster_wide()
         .high()
         .live()
-        .doc("How large a segment grows before the next one begins, unless the topic sets it."),
+        .doc("The size at which a new segment is rolled, unless the topic sets it."),
     long("log.segment.delete.delay.ms", "60000")
         .from(0)
         .cluster_wide()
         .high()
         .doc("How long a removed segment's files stay on disk under another name, unless the topic sets it.")
         .note("Here they are removed at once; a fetch that is reading them can finish."),
-    int("max.decompressed.message.bytes", "2147483639")
-        .range(1, 2_147_483_639)
-        .cluster_wide()
-        .live()
-        .doc(
-            "The largest record that is taken in a compressed batch, in bytes after it is decompressed, unless the \
-             topic sets it.",
-        ),
+    int("max.decompressed.message.bytes", "2147483639").range(1, 2_147_483_639).cluster_wide().live().doc(
+        "The largest record accepted in a compressed batch, in bytes after it is decompressed, unless the topic \
+             sets it.",
+    ),
     int("message.max.bytes", "1048588")
         .from(0)
         .cluster_wide()
         .high()
         .live()
-        .doc("The largest record batch that is taken, unless the topic sets it."),
+        .doc("The largest record batch accepted, unless the topic sets it."),
     int("min.insync.replicas", "1")
         .from(1)
         .cluster_wide()
         .high()
         .live()
         .doc("How many replicas must be in sync for acks=all, unless the topic sets it."),
-    int("num.partitions", "1").from(1).honoured().doc(
-            "How many partitions a new topic gets if the request does not say.",
-        ),
+    int("num.partitions", "1").from(1).honoured().doc("The default number of partitions of new topics."),
     int("num.recovery.threads.per.data.dir", "2")
         .from(1)
         .cluster_wide()
@@ -303,18 +294,18 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(1)
         .low()
         .internal()
-        .doc("How often producer ids that expired are forgotten."),
+        .doc("How often expired producer ids are removed."),
     int("producer.id.expiration.ms", "86400000")
         .from(1)
         .cluster_wide()
         .low()
         .live()
-        .doc("How long a partition remembers a producer that is silent."),
+        .doc("How long a partition keeps the state of an idle producer."),
     boolean("unclean.leader.election.enable", "false")
         .cluster_wide()
         .live()
         .high()
-        .doc("Whether a replica that is not in sync may lead, unless the topic sets it."),
+        .doc("Whether an out-of-sync replica may be elected leader, unless the topic sets it."),
     long("unclean.leader.election.interval.ms", "300000")
         .from(1)
         .internal()

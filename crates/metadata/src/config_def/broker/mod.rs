@@ -26,7 +26,7 @@ pub(super) static PARTS: &[(&str, &[ConfigKey])] = &[
     ("Groups, offsets and transactions", group::KEYS),
     ("Authentication, encryption and authorization", security::KEYS),
     ("Tiered storage", remote::KEYS),
-    ("Our own", hanzo::KEYS),
+    ("hanzo-stream keys", hanzo::KEYS),
 ];
 
 pub(super) fn keys() -> &'static [ConfigKey] {

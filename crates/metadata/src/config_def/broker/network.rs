@@ -20,37 +20,35 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(1)
         .low()
         .doc("How long one sample of the quota for moves between log directories is."),
-    int("background.threads", "10").from(1).cluster_wide().high().doc("How many threads do the housekeeping."),
+    int("background.threads", "10").from(1).cluster_wide().high().doc("How many threads run background tasks."),
     unset("client.quota.callback.class", ConfigType::Class)
         .low()
         .doc("A class that decides which quota a client has.")
         .refused(
-            "no class of Java runs here, and clients would have no limit; take the key away, and set quotas with \
+            "Java classes cannot be loaded, so clients would have no limit; remove the key, and set quotas with \
              kafka-configs.sh (docs/security.md)",
         ),
     list("config.providers", "")
         .cluster_wide()
         .low()
         .honoured()
-        .doc("Names of providers that fill in placeholders in the configuration.")
+        .doc("Names of config providers that resolve placeholders in the configuration.")
         .note("With `config.providers.NAME.class` and `config.providers.NAME.param.*`, see above."),
-    long("connections.max.idle.ms", "600000")
-        .honoured()
-        .doc("After how long without a request a connection is closed."),
+    long("connections.max.idle.ms", "600000").honoured().doc("How long a connection may be idle before it is closed."),
     int("delete.records.purgatory.purge.interval.requests", "1")
-        .doc("How many finished DeleteRecords requests gather before they are cleared away."),
+        .doc("The purge interval of the DeleteRecords purgatory, in requests."),
     int("fetch.max.bytes", "57671680").from(1_024).honoured().doc("How many bytes one fetch may return at most."),
     int("fetch.purgatory.purge.interval.requests", "1000")
-        .doc("How many finished fetches gather before they are cleared away."),
+        .doc("The purge interval of the fetch purgatory, in requests."),
     unset("inter.broker.listener.name", ConfigType::String)
         .honoured()
-        .doc("The listener over which brokers talk to each other.")
+        .doc("The listener for traffic between brokers.")
         .note("`PLAINTEXT` by default, or the first listener."),
     int("kafka.metrics.polling.interval.secs", "10")
         .from(1)
         .low()
-        .doc("How often metrics reporters of the old kind look."),
-    list("kafka.metrics.reporters", "").low().doc("Metrics reporters of the old kind."),
+        .doc("The polling interval of legacy metrics reporters."),
+    list("kafka.metrics.reporters", "").low().doc("Legacy metrics reporters."),
     string(
         "listener.security.protocol.map",
         "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
@@ -59,7 +57,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     .low()
     .honoured()
     .doc("Which security protocol each listener has, as NAME:PROTOCOL.")
-    .note("Without a map, CONTROLLER needs no entry and speaks PLAINTEXT."),
+    .note("Without a map, CONTROLLER needs no entry and uses PLAINTEXT."),
     list("listeners", "PLAINTEXT://:9092")
         .check(Check::NonEmpty)
         .per_broker()
@@ -67,7 +65,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("The addresses that the server listens on, as NAME://host:port.")
         .note(
-            "Here `PLAINTEXT://localhost:9092,CONTROLLER://localhost:9094` by default: `localhost` is 127.0.0.1 and \
+            "Kafka's default is `PLAINTEXT://:9092`. `localhost` is 127.0.0.1 and \
              ::1, and an empty host is every interface. If only `advertised.listeners` is set, the server listens on \
              every interface. The only voter needs no controller listener.",
         ),
@@ -78,7 +76,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How many connections per second the broker accepts, apart from a separate inter-broker listener.")
         .note(
             "Measured like client quotas; can be set for one listener. Further connections are closed at once; Kafka \
-             lets them wait. 0 is refused, because nobody could connect.",
+             lets them wait. 0 is refused, because no client could connect.",
         ),
     int("max.connections", "2147483647")
         .from(0)
@@ -87,8 +85,8 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How many connections the broker holds, apart from a separate inter-broker listener.")
         .note(
             "Can be set for one listener: `listener.name.NAME.max.connections`. When there are more, the oldest \
-             connection that has neither logged in nor sent a request is closed, or else the newest. Kafka lets the \
-             newest wait. 0 is refused, because nobody could connect.",
+             connection that has neither authenticated nor sent a request is closed, or else the newest. Kafka lets \
+             the newest wait. 0 is refused, because no client could connect.",
         ),
     int("max.connections.per.ip", "2147483647")
         .from(0)
@@ -106,7 +104,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How many fetch sessions the broker keeps."),
     int("max.request.partition.size.limit", "2000")
         .from(1)
-        .doc("How many partitions one DescribeTopicPartitions answer holds."),
+        .doc("How many partitions one DescribeTopicPartitions response holds."),
     list("metric.reporters", "org.apache.kafka.common.metrics.JmxReporter")
         .cluster_wide()
         .low()
@@ -117,7 +115,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("num.io.threads", "8").from(1).cluster_wide().high().doc("How many threads handle requests."),
     int("num.network.threads", "3").from(1).cluster_wide().high().doc("How many threads serve connections."),
     int("producer.purgatory.purge.interval.requests", "1000")
-        .doc("How many finished produce requests gather before they are cleared away."),
+        .doc("The purge interval of the produce purgatory, in requests."),
     long("queued.max.request.bytes", "-1")
         .honoured()
         .doc("How many bytes of requests may wait before no more is read; -1 is the broker's own limit.")
@@ -130,7 +128,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How many samples client quotas keep.")
         .note("See docs/security.md."),
     int("quota.window.size.seconds", "1").from(1).low().honoured().doc("How long one sample of a client quota is."),
-    int("request.timeout.ms", "30000").high().doc("How long the broker as a client waits for an answer."),
+    int("request.timeout.ms", "30000").high().doc("How long the broker as a client waits for a response."),
     long("socket.connection.setup.timeout.max.ms", "30000")
         .doc("The longest that the broker as a client waits for a connection."),
     long("socket.connection.setup.timeout.ms", "10000")

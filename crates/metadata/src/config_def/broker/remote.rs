@@ -63,12 +63,12 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(1)
         .low()
         .internal()
-        .doc("The longest wait before a failed task of tiered storage is tried again."),
+        .doc("The longest wait before a failed task of tiered storage is retried."),
     long("remote.log.manager.task.retry.backoff.ms", "500")
         .from(1)
         .low()
         .internal()
-        .doc("The first wait before a failed task of tiered storage is tried again."),
+        .doc("The first wait before a failed task of tiered storage is retried."),
     double("remote.log.manager.task.retry.jitter", "0.2")
         .check(Check::Between(0.0, 0.5))
         .low()
@@ -105,10 +105,8 @@ pub(super) static KEYS: &[ConfigKey] = &[
     string("remote.log.storage.manager.impl.prefix", "rsm.config.")
         .check(Check::NonEmpty)
         .doc("How keys for the storage class of tiered storage begin."),
-    boolean("remote.log.storage.system.enable", "false")
-        .doc("Whether there is tiered storage at all.")
-        .refused(
-            "there is none: all records stay on local disks, and what is in tiered storage cannot be read; take the key away, \
-             and give the disks room for retention.bytes and retention.ms",
-        ),
+    boolean("remote.log.storage.system.enable", "false").doc("Whether there is tiered storage at all.").refused(
+        "tiered storage is not supported: all records stay on local disks, and tiered segments cannot be read; \
+             remove the key, and size the disks for retention.bytes and retention.ms",
+    ),
 ];

@@ -5,12 +5,12 @@ use super::super::key::{Check, ConfigKey, ConfigType, boolean, class, double, in
 pub(super) static KEYS: &[ConfigKey] = &[
     boolean("allow.everyone.if.no.acl.found", "false")
         .honoured()
-        .doc("Whether everybody may use a resource that no ACL names.")
+        .doc("Whether all users may access a resource that has no ACLs.")
         .note("With `false` and no authorizer the server does not start."),
     string("authorizer.class.name", "")
         .low()
         .honoured()
-        .doc("The class that decides which requests are allowed; if empty, all are.")
+        .doc("The authorizer class; if empty, all requests are allowed.")
         .note(
             "`org.apache.kafka.metadata.authorizer.StandardAuthorizer` or empty; with any other class the server \
              does not start.",
@@ -19,10 +19,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(0)
         .low()
         .honoured()
-        .doc("How long the answer to a failed login is delayed, so that guessing passwords is slow."),
+        .doc("How long the response to a failed authentication is delayed, to slow down password guessing."),
     long("connections.max.reauth.ms", "0")
         .honoured()
-        .doc("How long a login is valid before the client must log in again; 0 is for ever.")
+        .doc("How long a SASL session lasts before the client must re-authenticate; 0 is forever.")
         .note("Can be set for one mechanism of a listener, for a listener, or for all."),
     long("delegation.token.expiry.check.interval.ms", "3600000")
         .from(1)
@@ -43,9 +43,8 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .note("Without it there are no tokens (docs/security.md)."),
     class("principal.builder.class", "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder")
         .per_broker()
-        .doc("The class that names the user of a connection."),
-    unset("sasl.client.callback.handler.class", ConfigType::Class)
-        .doc("The class that answers for the broker's own SASL logins."),
+        .doc("The class that builds a connection's principal."),
+    unset("sasl.client.callback.handler.class", ConfigType::Class).doc("The SASL client callback handler class."),
     list("sasl.enabled.mechanisms", "GSSAPI")
         .per_broker()
         .honoured()
@@ -57,7 +56,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     unset("sasl.jaas.config", ConfigType::Password)
         .per_broker()
         .honoured()
-        .doc("The login of a SASL listener in JAAS form.")
+        .doc("The JAAS configuration of a SASL listener.")
         .note(
             "Users of PLAIN as `user_NAME=\"password\"`, for a listener's mechanism, a listener, or all. Other \
              options of login modules have no effect; SCRAM users are in the metadata.",
@@ -65,7 +64,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     string("sasl.kerberos.kinit.cmd", "/usr/bin/kinit").per_broker().doc("The program that gets Kerberos tickets."),
     long("sasl.kerberos.min.time.before.relogin", "60000")
         .per_broker()
-        .doc("How long the Kerberos login rests between two refreshes."),
+        .doc("The minimum time between two Kerberos login refreshes."),
     list("sasl.kerberos.principal.to.local.rules", "DEFAULT").per_broker().doc("How Kerberos names become user names."),
     unset("sasl.kerberos.service.name", ConfigType::String)
         .per_broker()
@@ -76,14 +75,12 @@ pub(super) static KEYS: &[ConfigKey] = &[
     double("sasl.kerberos.ticket.renew.window.factor", "0.8")
         .per_broker()
         .doc("The share of a Kerberos ticket's life after which it is renewed."),
-    unset("sasl.login.callback.handler.class", ConfigType::Class).doc("The class that answers for SASL logins."),
-    unset("sasl.login.class", ConfigType::Class).doc("The class that logs in."),
+    unset("sasl.login.callback.handler.class", ConfigType::Class).doc("The SASL login callback handler class."),
+    unset("sasl.login.class", ConfigType::Class).doc("The SASL login class."),
     unset("sasl.login.connect.timeout.ms", ConfigType::Int)
         .low()
         .doc("How long a connection to an identity provider may take."),
-    unset("sasl.login.read.timeout.ms", ConfigType::Int)
-        .low()
-        .doc("How long an answer of an identity provider may take."),
+    unset("sasl.login.read.timeout.ms", ConfigType::Int).low().doc("The read timeout for an identity provider."),
     short("sasl.login.refresh.buffer.seconds", "300")
         .per_broker()
         .doc("How long before its end a login is refreshed at the latest."),
@@ -105,12 +102,12 @@ pub(super) static KEYS: &[ConfigKey] = &[
     string("sasl.mechanism.controller.protocol", "GSSAPI")
         .high()
         .honoured()
-        .doc("The SASL mechanism with which brokers log in at the controller.")
+        .doc("The SASL mechanism with which brokers authenticate to the controller.")
         .note("If set, the listener for controllers must offer it."),
     string("sasl.mechanism.inter.broker.protocol", "GSSAPI")
         .per_broker()
         .honoured()
-        .doc("The SASL mechanism with which brokers log in at each other.")
+        .doc("The SASL mechanism with which brokers authenticate to each other.")
         .note("If set, the listener for brokers must offer it."),
     boolean("sasl.oauthbearer.allow.unverified.audience", "false")
         .honoured()
@@ -170,13 +167,13 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("The first wait between two attempts to read the identity provider's keys."),
     unset("sasl.oauthbearer.jwks.endpoint.url", ConfigType::String)
         .honoured()
-        .doc("The address of the identity provider's keys.")
+        .doc("The URL of the identity provider's keys (JWKS).")
         .note("`https://`, `http://` or `file:///`; needed with OAUTHBEARER."),
     class("sasl.oauthbearer.jwt.retriever.class", "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever")
         .doc("The class that gets OAuth tokens."),
     class("sasl.oauthbearer.jwt.validator.class", "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator")
         .doc("The class that checks OAuth tokens."),
-    unset("sasl.oauthbearer.scope", ConfigType::String).doc("The scope that is asked for with an OAuth token."),
+    unset("sasl.oauthbearer.scope", ConfigType::String).doc("The scope that is requested for an OAuth token."),
     string("sasl.oauthbearer.scope.claim.name", "scope")
         .low()
         .honoured()
@@ -186,7 +183,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("The claim that holds an OAuth token's user."),
     unset("sasl.oauthbearer.token.endpoint.url", ConfigType::String).doc("The address that issues OAuth tokens."),
-    unset("sasl.server.callback.handler.class", ConfigType::Class).doc("The class that checks SASL logins."),
+    unset("sasl.server.callback.handler.class", ConfigType::Class).doc("The SASL server callback handler class."),
     int("sasl.server.max.receive.size", "524288")
         .honoured()
         .doc("How large a request may be before the client has authenticated."),
@@ -194,7 +191,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .one_of(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"])
         .honoured()
         .doc("The security protocol between brokers, where no listener is named for it.")
-        .note("It names the first listener that speaks it."),
+        .note("It names the first listener that uses it."),
     unset("security.providers", ConfigType::String).low().doc("Classes that provide security algorithms."),
     boolean("ssl.allow.dn.changes", "false")
         .low()
@@ -213,17 +210,17 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .one_of(&["required", "requested", "none"])
         .per_broker()
         .honoured()
-        .doc("Whether clients must show a certificate."),
+        .doc("Whether clients must present a certificate (mTLS)."),
     list("ssl.enabled.protocols", "TLSv1.2,TLSv1.3")
         .per_broker()
         .honoured()
-        .doc("Which versions of TLS are on.")
-        .note("`TLSv1.3` by default here."),
+        .doc("The enabled TLS versions.")
+        .note("Kafka's default also enables `TLSv1.2`."),
     string("ssl.endpoint.identification.algorithm", "https")
         .per_broker()
         .low()
         .honoured()
-        .doc("How the name in a server's certificate is checked; empty is not at all.")
+        .doc("How the host name in a server's certificate is verified; empty disables verification.")
         .note("`https` or empty."),
     unset("ssl.engine.factory.class", ConfigType::Class).per_broker().low().doc("The class that makes TLS engines."),
     unset("ssl.key.password", ConfigType::Password)
@@ -251,12 +248,12 @@ pub(super) static KEYS: &[ConfigKey] = &[
     string("ssl.keystore.type", "JKS")
         .per_broker()
         .honoured()
-        .doc("The form of the key store.")
+        .doc("The format of the key store.")
         .note("PEM, PKCS12 or JKS."),
     string("ssl.principal.mapping.rules", "DEFAULT")
         .low()
         .honoured()
-        .doc("How names in certificates become user names."),
+        .doc("Rules that map certificate subjects to principal names."),
     string("ssl.protocol", "TLSv1.3")
         .per_broker()
         .honoured()
@@ -264,7 +261,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .note("With `TLSv1.2` there is no TLS 1.3."),
     unset("ssl.provider", ConfigType::String).per_broker().doc("The name of the security provider of TLS."),
     unset("ssl.secure.random.implementation", ConfigType::String).per_broker().low().doc("The random source of TLS."),
-    string("ssl.trustmanager.algorithm", "PKIX").per_broker().doc("The algorithm that decides whom to trust."),
+    string("ssl.trustmanager.algorithm", "PKIX").per_broker().doc("The trust manager algorithm."),
     unset("ssl.truststore.certificates", ConfigType::Password)
         .per_broker()
         .honoured()
@@ -282,10 +279,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
     string("ssl.truststore.type", "JKS")
         .per_broker()
         .honoured()
-        .doc("The form of the trust store.")
+        .doc("The format of the trust store.")
         .note("PEM, PKCS12 or JKS."),
     string("super.users", "")
         .honoured()
-        .doc("Users who may do everything, as User:name separated by semicolons.")
+        .doc("Super users, who bypass ACLs, as User:name separated by semicolons.")
         .note("If it is set without an authorizer, the server does not start."),
 ];

@@ -79,7 +79,7 @@ impl fmt::Display for ExchangeError {
                 write!(f, "the server asks for {asked} iterations; from 4096 to {ITERATIONS_ASKED_MAX} are accepted")
             }
             ExchangeError::Refused { reason } => f.write_str(reason),
-            ExchangeError::OtherServer => f.write_str("the server could not show that it knows the password"),
+            ExchangeError::OtherServer => f.write_str("the server's signature is invalid"),
         }
     }
 }

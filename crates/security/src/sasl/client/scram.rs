@@ -49,7 +49,7 @@ impl Scram {
     }
 
     pub(super) fn answer(&mut self, message: &[u8]) -> Result<Step, ExchangeError> {
-        let text = std::str::from_utf8(message).map_err(|_| malformed("it is no text"))?;
+        let text = std::str::from_utf8(message).map_err(|_| malformed("it is not text"))?;
         match std::mem::replace(&mut self.state, State::Over) {
             State::First { client_first_bare } => self.prove(&client_first_bare, text),
             State::Final { server_signature } => verify(&server_signature, text),

@@ -191,7 +191,7 @@ impl Exchange {
 fn named(step: Step) -> Result<Step, Refusal> {
     match step {
         Step::Done(login, _) if login.user == Principal::ANONYMOUS => {
-            Err(Refusal::credentials(&login.user, "nobody may log in by this name"))
+            Err(Refusal::credentials(&login.user, "this user name is not allowed"))
         }
         step => Ok(step),
     }

@@ -47,7 +47,7 @@ impl OAuthBearer {
 fn parse(text: &str) -> Result<(Option<String>, &str), &'static str> {
     let (header, pairs) = text.split_once(SEPARATOR).ok_or("the message has no token")?;
     let header = header.strip_prefix("n,").or_else(|| header.strip_prefix("y,"));
-    let header = header.and_then(|header| header.strip_suffix(',')).ok_or("the message has no header of GS2")?;
+    let header = header.and_then(|header| header.strip_suffix(',')).ok_or("the message has no GS2 header")?;
     let authorization_id = match header {
         "" => None,
         text => {

@@ -173,7 +173,7 @@ fn last(mechanism: ScramMechanism, waiting: &Waiting, text: &str) -> Result<Step
 fn parse_first(text: &str) -> Result<ClientFirst<'_>, &'static str> {
     // `n`: the client knows no channel binding; `y`: it does and thinks that the server does not, which is true.
     let rest = text.strip_prefix("n,").or_else(|| text.strip_prefix("y,"));
-    let rest = rest.ok_or("the first message asks for channel binding, or is none of SCRAM")?;
+    let rest = rest.ok_or("the first message requires channel binding, or is not a SCRAM message")?;
     let (authorization, bare) = rest.split_once(',').ok_or("the first message has no user")?;
     let authorization_id = match authorization {
         "" => None,

@@ -473,13 +473,13 @@ fn may_append(broker: &Broker, partition: &Partition, records: Option<&Records>)
         return Err(AppendOutcome::refused(ErrorCode::InvalidTopicException, message));
     }
     if broker.audit.is_trail(&partition.id.topic) {
-        let message = format!("{} is the audit trail, which the broker alone writes", partition.id.topic);
+        let message = format!("{} is the audit log, which only the broker writes", partition.id.topic);
         return Err(AppendOutcome::refused(ErrorCode::TopicAuthorizationFailed, message));
     }
     // The reserve is for Kafka's own topics and the metadata log.
     let bytes = records.map_or(0, Records::len);
     if partition.reader().is_some_and(|reader| !broker.disk_space.admits(&reader.dir(), bytes)) {
-        let message = "the log directory is full; records are taken again when there is room".to_owned();
+        let message = "the log directory is full; records are accepted again when space is free".to_owned();
         return Err(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
     }
     Ok(())

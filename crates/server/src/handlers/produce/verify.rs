@@ -73,7 +73,7 @@ impl Submission {
         } else if self.transactional_id.is_none() {
             (ErrorCode::TransactionalIdAuthorizationFailed, "transactional records need a transactional id")
         } else if partition.id.topic == SCHEMAS_TOPIC {
-            (ErrorCode::InvalidRecord, "the schema registry's topic takes no transactional records")
+            (ErrorCode::InvalidRecord, "the schema registry's topic does not accept transactional records")
         } else if self.unverified.first().is_some_and(|first| first.producer() != producer) {
             (ErrorCode::InvalidProducerIdMapping, "the transactional records of one request must have one producer")
         } else {

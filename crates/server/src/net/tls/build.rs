@@ -28,10 +28,10 @@ pub(super) fn build(settings: &TlsSettings) -> Result<Built, ConfigError> {
     let store = &settings.key_store;
     let KeyMaterial { chain, key } = read_key(settings)?;
     let facts = chain.first().and_then(|certificate| certificate_facts(certificate));
-    let facts = facts.ok_or_else(|| problem(store, "its certificate is no X.509 certificate"))?;
+    let facts = facts.ok_or_else(|| problem(store, "its certificate is not an X.509 certificate"))?;
     let builder = ServerConfig::builder_with_provider(Arc::new(provider(&settings.cipher_suites)))
         .with_protocol_versions(&versions(settings))
-        .map_err(|error| problem(store, format!("no version of TLS can be spoken: {error}")))?;
+        .map_err(|error| problem(store, format!("no TLS version is usable: {error}")))?;
     let builder = match client_roots(settings)? {
         None => builder.with_no_client_auth(),
         Some(roots) => {
@@ -65,7 +65,7 @@ fn certified(
     let key = key.map_err(|error| problem(store, format!("the private key cannot be used: {error}")))?;
     match key.public_key() {
         Some(public) if public.as_ref() != facts.public_key => {
-            Err(problem(store, "the private key does not fit the certificate"))
+            Err(problem(store, "the private key does not match the certificate"))
         }
         _ => Ok(CertifiedKey::new(chain, key)),
     }
@@ -138,7 +138,7 @@ fn password<'a>(store: &Store, secret: Option<&'a Secret>) -> Result<Option<&'a 
     let Some(secret) = secret else { return Ok(None) };
     match std::str::from_utf8(secret.as_bytes()) {
         Ok(text) => Ok(Some(text)),
-        Err(_) => Err(problem(store, "its password is no text")),
+        Err(_) => Err(problem(store, "its password is not text")),
     }
 }
 
@@ -153,8 +153,8 @@ fn bytes(store: &Store) -> Result<Zeroizing<Vec<u8>>, ConfigError> {
 
 fn explained(store: &Store, error: KeyStoreError, passwords: &str) -> ConfigError {
     let hint = match &error {
-        KeyStoreError::WrongPassword | KeyStoreError::PasswordMissing => format!("; look at {passwords}"),
-        KeyStoreError::OtherKind { .. } => "; look at its .type".to_owned(),
+        KeyStoreError::WrongPassword | KeyStoreError::PasswordMissing => format!("; check {passwords}"),
+        KeyStoreError::OtherKind { .. } => "; check its .type".to_owned(),
         KeyStoreError::Malformed { .. } if store.kind != StoreType::Pem => {
             "; 'keytool -importkeystore -srckeystore FILE -destkeystore NEW.p12 -deststoretype PKCS12' rewrites it"
                 .to_owned()

@@ -35,8 +35,8 @@ pub(super) fn about_clients(settings: &TlsSettings) -> Result<Vec<String>, Confi
     let mut doubts = Vec::new();
     if own.first().is_some_and(|own| own.version < 3) {
         doubts.push(format!(
-            "listener {listener}: its own certificate is of X.509's version 1, as 'openssl x509 -req' without extensions makes it; \
-             clients with such a certificate are refused; for each of them: {GOOD_CERTIFICATE}"
+            "listener {listener}: its own certificate is X.509 version 1, as 'openssl x509 -req' issues without \
+             extensions; clients with such a certificate are rejected; for each of them: {GOOD_CERTIFICATE}"
         ));
     }
     let trusted = build::read_trusted(store)?;
@@ -49,14 +49,16 @@ pub(super) fn about_clients(settings: &TlsSettings) -> Result<Vec<String>, Confi
         let name = &authority.subject;
         if !can_check(&authority) {
             doubts.push(format!(
-                "listener {listener}: what {name} signed cannot be checked here, because of the kind of its key ({}); clients with \
-                 certificates of it are refused; make another authority, and their certificates anew: {GOOD_AUTHORITY}",
+                "listener {listener}: certificates signed by {name} cannot be verified, because its key type is \
+                 unsupported ({}); their clients are rejected; create another CA and reissue the certificates: \
+                 {GOOD_AUTHORITY}",
                 authority.key_kind()
             ));
         } else if is_shown_itself(&authority) {
             doubts.push(format!(
-                "listener {listener}: a client that shows the trusted certificate {name} itself is refused, because that is the \
-                 certificate of an authority; clients that it signed get in; for the others: {GOOD_CERTIFICATE}"
+                "listener {listener}: a client that presents the trusted certificate {name} itself is rejected, \
+                 because it is a CA certificate; certificates that it signed are accepted; to issue one: \
+                 {GOOD_CERTIFICATE}"
             ));
         }
     }

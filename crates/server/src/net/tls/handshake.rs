@@ -41,7 +41,7 @@ enum Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Failure::Left => f.write_str("the client left"),
+            Failure::Left => f.write_str("the client disconnected"),
             Failure::OtherProtocol => f.write_str("the client does not speak TLS"),
             Failure::Late => write!(f, "not done within {} s", HANDSHAKE_MAX.as_secs()),
             Failure::Asked(reason) => f.write_str(reason),
@@ -85,23 +85,23 @@ pub(crate) async fn accept(
 fn explain(error: &rustls::Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     use rustls::{CertificateError as Bad, Error};
     f.write_str(match error {
-        Error::NoCertificatesPresented => "the client showed no certificate",
+        Error::NoCertificatesPresented => "the client presented no certificate",
         Error::InvalidCertificate(Bad::Expired | Bad::ExpiredContext { .. }) => "the client's certificate has expired",
         Error::InvalidCertificate(Bad::NotValidYet | Bad::NotValidYetContext { .. }) => {
             "the client's certificate is not valid yet"
         }
         Error::InvalidCertificate(Bad::UnknownIssuer) => {
-            "the client's certificate is signed by nobody of the trust store"
+            "the client's certificate is signed by an untrusted CA"
         }
         Error::InvalidCertificate(Bad::InvalidPurpose | Bad::InvalidPurposeContext { .. }) => {
-            "the client's certificate is not for clients"
+            "the client's certificate is not valid for client authentication"
         }
         Error::InvalidCertificate(bad) => return write!(f, "the client's certificate cannot be used: {bad}"),
         Error::AlertReceived(alert) => {
             return write!(f, "the client rejected this broker's certificate ({alert:?}): it does not trust the CA, or connected by a name that is not in the certificate");
         }
         Error::PeerIncompatible(_) => {
-            return write!(f, "the client speaks no version or suite of this listener: {error}");
+            return write!(f, "the client supports no TLS version or cipher suite of this listener: {error}");
         }
         other => return fmt::Display::fmt(other, f),
     })

@@ -127,7 +127,7 @@ fn named_by(certificate: &CertificateDer<'_>, mapping: &PrincipalMapping) -> Res
     let subject = facts.ok_or("its certificate's name cannot be read")?.subject;
     match mapping.apply(&subject) {
         Some(name) => Ok(Principal::user(&name)),
-        None => Err(format!("no rule of ssl.principal.mapping.rules fits its name {subject}")),
+        None => Err(format!("no rule of ssl.principal.mapping.rules matches its name {subject}")),
     }
 }
 

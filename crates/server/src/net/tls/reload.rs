@@ -139,13 +139,13 @@ fn other_names(
 ) -> Option<String> {
     if !may_change_name && new.subject != old.subject {
         let (old, new) = (&old.subject, &new.subject);
-        return Some(format!("the name is {new:?} and was {old:?}; set ssl.allow.dn.changes=true if that is meant"));
+        return Some(format!("the name is {new:?} and was {old:?}; set ssl.allow.dn.changes=true if that is intended"));
     }
     let lost: Vec<&str> = old.alternative_names.difference(&new.alternative_names).map(String::as_str).collect();
     if !may_lose_names && !lost.is_empty() {
         let lost = lost.join(", ");
         return Some(format!(
-            "these alternative names are gone: {lost}; set ssl.allow.san.changes=true if that is meant"
+            "these subject alternative names are missing: {lost}; set ssl.allow.san.changes=true if that is intended"
         ));
     }
     None

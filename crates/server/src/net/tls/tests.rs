@@ -61,7 +61,7 @@ fn what_does_not_fit_is_one_line_without_a_secret() {
     let missing = refused(&settings(store(StoreType::Pem, "no-such.pem", None)));
     assert!(missing.contains("no-such.pem: it cannot be read"), "{missing}");
     let wrong = refused(&settings(store(StoreType::Pkcs12, "keytool.p12", Some("hunter2"))));
-    assert!(wrong.contains("the password does not open it; look at ssl.keystore.password"), "{wrong}");
+    assert!(wrong.contains("the password is wrong; check ssl.keystore.password"), "{wrong}");
     assert!(!wrong.contains("hunter2"));
     let other = refused(&settings(store(StoreType::Pem, "keytool.p12", None)));
     assert!(other.contains("it is not PEM"), "{other}");
@@ -73,7 +73,7 @@ fn what_does_not_fit_is_one_line_without_a_secret() {
         ..store(StoreType::Pem, "", None)
     };
     let unfit = refused(&settings(unfit));
-    assert!(unfit.contains("[hidden]: the private key does not fit the certificate"), "{unfit}");
+    assert!(unfit.contains("[hidden]: the private key does not match the certificate"), "{unfit}");
 }
 
 #[test]
@@ -84,11 +84,11 @@ fn client_certificates_that_will_be_refused_are_named_before_they_come() {
     let doubted = TlsSettings { trust_store: trusted("trust-of-clients.pem"), ..good.clone() };
     let doubts = about_clients(&doubted).unwrap();
     let [p521, itself, pss] = doubts.as_slice() else { panic!("{doubts:?}") };
-    assert!(p521.contains("what CN=p521-ca signed cannot be checked here, because of the kind of its key (elliptic"));
-    assert!(itself.contains("a client that shows the trusted certificate CN=self-signed-client itself is refused"));
-    assert!(pss.contains("what CN=pss-ca signed cannot be checked here, because of the kind of its key (RSA-PSS)"));
+    assert!(p521.contains("signed by CN=p521-ca cannot be verified, because its key type is unsupported (elliptic"));
+    assert!(itself.contains("a client that presents the trusted certificate CN=self-signed-client itself is rejected"));
+    assert!(pss.contains("signed by CN=pss-ca cannot be verified, because its key type is unsupported (RSA-PSS)"));
     let old = TlsSettings { key_store: store(StoreType::Pem, "plain.pem", None), ..good };
     let [version] = &about_clients(&old).unwrap()[..] else { panic!("one doubt") };
-    assert!(version.contains("its own certificate is of X.509's version 1"), "{version}");
+    assert!(version.contains("its own certificate is X.509 version 1"), "{version}");
     assert_eq!(about_clients(&TlsSettings { client_auth: ClientAuth::None, ..doubted }).unwrap(), Vec::<String>::new());
 }
