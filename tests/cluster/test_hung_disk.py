@@ -1,4 +1,4 @@
-"""A disk stops responding (docs/operations.md, "A disk that hangs"): it is reported, others take over, and the broker returns."""
+"""A disk stops responding (docs/storage.md, "Hung disk"): it is reported, others take over, and the broker returns."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""The routine procedures of docs/operations.md, with the page's commands, under load and with the history checker."""
+"""The routine procedures of the operator's pages in docs/, with their commands, under load and with the history checker."""
 
 import json
 import shlex
@@ -18,15 +18,16 @@ from lib.small_disk import SmallDisk
 from lib.wire import Connection
 from lib.workload import SETTINGS, Workload
 
-PAGE = " ".join((REPOSITORY / "docs" / "operations.md").read_text().split())
+PAGES = [REPOSITORY / "docs" / f"{name}.md" for name in ("operations", "cluster", "upgrade", "storage", "recovery")]
+MANUAL = " ".join(word for page in PAGES for word in page.read_text().split())
 KAFKA_STORAGE_ERROR = 56
 
 pytestmark = pytest.mark.timeout(400)
 
 
 def follow(cluster: Cluster, command: str, **names: object) -> str:
-    """Runs a command that is on the page, with `names` in place of the page's examples."""
-    assert command in PAGE, f"docs/operations.md no longer has `{command}`"
+    """Runs a command that is in the manual, with `names` in place of its examples."""
+    assert command in MANUAL, f"the manual no longer has `{command}`"
     return cluster.command(*(str(names.get(word, word)) for word in shlex.split(command)))
 
 

@@ -90,7 +90,7 @@ def test_a_node_with_newer_metadata_joins_a_cluster_that_went_on_without_it(clus
 
 
 def test_the_last_voter_recovers_the_quorum(cluster, topic_name, seed):
-    """The procedure "Most voters are lost" of docs/operations.md."""
+    """The procedure "Most voters are lost" of docs/recovery.md."""
     survivor = cluster.brokers[3]
     with Workload(cluster, topic_name, seed) as workload:
         workload.start()

@@ -1,4 +1,4 @@
-"""Records that may be committed are set aside, not deleted: "Records that were set aside" in docs/operations.md."""
+"""Records that may be committed are set aside, not deleted: "Records that were set aside" in docs/storage.md."""
 
 import os
 import re

@@ -9,7 +9,7 @@ import pytest
 from lib.broker import REPOSITORY, release_binary
 from lib.ports import free_port
 
-HEADING = "## From nothing to TLS with passwords\n"
+HEADING = "## Quick start: TLS and passwords\n"
 # The broker is stopped and started with the same command: everybody can still log in.
 AGAIN = """
 kill $! && wait $! || true

@@ -15,7 +15,8 @@ import yaml
 
 from lib.broker import REPOSITORY, release_binary
 
-DOCUMENTS = ["docs/catalog.md", "docs/cli.md", "docs/registry.md", "docs/operations.md", "docs/moving-from-kafka.md", "docs/security.md"]
+PAGES = "catalog cli registry operations production cluster upgrade storage recovery troubleshooting moving-from-kafka security".split()
+DOCUMENTS = [f"docs/{page}.md" for page in PAGES]
 # What is not run here, and why. Each has to be told somewhere.
 LEFT_OUT = {
     "hanzo-stream adopt": "takes over a directory of Apache Kafka: the suite adopt",
