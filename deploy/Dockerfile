@@ -5,7 +5,7 @@ FROM rust:1.95-bookworm AS build
 SHELL ["/bin/bash", "-o", "pipefail", "-c"]
 WORKDIR /source
 COPY . .
-# Static with glibc, whose allocator and name resolution the figures in docs/benchmarks.md are of.
+# Statically linked with glibc, the allocator and resolver that docs/benchmarks.md measures.
 RUN target=$(rustc -vV | sed -n 's/^host: //p') \
  && RUSTFLAGS='-C target-feature=+crt-static' cargo build --profile dist --locked --package stream-server --target "$target" \
  && install -D "target/$target/dist/hanzo-stream" /image/usr/local/bin/hanzo-stream
@@ -29,7 +29,7 @@ WORKDIR /bitnami/kafka
 # clients, clients over TLS, controllers, console with metrics and health, schema registry
 EXPOSE 9092 9093 9094 8080 8081
 STOPSIGNAL SIGTERM
-# What nobody sets is as people expect it of Kafka's images: docs/moving-from-kafka.md.
+# Selects the defaults of Kafka's container images: docs/moving-from-kafka.md.
 ENV HANZO_STREAM_IMAGE=yes
 # By this path, so that probes with `pgrep -f kafka` find it.
 ENTRYPOINT ["/opt/kafka/bin/hanzo-stream"]

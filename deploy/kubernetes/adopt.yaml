@@ -1,8 +1,8 @@
-# Looks into the volume of a stopped Apache Kafka, and says what this broker would take over. Nothing is changed.
+# Inspects the volume of a stopped Apache Kafka and reports what this broker would adopt. Nothing is changed.
 #   kubectl scale statefulset insights-kafka --replicas=0 -n hanzo
 #   kubectl apply -f deploy/kubernetes/adopt.yaml -n hanzo
 #   kubectl logs job/hanzo-stream-adopt -n hanzo --follow
-# Without --dry-run it takes the volume over; with --undo in its place it gives the volume back (docs/moving-from-kafka.md).
+# Without --dry-run it adopts the volume; with --undo it returns the volume to Kafka (docs/moving-from-kafka.md).
 apiVersion: batch/v1
 kind: Job
 metadata:

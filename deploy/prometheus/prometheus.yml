@@ -16,9 +16,9 @@ scrape_configs:
     # Where the HTTP listener is (hanzo.http.listener).
     static_configs:
       - targets: ["kafka-0:8080", "kafka-1:8080", "kafka-2:8080"]
-    # Where clients of the broker have to log in, so has Prometheus, over TLS (docs/security.md): a user with Describe on the cluster.
+    # If Kafka clients must authenticate, so must Prometheus, over TLS (docs/security.md): a user with Describe on the cluster.
     #scheme: https
     #tls_config: {ca_file: /etc/prometheus/kafka-ca.pem}
     #basic_auth: {username: prometheus, password_file: /etc/prometheus/kafka-password}
-    # A scrape whose labels are out of hand is refused whole; families are bounded by hanzo.metrics.max.series.
+    # A scrape with too many samples fails as a whole; families are bounded by hanzo.metrics.max.series.
     sample_limit: 500000

@@ -1,6 +1,6 @@
 # Alerts on the metrics of docs/metrics.md. Load it as a rule file of Prometheus; `promtool test rules tests.yaml` shows when each fires.
 #
-# severity: critical, somebody gets up; warning, somebody looks today; info, somebody should know.
+# severity: critical pages the on-call operator; warning needs attention today; info is informational.
 groups:
   - name: hanzo-stream-availability
     rules:
@@ -9,8 +9,8 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          action: "Look whether the process runs and what its last log lines say. Exit status 4: its storage failed; 2: its configuration is refused, and `hanzo-stream server --check` says why."
+          summary: "{{ $labels.instance }} is down"
+          action: "Check that the process is running, and read its last log lines. Exit status 4: its storage failed; 2: its configuration is invalid, and `hanzo-stream server --check` says why."
 
       # When the only broker is gone, so are its metrics: a comparison with nothing fires nothing.
       - alert: KafkaNoBroker
@@ -18,15 +18,15 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Prometheus finds no broker to ask"
-          action: "Look whether any pod or process of the broker is there. If one runs, Prometheus does not find it: the job that scrapes it must have hanzo-stream or insights-kafka in its name."
+          summary: "Prometheus has no broker to scrape"
+          action: "Check that a broker pod or process is running. If so, Prometheus does not discover it: the job that scrapes it must have hanzo-stream or insights-kafka in its name."
 
       - alert: KafkaUnderReplicatedPartitions
         expr: kafka_under_replicated_partitions > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} partitions led by {{ $labels.instance }} have fewer in-sync replicas than replicas"
+          summary: "{{ $value }} partitions led by {{ $labels.instance }} are under-replicated"
           action: "`hanzo-stream topics describe` shows the ISR: the broker that is missing everywhere is down, slow or out of disk. Do not restart another one before it is back."
 
       - alert: KafkaUnderMinIsrPartitions
@@ -34,7 +34,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions led by {{ $labels.instance }} refuse acks=all"
+          summary: "{{ $value }} partitions led by {{ $labels.instance }} are under min ISR and reject acks=all"
           action: "`hanzo-stream cluster status` names the brokers that are not in sync. Bring them back, and stop no other broker."
 
       - alert: KafkaFencedBrokers
@@ -43,7 +43,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} brokers are fenced"
-          action: "`hanzo-stream cluster status` names them. One that runs cannot reach the active controller or its disk: read its log. Unregister one that is gone for good with `hanzo-stream cluster brokers --forget ID`."
+          action: "`hanzo-stream cluster status` names them. A fenced broker that is running cannot reach the active controller or its disk: read its log. Unregister a decommissioned one with `hanzo-stream cluster brokers --forget ID`."
 
       - alert: KafkaStuckCoordinator
         expr: hanzo_stuck_coordinators > 0
@@ -58,7 +58,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions can neither be read nor written"
+          summary: "{{ $value }} partitions are offline"
           action: "`hanzo-stream topics describe` shows which have no leader. Bring back a broker that is in their ISR; look for KafkaOfflineLogDirectory."
 
       - alert: KafkaOfflineLogDirectory
@@ -81,7 +81,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "there are {{ $value }} active controllers"
-          action: "Topics, ACLs and leaders cannot change. `hanzo-stream cluster quorum` shows the voters; a majority of them has to reach each other on the controller port."
+          action: "Topics, ACLs and leaders cannot change. `hanzo-stream cluster quorum` shows the voters; a majority of them must reach each other on the controller port."
 
       - alert: KafkaQuorumReplicaBehind
         expr: kafka_quorum_replica_lag > 1000
@@ -89,15 +89,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "node {{ $labels.replica }} is {{ $value }} metadata records behind"
-          action: "It is down or cannot reach the active controller. As long as it is a voter, one failure less is survived."
+          action: "It is down or cannot reach the active controller. If it is a voter, the quorum tolerates one failure fewer."
 
       - alert: KafkaServerErrors
         expr: sum by (job, namespace, instance, api) (rate(kafka_request_errors_total{error="UNKNOWN_SERVER_ERROR"}[5m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} answers {{ $labels.api }} with UNKNOWN_SERVER_ERROR"
-          action: "That is a fault of the broker: report it with the log lines of that time."
+          summary: "{{ $labels.instance }} responds to {{ $labels.api }} with UNKNOWN_SERVER_ERROR"
+          action: "This is a broker bug: report it with the log lines from that time."
 
   - name: hanzo-stream-disk
     rules:
@@ -117,7 +117,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.directory }} on {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
-          action: "As for KafkaDiskFilling, now: with hanzo.disk.reserve.bytes left, producers are refused."
+          action: "Act now, as for KafkaDiskFilling: when only hanzo.disk.reserve.bytes is left, produce requests are rejected."
 
       - alert: KafkaRecordsSetAside
         expr: hanzo_log_set_aside_bytes > 0
@@ -132,16 +132,16 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} refuses records: {{ $labels.directory }} is full"
-          action: "Readers, retention and DeleteRecords go on. Lower retention of large topics, delete records, or enlarge the volume; writing goes on by itself. Remove no files by hand."
+          summary: "{{ $labels.instance }} rejects records: {{ $labels.directory }} is full"
+          action: "Consumers, retention and DeleteRecords continue. Lower retention of large topics, delete records, or enlarge the volume; writes resume automatically. Do not remove files by hand."
 
       - alert: KafkaSlowFlush
         expr: histogram_quantile(0.99, sum by (job, namespace, instance, le) (rate(kafka_log_flush_duration_seconds_bucket[5m]))) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "one sync in a hundred takes {{ $value | humanizeDuration }} or more on {{ $labels.instance }}"
-          action: "Producers with acks=all wait for it. Look who else uses the disk and whether the volume is throttled."
+          summary: "p99 fsync latency is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
+          action: "Producers with acks=all wait for it. Check what else uses the disk and whether the volume is throttled."
 
   - name: hanzo-stream-consumers
     rules:
@@ -159,7 +159,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "group {{ $labels.group }} is {{ $value }} records behind in {{ $labels.topic }}"
-          action: "If it grows, add members (up to one for each partition) or look why they are slow. Without members nobody reads: `hanzo-stream groups describe {{ $labels.group }}`."
+          action: "If it grows, add members (up to one for each partition) or find out why they are slow. Check that the group has members: `hanzo-stream groups describe {{ $labels.group }}`."
 
       - alert: KafkaConsumerGroupLagCritical
         expr: sum by (job, namespace, group, topic) (kafka_consumer_group_lag) > 1000000
@@ -167,7 +167,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "group {{ $labels.group }} is {{ $value }} records behind in {{ $labels.topic }}"
-          action: "As for KafkaConsumerGroupLag. If what is old may be skipped, `hanzo-stream groups reset-offsets {{ $labels.group }} --topic {{ $labels.topic }} --to-latest` shows what would change, and changes it with --execute."
+          action: "As for KafkaConsumerGroupLag. If the old records may be skipped, `hanzo-stream groups reset-offsets {{ $labels.group }} --topic {{ $labels.topic }} --to-latest` shows what would change, and changes it with --execute."
 
       - alert: KafkaConsumerGroupStale
         expr: max by (job, namespace, group, topic) (kafka_consumer_group_lag_seconds) > 3600
@@ -175,7 +175,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "group {{ $labels.group }} has not read records of {{ $labels.topic }} that are {{ $value | humanizeDuration }} old"
-          action: "Its members are gone, stuck on one record, or too slow. A group that nobody needs any more: `hanzo-stream groups delete {{ $labels.group }}`."
+          action: "Its members are gone, stuck on one record, or too slow. To delete an unused group: `hanzo-stream groups delete {{ $labels.group }}`."
 
       - alert: KafkaConsumerGroupAboutToLoseRecords
         expr: |
@@ -185,7 +185,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "in {{ $value | humanizeDuration }} retention may delete records of {{ $labels.topic }} that group {{ $labels.group }} has not read"
-          action: "Three quarters of retention.ms are over. Raise retention.ms of the topic, then let the group catch up."
+          action: "Three quarters of retention.ms have passed. Raise retention.ms of the topic, then let the group catch up."
 
       - alert: KafkaConsumerGroupOutrunBySize
         expr: min by (job, namespace, group, topic) (predict_linear(kafka_consumer_group_retention_margin_bytes[30m], 2 * 3600)) < 0
@@ -200,7 +200,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} records of {{ $labels.topic }} were deleted before group {{ $labels.group }} had read them"
-          action: "They are gone here: look for another copy. The group goes on by its auto.offset.reset. Raise retention before the next time."
+          action: "They cannot be recovered from this cluster: look for another copy. The group continues according to its auto.offset.reset. Raise the topic's retention."
 
       - alert: KafkaConsumerGroupLagUnknown
         expr: max by (job, namespace, group) (hanzo_consumer_group_unknown_partitions) > 0
@@ -225,7 +225,7 @@ groups:
         expr: sum by (job, namespace, topic) (increase(kafka_topic_messages_in_total{topic=~"dead_letter|.*[.]dlq"}[10m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanize }} records came to {{ $labels.topic }} in ten minutes"
+          summary: "{{ $value | humanize }} records arrived in {{ $labels.topic }} in ten minutes"
           action: "`hanzo-stream consume {{ $labels.topic }} --tail 20 --exit-at-end --show timestamp,headers` shows the last of them; their headers say where they come from and why."
 
   - name: hanzo-stream-limits
@@ -235,7 +235,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} answers {{ $value | humanize }} requests a second"
+          summary: "{{ $labels.instance }} handles {{ $value | humanize }} requests a second"
           action: "kafka_requests_total by api shows which. Many small Produces: raise linger.ms and batch.size; many empty Fetches: raise fetch.min.bytes and fetch.max.wait.ms."
 
       - alert: KafkaByteRateHigh
@@ -244,7 +244,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} moves {{ $value | humanize }}B a second, in and out"
-          action: "kafka_topic_bytes_in_total and kafka_topic_bytes_out_total show which topic. Client quotas bound one that is out of hand."
+          action: "kafka_topic_bytes_in_total and kafka_topic_bytes_out_total show which topic. Client quotas can limit a runaway client."
 
       - alert: KafkaTopicWithManyPartitions
         expr: max by (job, namespace, topic) (kafka_topic_partitions) > 100
@@ -252,7 +252,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "topic {{ $labels.topic }} has {{ $value }} partitions"
-          action: "Each costs every client memory and requests, and there is no way back. Ask whether that many consumers will ever run."
+          action: "Each costs every client memory and requests, and the count cannot be reduced. Check whether that many consumers will ever run."
 
       - alert: KafkaFileDescriptors
         expr: process_open_fds / process_max_fds > 0.9 and on (job, namespace, instance) hanzo_build_info
@@ -260,20 +260,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
-          action: "Raise LimitNOFILE or the container's limit; look for a client that opens connections without end (kafka_connections)."
+          action: "Raise LimitNOFILE or the container's limit; look for a client that leaks connections (kafka_connections)."
 
       - alert: KafkaCertificateExpires
         expr: kafka_ssl_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "the certificate of listener {{ $labels.listener }} on {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          action: "Put the new one in the place of the old one; it is taken over without a restart."
+          summary: "the certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          action: "Replace the certificate file; the broker reloads it without a restart."
 
       - alert: KafkaMetricsLeftOut
         expr: hanzo_metrics_series_left_out > 0
         for: 15m
         labels: {severity: info}
         annotations:
-          summary: "{{ $labels.instance }} leaves {{ $value }} samples of {{ $labels.family }} out"
+          summary: "{{ $labels.instance }} omits {{ $value }} samples of {{ $labels.family }}"
           action: "Raise hanzo.metrics.max.series, or set hanzo.metrics.partition.labels=false."

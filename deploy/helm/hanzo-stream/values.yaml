@@ -34,7 +34,7 @@ listeners:
 
 sasl:
   client:
-    users: []               # who may log in
+    users: []               # SASL user names
   interbroker:
     user: inter_broker_user
   controller:
@@ -53,7 +53,7 @@ schemaRegistry:
 
 persistence:
   size: 8Gi
-  storageClass: ""          # the cluster's own
+  storageClass: ""          # the cluster's default
   existingClaim: ""         # a volume of Bitnami's or this image is taken over as it is
 
 resources:

@@ -17,7 +17,7 @@ spec:
       labels:
         app: insights-kafka
     spec:
-      # Leadership given away, requests answered, logs synced; a clean stop takes well under a second.
+      # Controlled shutdown moves leadership, completes requests and syncs logs; a clean stop takes well under a second.
       terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
       # Variables for every service of the namespace (KAFKA_PORT=tcp://...) are of no use here.
@@ -49,7 +49,7 @@ spec:
           resources:
             requests: {memory: 1Gi, cpu: 500m}
             limits: {memory: 2Gi, cpu: 1000m}
-          # Not /readyz: a broker may copy its partitions for hours before it is ready, and must not be killed meanwhile.
+          # Not /readyz: a broker may replicate its partitions for hours before it is ready, and must not be killed meanwhile.
           startupProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 1

@@ -19,7 +19,7 @@
 - {name: KAFKA_CFG_MIN_INSYNC_REPLICAS, value: "{{ sub (min $count 3) 1 }}"}
 {{- else }}
 - {name: KAFKA_CFG_NODE_ID, value: "0"}
-# By the pod's name, so that a pod added with `kubectl scale` refuses to found a second cluster.
+# By the pod's name, so that a pod added with `kubectl scale` refuses to form a second cluster.
 - {name: KAFKA_CFG_CONTROLLER_QUORUM_VOTERS, value: "0@{{ .Release.Name }}-0:9094"}
 - {name: KAFKA_CFG_LISTENERS, value: "CLIENT://:9092,CONTROLLER://localhost:9094"}
 - {name: KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, value: "CLIENT:{{ $protocol }},CONTROLLER:PLAINTEXT"}

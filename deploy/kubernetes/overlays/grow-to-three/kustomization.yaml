@@ -1,4 +1,4 @@
-# The step between the base and three-brokers: min.insync.replicas stays 1, so that acks=all works while the partitions are copied.
+# The step between the base and three-brokers: min.insync.replicas stays 1, so that acks=all works while the partitions are replicated.
 # First put the cluster's id into ../three-brokers/stateful-set.yaml. docs/kubernetes.md, "Add brokers", has the steps.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

@@ -11,7 +11,7 @@ spec:
             # All three have to know it. `hanzo-stream cluster status` prints the id of the broker that is to grow; a new cluster may have
             # any text. Until it is here the new pods do not start, and Kubernetes leaves the old one alone.
             - {name: KAFKA_KRAFT_CLUSTER_ID, value: ""}
-            # When the single broker of ../secured grows, keep this at 1 until its partitions are copied (docs/cluster.md).
+            # When the single broker of ../secured grows, keep this at 1 until its partitions are replicated (docs/cluster.md).
             - {name: KAFKA_CFG_MIN_INSYNC_REPLICAS, value: "2"}
             - {name: KAFKA_CFG_LISTENERS, value: "CLIENTS://:9093,CONTROLLER://:9094"}
             - {name: KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, value: "CLIENTS:SASL_SSL,CONTROLLER:SASL_SSL"}

@@ -1,4 +1,4 @@
-# kustomize gives the secrets names that change with their content, and knows not by itself that a ServiceMonitor names them.
+# kustomize gives the secrets names that change with their content, and has to be told that a ServiceMonitor refers to them.
 nameReference:
   - kind: Secret
     fieldSpecs:

@@ -10,7 +10,7 @@ spec:
           envFrom:
             - secretRef: {name: insights-kafka-passwords}
           env:
-            # Services outside of this pod come in over TLS with their password; runbooks inside of it over loopback.
+            # Services authenticate over TLS with their password; runbooks inside the pod use loopback.
             - {name: KAFKA_CFG_LISTENERS, value: "CLIENTS://:9093,LOCAL://127.0.0.1:9092,CONTROLLER://127.0.0.1:9094"}
             - {name: KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, value: "CLIENTS:SASL_SSL,LOCAL:PLAINTEXT,CONTROLLER:PLAINTEXT"}
             - {name: KAFKA_CFG_INTER_BROKER_LISTENER_NAME, value: LOCAL}
@@ -21,7 +21,7 @@ spec:
             - {name: KAFKA_CFG_AUTHORIZER_CLASS_NAME, value: org.apache.kafka.metadata.authorizer.StandardAuthorizer}
             # Only clients on the pod's loopback are anonymous.
             - {name: KAFKA_CFG_SUPER_USERS, value: "User:ANONYMOUS;User:admin"}
-            # Metrics over TLS, to the user prometheus; health to everybody.
+            # Metrics require TLS and the user prometheus; health probes need no authentication.
             - {name: KAFKA_CFG_HANZO_HTTP_LISTENER, value: "https://:8080"}
             - {name: KAFKA_CFG_HANZO_HTTP_METRICS_USERS, value: prometheus}
             - {name: KAFKA_CFG_HANZO_REGISTRY_LISTENER, value: "https://:8081"}
