@@ -76,6 +76,6 @@ def test_the_command_line_says_what_is_wrong(own_cluster, topic_name):
 
         # The broker has not needed a producer id before.
         refusal = cluster.refusal("produce", topic, "--timeout", "4s", broker=left)
-        assert "the cluster has no active controller, and only that gives out producer ids" in refusal
+        assert "the cluster has no active controller, which is needed to allocate producer ids" in refusal
     cluster.start(gone)
     cluster.command("cluster", "status", "--check", "--wait", "60s")

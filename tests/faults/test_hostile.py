@@ -110,10 +110,10 @@ def test_nonsense_fills_no_log(broker, vitals):
         throw(broker.bootstrap, NOT_KAFKA["http"])
 
     def left_out() -> int:
-        counted = [re.search(r"(\d+) more lines like this one were left out: connection closed", line) for line in broker.log_lines()[before:]]
+        counted = [re.search(r"(\d+) more lines like this one were suppressed: connection closed", line) for line in broker.log_lines()[before:]]
         return sum(int(found[1]) for found in counted if found)
 
-    written = sum("connection closed" in line and "left out" not in line for line in broker.log_lines()[before:])
+    written = sum("connection closed" in line and "suppressed" not in line for line in broker.log_lines()[before:])
     assert written <= 20 + 5 * (time.monotonic() - started + 1), f"{written} lines"
     wait_for(lambda: left_out() >= 500 - written, 15, "the count of what was left out")
 

@@ -52,7 +52,7 @@ def test_lines_that_were_dropped_are_counted_once_somebody_reads(unread):
     process.terminate()
     assert process.wait(30) == 0
     reader.join(10)
-    answered = sum("request answered" in line for line in lines)
+    answered = sum("request completed" in line for line in lines)
     said = [re.search(r"WARN +(\d+) log lines were dropped", line) for line in lines]
     dropped = sum(int(found[1]) for found in said if found)
     assert dropped > 0

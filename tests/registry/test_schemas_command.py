@@ -79,7 +79,7 @@ def test_a_schema_from_its_file_to_its_end(schemas):
 
     assert schemas.says("check", subject, "order.json") == f"{subject} would accept it\n"
     reasons, errors = schemas.run("check", subject, "changed.json", status=1)
-    assert "id" in reasons and errors.count("\n") == 1 and "would be refused" in errors
+    assert "id" in reasons and errors.count("\n") == 1 and "would be rejected" in errors
     found = schemas.json("check", subject, "changed.json", status=1)
     assert not found["accepted"] and found["reasons"] == reasons.splitlines()
     assert "(error 409)" in schemas.refused("register", subject, "changed.json")

@@ -241,14 +241,14 @@ async fn start(
     let started = Producer::start(client.clone(), options, on_delivery).await;
     let has_no_id = started.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::CoordinatorLoadInProgress));
     if has_no_id && has_no_controller(client).await {
-        let reason = "COORDINATOR_LOAD_IN_PROGRESS: the cluster has no active controller, and only that gives out producer ids; \
-                      'hanzo-stream cluster quorum' shows which nodes do not answer; with --acks 1 no id is needed";
+        let reason = "COORDINATOR_LOAD_IN_PROGRESS: the cluster has no active controller, which is needed to allocate producer \
+             ids; 'hanzo-stream cluster quorum' shows which nodes do not respond; with --acks 1 no id is needed";
         return Err(CliError::refused(tried(), reason));
     }
     if started.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::ClusterAuthorizationFailed)) {
         // The broker gives an id to whoever may write somewhere.
-        let reason = "CLUSTER_AUTHORIZATION_FAILED: this user may write to no topic, and needs Write on this one; --command-config says \
-                      who you are";
+        let reason = "CLUSTER_AUTHORIZATION_FAILED: this user has no Write permission on any topic, and needs it on this one; \
+             --command-config supplies your credentials";
         return Err(CliError::refused(tried(), reason));
     }
     started.tried(tried)

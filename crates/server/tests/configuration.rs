@@ -136,10 +136,10 @@ fn the_environments_of_the_documents_come_to_what_they_say() {
         "controller.listener.names=CONTROLLER # inferred from the names and ports of the listeners",
         "controller.quorum.voters=1@localhost:9094 # inferred from this being a single-node cluster",
         "inter.broker.listener.name=PLAINTEXT # inferred from the listeners",
-        "listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9094 # inferred from its being left out",
+        "listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9094 # inferred from the key not being set",
         "log.dirs=./data # inferred from no log.dirs being given",
         "node.id=1 # inferred from the default of a single node",
-        "process.roles=broker,controller # inferred from its being left out",
+        "process.roles=broker,controller # inferred from the key not being set",
     ];
     check(GATEWAY, &[], &nothing_given);
     check("$env:KAFKA_ENABLED=\"true\"\n$env:KAFKA_BROKERS=\"localhost:9092\"", &[], &nothing_given);
@@ -157,11 +157,11 @@ fn the_environments_of_the_documents_come_to_what_they_say() {
             "inter.broker.listener.name=PLAINTEXT # inferred from the listeners",
             "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL \
              # environment variable KAFKA_LISTENER_SECURITY_PROTOCOL_MAP",
-            "listeners=PLAINTEXT://localhost:9092 # inferred from its being left out",
+            "listeners=PLAINTEXT://localhost:9092 # inferred from the key not being set",
             "log.dirs=./data # inferred from no log.dirs being given",
             "node.id=3 # inferred from the default of a single node",
             "offsets.topic.replication.factor=1 # environment variable KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR",
-            "process.roles=broker,controller # inferred from its being left out",
+            "process.roles=broker,controller # inferred from the key not being set",
             "ssl.keystore.location=/etc/kafka/secrets/kafka.keystore.jks # environment variable KAFKA_SSL_KEYSTORE_LOCATION",
             "ssl.truststore.location=/etc/kafka/secrets/kafka.truststore.jks # environment variable KAFKA_SSL_TRUSTSTORE_LOCATION",
             "zookeeper.connect=zookeeper:2181 # environment variable KAFKA_ZOOKEEPER_CONNECT",

@@ -170,7 +170,8 @@ async fn current(wanted: &WantedArguments, client: &Client) -> Result<(Plan, Res
             Ok(None) => return Ok((plan, Ok(()))),
             Ok(Some(_)) if patience > 0 => tokio::time::sleep(PAUSE).await,
             Ok(Some(name)) => {
-                let reason = "it exists, but this user may not see it; 'hanzo-stream acls list' shows who may";
+                let reason = "it exists, but this user is not authorized to describe it; 'hanzo-stream acls list' lists \
+                     permissions";
                 return Ok((plan, Err(CliError::refused(format!("creating topic '{name}'"), reason))));
             }
             Err(error) => return Ok((plan, Err(error))),

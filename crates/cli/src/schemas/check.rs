@@ -45,6 +45,6 @@ pub(crate) async fn run(arguments: CheckArguments) -> Result<(), CliError> {
     if found.is_compatible {
         return Ok(());
     }
-    let reason = "it would be refused, because it does not fit earlier versions".to_owned();
+    let reason = "it would be rejected, because it is incompatible with earlier versions".to_owned();
     Err(CliError::Local { tried: tried(), reason, closed_pipe: false })
 }

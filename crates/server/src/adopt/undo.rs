@@ -115,7 +115,7 @@ impl Undo {
         let (ours, kafkas, adopted) = (dir.join(METADATA_DIR), dir.join(KAFKA_METADATA_DIR), dir.join(ADOPTED_DIR));
         let writing = ours.join(WRITING_DIR);
         self.write(disk, &writing, now)?;
-        hand_over(&writing, dir).map_err(io_error("hand over", &writing))?;
+        hand_over(&writing, dir).map_err(io_error("change the owner of", &writing))?;
         // It has to be there for good before it moves: otherwise a power loss may leave neither log.
         disk.sync_dir(&ours).map_err(io_error("sync", &ours))?;
         // What an undo that was broken off has left there, or a Kafka that was started too early.
@@ -205,7 +205,8 @@ fn read_ours(disk: &dyn Disk, dir: &Path, config: NodeConfig, seed: u64) -> Resu
     }
     let read = read_back(&copy, &place, config, seed)?;
     if !read.leads {
-        let reason = "other nodes vote in its metadata quorum, and it cannot tell what they have committed".to_owned();
+        let reason =
+            "its metadata quorum has other voters, and this node cannot tell what they have committed".to_owned();
         return Err(AdoptError::Kept { dir: dir.to_owned(), reason });
     }
     Ok(read)

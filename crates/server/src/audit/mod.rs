@@ -211,7 +211,7 @@ impl AuditTrail {
             }
         };
         if tokio::time::timeout(FINISH_MAX, finish).await.is_err() {
-            tracing::warn!("the audit trail's last events could not be written to {}", topic.name);
+            tracing::warn!("the last audit events could not be written to {}", topic.name);
         }
     }
 }

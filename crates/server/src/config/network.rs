@@ -41,7 +41,7 @@ impl Network {
 
 /// Writes into `settings` what follows from other values, so that `--check` and DescribeConfigs show it.
 pub(crate) fn infer(settings: &mut Settings) -> Result<(), ConfigError> {
-    settings.infer("process.roles", "broker,controller", "its being left out");
+    settings.infer("process.roles", "broker,controller", "the key not being set");
     let reader = Reader { settings };
     let roles = roles(reader)?;
     if reader.text("listeners").is_none() {
@@ -50,7 +50,7 @@ pub(crate) fn infer(settings: &mut Settings) -> Result<(), ConfigError> {
         opened.controller &= !roles.broker || knows_controller(reader);
         let (clients, from) = match listeners_of_advertised(reader)? {
             Some(listeners) => (listeners, FROM_ADVERTISED),
-            None => (format!("{PLAINTEXT}://localhost:{BROKER_PORT}"), "its being left out"),
+            None => (format!("{PLAINTEXT}://localhost:{BROKER_PORT}"), "the key not being set"),
         };
         let controller = format!("{CONTROLLER}://localhost:{CONTROLLER_PORT}");
         let listeners = [opened.broker.then_some(clients), opened.controller.then_some(controller)];

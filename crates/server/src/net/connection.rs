@@ -242,7 +242,7 @@ impl<S: Service> Connection<S> {
         let end = async move {
             tokio::select! {
                 reason = closer.closed() => Event::Asked(reason),
-                () = service.disconnect().notified(), if !is_controller => Event::Asked("the broker cannot serve".into()),
+                () = service.disconnect().notified(), if !is_controller => Event::Asked("the broker is unavailable".into()),
                 () = stopping.asked() => Event::ShuttingDown,
             }
         };

@@ -75,7 +75,7 @@ impl RequestLog {
             request_bytes = bytes,
             response_bytes,
             micros = u64::try_from(micros).unwrap_or(u64::MAX),
-            "request answered"
+            "request completed"
         );
     }
 

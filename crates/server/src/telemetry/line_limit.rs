@@ -92,7 +92,7 @@ impl LineLimit {
             said.push((kind.level, std::mem::take(&mut kind.left_out), std::mem::take(&mut kind.example)));
         }
         for (level, count, example) in said {
-            let text = format!("{count} more lines like this one were left out: {example}");
+            let text = format!("{count} more lines like this one were suppressed: {example}");
             match level {
                 Level::ERROR => tracing::error!(target: "left_out", "{text}"),
                 Level::WARN => tracing::warn!(target: "left_out", "{text}"),

@@ -222,8 +222,11 @@ mod tests {
         let nonsense = count("WARN  nonsense");
         assert!((20..100).contains(&nonsense), "{nonsense} lines");
         assert_eq!((count("a detail"), count("who did what"), count("another kind")), (1000, 100, 1));
-        assert_eq!(count(&format!("WARN  {} more lines like this one were left out: nonsense 20", 1000 - nonsense)), 1);
-        assert_eq!(count("left out"), 1);
+        assert_eq!(
+            count(&format!("WARN  {} more lines like this one were suppressed: nonsense 20", 1000 - nonsense)),
+            1
+        );
+        assert_eq!(count("suppressed"), 1);
     }
 
     fn check(format: LogFormat, log: impl FnOnce(), expected: &str) {

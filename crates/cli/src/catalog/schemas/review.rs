@@ -58,7 +58,7 @@ impl Proposal<'_> {
             },
             _ => Vec::new(),
         };
-        review.refusals.extend(reasons.iter().map(|reason| format!("the registry refuses it: {reason}")));
+        review.refusals.extend(reasons.iter().map(|reason| format!("the registry rejects it: {reason}")));
         let Some(latest) = self.latest else { return Ok(review) };
         match (new, planned::parse_version(self.registry, latest).await?) {
             (Ok(new), Ok(old)) => self.compare_fields(&new, &old, &mut review),
