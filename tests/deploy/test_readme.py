@@ -42,7 +42,7 @@ def commands(text: str) -> list[tuple[str, list[str]]]:
 
 def in_tables(text: str) -> list[str]:
     """Commands that stand in the table of installations."""
-    table = text[text.index("\n## Install\n") : text.index("\n## Next steps\n")]
+    table = text[text.index("\n## Install\n") : text.index("\n## Documentation\n")]
     return re.findall(r"`((?:cargo|deploy/release|docker|dpkg) [^`]*|deploy/release)`", table)
 
 
