@@ -37,6 +37,17 @@ pub struct Violation {
     pub message: String,
 }
 
+/// Which message type of a Protobuf schema a payload is encoded as. Other schemas have only one type.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum MessageType<'a> {
+    /// The first one of the file.
+    First,
+    /// The one of this name, with or without its package.
+    Named(&'a str),
+    /// The one that this payload has.
+    Of(&'a [u8]),
+}
+
 impl Violation {
     pub(crate) fn new(path: impl Into<String>, rule: impl Into<String>, message: impl Into<String>) -> Violation {
         Violation {
@@ -115,6 +126,21 @@ impl Validator {
         };
         debug_assert!(result.as_ref().err().is_none_or(|found| (1..=VIOLATIONS_MAX).contains(&found.len())));
         result
+    }
+
+    /// JSON text as a valid payload of this schema, without the schema's id: the inverse of [`Validator::json`].
+    ///
+    /// # Errors
+    /// The first place where the text does not match the schema.
+    pub fn encode(&self, json: &str, message_type: MessageType<'_>) -> Result<Vec<u8>, Violation> {
+        let parsed =
+            || serde_json::from_str(json).map_err(|error| Violation::new("", "JSON", format!("invalid JSON: {error}")));
+        let payload = match &self.judge {
+            Judge::Avro(schema) => schema.encode(&parsed()?)?,
+            Judge::Json(_) => json.as_bytes().to_vec(),
+            Judge::Protobuf(schema) => schema.encode(&parsed()?, message_type)?,
+        };
+        self.check(&payload).err().into_iter().flatten().next().map_or(Ok(payload), Err)
     }
 
     /// An Avro datum or a Protobuf message as JSON text, with the names that the schema has. Bytes are in base64. What is

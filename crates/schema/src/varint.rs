@@ -22,3 +22,13 @@ pub(crate) fn varint(rest: &mut &[u8]) -> Option<u64> {
 pub(crate) fn zigzag(rest: &mut &[u8]) -> Option<i64> {
     varint(rest).map(|value| (value >> 1).cast_signed() ^ -(value & 1).cast_signed())
 }
+
+/// Appends what [`zigzag`] reads.
+pub(crate) fn put_zigzag(out: &mut Vec<u8>, value: i64) {
+    let mut rest = ((value << 1) ^ (value >> 63)).cast_unsigned();
+    while rest >= 0x80 {
+        out.push(rest as u8 | 0x80);
+        rest >>= 7;
+    }
+    out.push(rest as u8);
+}

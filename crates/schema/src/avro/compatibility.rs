@@ -142,7 +142,7 @@ impl Resolution<'_> {
             let names = std::iter::once(&field.name).chain(&field.aliases);
             match names.filter_map(|name| places.get(name.as_str())).next() {
                 Some(writer) => all &= self.resolves(field.type_id, *writer, &place, depth + 1),
-                None if field.has_default => {}
+                None if field.default.is_some() => {}
                 None => {
                     all = false;
                     let message = "old data does not have this field; give it a default, or its old name as an alias";

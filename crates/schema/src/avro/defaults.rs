@@ -41,7 +41,7 @@ fn fits(schema: &AvroSchema, type_id: TypeId, value: &Document, depth: usize) ->
         (Type::Union(branches), value) => branches.iter().any(|branch| fits(schema, *branch, value, depth + 1)),
         (Type::Record { fields, .. }, Document::Map(_)) => fields.iter().all(|field| match value.get(&field.name) {
             Some(value) => fits(schema, field.type_id, value, depth + 1),
-            None => field.has_default,
+            None => field.default.is_some(),
         }),
         _ => false,
     }

@@ -4,6 +4,7 @@ mod comments;
 mod compatibility;
 mod datum;
 mod defaults;
+mod encode;
 mod names;
 mod outline;
 mod parse;
@@ -54,7 +55,7 @@ struct Named {
 struct Field {
     name: String,
     aliases: Vec<String>,
-    has_default: bool,
+    default: Option<serde_json::Value>,
     type_id: TypeId,
 }
 

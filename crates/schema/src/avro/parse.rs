@@ -200,7 +200,9 @@ impl Parser {
                 self.defaults.push((place, type_id, value.clone()));
             }
             let aliases = texts(document.get("aliases"));
-            fields.push(Field { name: field.to_owned(), aliases, has_default: default.is_some(), type_id });
+            // A number beyond the range of a double is a default too, but none that can be encoded.
+            let default = default.map(|value| serde_json::from_str(&value.print()).unwrap_or_default());
+            fields.push(Field { name: field.to_owned(), aliases, default, type_id });
             let mut entries = vec![entry("name", field), ("type".to_owned(), of)];
             for key in ["doc", "default", "order", "aliases"] {
                 let value = document.get(key).filter(|value| key != "order" || value.text() != Some("ascending"));

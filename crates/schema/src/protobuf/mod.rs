@@ -1,6 +1,7 @@
 //! Protobuf, syntax 2 and 3.
 
 mod compatibility;
+mod encode;
 mod json;
 mod known_files;
 mod message;

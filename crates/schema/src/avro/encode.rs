@@ -1,0 +1,253 @@
+//! Writes JSON as an Avro datum: the inverse of `datum.rs`.
+//!
+//! - A union's value stands without its type, or as `{"TYPE": value}` like in Avro's own JSON encoding.
+//! - Bytes and fixed are base64. Logical types are given as their underlying type.
+//! - A missing field takes its default, or null if its type allows that. An unknown field is an error.
+
+use serde_json::{Map, Value};
+use stream_types::limits::PAYLOAD_DEPTH_MAX;
+
+use super::{AvroSchema, Field, Type, TypeId};
+use crate::json_value::{base64_bytes, mismatch, number};
+use crate::validator::Violation;
+use crate::varint::put_zigzag;
+
+/// Trying the branches of nested unions, and nested defaults, can take exponential time.
+const STEPS_MAX: usize = 5_000_000;
+/// Defaults can make a datum much larger than its JSON (bytes).
+const DATUM_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+impl AvroSchema {
+    pub(crate) fn encode(&self, value: &Value) -> Result<Vec<u8>, Violation> {
+        if matches!(self.get(self.root), Type::Bytes) {
+            // Serializers write top-level bytes without their length.
+            return base64_bytes(value).map_err(|problem| Violation::new("", "Avro", problem));
+        }
+        let mut encoder = Encoder { schema: self, out: Vec::new(), path: Vec::new(), steps: 0, in_default: false };
+        match encoder.value(self.root, value) {
+            Ok(()) => Ok(encoder.out),
+            Err(problem) => {
+                let path: String = encoder.path.iter().map(|step| format!("/{step}")).collect();
+                Err(Violation::new(path, "Avro", problem))
+            }
+        }
+    }
+}
+
+struct Encoder<'a> {
+    schema: &'a AvroSchema,
+    out: Vec<u8>,
+    /// Fields and items on the way; after an error, the way to it.
+    path: Vec<String>,
+    steps: usize,
+    /// Defaults spell bytes as characters U+0000 to U+00FF.
+    in_default: bool,
+}
+
+impl Encoder<'_> {
+    fn value(&mut self, type_id: TypeId, value: &Value) -> Result<(), String> {
+        self.steps += 1;
+        if self.is_exhausted() {
+            return Err("the value is too large or too complex to encode".to_owned());
+        }
+        let of = self.schema.get(type_id);
+        let wrong = || mismatch(&of.describe(), value);
+        match (of, value) {
+            (Type::Null, Value::Null) => {}
+            (Type::Boolean, Value::Bool(value)) => self.out.push(u8::from(*value)),
+            (Type::Int, _) => self.long(value.as_i64().filter(|int| i32::try_from(*int).is_ok()).ok_or_else(wrong)?),
+            (Type::Long, _) => self.long(value.as_i64().ok_or_else(wrong)?),
+            (Type::Float, _) => self.out.extend((number(value).ok_or_else(wrong)? as f32).to_le_bytes()),
+            (Type::Double, _) => self.out.extend(number(value).ok_or_else(wrong)?.to_le_bytes()),
+            (Type::String, Value::String(text)) => self.sized(text.as_bytes()),
+            (Type::Bytes, _) => self.sized(&self.bytes(value)?),
+            (Type::Fixed { size, .. }, _) => {
+                self.out.extend(Some(self.bytes(value)?).filter(|bytes| bytes.len() == *size).ok_or_else(wrong)?);
+            }
+            (Type::Enum { symbols, .. }, Value::String(symbol)) => {
+                let index = symbols.iter().position(|known| known == symbol);
+                self.count(index.ok_or_else(|| mismatch(&format!("one of {}", symbols.join(", ")), value))?);
+            }
+            (Type::Array(items), Value::Array(values)) => {
+                self.begin_blocks(values.len());
+                for (index, value) in values.iter().enumerate() {
+                    self.inner(index.to_string(), *items, value)?;
+                }
+                self.count(0);
+            }
+            (Type::Map(values), Value::Object(entries)) => {
+                self.begin_blocks(entries.len());
+                for (key, value) in entries {
+                    self.sized(key.as_bytes());
+                    self.inner(key.clone(), *values, value)?;
+                }
+                self.count(0);
+            }
+            (Type::Record { fields, .. }, Value::Object(entries)) => self.record(fields, entries)?,
+            (Type::Union(branches), _) => self.union(branches, value)?,
+            _ => return Err(wrong()),
+        }
+        Ok(())
+    }
+
+    fn is_exhausted(&self) -> bool {
+        self.steps > STEPS_MAX || self.out.len() > DATUM_BYTES_MAX || self.path.len() > PAYLOAD_DEPTH_MAX
+    }
+
+    fn inner(&mut self, step: String, type_id: TypeId, value: &Value) -> Result<(), String> {
+        self.path.push(step);
+        self.value(type_id, value)?;
+        self.path.pop();
+        Ok(())
+    }
+
+    fn record(&mut self, fields: &[Field], entries: &Map<String, Value>) -> Result<(), String> {
+        if fields.iter().filter(|field| entries.contains_key(&field.name)).count() < entries.len() && !self.in_default {
+            let unknown = entries.keys().find(|key| fields.iter().all(|field| field.name != **key));
+            self.path.extend(unknown.cloned());
+            return Err("the schema has no such field".to_owned());
+        }
+        for field in fields {
+            if let Some(value) = entries.get(&field.name) {
+                self.inner(field.name.clone(), field.type_id, value)?;
+                continue;
+            }
+            let was_in_default = std::mem::replace(&mut self.in_default, true);
+            let written = self.inner(field.name.clone(), field.type_id, field.default.as_ref().unwrap_or(&Value::Null));
+            self.in_default = was_in_default;
+            if written.is_err() && field.default.is_none() {
+                return Err("this field is required".to_owned());
+            }
+            written?;
+        }
+        Ok(())
+    }
+
+    fn union(&mut self, branches: &[TypeId], value: &Value) -> Result<(), String> {
+        let schema = self.schema;
+        let mut candidates: Vec<(usize, TypeId, &Value)> =
+            branches.iter().enumerate().map(|(index, branch)| (index, *branch, value)).collect();
+        candidates.retain(|(_, branch, _)| value.is_null() == matches!(schema.get(*branch), Type::Null));
+        candidates.sort_by_key(|(_, branch, _)| schema.get(*branch).looseness());
+        if let Some((name, inner)) = value.as_object().filter(|one| one.len() == 1).and_then(|one| one.iter().next()) {
+            let named = branches.iter().enumerate().filter(|(_, branch)| schema.get(**branch).is_called(name));
+            candidates.extend(named.map(|(index, branch)| (index, *branch, inner)));
+        }
+        let (length, depth) = (self.out.len(), self.path.len());
+        for (index, branch, value) in &candidates {
+            self.count(*index);
+            let written = self.value(*branch, value);
+            // With one candidate, its own error is the more precise one.
+            if written.is_ok() || candidates.len() == 1 || self.is_exhausted() {
+                return written;
+            }
+            self.out.truncate(length);
+            self.path.truncate(depth);
+        }
+        let types: Vec<String> = branches.iter().map(|branch| schema.get(*branch).describe()).collect();
+        Err(mismatch(&types.join(" or "), value))
+    }
+
+    fn bytes(&self, value: &Value) -> Result<Vec<u8>, String> {
+        if !self.in_default {
+            return base64_bytes(value);
+        }
+        let bytes = value.as_str().and_then(|text| text.chars().map(|char| u8::try_from(char).ok()).collect());
+        bytes.ok_or_else(|| mismatch("bytes", value))
+    }
+
+    /// All items go into one block; without items there is only the empty block that ends them.
+    fn begin_blocks(&mut self, items: usize) {
+        if items > 0 {
+            self.count(items);
+        }
+    }
+
+    fn sized(&mut self, bytes: &[u8]) {
+        self.count(bytes.len());
+        self.out.extend_from_slice(bytes);
+    }
+
+    fn count(&mut self, count: usize) {
+        self.long(count as i64);
+    }
+
+    fn long(&mut self, value: i64) {
+        put_zigzag(&mut self.out, value);
+    }
+}
+
+impl Type {
+    /// In a union, types that take a value exactly are tried before those that round or reinterpret it.
+    fn looseness(&self) -> u8 {
+        match self {
+            Type::String | Type::Map(_) => 1,
+            Type::Double | Type::Fixed { .. } => 2,
+            Type::Float | Type::Bytes => 3,
+            _ => 0,
+        }
+    }
+
+    /// Whether Avro's JSON encoding calls a branch of this type so.
+    fn is_called(&self, called: &str) -> bool {
+        match self {
+            Type::Record { name, .. } | Type::Enum { name, .. } | Type::Fixed { name, .. } => name.full == called,
+            Type::Array(_) => called == "array",
+            Type::Map(_) => called == "map",
+            primitive => primitive.describe() == called,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{MessageType, Schema, SchemaType};
+
+    const ORDER: &str = r#"{"type": "record", "name": "Order", "fields": [
+        {"name": "id", "type": "long"},
+        {"name": "note", "type": ["null", "bytes", "string"]},
+        {"name": "size", "type": ["float", "int"], "default": 1.5},
+        {"name": "tags", "type": {"type": "map", "values": {"type": "array", "items": "boolean"}}, "default": {}},
+        {"name": "raw", "type": "bytes", "default": "\u00ff"},
+        {"name": "state", "type": {"type": "enum", "name": "State", "symbols": ["NEW", "PAID"]}, "default": "NEW"},
+        {"name": "next", "type": ["null", "Order"], "default": null}]}"#;
+
+    /// The datum decoded again, or the place and the text of the error.
+    fn round_trip(schema: &str, json: &str) -> String {
+        let validator = Schema::parse(SchemaType::Avro, schema, &[]).unwrap().validator().unwrap();
+        match validator.encode(json, MessageType::First) {
+            Ok(datum) => validator.json(&datum).unwrap(),
+            Err(violation) => format!("{}: {}", violation.path, violation.message),
+        }
+    }
+
+    #[test]
+    fn what_is_decoded_can_be_encoded() {
+        let full = r#"{"id":-9223372036854775808,"note":"abcd","size":16777217,"tags":{"a":[true],"b":[]},"raw":"AAE=","state":"PAID","next":null}"#;
+        assert_eq!(round_trip(ORDER, full), full);
+        let defaults = r#"{"id":1,"note":null,"size":1.5,"tags":{},"raw":"/w==","state":"NEW","next":null}"#;
+        assert_eq!(round_trip(ORDER, r#"{"id": 1}"#), defaults);
+        assert_eq!(round_trip(r#"["null", "string"]"#, r#"{"string": "a"}"#), r#""a""#);
+        assert_eq!(round_trip(r#""double""#, r#""NaN""#), r#""NaN""#);
+        assert_eq!(round_trip(r#""bytes""#, r#""/w==""#), r#""/w==""#);
+    }
+
+    #[test]
+    fn errors_name_the_field() {
+        for (json, expected) in [
+            ("{}", "/id: this field is required"),
+            (r#"{"id": "1"}"#, r#"/id: expected long, found "1""#),
+            (r#"{"id": 1, "nte": 1}"#, "/nte: the schema has no such field"),
+            (r#"{"id": 1, "note": 2}"#, "/note: expected null or bytes or string, found 2"),
+            (r#"{"id": 1, "next": {"id": 2, "state": "X"}}"#, r#"/next/state: expected one of NEW, PAID, found "X""#),
+        ] {
+            assert_eq!(round_trip(ORDER, json), expected);
+        }
+    }
+
+    #[test]
+    fn a_default_that_contains_itself_ends() {
+        let schema = r#"{"type": "record", "name": "R", "fields": [{"name": "r", "type": "R", "default": {}}]}"#;
+        assert!(round_trip(schema, "{}").ends_with("too complex to encode"));
+    }
+}

@@ -1,0 +1,29 @@
+//! JSON values as input of the Avro and Protobuf encoders, in the forms that `json_text.rs` writes.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
+
+use crate::text::shortened;
+
+/// How much of a wrong value an error quotes (bytes).
+const QUOTED_BYTES_MAX: usize = 60;
+
+/// A number, or the name of one that JSON lacks: `NaN`, `inf`, `-Infinity`.
+pub(crate) fn number(value: &Value) -> Option<f64> {
+    value.as_f64().or_else(|| value.as_str()?.parse().ok().filter(|number: &f64| !number.is_finite()))
+}
+
+pub(crate) fn base64_bytes(value: &Value) -> Result<Vec<u8>, String> {
+    value.as_str().and_then(|text| STANDARD.decode(text).ok()).ok_or_else(|| mismatch("bytes in base64", value))
+}
+
+/// The error for a value of another type.
+pub(crate) fn mismatch(expected: &str, found: &Value) -> String {
+    let found = match found {
+        Value::Array(_) => "an array".to_owned(),
+        Value::Object(_) => "an object".to_owned(),
+        scalar => shortened(scalar.to_string(), QUOTED_BYTES_MAX),
+    };
+    format!("expected {expected}, found {found}")
+}
