@@ -11,7 +11,7 @@ use stream_client::{Client, ClientError, ConfigResource};
 use crate::command::block_on;
 use crate::connection::ConnectionArguments;
 use crate::error::CliError;
-use crate::output::{Format, print};
+use crate::output::{Format, escaped, print};
 use crate::registry::RegistryArguments;
 
 const EXAMPLES: &str = "\
@@ -124,7 +124,9 @@ fn ask(what: impl AsyncFnOnce(Client) -> Result<Vec<String>, ClientError>) -> Ve
 }
 
 fn candidates(names: Result<Option<Vec<String>>, CliError>) -> Vec<CompletionCandidate> {
-    names.ok().flatten().unwrap_or_default().into_iter().map(CompletionCandidate::new).collect()
+    // The shell would print control characters as they are.
+    let names = names.ok().flatten().unwrap_or_default().into_iter().filter(|name| escaped(name) == *name);
+    names.map(CompletionCandidate::new).collect()
 }
 
 #[cfg(test)]

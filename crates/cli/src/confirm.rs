@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal};
 
 use crate::error::CliError;
+use crate::output::escaped;
 
 /// Whether somebody is there to answer.
 pub(crate) fn can_ask() -> bool {
@@ -14,7 +15,7 @@ pub(crate) fn confirm(what: &str) -> Result<(), CliError> {
     if !can_ask() {
         return Ok(());
     }
-    eprint!("{what}? [y/N] ");
+    eprint!("{}? [y/N] ", escaped(what));
     let mut answer = String::new();
     io::stdin().read_line(&mut answer).map_err(|error| CliError::local("reading the answer", &error))?;
     match answer.trim().to_ascii_lowercase().as_str() {

@@ -7,6 +7,8 @@ use std::process::ExitCode;
 use stream_client::{ClientError, RegistryError};
 use stream_types::ErrorCode;
 
+use crate::output::escaped;
+
 /// Why a command failed.
 #[derive(Debug)]
 pub enum CliError {
@@ -120,9 +122,9 @@ impl fmt::Display for CliError {
         match self {
             CliError::Usage(message) => f.write_str(&one_line(message)),
             CliError::Differs => f.write_str("there are changes"),
-            CliError::Local { tried, reason, .. } => write!(f, "{tried}: {}", one_line(reason)),
+            CliError::Local { tried, reason, .. } => write!(f, "{}: {}", escaped(tried), one_line(reason)),
             CliError::Registry { tried, error } => {
-                write!(f, "{tried}: {}", one_line(&error.to_string()))?;
+                write!(f, "{}: {}", escaped(tried), one_line(&error.to_string()))?;
                 match registry_advice(error) {
                     "" => Ok(()),
                     advice => write!(f, "; {advice}"),
@@ -137,7 +139,7 @@ impl fmt::Display for CliError {
                     }
                     _ => &happened,
                 };
-                write!(f, "{tried}: {}", one_line(happened))?;
+                write!(f, "{}: {}", escaped(tried), one_line(happened))?;
                 match advice(error) {
                     "" => Ok(()),
                     advice => write!(f, "; {advice}"),
@@ -157,6 +159,7 @@ pub(crate) fn short_reason(error: &ClientError) -> String {
 
 /// Names a partition that a command leaves out, on stderr.
 pub(crate) fn warn_offline(topic: &str, partition: i32, reason: &str) {
+    let topic = escaped(topic);
     eprintln!(
         "hanzo-stream: warning: partition {topic}-{partition} is offline: {reason}; 'hanzo-stream cluster status' shows what is wrong"
     );
@@ -164,7 +167,7 @@ pub(crate) fn warn_offline(topic: &str, partition: i32, reason: &str) {
 
 fn one_line(text: &str) -> String {
     let words: Vec<&str> = text.split_whitespace().collect();
-    words.join(" ").trim_end_matches('.').to_owned()
+    escaped(words.join(" ").trim_end_matches('.'))
 }
 
 /// What to do about an error.

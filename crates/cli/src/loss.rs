@@ -1,27 +1,55 @@
-//! What a change of a topic deletes: records, bytes, and what groups have not read of them.
+//! What a change deletes: records, bytes, and how many of the records each group has not read.
 //!
-//! Retention deletes whole segments, when their youngest record is old enough. So it is "up to" that much, and it goes in time.
+//! Retention deletes whole segments, once their newest record is old enough, and offsets may have no record. So every count is an upper
+//! bound. What cannot be counted is named, never taken for zero.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use stream_client::{Client, ClientError, OffsetSpec, Topic, wall_millis};
+use tokio::time::timeout;
 
-use super::TopicWork;
-use super::difference::Existing;
-use crate::catalog::change::Loss;
-use crate::cluster::{Committed, Sizes, committed, sizes};
+use crate::cluster::{Committed, committed};
+use crate::error::short_reason;
+use crate::output::{bytes, escaped};
+use crate::retention::Retention;
 
-/// Counts what is lost. What is the same for all topics is asked for once, and only if there is something to count.
-pub(super) struct Losses<'a> {
-    client: &'a Client,
-    known: Option<(Sizes, Committed)>,
+/// How long sizes and committed offsets are waited for: a broker that has just died is still listed.
+const DETAILS_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Records that a change deletes.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Loss {
+    /// How many, at most.
+    pub records: i64,
+    /// About how many bytes they take; none if the cluster does not report sizes.
+    pub bytes: Option<i64>,
+    /// Groups, and how many of these records each has not read.
+    pub unread: Vec<(String, i64)>,
 }
 
-/// How long records stay; none is for ever.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-struct Keeping {
-    millis: Option<i64>,
-    bytes: Option<i64>,
+/// A loss, as far as it could be counted.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct LossEstimate {
+    /// Of the partitions that responded.
+    pub loss: Loss,
+    /// The other partitions, by the reason why they did not.
+    pub uncounted: BTreeMap<String, Vec<i32>>,
+    /// Whether `retention.bytes` applies to partitions of unknown size; all of their records are counted then.
+    pub lacks_sizes: bool,
+    /// Whether the committed offsets of groups could not be read.
+    pub lacks_groups: bool,
+    /// Groups with committed offsets in the topic.
+    pub groups: BTreeSet<String>,
+}
+
+/// Counts losses. What is the same for all topics is requested once.
+#[derive(Debug)]
+pub struct LossCounter<'a> {
+    client: &'a Client,
+    /// By broker; empty if it does not report them.
+    sizes: BTreeMap<i32, BTreeMap<(String, i32), i64>>,
+    committed: Option<Result<Committed, ()>>,
 }
 
 /// A partition's log.
@@ -29,164 +57,201 @@ struct Keeping {
 struct Log {
     start: i64,
     end: i64,
-    /// The first record that is young enough to stay; the end if there is none.
+    /// The first record that is new enough to stay; the end if there is none.
     young: Option<i64>,
-    size_bytes: i64,
+    size_bytes: Option<i64>,
 }
 
-impl Keeping {
-    /// What a configuration says, with some of its values replaced.
-    fn of(existing: &Existing, work: &TopicWork) -> Keeping {
-        let changed = |key: &str| match work {
-            TopicWork::Alter { configs, .. } => configs.iter().find(|change| change.name == key),
-            _ => None,
-        };
-        let value = |key: &str| {
-            let setting = existing.configs.get(key);
-            match changed(key) {
-                Some(change) => change.value.as_deref().or(setting?.default.as_deref()),
-                None => Some(setting?.value.as_str()),
-            }
-        };
-        if !value("cleanup.policy").is_some_and(|policy| policy.contains("delete")) {
-            return Keeping::default();
+impl Loss {
+    /// `up to 1,200 records (41 MB); group billing has not read 12 of them`
+    pub fn text(&self) -> String {
+        let size = self.bytes.map(|size| format!(" ({})", bytes(size))).unwrap_or_default();
+        let mut text = format!("up to {} records{size}", grouped(self.records));
+        for (group, records) in &self.unread {
+            text.push_str(&format!("; group {} has not read {} of them", escaped(group), grouped(*records)));
         }
-        let limit = |key| value(key).and_then(|text| text.parse().ok()).filter(|limit| *limit >= 0);
-        Keeping { millis: limit("retention.ms"), bytes: limit("retention.bytes") }
+        text
+    }
+}
+
+impl LossEstimate {
+    /// Whether records are, or may be, lost.
+    pub fn is_loss(&self) -> bool {
+        self.loss.records > 0 || !self.uncounted.is_empty()
     }
 
-    fn is_shorter_than(self, other: Keeping) -> bool {
-        let is_less = |one: Option<i64>, other: Option<i64>| one.unwrap_or(i64::MAX) < other.unwrap_or(i64::MAX);
-        is_less(self.millis, other.millis) || is_less(self.bytes, other.bytes)
+    /// Why the count may be wrong, a clause each.
+    pub fn caveats(&self) -> Vec<String> {
+        let uncounted = self.uncounted.iter().map(|(reason, partitions)| {
+            let (plural, list) = (if partitions.len() == 1 { "" } else { "s" }, crate::output::list(partitions));
+            format!("the records of partition{plural} {list} could not be counted: {reason}")
+        });
+        let sizes = self.lacks_sizes.then(|| "partition sizes are unknown, so every record is counted".to_owned());
+        uncounted.chain(sizes).collect()
+    }
+}
+
+impl LossCounter<'_> {
+    /// A counter that has requested nothing yet.
+    pub fn new(client: &Client) -> LossCounter<'_> {
+        LossCounter { client, sizes: BTreeMap::new(), committed: None }
+    }
+
+    /// What these partitions lose when their retention changes. [`Retention::NOTHING`] stands for deleting all records.
+    ///
+    /// # Errors
+    /// What is wrong with the topic as a whole; offline partitions are in the estimate.
+    pub async fn of(
+        &mut self,
+        topic: &Topic,
+        before: Retention,
+        after: Retention,
+    ) -> Result<LossEstimate, ClientError> {
+        let mut estimate = LossEstimate::default();
+        if after != Retention::NOTHING && !after.keeps_less_than(before) {
+            return Ok(estimate);
+        }
+        // Compaction can delete any record that has a newer one with the same key.
+        let after = if after.compacts && !before.compacts { Retention::NOTHING } else { after };
+        let logs = self.logs(topic, after, &mut estimate).await?;
+        let is_unsized = |log: &Log| log.size_bytes.is_none() && log.end > log.start;
+        estimate.lacks_sizes = after.bytes.is_some_and(|limit| limit > 0) && logs.values().any(is_unsized);
+        let committed = self.committed().await;
+        estimate.lacks_groups = committed.is_none();
+        let committed = committed.and_then(|all| all.get(&topic.name)).map(Vec::as_slice).unwrap_or_default();
+        estimate.groups = committed.iter().map(|(group, ..)| group.clone()).collect();
+        estimate.loss = count(&logs, after, committed);
+        Ok(estimate)
+    }
+
+    async fn logs(
+        &mut self,
+        topic: &Topic,
+        retention: Retention,
+        estimate: &mut LossEstimate,
+    ) -> Result<BTreeMap<i32, Log>, ClientError> {
+        let mut online: Vec<i32> = topic.partitions.iter().map(|partition| partition.index).collect();
+        let oldest = retention.millis.map(|millis| OffsetSpec::At(wall_millis().saturating_sub(millis)));
+        let mut found = [BTreeMap::new(), BTreeMap::new(), BTreeMap::new()];
+        for (found, spec) in found.iter_mut().zip([OffsetSpec::Earliest, OffsetSpec::Latest].into_iter().chain(oldest))
+        {
+            let offsets = self.client.list_offsets_online(&topic.name, &online, spec).await?;
+            online.retain(|partition| offsets.found.contains_key(partition));
+            for (partition, error) in &offsets.offline {
+                estimate.uncounted.entry(short_reason(error)).or_default().push(*partition);
+            }
+            *found = offsets.found;
+        }
+        let [starts, ends, young] = found;
+        let mut logs = BTreeMap::new();
+        for index in online {
+            let (Some(start), Some(end)) = (starts.get(&index), ends.get(&index)) else { continue };
+            let young = young.get(&index).map(|found| if found.offset < 0 { end.offset } else { found.offset });
+            let size_bytes = self.size(topic, index).await;
+            logs.insert(index, Log { start: start.offset, end: end.offset, young, size_bytes });
+        }
+        Ok(logs)
+    }
+
+    /// As the leader reports it, which needs Describe on the cluster.
+    async fn size(&mut self, topic: &Topic, partition: i32) -> Option<i64> {
+        let leader = topic.partition(partition).map(|found| found.leader).filter(|leader| *leader >= 0)?;
+        if !self.sizes.contains_key(&leader) {
+            let dirs = timeout(DETAILS_WAIT_MAX, self.client.describe_log_dirs(leader)).await;
+            let replicas = dirs.ok().and_then(Result::ok).into_iter().flatten().flat_map(|dir| dir.replicas);
+            let current = replicas.filter(|replica| !replica.is_future);
+            let sizes = current.map(|replica| ((replica.topic, replica.partition), replica.size_bytes));
+            self.sizes.insert(leader, sizes.collect());
+        }
+        self.sizes.get(&leader)?.get(&(topic.name.clone(), partition)).copied()
+    }
+
+    async fn committed(&mut self) -> Option<&Committed> {
+        if self.committed.is_none() {
+            let found = timeout(DETAILS_WAIT_MAX, committed(self.client)).await;
+            self.committed = Some(found.ok().and_then(Result::ok).ok_or(()));
+        }
+        self.committed.as_ref()?.as_ref().ok()
     }
 }
 
 impl Log {
     /// The first record that stays.
-    fn floor(self, keeping: Keeping) -> i64 {
+    fn floor(self, retention: Retention) -> i64 {
         let by_age = self.young.unwrap_or(self.start);
-        let too_large = keeping.bytes.map_or(0, |limit| (self.size_bytes - limit).max(0));
-        let by_size = self.start + self.part(self.end - self.start, too_large, self.size_bytes);
-        by_age.max(by_size).clamp(self.start, self.end)
-    }
-
-    /// `whole * part / of`, without overflow.
-    fn part(self, whole: i64, part: i64, of: i64) -> i64 {
-        if of <= 0 { 0 } else { (i128::from(whole) * i128::from(part) / i128::from(of)) as i64 }
+        let by_size = match (retention.bytes, self.size_bytes) {
+            (None, _) => self.start,
+            (Some(0), _) | (Some(_), None) => self.end,
+            (Some(limit), Some(size)) => self.start + share(self.end - self.start, (size - limit).max(0), size),
+        };
+        by_age.max(by_size).min(self.end).max(self.start)
     }
 }
 
-impl Losses<'_> {
-    pub(super) fn new(client: &Client) -> Losses<'_> {
-        Losses { client, known: None }
-    }
-
-    /// What the work deletes of a topic; none if that is nothing.
-    pub(super) async fn of(
-        &mut self,
-        topic: &Topic,
-        existing: &Existing,
-        work: &TopicWork,
-    ) -> Result<Option<Loss>, ClientError> {
-        let now = Keeping::of(existing, &TopicWork::Delete);
-        let keeping = match work {
-            TopicWork::Create(_) => return Ok(None),
-            TopicWork::Delete => Keeping { millis: None, bytes: Some(0) },
-            TopicWork::Alter { .. } => Keeping::of(existing, work),
-        };
-        if !keeping.is_shorter_than(now) {
-            return Ok(None);
-        }
-        let logs = self.logs(topic, keeping).await?;
-        let (_, committed) = self.known().await;
-        Ok(count(&logs, keeping, committed.get(&topic.name).map(Vec::as_slice).unwrap_or_default()))
-    }
-
-    async fn logs(&mut self, topic: &Topic, keeping: Keeping) -> Result<BTreeMap<i32, Log>, ClientError> {
-        let client = self.client;
-        let online = topic.partitions.iter().filter(|partition| partition.leader >= 0).map(|partition| partition.index);
-        let online: Vec<i32> = online.collect();
-        let starts = client.list_offsets_online(&topic.name, &online, OffsetSpec::Earliest).await?.found;
-        let ends = client.list_offsets_online(&topic.name, &online, OffsetSpec::Latest).await?.found;
-        let young = match keeping.millis {
-            Some(millis) => {
-                let oldest = OffsetSpec::At(wall_millis().saturating_sub(millis));
-                client.list_offsets_online(&topic.name, &online, oldest).await?.found
-            }
-            None => BTreeMap::new(),
-        };
-        let (sizes, _) = self.known().await;
-        let mut logs = BTreeMap::new();
-        for (partition, end) in ends {
-            let Some(start) = starts.get(&partition) else { continue };
-            let young = young.get(&partition).map(|found| if found.offset < 0 { end.offset } else { found.offset });
-            let size_bytes = sizes.get(&(topic.name.clone(), partition)).copied().unwrap_or(0);
-            logs.insert(partition, Log { start: start.offset, end: end.offset, young, size_bytes });
-        }
-        Ok(logs)
-    }
-
-    /// Sizes and committed offsets. Not everybody may see them; then less is said.
-    async fn known(&mut self) -> &(Sizes, Committed) {
-        if self.known.is_none() {
-            let sizes = sizes(self.client).await.unwrap_or_default();
-            self.known = Some((sizes, committed(self.client).await.unwrap_or_default()));
-        }
-        self.known.get_or_insert_default()
-    }
+/// `whole * part / of`, without overflow.
+fn share(whole: i64, part: i64, of: i64) -> i64 {
+    if of <= 0 { 0 } else { (i128::from(whole) * i128::from(part) / i128::from(of)) as i64 }
 }
 
-fn count(logs: &BTreeMap<i32, Log>, keeping: Keeping, committed: &[(String, i32, i64)]) -> Option<Loss> {
+fn count(logs: &BTreeMap<i32, Log>, retention: Retention, committed: &[(String, i32, i64)]) -> Loss {
     let mut loss = Loss::default();
-    let mut size = 0;
+    let mut size = Some(0);
     for log in logs.values() {
-        // All of it goes, whether its size is known or not.
-        let floor = if keeping.bytes == Some(0) { log.end } else { log.floor(keeping) };
-        loss.records += floor - log.start;
-        size += log.part(log.size_bytes, floor - log.start, log.end - log.start);
+        let records = log.floor(retention) - log.start;
+        loss.records += records;
+        size = size.zip(log.size_bytes).map(|(sum, bytes)| sum + share(bytes, records, log.end - log.start));
     }
     let mut unread: BTreeMap<&str, i64> = BTreeMap::new();
     for (group, partition, offset) in committed {
         let Some(log) = logs.get(partition) else { continue };
-        let floor = if keeping.bytes == Some(0) { log.end } else { log.floor(keeping) };
-        *unread.entry(group).or_default() += (floor - log.start.max(*offset)).max(0);
+        *unread.entry(group).or_default() += (log.floor(retention) - log.start.max(*offset)).max(0);
     }
-    loss.bytes = (size > 0).then_some(size);
+    loss.bytes = size.filter(|size| *size > 0);
     loss.unread =
         unread.into_iter().filter(|(_, count)| *count > 0).map(|(group, count)| (group.to_owned(), count)).collect();
-    (loss.records > 0).then_some(loss)
+    loss
+}
+
+/// A number with commas between thousands.
+fn grouped(number: i64) -> String {
+    let digits = number.to_string();
+    let mut text = String::new();
+    for (place, digit) in digits.chars().enumerate() {
+        if place > 0 && (digits.len() - place).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn check(young: Option<i64>, limit: Option<i64>, expected: Option<(i64, i64, i64)>) {
-        let log = Log { start: 100, end: 200, young, size_bytes: 1000 };
-        let keeping = Keeping { millis: None, bytes: limit };
-        let loss = count(&BTreeMap::from([(0, log)]), keeping, &[("billing".to_owned(), 0, 130)]);
-        let found =
-            loss.map(|loss| (loss.records, loss.bytes.unwrap_or(0), loss.unread.first().map_or(0, |one| one.1)));
-        assert_eq!(found, expected, "{young:?} {limit:?}");
+    /// Records, bytes, and records that a group at offset 130 has not read.
+    fn lost(young: Option<i64>, limit: Option<i64>, size_bytes: Option<i64>) -> (i64, i64, i64) {
+        let log = Log { start: 100, end: 200, young, size_bytes };
+        let retention = Retention { bytes: limit, ..Retention::default() };
+        let loss = count(&BTreeMap::from([(0, log)]), retention, &[("billing".to_owned(), 0, 130)]);
+        (loss.records, loss.bytes.unwrap_or(0), loss.unread.first().map_or(0, |one| one.1))
     }
 
     #[test]
     fn what_is_too_old_or_too_much_goes() {
-        check(Some(100), None, None);
-        check(Some(120), None, Some((20, 200, 0)));
-        check(Some(200), None, Some((100, 1000, 70)));
-        check(None, Some(1000), None);
-        check(None, Some(400), Some((60, 600, 30)));
-        check(Some(120), Some(400), Some((60, 600, 30)));
-        check(None, Some(0), Some((100, 1000, 70)));
+        let size = Some(1000);
+        assert_eq!(lost(Some(100), None, size), (0, 0, 0));
+        assert_eq!(lost(Some(120), None, size), (20, 200, 0));
+        assert_eq!(lost(Some(200), None, size), (100, 1000, 70));
+        assert_eq!(lost(None, Some(1000), size), (0, 0, 0));
+        assert_eq!(lost(None, Some(400), size), (60, 600, 30));
+        assert_eq!(lost(Some(120), Some(400), size), (60, 600, 30));
+        assert_eq!(lost(None, Some(0), size), (100, 1000, 70));
     }
 
     #[test]
-    fn only_what_keeps_less_costs_something() {
-        let keeping = |millis, bytes| Keeping { millis, bytes };
-        assert!(keeping(Some(1), None).is_shorter_than(keeping(None, None)));
-        assert!(keeping(Some(9), Some(1)).is_shorter_than(keeping(Some(1), None)));
-        assert!(!keeping(None, None).is_shorter_than(keeping(Some(1), Some(1))));
-        assert!(!keeping(Some(1), Some(1)).is_shorter_than(keeping(Some(1), Some(1))));
+    fn an_unknown_size_is_not_taken_for_zero() {
+        assert_eq!(lost(None, Some(400), None), (100, 0, 70));
+        assert_eq!(lost(Some(120), None, None), (20, 0, 0));
     }
 }

@@ -1,4 +1,6 @@
 //! Tables for people, JSON for scripts.
+//!
+//! Clients choose group ids, client ids and much else that is printed here, so control characters are escaped on the way out.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -37,7 +39,7 @@ impl Rows {
     /// Adds a row: a cell for each heading.
     pub(crate) fn push(&mut self, row: Vec<String>) {
         assert_eq!(row.len(), self.headings.len(), "a cell for each heading");
-        self.rows.push(row);
+        self.rows.push(row.iter().map(|cell| escaped(cell)).collect());
     }
 
     /// The table as text: a line for each row, or more where a terminal is too narrow for it.
@@ -105,8 +107,13 @@ pub(crate) fn print_json(value: &Value) -> Result<(), CliError> {
     print(&format!("{value:#}\n"))
 }
 
-/// Prints text as it is.
+/// Prints lines of text or JSON, with control characters other than newlines and tabs escaped.
 pub(crate) fn print(text: &str) -> Result<(), CliError> {
+    print_raw(&escaped_lines(text))
+}
+
+/// Prints text as it is: for the output of Kafka's tools, and for our own terminal commands.
+pub(crate) fn print_raw(text: &str) -> Result<(), CliError> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes()).and_then(|()| out.flush()).tried(|| "writing to standard output".to_owned())
 }
@@ -122,17 +129,34 @@ pub(crate) fn list(numbers: &[i32]) -> String {
     if texts.is_empty() { "-".to_owned() } else { texts.join(",") }
 }
 
-/// Text of strangers within one line: control characters as escapes, and no more than so many characters.
+/// Text that stays within its line and cannot control the terminal.
+pub(crate) fn escaped(text: &str) -> String {
+    escape_except(text, &[])
+}
+
+/// As [`escaped`], but newlines and tabs stay.
+pub(crate) fn escaped_lines(text: &str) -> String {
+    escape_except(text, &['\n', '\t'])
+}
+
+/// As [`escaped`], cut after `chars_max` characters.
 pub(crate) fn printable(text: &str, chars_max: usize) -> String {
-    let mut shown = String::new();
-    for (count, char) in text.chars().enumerate() {
-        if count == chars_max {
-            shown.push_str("...");
-            break;
-        }
-        match char.is_control() {
-            true => shown.extend(char.escape_default()),
-            false => shown.push(char),
+    match text.char_indices().nth(chars_max) {
+        Some((end, _)) => escaped(&text[..end]) + "...",
+        None => escaped(text),
+    }
+}
+
+fn escape_except(text: &str, allowed: &[char]) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for char in text.chars() {
+        match char {
+            '\0'..='\x1f' if !allowed.contains(&char) => shown.extend(char.escape_default()),
+            // C1 controls, line separators and bidirectional overrides. JSON strings hold them unescaped, so the escape is JSON's.
+            '\x7f'..='\u{9f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
+                shown.push_str(&format!("\\u{:04x}", u32::from(char)));
+            }
+            _ => shown.push(char),
         }
     }
     shown
@@ -202,6 +226,17 @@ mod tests {
         assert_eq!(printable("a\u{1b}[2J\nb é", 20), "a\\u{1b}[2J\\nb é");
         assert_eq!(printable("12345", 5), "12345");
         assert_eq!(printable("123456", 5), "12345...");
+    }
+
+    #[test]
+    fn cells_are_escaped_and_json_keeps_its_meaning() {
+        let id = "a\u{1b}]0;\u{7}\n\u{9b}\u{202e}";
+        let mut rows = Rows::new(&["GROUP"]);
+        rows.push(vec![id.to_owned()]);
+        assert_eq!(rows.render(), "GROUP\na\\u{1b}]0;\\u{7}\\n\\u009b\\u202e\n");
+        let json = escaped_lines(&format!("{:#}", Value::from([id])));
+        assert!(json.is_ascii(), "{json}");
+        assert_eq!(serde_json::from_str::<Value>(&json).unwrap()[0], id);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::error::CliError;
-use crate::output::print;
+use crate::output::{print, print_raw};
 use crate::time::parse_duration;
 
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J\x1b[3J";
@@ -29,7 +29,7 @@ pub(crate) async fn watch(
     let mut was_shown = false;
     loop {
         match look().await {
-            Ok(text) if clears => print(&format!("{CLEAR_SCREEN}{text}"))?,
+            Ok(text) if clears => print_raw(CLEAR_SCREEN).and_then(|()| print(&text))?,
             Ok(text) if was_shown && !is_json => print(&format!("\n{text}"))?,
             Ok(text) => print(&text)?,
             Err(error) if was_shown => eprintln!("hanzo-stream: {error}"),

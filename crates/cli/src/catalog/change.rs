@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::kind::{Kind, Work};
-use crate::output::bytes;
+use crate::loss::Loss;
 use crate::units::meaning;
 
 /// What is done to something.
@@ -38,16 +38,6 @@ pub(super) struct Difference {
     pub(super) key: String,
     pub(super) from: Option<String>,
     pub(super) to: Option<String>,
-}
-
-/// Records that a change deletes.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct Loss {
-    pub(super) records: i64,
-    /// About how many bytes they take; none if the cluster does not tell.
-    pub(super) bytes: Option<i64>,
-    /// Groups, and how many of these records each has not read.
-    pub(super) unread: Vec<(String, i64)>,
 }
 
 /// One difference, and what makes it go away.
@@ -94,24 +84,13 @@ fn shown(key: &str, value: &str) -> String {
     }
 }
 
-impl Loss {
-    fn text(&self) -> String {
-        let size = self.bytes.map(|size| format!(" ({})", bytes(size))).unwrap_or_default();
-        let mut text = format!("deletes up to {} records{size}", grouped(self.records));
-        for (group, records) in &self.unread {
-            text.push_str(&format!("; group {group} has not read {} of them", grouped(*records)));
-        }
-        text
-    }
-
-    fn as_json(&self) -> Value {
-        let unread = |(group, records): &(String, i64)| json!({"group": group, "records": records});
-        json!({
-            "records": self.records,
-            "bytes": self.bytes,
-            "unread": self.unread.iter().map(unread).collect::<Vec<_>>(),
-        })
-    }
+fn loss_as_json(loss: &Loss) -> Value {
+    let unread = |(group, records): &(String, i64)| json!({"group": group, "records": records});
+    json!({
+        "records": loss.records,
+        "bytes": loss.bytes,
+        "unread": loss.unread.iter().map(unread).collect::<Vec<_>>(),
+    })
 }
 
 impl Change {
@@ -140,7 +119,9 @@ impl Change {
         let colon = if differences.is_empty() { "" } else { ": " };
         let (sign, noun) = (self.action.sign(), self.kind.noun());
         let mut text = format!("{sign} {noun} {}{colon}{}\n", self.name, differences.join(", "));
-        for danger in self.loss.iter().map(Loss::text).chain(self.dangers.iter().cloned()) {
+        for danger in
+            self.loss.iter().map(|loss| format!("deletes {}", loss.text())).chain(self.dangers.iter().cloned())
+        {
             text.push_str(&format!("    ! {danger}\n"));
         }
         text
@@ -156,23 +137,10 @@ impl Change {
         object.insert("dangerous".to_owned(), self.is_dangerous().into());
         object.insert("dangers".to_owned(), self.dangers.clone().into());
         if let Some(loss) = &self.loss {
-            object.insert("deletes".to_owned(), loss.as_json());
+            object.insert("deletes".to_owned(), loss_as_json(loss));
         }
         Value::Object(object)
     }
-}
-
-/// A number with commas between thousands.
-fn grouped(number: i64) -> String {
-    let digits = number.to_string();
-    let mut text = String::new();
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
 }
 
 #[cfg(test)]

@@ -16,7 +16,6 @@ use clap::Subcommand;
 
 use crate::error::CliError;
 
-pub(crate) use problems::{Sizes, sizes};
 pub(crate) use reassign::set_replication;
 pub(crate) use transactions::shown as shown_transactional_id;
 pub(crate) use unread::{Committed, committed};

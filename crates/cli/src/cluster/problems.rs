@@ -126,15 +126,6 @@ fn leaderless(quorum: &Result<Quorum, ClientError>) -> Option<Problem> {
 /// The size of each partition's log (bytes).
 pub(crate) type Sizes = BTreeMap<(String, i32), i64>;
 
-/// The size of every partition, as the brokers that serve tell it.
-pub(crate) async fn sizes(client: &Client) -> Result<Sizes, ClientError> {
-    let mut sizes = Sizes::new();
-    for broker in client.describe_cluster().await?.brokers {
-        add_sizes(&client.describe_log_dirs(broker.id).await?, &mut sizes);
-    }
-    Ok(sizes)
-}
-
 fn add_sizes(dirs: &[LogDir], sizes: &mut Sizes) {
     for replica in dirs.iter().flat_map(|dir| &dir.replicas).filter(|replica| !replica.is_future) {
         let size = sizes.entry((replica.topic.clone(), replica.partition)).or_default();

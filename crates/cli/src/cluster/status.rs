@@ -16,7 +16,7 @@ use super::unread::about_to_be_deleted;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried, short_reason};
 use crate::moving::{Moving, is_under_replicated, moving};
-use crate::output::{cell, list, print};
+use crate::output::{cell, escaped, list, print};
 use crate::time::parse_duration;
 use crate::watch::{WatchArguments, watch};
 
@@ -275,7 +275,7 @@ impl Status {
         }
         lines.extend(self.reported.notes.iter().map(|note| format!("note        {}", note.message)));
         lines.extend(self.unseen.iter().map(|unseen| format!("unchecked   {unseen}")));
-        lines.join("\n") + "\n"
+        lines.iter().map(|line| escaped(line) + "\n").collect()
     }
 
     fn as_json(&self) -> Value {

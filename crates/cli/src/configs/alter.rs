@@ -5,8 +5,10 @@ use clap_complete::ArgValueCandidates;
 use serde_json::json;
 use stream_client::{Client, ConfigChange, ConfigOperation, ConfigResource, ResourceType};
 
+use super::guard::{confirm_loss, warn_of_loss};
 use super::{ResourceArguments, Whose, quotas, what};
 use crate::completions;
+use crate::confirm::can_ask;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::output::{print, print_json};
@@ -44,6 +46,9 @@ pub struct AlterArguments {
     /// Only validate the change
     #[arg(long)]
     pub(super) dry_run: bool,
+    /// Do not ask for confirmation if the change deletes records; scripts are never asked
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     pub(super) connection: ConnectionArguments,
 }
@@ -78,10 +83,16 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
     for name in &unknown {
         eprintln!("note: there is no key '{name}'; `configs describe --all` shows the keys of {what}");
     }
+    if !arguments.dry_run && !arguments.yes && can_ask() {
+        confirm_loss(&client, &resource, &changes).await?;
+    }
     client
         .alter_configs(&resource, &changes, arguments.dry_run)
         .await
         .tried(|| format!("altering the configuration of {what}"))?;
+    if arguments.dry_run {
+        warn_of_loss(&client, &resource, &changes).await;
+    }
     if arguments.connection.is_json() {
         return print_json(&json!({
             "resource_type": resource.resource_type.name(),

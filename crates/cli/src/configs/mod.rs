@@ -2,6 +2,7 @@
 
 mod alter;
 mod describe;
+pub(crate) mod guard;
 mod quotas;
 
 use clap::{ArgGroup, Args, Subcommand};

@@ -14,7 +14,7 @@ use clap::Args;
 use serde_json::Value;
 
 use crate::error::CliError;
-use crate::output::Format;
+use crate::output::{Format, escaped_lines};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -49,8 +49,8 @@ impl Sink {
     /// Prints an item in the form that was asked for.
     fn item(&mut self, line: &str, object: Value) -> Result<(), DumpError> {
         let written = match self.format {
-            Format::Table => writeln!(self.out, "{line}"),
-            Format::Json => writeln!(self.out, "{object}"),
+            Format::Table => writeln!(self.out, "{}", escaped_lines(line)),
+            Format::Json => writeln!(self.out, "{}", escaped_lines(&object.to_string())),
         };
         written.map_err(DumpError::Output)
     }

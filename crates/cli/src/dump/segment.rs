@@ -12,6 +12,7 @@ use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use super::meaning::{Kind, meaning};
 use super::{DumpError, Sink};
 use crate::consume::record_format::as_json;
+use crate::output::escaped;
 use crate::time::format_moment;
 
 pub(super) fn dump(path: &Path, records: bool, sink: &mut Sink) -> Result<(), DumpError> {
@@ -141,12 +142,12 @@ fn dump_records(batch: &Batch, kind: Kind, sink: &mut Sink) -> Result<(), DumpEr
         }
         let mut line = format!("  offset {offset} timestamp {}", format_moment(timestamp));
         match &meanings {
-            Some(meanings) => meanings.iter().for_each(|meaning| line.push_str(&format!("\n    {meaning}"))),
+            Some(meanings) => meanings.iter().for_each(|meaning| line.push_str(&format!("\n    {}", escaped(meaning)))),
             None => {
                 line.push_str(&format!(" key {} value {}", text(record.key.as_deref()), text(record.value.as_deref())));
                 for header in &record.headers {
                     let value = text(header.value.as_deref());
-                    line.push_str(&format!(" header {}={value}", String::from_utf8_lossy(&header.key)));
+                    line.push_str(&format!(" header {}={value}", escaped(&String::from_utf8_lossy(&header.key))));
                 }
             }
         }

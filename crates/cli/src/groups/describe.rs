@@ -14,7 +14,7 @@ use super::speed::Speed;
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
-use crate::output::{Rows, cell, print};
+use crate::output::{Rows, cell, escaped, print};
 use crate::watch::{WatchArguments, watch};
 
 const EXAMPLES: &str = "\
@@ -78,7 +78,8 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
             true => member_rows(&described).render_or("no members"),
             false => offset_rows(&described, &rows).render_or("no committed offsets"),
         };
-        texts.push(format!("{}\n{pace}{table}{}{}", summary(&described, &rows), offline(&rows), blockers.lines()));
+        let summary = escaped(&summary(&described, &rows));
+        texts.push(format!("{summary}\n{pace}{table}{}{}", offline(&rows), blockers.lines()));
     }
     Ok(match (arguments.connection.is_json(), speeds.is_empty()) {
         (true, true) => format!("{:#}\n", Value::from(objects)),
@@ -111,7 +112,7 @@ fn summary(group: &DescribedGroup, rows: &[PartitionRow]) -> String {
 fn offline(rows: &[PartitionRow]) -> String {
     let line = |row: &PartitionRow| {
         let reason = row.offline.as_ref()?;
-        Some(format!("partition {}-{} is offline: {reason}\n", row.topic, row.partition))
+        Some(format!("partition {}-{} is offline: {reason}\n", escaped(&row.topic), row.partition))
     };
     rows.iter().filter_map(line).collect()
 }

@@ -4,8 +4,9 @@ mod blocked;
 mod delete;
 mod describe;
 mod list;
-mod plan;
+pub(crate) mod plan;
 pub(crate) mod progress;
+pub(crate) mod reset;
 mod reset_offsets;
 mod speed;
 

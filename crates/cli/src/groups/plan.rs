@@ -2,7 +2,7 @@
 
 /// Where offsets go.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Destination {
+pub enum Destination {
     /// The first record that is left.
     Earliest,
     /// The end.
@@ -35,11 +35,17 @@ pub(super) struct Known {
 
 /// What happens to a partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Planned {
-    pub(super) topic: String,
-    pub(super) partition: i32,
-    pub(super) committed: Option<i64>,
-    pub(super) offset: i64,
+pub struct Planned {
+    /// The topic.
+    pub topic: String,
+    /// The partition.
+    pub partition: i32,
+    /// The offset that the group has committed.
+    pub committed: Option<i64>,
+    /// The log start offset.
+    pub earliest: i64,
+    /// The new offset.
+    pub offset: i64,
 }
 
 /// The new offset of each partition, never outside of what the partition holds. A shift needs an offset to start from:
@@ -62,6 +68,7 @@ fn plan_partition(known: &Known, destination: Destination) -> Option<Planned> {
         topic: known.topic.clone(),
         partition: known.partition,
         committed: known.committed,
+        earliest: known.earliest,
         offset: wanted.min(known.latest).max(known.earliest),
     })
 }

@@ -7,14 +7,14 @@ use std::time::Duration;
 use clap::{ArgGroup, Args};
 use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
-use stream_client::{Client, ClientError, CommittedOffset, OffsetSpec, wall_millis};
-use stream_types::ErrorCode;
+use stream_client::{Client, CommittedOffset, wall_millis};
 
-use super::plan::{Destination, Known, Planned, plan};
+use super::plan::{Destination, Planned};
+use super::reset::{IfOffline, OffsetReset, check_inactive};
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
-use crate::output::{Rows, cell, print, print_json};
+use crate::output::{Rows, cell, escaped, print, print_json};
 use crate::text_file;
 use crate::time::{parse_duration, parse_moment};
 
@@ -88,24 +88,25 @@ pub(crate) async fn run(arguments: ResetOffsetsArguments) -> Result<(), CliError
     let client = arguments.connection.client()?;
     let group = &arguments.group;
     let tried = || format!("resetting offsets of group '{group}'");
-    refuse_active_group(&client, group).await.tried(tried)?;
+    if !check_inactive(&client, group).await.tried(tried)? {
+        // Allowed, as with Kafka's tool, and more often a misspelt name.
+        eprintln!("note: there is no group '{}' yet; 'hanzo-stream groups list' lists groups", escaped(group));
+    }
     let committed = client.committed_offsets(group).await.tried(tried)?;
     let wanted = arguments.from_file.as_deref().map(offsets_of_file).transpose()?;
     let partitions = match &wanted {
         Some(wanted) => wanted.keys().cloned().collect(),
         None => partitions(&client, &arguments, &committed).await?,
     };
-    let mut known = look_up(&client, &partitions, &committed, destination).await.tried(tried)?;
-    for known in &mut known {
-        let key = (known.topic.clone(), known.partition);
-        known.wanted = wanted.as_ref().and_then(|wanted| wanted.get(&key).copied());
+    let reset = OffsetReset { group, partitions, destination, wanted: wanted.unwrap_or_default() };
+    let plan = reset.plan(&client, &committed, IfOffline::Fail).await.tried(tried)?;
+    if plan.unshifted > 0 {
+        eprintln!("note: partitions without a committed offset are not shifted: {}", plan.unshifted);
     }
-    let planned = plan(&known, destination);
     if arguments.execute {
-        let offsets: BTreeMap<(String, i32), i64> =
-            planned.iter().map(|planned| ((planned.topic.clone(), planned.partition), planned.offset)).collect();
-        client.set_committed_offsets(group, &offsets).await.tried(tried)?;
+        reset.commit(&client, &plan).await.tried(tried)?;
     }
+    let planned = plan.planned;
     if arguments.export {
         return print(&as_csv(&planned));
     }
@@ -143,27 +144,6 @@ fn destination(arguments: &ResetOffsetsArguments) -> Result<Destination, CliErro
     Ok(Destination::Latest)
 }
 
-/// Members would go on from where they are, and overwrite what is set here.
-async fn refuse_active_group(client: &Client, group: &str) -> Result<(), ClientError> {
-    let described = client.describe_group(group).await;
-    let is_new = match &described {
-        // So older brokers say that there is no such group.
-        Ok(described) => described.state == "Dead",
-        Err(error) => error.code() == Some(ErrorCode::GroupIdNotFound),
-    };
-    if is_new {
-        // Allowed, as with Kafka's tool, and more often a misspelt name.
-        eprintln!("note: there is no group '{group}' yet; 'hanzo-stream groups list' lists groups");
-        return Ok(());
-    }
-    let described = described?;
-    if described.members.is_empty() {
-        return Ok(());
-    }
-    let message = format!("it has {} members and is {}", described.members.len(), described.state);
-    ClientError::check(format!("group '{group}'"), ErrorCode::NonEmptyGroup.code(), Some(&message))
-}
-
 async fn partitions(
     client: &Client,
     arguments: &ResetOffsetsArguments,
@@ -194,41 +174,6 @@ fn parse_topic(text: &str) -> Result<(String, Option<Vec<i32>>), String> {
         Ok(indexes) if indexes.iter().all(|index| *index >= 0) => Ok((topic.to_owned(), Some(indexes))),
         _ => Err(format!("--topic {text}: write TOPIC or TOPIC:0,1,2")),
     }
-}
-
-async fn look_up(
-    client: &Client,
-    partitions: &Partitions,
-    committed: &BTreeMap<(String, i32), CommittedOffset>,
-    destination: Destination,
-) -> Result<Vec<Known>, ClientError> {
-    let mut by_topic: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-    for (topic, partition) in partitions {
-        by_topic.entry(topic).or_default().push(*partition);
-    }
-    let mut known = Vec::new();
-    for (topic, indexes) in by_topic {
-        let wanted = |spec| indexes.iter().map(|index| (*index, spec)).collect::<Vec<_>>();
-        let earliest = client.list_offsets(topic, &wanted(OffsetSpec::Earliest)).await?;
-        let latest = client.list_offsets(topic, &wanted(OffsetSpec::Latest)).await?;
-        let at_time = match destination {
-            Destination::Time(time) => client.list_offsets(topic, &wanted(OffsetSpec::At(time))).await?,
-            _ => BTreeMap::new(),
-        };
-        for index in &indexes {
-            let (Some(earliest), Some(latest)) = (earliest.get(index), latest.get(index)) else { continue };
-            known.push(Known {
-                topic: topic.to_owned(),
-                partition: *index,
-                committed: committed.get(&(topic.to_owned(), *index)).map(|committed| committed.offset),
-                earliest: earliest.offset,
-                latest: latest.offset,
-                wanted: None,
-                at_time: at_time.get(index).map(|found| found.offset).filter(|offset| *offset >= 0),
-            });
-        }
-    }
-    Ok(known)
 }
 
 /// Lines of `topic,partition,offset`.
@@ -305,7 +250,7 @@ mod tests {
 
     #[test]
     fn a_plan_may_be_kept_in_a_file() {
-        let planned = [Planned { topic: "orders".into(), partition: 1, committed: None, offset: 7 }];
+        let planned = [Planned { topic: "orders".into(), partition: 1, committed: None, earliest: 0, offset: 7 }];
         let read = parse_offsets(&as_csv(&planned)).expect("valid");
         assert_eq!(read, BTreeMap::from([(("orders".to_owned(), 1), 7)]));
         assert_eq!(parse_offsets("orders,0,1\norders,1\n"), Err(2));
@@ -314,7 +259,7 @@ mod tests {
 
     #[test]
     fn the_plan_is_told_in_both_outputs() {
-        let planned = [Planned { topic: "orders".into(), partition: 1, committed: None, offset: 7 }];
+        let planned = [Planned { topic: "orders".into(), partition: 1, committed: None, earliest: 0, offset: 7 }];
         assert_eq!(
             as_rows(&planned).render(),
             "TOPIC   PARTITION  COMMITTED  NEW\norders          1          -    7\n"

@@ -7,7 +7,7 @@ use stream_wire::{API_TABLE, ApiKey};
 use super::error::ToolError;
 use super::server::ServerArguments;
 use super::{Complaint, KafkaTool};
-use crate::output::print;
+use crate::output::print_raw;
 
 /// Arguments of `kafka-broker-api-versions`.
 #[derive(Debug, Args)]
@@ -26,7 +26,7 @@ impl KafkaTool for ApiVersions {
             let rack = broker.rack.as_deref().unwrap_or("null");
             let (id, address) = (broker.id, broker.address());
             let apis = lines(&offered).join(",\n");
-            print(&format!("{address} (id: {id} rack: {rack} isFenced: false) -> (\n{apis}\n)\n"))?;
+            print_raw(&format!("{address} (id: {id} rack: {rack} isFenced: false) -> (\n{apis}\n)\n"))?;
         }
         Ok(())
     }

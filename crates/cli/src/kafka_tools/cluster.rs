@@ -6,7 +6,7 @@ use stream_client::Client;
 use super::error::ToolError;
 use super::server::ServerArguments;
 use super::{Complaint, KafkaTool};
-use crate::output::print;
+use crate::output::print_raw;
 
 /// Arguments of `kafka-cluster`.
 #[derive(Debug, Args)]
@@ -28,13 +28,13 @@ impl KafkaTool for Cluster {
         match self.action.as_str() {
             "cluster-id" => {
                 let described = self.server.client()?.describe_cluster().await?;
-                Ok(print(&format!("Cluster ID: {}\n", described.cluster_id))?)
+                Ok(print_raw(&format!("Cluster ID: {}\n", described.cluster_id))?)
             }
             "list-endpoints" => list_endpoints(&self.server.client()?).await,
             "unregister" => {
                 let id = self.id.ok_or_else(|| ToolError::usage("argument --id/-i is required"))?;
                 self.server.client()?.unregister_broker(id).await?;
-                Ok(print(&format!("Broker {id} is no longer registered.\n"))?)
+                Ok(print_raw(&format!("Broker {id} is no longer registered.\n"))?)
             }
             other => Err(ToolError::usage(format!(
                 "invalid choice: '{other}' (choose from cluster-id, unregister, list-endpoints)"
@@ -62,5 +62,5 @@ async fn list_endpoints(client: &Client) -> Result<(), ToolError> {
         // Fenced brokers are not asked for.
         text.push_str(&format!("{}{:<15}\n", line(&id, &broker.host, &port, rack, "unfenced"), "broker"));
     }
-    Ok(print(&text)?)
+    Ok(print_raw(&text)?)
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::error::ToolError;
 use super::server::ServerArguments;
 use super::{Complaint, KafkaTool, java, json_file};
-use crate::output::print;
+use crate::output::print_raw;
 
 /// Arguments of `kafka-delete-records`.
 #[derive(Debug, Args)]
@@ -29,7 +29,7 @@ impl KafkaTool for DeleteRecords {
             return Err(ToolError::usage("Missing required argument \"[offset-json-file]\""));
         };
         let wanted = json_file::read(file, offsets)?;
-        print("Executing records delete operation\n")?;
+        print_raw("Executing records delete operation\n")?;
         let mut text = "Records delete operation completed:\n".to_owned();
         for (topic, partition, before) in wanted {
             let told = match client.delete_records(&topic, partition, before).await {
@@ -38,7 +38,7 @@ impl KafkaTool for DeleteRecords {
             };
             text.push_str(&format!("partition: {topic}-{partition}\t{told}\n"));
         }
-        Ok(print(&text)?)
+        Ok(print_raw(&text)?)
     }
 
     fn complaint(error: &ToolError) -> Complaint {

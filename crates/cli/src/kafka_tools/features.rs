@@ -6,7 +6,7 @@ use stream_client::{OfferedVersions, Target};
 use super::error::ToolError;
 use super::server::ServerArguments;
 use super::{Complaint, KafkaTool};
-use crate::output::print;
+use crate::output::print_raw;
 
 /// Arguments of `kafka-features`.
 #[derive(Debug, Args)]
@@ -34,7 +34,7 @@ impl KafkaTool for Features {
             self.server.bootstrap_server = Some(controllers);
         }
         let offered = self.server.client()?.offered_versions(Target::Any).await?;
-        Ok(print(&lines(&offered))?)
+        Ok(print_raw(&lines(&offered))?)
     }
 
     fn complaint(error: &ToolError) -> Complaint {

@@ -10,7 +10,7 @@ use super::error::ToolError;
 use super::server::connect;
 use super::topic_filter::TopicFilter;
 use super::{Complaint, KafkaTool};
-use crate::output::print;
+use crate::output::print_raw;
 use crate::time::epoch_millis;
 
 /// Arguments of `kafka-get-offsets`.
@@ -71,7 +71,7 @@ impl KafkaTool for GetOffsets {
         if !is_any_meant {
             return Err(failed("Could not match any topic-partitions with the specified filters"));
         }
-        Ok(print(&lines.into_values().collect::<String>())?)
+        Ok(print_raw(&lines.into_values().collect::<String>())?)
     }
 
     fn complaint(error: &ToolError) -> Complaint {

@@ -9,7 +9,7 @@ use stream_types::ErrorCode;
 use super::error::ToolError;
 use super::server::ServerArguments;
 use super::{Complaint, KafkaTool, java, json_file};
-use crate::output::print;
+use crate::output::print_raw;
 
 /// Arguments of `kafka-leader-election`.
 #[derive(Debug, Args)]
@@ -49,7 +49,7 @@ impl KafkaTool for LeaderElection {
         let results = client.elect_leaders(election, partitions.as_deref()).await?;
         let name = if election == Election::Preferred { "PREFERRED" } else { "UNCLEAN" };
         let (text, failed) = told(name, &results);
-        print(&text)?;
+        print_raw(&text)?;
         match failed {
             0 => Ok(()),
             failed => Err(ToolError::Failed(format!("{failed} replica(s) could not be elected"))),

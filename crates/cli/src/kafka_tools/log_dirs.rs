@@ -8,7 +8,7 @@ use stream_types::ErrorCode;
 use super::error::ToolError;
 use super::server::ServerArguments;
 use super::{Complaint, KafkaTool};
-use crate::output::{list, print};
+use crate::output::{list, print_raw};
 
 /// Arguments of `kafka-log-dirs`.
 #[derive(Debug, Args)]
@@ -46,7 +46,7 @@ impl KafkaTool for LogDirs {
             )));
         }
         let brokers = if wanted.is_empty() { live } else { wanted };
-        print("Querying brokers for log directories information\n")?;
+        print_raw("Querying brokers for log directories information\n")?;
         let mut described = Vec::new();
         for broker in &brokers {
             let mut dirs = client.describe_log_dirs(*broker).await?;
@@ -55,8 +55,8 @@ impl KafkaTool for LogDirs {
             }
             described.push(as_json(*broker, &dirs));
         }
-        print(&format!("Received log directory information from brokers {}\n", list(&brokers)))?;
-        Ok(print(&format!("{{\"brokers\":[{}],\"version\":1}}\n", described.join(",")))?)
+        print_raw(&format!("Received log directory information from brokers {}\n", list(&brokers)))?;
+        Ok(print_raw(&format!("{{\"brokers\":[{}],\"version\":1}}\n", described.join(",")))?)
     }
 
     fn complaint(error: &ToolError) -> Complaint {

@@ -8,7 +8,7 @@ use stream_types::Uuid;
 use super::error::ToolError;
 use super::server::ServerArguments;
 use super::{Complaint, KafkaTool};
-use crate::output::print;
+use crate::output::print_raw;
 
 /// Arguments of `kafka-metadata-quorum`.
 #[derive(Debug, Args)]
@@ -71,10 +71,10 @@ impl KafkaTool for MetadataQuorum {
         let quorum = client.describe_quorum().await?;
         if self.replication {
             let now = self.human_readable.then(wall_millis);
-            return Ok(print(&table(&rows(&quorum, now)))?);
+            return Ok(print_raw(&table(&rows(&quorum, now)))?);
         }
         let cluster_id = client.describe_cluster().await?.cluster_id;
-        Ok(print(&status(&quorum, &cluster_id))?)
+        Ok(print_raw(&status(&quorum, &cluster_id))?)
     }
 
     fn complaint(error: &ToolError) -> Complaint {
@@ -91,7 +91,7 @@ impl MetadataQuorum {
         if !self.dry_run {
             self.server.client()?.remove_voter(id, directory).await?;
         }
-        Ok(print(&format!("{done} KRaft controller {id} with directory id {directory}\n"))?)
+        Ok(print_raw(&format!("{done} KRaft controller {id} with directory id {directory}\n"))?)
     }
 }
 

@@ -8,7 +8,7 @@ use super::metadata_quorum::table;
 use super::server::ServerArguments;
 use super::{Complaint, KafkaTool, java};
 use crate::open_transactions::with_owners;
-use crate::output::print;
+use crate::output::print_raw;
 
 const MINUTE_MS: i64 = 60_000;
 
@@ -308,5 +308,5 @@ fn print_table<const N: usize>(
     rows: impl IntoIterator<Item = [String; N]>,
 ) -> Result<(), ToolError> {
     let rows: Vec<Vec<String>> = [headings.map(str::to_owned)].into_iter().chain(rows).map(Vec::from).collect();
-    Ok(print(&table(&rows))?)
+    Ok(print_raw(&table(&rows))?)
 }

@@ -6,6 +6,8 @@ use serde_json::json;
 use stream_client::{ConfigChange, ConfigOperation, ConfigResource};
 
 use crate::completions;
+use crate::configs::guard::confirm_loss;
+use crate::confirm::can_ask;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::output::{print, print_json};
@@ -33,6 +35,9 @@ pub struct AlterArguments {
     /// Reset a configuration to its default; may be repeated
     #[arg(long, value_name = "KEY", add = ArgValueCandidates::new(completions::keys))]
     delete_config: Vec<String>,
+    /// Do not ask for confirmation if the change deletes records; scripts are never asked
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
@@ -55,10 +60,11 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
     }
     let client = arguments.connection.client()?;
     if !changes.is_empty() {
-        client
-            .alter_configs(&ConfigResource::topic(name), &changes, false)
-            .await
-            .tried(|| format!("altering topic '{name}'"))?;
+        let resource = ConfigResource::topic(name);
+        if !arguments.yes && can_ask() {
+            confirm_loss(&client, &resource, &changes).await?;
+        }
+        client.alter_configs(&resource, &changes, false).await.tried(|| format!("altering topic '{name}'"))?;
     }
     if let Some(count) = arguments.partitions {
         client.create_partitions(name, count, &[]).await.tried(|| format!("altering topic '{name}'"))?;

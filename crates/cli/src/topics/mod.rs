@@ -8,6 +8,7 @@ mod list;
 pub(crate) mod names;
 mod offsets;
 mod problems;
+pub(crate) mod purge;
 
 use clap::Subcommand;
 
@@ -26,6 +27,8 @@ pub enum TopicsCommand {
     Alter(alter::AlterArguments),
     /// Delete topics and their records
     Delete(delete::DeleteArguments),
+    /// Delete all records of a topic, and keep the topic
+    Purge(purge::PurgeArguments),
     /// Show the earliest and latest offsets, or the offsets for a timestamp
     Offsets(offsets::OffsetsArguments),
     /// Show the topic's latest schema validation failures
@@ -39,6 +42,7 @@ pub(crate) async fn run(command: TopicsCommand) -> Result<(), CliError> {
         TopicsCommand::Describe(arguments) => describe::run(arguments).await,
         TopicsCommand::Alter(arguments) => alter::run(arguments).await,
         TopicsCommand::Delete(arguments) => delete::run(arguments).await,
+        TopicsCommand::Purge(arguments) => purge::run(arguments).await,
         TopicsCommand::Offsets(arguments) => offsets::run(arguments).await,
         TopicsCommand::Problems(arguments) => problems::run(arguments).await,
     }

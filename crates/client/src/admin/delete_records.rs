@@ -1,9 +1,12 @@
 //! DeleteRecords.
 
+use std::collections::BTreeMap;
+
 use stream_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
 use crate::client::{Client, Target};
 use crate::error::ClientError;
+use crate::metadata::Topic;
 
 impl Client {
     /// Deletes the records of a partition that are before an offset (-1: all there are), and says where it begins then.
@@ -12,6 +15,38 @@ impl Client {
     /// Kafka's error for the partition, or when its leader does not answer in time.
     pub async fn delete_records(&self, topic: &str, partition: i32, before: i64) -> Result<i64, ClientError> {
         self.on_leader(topic, partition, |leader| self.delete_records_on(leader, topic, partition, before)).await
+    }
+
+    /// Deletes all records of the topic's partitions, with one request for each leader. Returns the new start of each, or its error.
+    pub async fn delete_all_records(&self, topic: &Topic) -> BTreeMap<i32, Result<i64, ClientError>> {
+        let name = topic.name.as_str();
+        let mut by_leader: BTreeMap<i32, Vec<DeleteRecordsPartition>> = BTreeMap::new();
+        for partition in &topic.partitions {
+            let all = DeleteRecordsPartition { partition_index: partition.index, offset: -1 };
+            by_leader.entry(partition.leader).or_default().push(all);
+        }
+        let mut results = BTreeMap::new();
+        for (leader, partitions) in by_leader {
+            let indexes: Vec<i32> = partitions.iter().map(|partition| partition.partition_index).collect();
+            let topics = vec![DeleteRecordsTopic { name: name.into(), partitions }];
+            let request = DeleteRecordsRequest { topics, timeout_ms: self.timeout_ms() };
+            let response = match self.call(Target::Node(leader), &request).await {
+                Ok(response) => response,
+                Err(error) => {
+                    results.extend(indexes.into_iter().map(|index| (index, Err(error.clone()))));
+                    continue;
+                }
+            };
+            for result in response.topics.into_iter().flat_map(|topic| topic.partitions) {
+                let index = result.partition_index;
+                let start = match ClientError::check(format!("partition {name}-{index}"), result.error_code, None) {
+                    Err(error) if error.is_stale_metadata() => self.delete_records(name, index, -1).await,
+                    checked => checked.map(|()| result.low_watermark),
+                };
+                results.insert(index, start);
+            }
+        }
+        results
     }
 
     async fn delete_records_on(

@@ -20,7 +20,7 @@ use crate::cluster::committed;
 use crate::connection::ConnectionArguments;
 use crate::dead_letters::REPLAY_GROUP;
 use crate::error::{CliError, Tried};
-use crate::output::{print, print_json};
+use crate::output::{escaped, print, print_json};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -74,7 +74,7 @@ pub(crate) async fn export(arguments: ExportArguments) -> Result<(), CliError> {
         parts.insert("quotas".to_owned(), quotas.iter().map(quota).collect());
     }
     if arguments.connection.is_json() {
-        remarks.iter().for_each(|remark| eprintln!("hanzo-stream: note: {remark}"));
+        remarks.iter().for_each(|remark| eprintln!("hanzo-stream: note: {}", escaped(remark)));
         let catalog = Value::Object(parts);
         check_size(&format!("{catalog:#}\n"))?;
         return print_json(&catalog);

@@ -5,7 +5,6 @@
 
 mod dead_letters;
 mod difference;
-mod loss;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +13,11 @@ use stream_client::{Client, ConfigChange, ConfigOperation, ConfigResource, Confi
 use stream_types::ErrorCode;
 
 pub(super) use self::difference::{Existing, Setting, is_same};
-use self::loss::Losses;
 use super::kind::{Comparison, Context, Work};
 use crate::cluster;
 use crate::error::{CliError, Tried};
+use crate::loss::LossCounter;
+use crate::retention::{ConfigLevel, Retention, inherited_value};
 
 /// Where a value comes from that was set on the topic itself.
 const OWN: ConfigSource = ConfigSource(1);
@@ -71,14 +71,34 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
         ));
     }
     let mut comparison = difference::compare(&declared, &read);
-    let mut losses = Losses::new(client);
+    let mut losses = LossCounter::new(client);
     for change in &mut comparison.changes {
         let (Work::Topic(work), Some(settings)) = (&change.work, read.get(&change.name)) else { continue };
         let Some(topic) = topics.iter().find(|topic| topic.name == change.name) else { continue };
-        change.loss =
-            losses.of(topic, settings, work).await.tried(|| format!("counting what topic '{}' loses", topic.name))?;
+        let before = retention(settings, &[]);
+        let after = match work {
+            TopicWork::Create(_) => continue,
+            TopicWork::Delete => Retention::NOTHING,
+            // The change names compaction as a danger of its own.
+            TopicWork::Alter { configs, .. } => Retention { compacts: false, ..retention(settings, configs) },
+        };
+        let tried = || format!("counting what topic '{}' loses", topic.name);
+        let estimate = losses.of(topic, before, after).await.tried(tried)?;
+        change.dangers.extend(estimate.caveats());
+        change.loss = Some(estimate.loss).filter(|loss| loss.records > 0);
     }
     Ok(comparison)
+}
+
+/// The retention of a topic after `changes`.
+fn retention(existing: &Existing, changes: &[ConfigChange]) -> Retention {
+    Retention::of(|key| {
+        let setting = existing.configs.get(key);
+        match changes.iter().find(|change| change.name == key) {
+            Some(change) => change.value.clone().or_else(|| setting?.default.clone()),
+            None => Some(setting?.value.clone()),
+        }
+    })
 }
 
 /// The topics that the catalog declares or may prune: not its exceptions, and not dead-letter topics in use.
@@ -135,9 +155,7 @@ pub(super) async fn describe(client: &Client, topic: &Topic) -> Result<Option<Ex
     replication.dedup();
     let configs = entries.into_iter().filter_map(|entry| {
         let is_own = entry.source == OWN;
-        // What counts when the topic's own value is taken away.
-        let others = entry.synonyms.into_iter().find(|synonym| synonym.source != OWN);
-        let default = others.and_then(|synonym| synonym.value);
+        let default = inherited_value(&entry, ConfigLevel::Topic);
         Some((entry.name, Setting { value: entry.value?, is_own, default }))
     });
     Ok(Some(Existing { partitions: topic.partitions.len(), replication, configs: configs.collect() }))

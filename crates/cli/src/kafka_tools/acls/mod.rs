@@ -12,7 +12,7 @@ use self::entries::{Entry, Pattern};
 use super::error::ToolError;
 use super::server::ServerArguments;
 use super::{Complaint, KafkaTool};
-use crate::output::print;
+use crate::output::print_raw;
 
 /// Arguments of `kafka-acls`.
 #[derive(Debug, Default, Args)]
@@ -170,13 +170,16 @@ impl Acls {
             for entry in &entries {
                 let Some(acl) = pattern.acl(entry) else { continue };
                 if existing.contains(&acl) {
-                    print(&format!("Acl (pattern={pattern}, entry={entry}) already exists.\n"))?;
+                    print_raw(&format!("Acl (pattern={pattern}, entry={entry}) already exists.\n"))?;
                 } else {
                     new.push(acl);
                 }
             }
             if !new.is_empty() {
-                print(&format!("Adding ACLs for resource `{pattern}`: \n {}\n\n", lines(new.iter().map(Entry::of))))?;
+                print_raw(&format!(
+                    "Adding ACLs for resource `{pattern}`: \n {}\n\n",
+                    lines(new.iter().map(Entry::of))
+                ))?;
                 client.create_acls(&new).await?;
             }
         }
@@ -217,11 +220,11 @@ impl Acls {
         acls.sort();
         acls.dedup();
         if principals.is_empty() {
-            return Ok(print(&current(&acls))?);
+            return Ok(print_raw(&current(&acls))?);
         }
         for principal in principals {
             let own: Vec<Acl> = acls.iter().filter(|acl| acl.principal == principal).cloned().collect();
-            print(&format!("ACLs for principal `{principal}`\n{}", current(&own)))?;
+            print_raw(&format!("ACLs for principal `{principal}`\n{}", current(&own)))?;
         }
         Ok(())
     }
@@ -246,7 +249,7 @@ fn current(acls: &[Acl]) -> String {
 
 /// Whether the person at the terminal says yes. Without one nobody can.
 fn is_confirmed(question: &str) -> Result<bool, ToolError> {
-    print(&format!("{question}\n"))?;
+    print_raw(&format!("{question}\n"))?;
     if !stdin().is_terminal() {
         return Err(ToolError::Failed("there is no terminal to prompt at; --force skips the prompt".to_owned()));
     }

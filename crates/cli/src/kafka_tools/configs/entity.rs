@@ -4,7 +4,7 @@ use stream_client::{ConfigResource, QuotaEntity, ResourceType};
 
 use super::Configs;
 use crate::kafka_tools::error::ToolError;
-use crate::output::print;
+use crate::output::print_raw;
 
 /// What has a configuration.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -187,7 +187,7 @@ impl Entity {
             Some(name) if !name.is_empty() => format!("Completed updating config for {} {name}.\n", kind.singular()),
             _ => format!("Completed updating default config for {} in the cluster.\n", kind.name()),
         };
-        Ok(print(&text)?)
+        Ok(print_raw(&text)?)
     }
 }
 

@@ -4,7 +4,7 @@ use stream_client::{Client, ClientQuotas, QuotaChange};
 
 use super::entity::{Entity, Kind};
 use crate::kafka_tools::error::ToolError;
-use crate::output::print;
+use crate::output::print_raw;
 
 /// What is limited by user and client.
 pub(super) const KEYS: &[&str] =
@@ -16,7 +16,7 @@ pub(super) async fn describe(client: &Client, entity: &Entity) -> Result<(), Too
     let mut quotas = client.client_quotas(None).await?;
     quotas.retain(|quotas| is_meant(entity, quotas));
     let text: String = quotas.iter().map(line).collect();
-    Ok(print(&text)?)
+    Ok(print_raw(&text)?)
 }
 
 /// Whether quotas are of these types, and of these names where there are names.

@@ -4,7 +4,7 @@ use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, Resource
 
 use super::entity::{Entity, Kind};
 use crate::kafka_tools::error::ToolError;
-use crate::output::print;
+use crate::output::print_raw;
 
 pub(super) async fn alter(
     client: &Client,
@@ -29,18 +29,18 @@ pub(super) async fn describe(client: &Client, entity: &Entity, all: bool) -> Res
         Some(name) if exists(client, kind, name).await? => vec![name.to_owned()],
         Some(name) => {
             let what = kind.singular();
-            return Ok(print(&format!("The {what} '{name}' doesn't exist and doesn't have dynamic config.\n"))?);
+            return Ok(print_raw(&format!("The {what} '{name}' doesn't exist and doesn't have dynamic config.\n"))?);
         }
     };
     for name in names {
         let which = if all { "All" } else { "Dynamic" };
-        print(&match name.as_str() {
+        print_raw(&match name.as_str() {
             "" => format!("Default configs for {} in the cluster are:\n", kind.name()),
             name => format!("{which} configs for {} {name} are:\n", kind.singular()),
         })?;
         let entries = client.describe_configs(&entity.resource(&name), false).await?;
         let shown = entries.iter().filter(|entry| all || is_own(kind, &name, entry));
-        print(&shown.map(line).collect::<String>())?;
+        print_raw(&shown.map(line).collect::<String>())?;
     }
     Ok(())
 }

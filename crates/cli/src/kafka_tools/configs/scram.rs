@@ -9,7 +9,7 @@ use stream_security::sasl::scram::{ITERATIONS_MIN, ScramMechanism};
 
 use super::entity::{Entity, Kind};
 use crate::kafka_tools::error::ToolError;
-use crate::output::print;
+use crate::output::print_raw;
 
 /// Shows the credentials of a user, or of all; nothing where clients or the default are meant.
 pub(super) async fn describe(client: &Client, entity: &Entity) -> Result<(), ToolError> {
@@ -24,7 +24,7 @@ pub(super) async fn describe(client: &Client, entity: &Entity) -> Result<(), Too
         let credentials: Vec<String> = user.credentials.iter().map(credential).collect();
         format!("SCRAM credential configs for user-principal '{}' are {}\n", user.name, credentials.join(", "))
     };
-    Ok(print(&users.iter().map(line).collect::<String>())?)
+    Ok(print_raw(&users.iter().map(line).collect::<String>())?)
 }
 
 pub(super) async fn alter(

@@ -7,7 +7,7 @@ use stream_types::ErrorCode;
 
 use super::{ToolError, reset::partitions_of, usage, width};
 use crate::kafka_tools::java;
-use crate::output::print;
+use crate::output::print_raw;
 
 /// Deletes groups, and says which could not be.
 pub(super) async fn groups(client: &Client, groups: &[String]) -> Result<(), ToolError> {
@@ -21,7 +21,7 @@ pub(super) async fn groups(client: &Client, groups: &[String]) -> Result<(), Too
     }
     let deleted = deleted.join(", ");
     if failed.is_empty() {
-        return Ok(print(&format!("Deletion of requested consumer groups ({deleted}) was successful.\n"))?);
+        return Ok(print_raw(&format!("Deletion of requested consumer groups ({deleted}) was successful.\n"))?);
     }
     let mut text = String::from("\nError: Deletion of some consumer groups failed:\n");
     for (group, reason) in failed {
@@ -30,7 +30,7 @@ pub(super) async fn groups(client: &Client, groups: &[String]) -> Result<(), Too
     if !deleted.is_empty() {
         text += &format!("\nThese consumer groups were deleted successfully: {deleted}\n");
     }
-    Ok(print(&text)?)
+    Ok(print_raw(&text)?)
 }
 
 /// Deletes what a group has committed of topics, and says what became of each partition.
@@ -64,7 +64,7 @@ pub(super) async fn offsets(client: &Client, groups: &[String], topics: &[String
         (None, Some(_)) => "\nError: Encountered some partition-level error, see the follow-up details.\n".to_owned(),
         (None, None) => format!("Request succeeded for deleting offsets from group {group}.\n"),
     };
-    Ok(print(&(verdict + &table(&answers)))?)
+    Ok(print_raw(&(verdict + &table(&answers)))?)
 }
 
 fn table(answers: &BTreeMap<(String, i32), Option<ErrorCode>>) -> String {

@@ -3,7 +3,7 @@
 use stream_client::{Client, ListedGroup};
 
 use super::{ConsumerGroups, ToolError, usage, width};
-use crate::output::print;
+use crate::output::print_raw;
 
 const STATES: [&str; 7] =
     ["Stable", "Assigning", "Dead", "Empty", "PreparingRebalance", "Reconciling", "CompletingRebalance"];
@@ -15,7 +15,7 @@ pub(super) async fn run(client: &Client, arguments: &ConsumerGroups) -> Result<(
     let mut groups = consumer_groups(client).await?;
     groups.retain(|group| is_among(&states, &group.state) && is_among(&types, &group.group_type));
     if arguments.state.is_none() && arguments.r#type.is_none() {
-        return Ok(print(&groups.iter().map(|group| format!("{}\n", group.group_id)).collect::<String>())?);
+        return Ok(print_raw(&groups.iter().map(|group| format!("{}\n", group.group_id)).collect::<String>())?);
     }
     let column = width(15, groups.iter().map(|group| group.group_id.as_str())) + 10;
     let line = |group: &str, kind: &str, state: &str| {
@@ -32,7 +32,7 @@ pub(super) async fn run(client: &Client, arguments: &ConsumerGroups) -> Result<(
     for group in &groups {
         text += &line(&group.group_id, spelled(&TYPES, &group.group_type), spelled(&STATES, &group.state));
     }
-    Ok(print(&text)?)
+    Ok(print_raw(&text)?)
 }
 
 /// Groups of consumers: by their type, and where that is classic by their protocol.

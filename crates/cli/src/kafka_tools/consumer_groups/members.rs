@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use stream_client::{DescribedGroup, GroupMember};
 
 use super::{ToolError, or_dash, tell_state, width};
-use crate::output::print;
+use crate::output::print_raw;
 
 pub(super) fn run(groups: &[DescribedGroup], verbose: bool) -> Result<(), ToolError> {
     for group in groups {
         // Kafka's tool prints the headings of a group without members too.
         tell_state(group, group.members.len())?;
-        print(&table(group, verbose))?;
+        print_raw(&table(group, verbose))?;
     }
     Ok(())
 }

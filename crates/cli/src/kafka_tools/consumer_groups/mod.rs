@@ -21,7 +21,7 @@ use super::error::ToolError;
 use super::server::ServerArguments;
 use super::{KafkaTool, java};
 use crate::connection;
-use crate::output::print;
+use crate::output::print_raw;
 
 /// Arguments of `kafka-consumer-groups`.
 #[derive(Debug, Args)]
@@ -92,7 +92,7 @@ impl KafkaTool for ConsumerGroups {
             Err(error @ (ToolError::Usage(_) | ToolError::Done(_))) => Err(error),
             Err(error) => {
                 let reason = java::of_tool(&error);
-                print(&format!("\nError: Executing consumer group command failed due to {reason}\n"))?;
+                print_raw(&format!("\nError: Executing consumer group command failed due to {reason}\n"))?;
                 Ok(())
             }
             Ok(()) => Ok(()),
@@ -236,7 +236,7 @@ fn usage<T>(message: impl Into<String>) -> Result<T, ToolError> {
 fn tell_state(group: &DescribedGroup, rows: usize) -> Result<bool, ToolError> {
     match group.state.as_str() {
         "Dead" => {
-            print(&format!("\nError: Consumer group '{}' does not exist.\n", group.group_id))?;
+            print_raw(&format!("\nError: Consumer group '{}' does not exist.\n", group.group_id))?;
             return Ok(false);
         }
         "Empty" => eprintln!("\nConsumer group '{}' has no active members.", group.group_id),

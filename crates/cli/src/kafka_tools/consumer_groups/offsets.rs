@@ -6,7 +6,7 @@ use stream_client::{Client, CommittedOffset, DescribedGroup, OffsetSpec};
 use stream_types::ErrorCode;
 
 use super::{ToolError, or_dash, tell_state, width};
-use crate::output::print;
+use crate::output::print_raw;
 
 struct Row {
     topic: String,
@@ -31,7 +31,7 @@ pub(super) async fn run(client: &Client, groups: &[DescribedGroup], verbose: boo
     }
     for (group, rows) in shown {
         if tell_state(group, rows.len())? {
-            print(&table(&group.group_id, &rows, verbose))?;
+            print_raw(&table(&group.group_id, &rows, verbose))?;
         }
     }
     Ok(())

@@ -1,14 +1,14 @@
 //! `--validate-regex`: whether an expression is one that a broker's subscription by pattern takes.
 
 use super::ToolError;
-use crate::output::print;
+use crate::output::print_raw;
 
 pub(super) fn run(text: &str) -> Result<(), ToolError> {
     let verdict = match regex::Regex::new(text) {
         Ok(_) => "valid".to_owned(),
         Err(error) => format!("invalid: {}", reason(&error)),
     };
-    Ok(print(&format!("The regular expression `{text}` is {verdict}.\n"))?)
+    Ok(print_raw(&format!("The regular expression `{text}` is {verdict}.\n"))?)
 }
 
 /// In RE2's words where there are some; its dialect is the same.

@@ -9,7 +9,7 @@ use stream_types::ErrorCode;
 use super::plan_file::{self, Plan};
 use super::{ConsumerGroups, ToolError, usage, width};
 use crate::kafka_tools::java;
-use crate::output::print;
+use crate::output::print_raw;
 use crate::time::{parse_duration, parse_moment};
 
 /// Where offsets go, and what is done.
@@ -100,7 +100,7 @@ pub(super) async fn run(client: &Client, arguments: &ConsumerGroups) -> Result<(
         let offsets = match active_state(client, &group).await? {
             None => of_group(client, arguments, &group, plan.as_ref()).await?,
             Some(state) => {
-                print(&format!(
+                print_raw(&format!(
                     "\nError: Assignments can only be reset if the group '{group}' is inactive, but the current state is \
                      {state}.\n"
                 ))?;
@@ -113,7 +113,7 @@ pub(super) async fn run(client: &Client, arguments: &ConsumerGroups) -> Result<(
         all.insert(group, offsets);
     }
     let text = if reset.export { plan_file::write(&all, is_single) } else { table(&all) };
-    Ok(print(&text)?)
+    Ok(print_raw(&text)?)
 }
 
 /// The state of a group that has members.
@@ -143,7 +143,7 @@ async fn of_group(
     let reset = &arguments.reset;
     if let Some(plan) = plan {
         let Some(wanted) = plan.get(group) else {
-            print(&format!("\nError: No reset plan for group {group} found\n"))?;
+            print_raw(&format!("\nError: No reset plan for group {group} found\n"))?;
             return Ok(Offsets::new());
         };
         return in_range(client, wanted.clone()).await;
@@ -280,7 +280,7 @@ async fn at_time(client: &Client, partitions: &[(String, i32)], time: i64) -> Re
     let mut offsets = look_up(client, partitions, OffsetSpec::At(time)).await?;
     let none: Vec<_> = offsets.iter().filter(|(_, offset)| **offset < 0).map(|(key, _)| key.clone()).collect();
     for (topic, index) in &none {
-        print(&format!(
+        print_raw(&format!(
             "\nWarn: Partition {index} from topic {topic} is empty. Falling back to latest known offset.\n"
         ))?;
     }

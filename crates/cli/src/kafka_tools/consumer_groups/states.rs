@@ -3,7 +3,7 @@
 use stream_client::{Client, DescribedGroup};
 
 use super::{ToolError, or_dash, tell_state};
-use crate::output::print;
+use crate::output::print_raw;
 
 pub(super) fn run(client: &Client, groups: &[DescribedGroup], verbose: bool) -> Result<(), ToolError> {
     let brokers = client.brokers();
@@ -28,7 +28,7 @@ pub(super) fn run(client: &Client, groups: &[DescribedGroup], verbose: bool) -> 
         let epochs = [&*or_dash(group.group_epoch), &or_dash(group.assignment_epoch)];
         let count = group.members.len().to_string();
         text += &line(&group.group_id, &coordinator, assignor, &group.state, epochs, &count);
-        print(&(text + "\n"))?;
+        print_raw(&(text + "\n"))?;
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use super::plan::{self, Replicas};
 use super::{Reassign, current, is_missing, relocate, throttle};
 use crate::kafka_tools::error::ToolError;
 use crate::kafka_tools::java;
-use crate::output::print;
+use crate::output::print_raw;
 
 impl Reassign {
     pub(super) async fn execute(&self, client: &Client) -> Result<(), ToolError> {
@@ -41,7 +41,7 @@ impl Reassign {
         }
         let mut current = current(client, &topics).await?;
         current.retain(|one| find(&wanted, &one.topic, one.partition));
-        print(&format!(
+        print_raw(&format!(
             "Current partition replica assignment\n\n{}\n\nSave this to use as the --reassignment-json-file option during rollback\n",
             plan::as_json(&current)
         ))?;
@@ -61,7 +61,7 @@ impl Reassign {
         let refused = client.reassign(&requests, !self.disallow_replication_factor_change).await?;
         check("Error reassigning partition(s):", &refused)?;
         let plural = if wanted.len() == 1 { "" } else { "s" };
-        print(&format!("Successfully started partition reassignment{plural} for {}\n", partitions(&wanted)))?;
+        print_raw(&format!("Successfully started partition reassignment{plural} for {}\n", partitions(&wanted)))?;
         relocate::start(client, &moves, Duration::from_millis(self.timeout)).await
     }
 
@@ -74,7 +74,7 @@ impl Reassign {
             .cloned()
             .collect();
         if of_plan.is_empty() {
-            print("None of the specified partition reassignments are active.\n")?;
+            print_raw("None of the specified partition reassignments are active.\n")?;
         } else {
             let request =
                 |one: &Replicas| NewReplicas { topic: one.topic.clone(), partition: one.partition, replicas: None };
@@ -82,7 +82,10 @@ impl Reassign {
             let plural = if of_plan.len() == 1 { "" } else { "s" };
             let refused = client.reassign(&requests, true).await?;
             check(&format!("Error cancelling partition reassignment{plural} for:"), &refused)?;
-            print(&format!("Successfully cancelled partition reassignment{plural} for: {}\n", partitions(&of_plan)))?;
+            print_raw(&format!(
+                "Successfully cancelled partition reassignment{plural} for: {}\n",
+                partitions(&of_plan)
+            ))?;
         }
         relocate::take_back(client, relocate::moves(&wanted)).await?;
         if self.preserve_throttles { Ok(()) } else { self.clear_throttles(client, &wanted).await }

@@ -15,7 +15,7 @@ use self::plan::Replicas;
 use super::error::ToolError;
 use super::server::ServerArguments;
 use super::{Complaint, KafkaTool};
-use crate::output::{list, print};
+use crate::output::{list, print_raw};
 
 /// Arguments of `kafka-reassign-partitions`.
 #[derive(Debug, Args)]
@@ -104,10 +104,10 @@ impl KafkaTool for Reassign {
 async fn list_moving(client: &Client) -> Result<(), ToolError> {
     let moving = client.reassignments().await?;
     if moving.is_empty() {
-        return Ok(print("No partition reassignments found.\n")?);
+        return Ok(print_raw("No partition reassignments found.\n")?);
     }
     let lines: String = moving.iter().map(moving_line).collect();
-    Ok(print(&format!("Current partition reassignments:\n{lines}\n"))?)
+    Ok(print_raw(&format!("Current partition reassignments:\n{lines}\n"))?)
 }
 
 fn moving_line(moving: &Reassignment) -> String {
@@ -165,7 +165,7 @@ impl Reassign {
         let (of_dirs, is_any_relocated) = relocate::status(client, &relocate::moves(&wanted)).await?;
         text.push_str(if of_dirs.is_empty() { "\n" } else { &of_dirs });
         is_any_moving |= is_any_relocated;
-        print(&text)?;
+        print_raw(&text)?;
         if self.preserve_throttles || is_any_moving {
             return Ok(());
         }
@@ -179,7 +179,7 @@ impl Reassign {
         brokers.sort_unstable();
         brokers.dedup();
         let plural = |count: usize| if count == 1 { "" } else { "s" };
-        print(&format!("Clearing broker-level throttles on broker{} {}\n", plural(brokers.len()), list(&brokers)))?;
+        print_raw(&format!("Clearing broker-level throttles on broker{} {}\n", plural(brokers.len()), list(&brokers)))?;
         for broker in brokers {
             let resource = ConfigResource::broker(broker);
             let keys = [
@@ -192,7 +192,7 @@ impl Reassign {
         let mut topics: Vec<&str> = wanted.iter().map(|wanted| wanted.topic.as_str()).collect();
         topics.sort_unstable();
         topics.dedup();
-        print(&format!("Clearing topic-level throttles on topic{} {}\n", plural(topics.len()), topics.join(",")))?;
+        print_raw(&format!("Clearing topic-level throttles on topic{} {}\n", plural(topics.len()), topics.join(",")))?;
         for topic in topics {
             let keys = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
             client.alter_configs(&ConfigResource::topic(topic), &deletions(&keys), false).await?;
@@ -217,7 +217,7 @@ impl Reassign {
         let current = current(client, &topics).await?;
         let proposed = plan::spread(&topics, &live)?;
         let (current, proposed) = (plan::as_json(&current), plan::as_json(&proposed));
-        Ok(print(&format!(
+        Ok(print_raw(&format!(
             "Current partition replica assignment\n{current}\n\nProposed partition reassignment configuration\n{proposed}\n"
         ))?)
     }

@@ -11,7 +11,7 @@ use super::plan::{ANY_DIR, Replicas};
 use super::throttle::{self, WARNING};
 use crate::kafka_tools::error::ToolError;
 use crate::kafka_tools::java;
-use crate::output::print;
+use crate::output::print_raw;
 
 /// Before a broker is asked again that does not have the replica yet.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -62,7 +62,7 @@ pub(super) async fn start(client: &Client, moves: &[Move], timeout: Duration) ->
                 }
             }
         }
-        print(&format!(
+        print_raw(&format!(
             "Successfully started moving log directory to {dir} for replica {topic}-{partition} with broker {broker} \n"
         ))?;
     }
@@ -80,7 +80,7 @@ pub(super) async fn take_back(client: &Client, moves: Vec<Move>) -> Result<(), T
         }
     }
     if under_way.is_empty() {
-        return Ok(print("None of the specified partition moves are active.\n")?);
+        return Ok(print_raw("None of the specified partition moves are active.\n")?);
     }
     start(client, &under_way, Duration::ZERO).await
 }
@@ -88,14 +88,14 @@ pub(super) async fn take_back(client: &Client, moves: Vec<Move>) -> Result<(), T
 /// `--replica-alter-log-dirs-throttle`: bounds what each broker copies between its directories (bytes per second).
 pub(super) async fn limit(client: &Client, moves: &[Move], rate: i64, is_warned: bool) -> Result<(), ToolError> {
     if !is_warned {
-        print(WARNING)?;
+        print_raw(WARNING)?;
     }
     for broker in brokers_of(moves) {
         let resource = ConfigResource::broker(broker);
         let change = throttle::change("replica.alter.log.dirs.io.max.bytes.per.second", rate.to_string());
         client.alter_configs(&resource, &[change], false).await?;
     }
-    Ok(print(&format!("The replica-alter-dir throttle limit was set to {rate} B/s\n"))?)
+    Ok(print_raw(&format!("The replica-alter-dir throttle limit was set to {rate} B/s\n"))?)
 }
 
 /// What has become of the moves, a line each, and whether any is under way.

@@ -6,7 +6,7 @@ use stream_client::{Client, ConfigChange, ConfigOperation, ConfigResource};
 
 use super::plan::Replicas;
 use crate::kafka_tools::error::ToolError;
-use crate::output::print;
+use crate::output::print_raw;
 
 pub(super) const WARNING: &str = "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.\n";
 
@@ -46,7 +46,7 @@ pub(super) async fn set(
     current: &[Replicas],
     wanted: &[Replicas],
 ) -> Result<(), ToolError> {
-    print(WARNING)?;
+    print_raw(WARNING)?;
     let moves = Moves::of(current, wanted);
     for (topic, leaders) in &moves.leaders {
         let followers = moves.followers.get(topic).map(|followers| followers.join(",")).unwrap_or_default();
@@ -61,7 +61,7 @@ pub(super) async fn set(
         let keys = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
         client.alter_configs(&resource, &keys.map(|key| change(key, rate.to_string())), false).await?;
     }
-    Ok(print(&format!("The inter-broker throttle limit was set to {rate} B/s\n"))?)
+    Ok(print_raw(&format!("The inter-broker throttle limit was set to {rate} B/s\n"))?)
 }
 
 pub(super) fn change(name: &str, value: String) -> ConfigChange {

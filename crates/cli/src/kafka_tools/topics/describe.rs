@@ -9,7 +9,7 @@ use stream_types::ErrorCode;
 
 use super::Topics;
 use crate::kafka_tools::error::ToolError;
-use crate::output::print;
+use crate::output::print_raw;
 
 type Moving = BTreeMap<(String, i32), Reassignment>;
 
@@ -19,7 +19,7 @@ pub(super) async fn run(arguments: &Topics, client: &Client) -> Result<(), ToolE
         _ => arguments.existing(client).await?,
     };
     if arguments.if_exists && arguments.topic.is_some() && arguments.topic_id.is_some() {
-        print(
+        print_raw(
             "Only topic id will be used when both --topic and --topic-id are specified and topicId is not Uuid.ZERO_UUID\n",
         )?;
     }
@@ -43,7 +43,7 @@ pub(super) async fn run(arguments: &Topics, client: &Client) -> Result<(), ToolE
             }
         }
     }
-    Ok(print(&text)?)
+    Ok(print_raw(&text)?)
 }
 
 /// The topic with an id.

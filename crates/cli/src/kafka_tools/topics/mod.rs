@@ -10,7 +10,7 @@ use super::error::ToolError;
 use super::server::ServerArguments;
 use super::topic_filter::TopicFilter;
 use super::{Complaint, KafkaTool};
-use crate::output::print;
+use crate::output::print_raw;
 use crate::properties::key_and_value;
 
 /// Arguments of `kafka-topics`.
@@ -210,7 +210,7 @@ impl Topics {
     async fn list(&self, client: &Client) -> Result<(), ToolError> {
         let topics = self.meant(client).await?;
         let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
-        Ok(print(&format!("{}\n", names.join("\n")))?)
+        Ok(print_raw(&format!("{}\n", names.join("\n")))?)
     }
 
     async fn create(&self, client: &Client) -> Result<(), ToolError> {
@@ -227,7 +227,7 @@ impl Topics {
         };
         let configs: Vec<(String, String)> = self.config.iter().map(config).collect::<Result<_, _>>()?;
         if name.contains(['.', '_']) {
-            print(
+            print_raw(
                 "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore ('_') could collide. To avoid issues it is best to use either, but not both.\n",
             )?;
         }
@@ -247,7 +247,7 @@ impl Topics {
         let partitions = self.partitions.unwrap_or(-1);
         let topic = NewTopic { name: name.clone(), partitions, replication_factor, assignments, configs };
         match client.create_topic(&topic, false).await {
-            Ok(_) => Ok(print(&format!("Created topic {name}.\n"))?),
+            Ok(_) => Ok(print_raw(&format!("Created topic {name}.\n"))?),
             Err(error) if self.if_not_exists && error.code() == Some(ErrorCode::TopicAlreadyExists) => Ok(()),
             Err(error) => Err(error.into()),
         }
