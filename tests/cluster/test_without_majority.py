@@ -63,7 +63,7 @@ def test_the_command_line_says_what_is_wrong(own_cluster, topic_name):
 
         wait_for(lambda: quorum()["leader"] < 0, 30, "the last voter knows that it leads nobody")
         assert {member["node"]: member["answers"] for member in quorum()["replicas"]} == {left: True, gone: False, hanging: False}
-        needed = f"no majority: only node {left} answers, and 2 of 3 voters are needed; start nodes {gone},{hanging}"
+        needed = f"no majority: only node {left} responds, and 2 of 3 voters are needed; start nodes {gone},{hanging}"
         assert needed in cluster.refusal("cluster", "quorum", broker=left)
 
         began = time.monotonic()

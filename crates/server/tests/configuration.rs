@@ -269,7 +269,7 @@ const WRONG_ARGUMENTS: &[(&[&str], &str)] = &[
     ),
     (
         &["--set", "listeners=SSL://:9093"],
-        "ssl.keystore.location is not set: listener SSL speaks SSL, which needs a key and its certificates, such as \
+        "ssl.keystore.location is not set: listener SSL uses SSL, which needs a key and its certificates, such as \
          ssl.keystore.type=PEM and ssl.keystore.location=/etc/tls/broker.pem",
     ),
     (

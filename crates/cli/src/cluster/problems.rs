@@ -222,7 +222,7 @@ mod tests {
             names(&problems),
             [("no-quorum-leader", ""), ("broker-down", "3"), ("broker-not-reached", "2"), ("silent-voter", "4")]
         );
-        assert!(problems[0].message.ends_with("only node 1 answers, and 3 of 4 voters are needed; start nodes 2,3,4"));
+        assert!(problems[0].message.ends_with("only node 1 responds, and 3 of 4 voters are needed; start nodes 2,3,4"));
     }
 
     #[test]

@@ -230,7 +230,7 @@ mod tests {
         };
         assert_eq!(
             why_leaderless(&quorum(&[100, -1, -1])),
-            "no majority: only node 1 answers, and 2 of 3 voters are needed; start nodes 2,3"
+            "no majority: only node 1 responds, and 2 of 3 voters are needed; start nodes 2,3"
         );
         assert!(!has_majority(&quorum(&[100, 100, -1, -1])));
         assert!(has_majority(&quorum(&[100, -1, 100])));
