@@ -175,6 +175,11 @@ impl ControllerHandle {
         self.peers.collect(node).await
     }
 
+    /// The broker-only nodes that have stopped requesting their messages.
+    pub(crate) fn overdue_brokers(&self) -> Vec<NodeId> {
+        self.peers.overdue()
+    }
+
     /// The process of a node is gone.
     pub(crate) fn lost(&self, node: NodeId) {
         self.mailbox.is_gone(node);

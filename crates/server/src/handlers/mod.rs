@@ -103,6 +103,7 @@ use request::{Request, Responder};
 
 pub(crate) use ask::ask;
 pub(crate) use inside::connect;
+pub(crate) use node_message::probe_overdue_brokers;
 
 impl Service for Broker {
     fn clock(&self) -> Clock {

@@ -38,6 +38,8 @@ use crate::registry;
 const LOOKS: usize = 3;
 const LOOK_MAX: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(200);
+/// How often the active controller checks for broker-only nodes whose next request is overdue.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Limit the threads that compute lag. They are separate because a request for lost records waits for other brokers' backlogs.
 static BACKLOG_PERMITS: Semaphore = Semaphore::const_new(4);
@@ -155,6 +157,17 @@ impl Drop for Asking {
         // Without a runtime this process is ending.
         if let Ok(runtime) = Handle::try_current() {
             runtime.spawn(look_for(Arc::clone(&self.broker), self.node));
+        }
+    }
+}
+
+/// Probes broker-only nodes that died between two requests, or before this node became the active controller. Runs until it stops.
+pub(crate) async fn probe_overdue_brokers(broker: Arc<Broker>) {
+    while broker.stopping.goes_on_after(PROBE_INTERVAL).await {
+        if broker.controller.is_active() {
+            for node in broker.controller.overdue_brokers() {
+                look_for(Arc::clone(&broker), node).await;
+            }
         }
     }
 }

@@ -86,5 +86,6 @@ pub(super) async fn join(
     tokio::spawn(repair::watch(Arc::clone(broker)));
     tokio::spawn(relocate::watch(Arc::clone(broker)));
     tokio::spawn(membership::rebalance(Arc::clone(broker)));
+    tokio::spawn(crate::handlers::probe_overdue_brokers(Arc::clone(broker)));
     super::register::wait_until_unfenced(broker).await;
 }

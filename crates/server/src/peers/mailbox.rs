@@ -7,6 +7,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 use stream_types::NodeId;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::MessageKind;
 use super::link::{Link, Waiting};
@@ -22,6 +23,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct Mailbox {
     waiting: Mutex<Waiting>,
     arrived: Notify,
+    /// When the node's latest request for its messages arrived.
+    requested_at: Mutex<Option<Instant>>,
 }
 
 impl Mailbox {
@@ -35,8 +38,14 @@ impl Mailbox {
         self.arrived.notify_one();
     }
 
+    /// Whether the node's next request is overdue. A running node sends it as soon as it has a response.
+    pub(super) fn is_overdue(&self) -> bool {
+        self.requested_at.lock().is_some_and(|at| at.elapsed() > 2 * WAIT)
+    }
+
     /// All messages as one answer; waits a while for some.
     pub(super) async fn take(&self) -> Bytes {
+        *self.requested_at.lock() = Some(Instant::now());
         if self.waiting.lock().messages.is_empty() {
             // Without news the answer is empty, and the node asks again.
             let _ = tokio::time::timeout(WAIT, self.arrived.notified()).await;

@@ -229,6 +229,11 @@ impl Peers {
         mailbox.take().await
     }
 
+    /// The broker-only nodes that have stopped requesting their messages.
+    pub(crate) fn overdue(&self) -> Vec<NodeId> {
+        self.mailboxes.lock().iter().filter(|(_, mailbox)| mailbox.is_overdue()).map(|(node, _)| *node).collect()
+    }
+
     /// Fetches the quorum's messages from every known controller, if this node has no controller listener.
     pub(crate) fn ask_for_messages(&self) {
         if !self.settings.own_address.is_empty() {
