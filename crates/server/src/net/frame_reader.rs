@@ -8,6 +8,8 @@ use bytes::{Buf, Bytes, BytesMut};
 use stream_types::limits;
 use stream_wire::frame::{self, FrameError};
 
+use super::frame_buffers::FRAME_BUFFERS;
+
 const SIZE_PREFIX_BYTES: usize = frame::SIZE_BYTES;
 const READ_BYTES_MIN: usize = 4 * 1024;
 /// Memory that a frame may get before it has arrived because one as large came before.
@@ -33,6 +35,7 @@ pub(crate) struct FrameReader {
     read_size: usize,
     /// Size of the last frame (bytes).
     frame_size: usize,
+    has_filled_pool: bool,
 }
 
 impl FrameReader {
@@ -89,9 +92,10 @@ impl FrameReader {
         };
         if !self.buffer.try_reclaim(wanted) {
             if arrived + wanted <= FITTED_BYTES_MAX {
-                let mut fitted = BytesMut::with_capacity(arrived + wanted);
+                let mut fitted = FRAME_BUFFERS.take(arrived + wanted);
                 fitted.extend_from_slice(&self.buffer);
-                self.buffer = fitted;
+                self.has_filled_pool |=
+                    FRAME_BUFFERS.put(std::mem::replace(&mut self.buffer, fitted), self.buffer_bytes);
             } else {
                 self.buffer.reserve(wanted);
             }
@@ -123,9 +127,16 @@ impl FrameReader {
     /// Gives the buffer's memory back while the connection is idle.
     pub(crate) fn shrink_when_empty(&mut self) {
         if self.buffer.is_empty() {
-            self.buffer = BytesMut::new();
-            self.read_size = 0;
-            self.frame_size = 0;
+            *self = FrameReader::default();
+        }
+    }
+}
+
+impl Drop for FrameReader {
+    /// The pool is emptied when a connection that has used it goes idle or closes, so that an idle broker holds none of it.
+    fn drop(&mut self) {
+        if self.has_filled_pool {
+            FRAME_BUFFERS.clear();
         }
     }
 }

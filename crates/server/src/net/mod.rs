@@ -3,6 +3,7 @@
 mod admission;
 mod authentication;
 mod connection;
+mod frame_buffers;
 mod frame_reader;
 mod http_bodies;
 mod listener;
