@@ -24,7 +24,7 @@ const APPEND_BYTES_MAX: usize = 512 * 1024;
 const BATCH_OVERHEAD_BYTES: usize = 128;
 /// What each further record takes beside its key and value, at most.
 const RECORD_OVERHEAD_BYTES: usize = 24;
-/// How long records that nobody waits for are held back, so that they share a sync with the next ones.
+/// How long records that may linger are held back, so that they share a sync with the next ones.
 const LINGER: Duration = Duration::from_millis(20);
 /// A machine that must see one step replayed before it decides the next stays due. It gets this many steps in one tick.
 const TICK_STEPS_MAX: usize = 64;
@@ -171,7 +171,7 @@ impl<M: Machine> Shard<M> {
                 self.ready.push((token, Ok(reply)));
             } else {
                 self.parked.push_back(Parked { after: self.next_offset, token, reply });
-                self.linger_until = None;
+                self.linger_until.take_if(|_| !step.can_linger);
             }
         }
     }

@@ -41,7 +41,8 @@ pub struct Step<Token, Reply = GroupReply, Request = Infallible> {
     pub kind: StepKind,
     /// To send once the records are committed.
     pub requests: Vec<Request>,
-    /// Whether the records may wait briefly for those of a later step, to share their sync. A reply or a request ends the wait.
+    /// Whether the records and replies may wait briefly for a later step, to share its sync. A request ends the wait, and so does a
+    /// step that cannot linger.
     pub can_linger: bool,
 }
 

@@ -281,3 +281,23 @@ fn lingering_records_leave_with_the_next_reply_or_after_a_while() {
     bench.end_backoff();
     assert_eq!(bench.poll().appends.remove(0).1.end, Offset(2));
 }
+
+#[test]
+fn lingering_steps_share_one_append_and_reply_after_its_commit() {
+    let mut bench = Bench::new();
+    bench.lead(0, 1, log(1, 0, 0));
+    assert_eq!(bench.count(0), Ok(0));
+    for _ in 0..3 {
+        let step = Step { can_linger: true, replies: vec![((), 0)], ..records(1) };
+        bench.shards.handle(bench.now, 0, Write::Step(step), ());
+        let effects = bench.poll();
+        assert!(effects.appends.is_empty() && effects.replies.is_empty());
+    }
+    bench.end_backoff();
+    let (id, append) = bench.poll().appends.remove(0);
+    assert_eq!(append.end, Offset(3));
+    assert!(bench.shards.appended(bench.now, id, Offset::ZERO));
+    assert!(bench.poll().replies.is_empty());
+    bench.shards.committed(id, append.end);
+    assert_eq!(bench.poll().replies.len(), 3);
+}

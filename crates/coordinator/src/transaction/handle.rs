@@ -92,7 +92,7 @@ impl<Token: fmt::Debug> Machine for Transactions<Token> {
         {
             self.wait(now, id, command, token);
         } else if !step.can_linger {
-            // Nobody waits for the reply to the last marker, and it would end the lingering.
+            // Nobody waits for the reply to the last marker.
             step.replies.push((token, reply.unwrap_or_else(TxnReply::Rejected)));
         }
         step

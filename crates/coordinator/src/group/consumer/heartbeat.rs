@@ -20,6 +20,8 @@ use crate::{GroupReply, Step};
 /// Why a cluster that was upgraded from an older release rejects the consumer protocol.
 const DISABLED: &str = "Consumer groups (group.protocol=consumer) are not enabled on this cluster. \
     Run `hanzo-stream cluster upgrade`, or set group.protocol=classic.";
+/// In a group of this size the heartbeats of a rebalance come close enough together to share their syncs.
+const LINGERING_MEMBERS_MIN: usize = 50;
 
 impl<Token> Groups<Token> {
     pub(in crate::group) fn consumer_heartbeat(
@@ -32,6 +34,8 @@ impl<Token> Groups<Token> {
         if let Some(owned) = &mut request.owned {
             owned.sort_unstable();
         }
+        let members = self.consumer.get(&request.group_id).map_or(0, |group| group.durable.members.len());
+        step.can_linger = members >= LINGERING_MEMBERS_MIN;
         let reply = self.try_heartbeat(now, request, step).unwrap_or_else(ConsumerHeartbeatReply::Rejected);
         step.replies.push((token, GroupReply::ConsumerHeartbeat(reply)));
     }
