@@ -40,17 +40,18 @@ def test_a_consumer_reads_in_its_rack(cluster, topic_name):
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": topic, "auto.offset.reset": "earliest", "client.rack": f"rack-{near}"})
     consumer.subscribe([topic])
 
-    def exchange(count: int) -> None:
+    def exchange(count: int, seconds: float = 60) -> None:
         """Sends records one by one, each when the one before has arrived."""
         for number in range(count):
             producer.produce(topic, b"%d" % number * 100)
             producer.flush(30)
-            message = wait_for(lambda: consumer.poll(0.1), 15, "the record")
+            message = wait_for(lambda: consumer.poll(0.1), seconds, "the record")
             assert message.error() is None and message.value() == b"%d" % number * 100
 
     exchange(5)
+    wait_for(lambda: exchange(1) or sent(cluster, topic)[near] > 0, 60, "the consumer has moved to the replica in its rack")
     before = sent(cluster, topic)
-    exchange(20)
+    exchange(20, seconds=15)
     after = sent(cluster, topic)
     assert after[leader] == before[leader] and after[near] > before[near], (before, after)
 

@@ -13,8 +13,9 @@ from lib.production import ADMIN, Deployment
 from lib.router import Router, error_name
 
 BROKER_SETTINGS = {
-    "group.consumer.min.heartbeat.interval.ms": "100",
-    "group.consumer.heartbeat.interval.ms": "100",
+    # librdkafka gives up on a heartbeat after one interval, and a member that misses two new epochs in a row is fenced.
+    "group.consumer.min.heartbeat.interval.ms": "1000",
+    "group.consumer.heartbeat.interval.ms": "1000",
     "group.consumer.assignment.interval.ms": "100",
     "offsets.topic.num.partitions": "4",
 }
@@ -62,6 +63,7 @@ class Members(ExitStack):
         return sorted(list(self.owners.values()).count(name) for name in self.consumers)
 
     def settle(self, *shares: int) -> None:
+        """Call it after each start: a heartbeat that librdkafka repeats disowns partitions whose callback has not run yet."""
         wait_for(lambda: self.shares() == sorted(shares), SECONDS, lambda: f"shares of {shares}, not {self.owners}")
 
     def commit(self, name: str, offset: int) -> None:
@@ -148,9 +150,9 @@ def test_a_running_group_changes_its_protocol_and_back(deployment, topic_name, s
 def test_a_static_member_restarts_without_a_rebalance(deployment, topic_name):
     topic = deployment.create_topic(topic_name(), 4)
     with Members(deployment, topic) as members:
-        for name in ("a", "b"):
+        for name, shares in (("a", [4]), ("b", [2, 2])):
             members.start(name, topic, {"group.instance.id": name, "group.remote.assignor": "range"})
-        members.settle(2, 2)
+            members.settle(*shares)
         owners, before = dict(members.owners), members.described()
         assert [owners[topic, number] for number in range(4)] == ["a", "a", "b", "b"]
         members.stop("a")
@@ -193,6 +195,7 @@ def test_members_keep_their_partitions_when_the_coordinator_is_killed(own_deploy
     topic = deployment.create_topic("events", 6)
     with Members(deployment, "readers") as members:
         members.start("a", topic)
+        members.settle(6)
         members.start("b", topic)
         members.settle(3, 3)
         members.commit("a", 1)

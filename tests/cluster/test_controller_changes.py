@@ -37,7 +37,7 @@ def test_brokers_reach_a_voter_that_they_do_not_list(own_cluster, topic_name, se
         cluster.start(2)
         cluster.command("cluster", "quorum", "--add", "2", broker=1)
         cluster.command("cluster", "quorum", "--remove", "1", broker=2)
-        assert wait_for_voters(cluster, 3, [2]) == 2
+        wait_for(lambda: wait_for_voters(cluster, 3, [2]) == 2, 60, "node 2 is the active controller")
         cluster.start(4)
         # The only node that the brokers list is gone: their metadata logs have the address.
         workload.wait_until_in_sync()
@@ -75,7 +75,7 @@ def test_features_are_enabled_by_a_command_once_every_node_is_known(own_cluster)
         node.settings |= {"process.roles": "controller", "listeners": listeners, "advertised.listeners": ""}
         node.launch()
     first.start()
-    wait_for_voters(cluster, 1, [1, 2, 3])
+    cluster.wait_for_quorum(1, 2, 3)
 
     def status() -> str:
         return cluster.command("cluster", "status", "--wait", "60s", broker=1)

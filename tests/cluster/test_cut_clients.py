@@ -34,7 +34,8 @@ def test_clients_reach_one_broker_of_three(own_cluster, topic_name):
         assert [message.value() for message in consumer.consume(20, 60)] == [b"%d" % number for number in range(20)]
         consumer.close()
         # Changes go through the broker that is left to the controller.
-        cluster.command("topics", "create", topic_name("later"), "--replication-factor", "3", broker=left)
+        created = cluster.run("topics", "create", topic_name("later"), "--replication-factor", "3", broker=left)
+        assert created.returncode == 0, created.stderr
         for number in cut:
             hosts.mend(number, CLIENT)
         cluster.stop()

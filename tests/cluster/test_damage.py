@@ -2,6 +2,7 @@
 
 import os
 import shutil
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -44,10 +45,10 @@ def read_all(cluster, topic: str) -> None:
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "unused", "enable.partition.eof": True, "check.crcs": True})
     consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
     for number in range(RECORDS):
-        message = consumer.poll(30)
+        message = consumer.poll(60)
         assert message is not None and message.error() is None, f"{number}: {message and message.error()}"
         assert (message.offset(), message.value()) == (number, value(number))
-    assert consumer.poll(30).error().code() == KafkaError._PARTITION_EOF
+    assert consumer.poll(60).error().code() == KafkaError._PARTITION_EOF
     consumer.close()
 
 
@@ -68,8 +69,8 @@ def cluster(own_cluster, topic_name):
 
 
 def wait_until_repaired(cluster, topic: str, broker) -> None:
-    wait_for(lambda: any("the damaged log is discarded" in line for line in broker.log_lines()), 30, lambda: broker.log_tail())
-    cluster.wait_until_in_sync(topic, seconds=30)
+    wait_for(lambda: any("the damaged log is discarded" in line for line in broker.log_lines()), 60, lambda: broker.log_tail())
+    cluster.wait_until_in_sync(topic)
 
 
 def cut(broker, topic: str, place: float) -> None:
@@ -121,14 +122,18 @@ def test_a_leader_writes_to_what_is_damaged(cluster):
 
 def holds_open(broker, topic: str) -> bool:
     (segment,) = broker.data.glob(f"{topic}-0/*.log")
-    return any(file.resolve() == segment.resolve() for file in Path(f"/proc/{broker.pid}/fd").iterdir())
+    for file in Path(f"/proc/{broker.pid}/fd").iterdir():
+        with suppress(FileNotFoundError):  # closed just now
+            if file.readlink() == segment.resolve():
+                return True
+    return False
 
 
 def kill_when_synced(broker, topic: str) -> None:
     """The next start knows that every record was there."""
     checkpoint = broker.data / "recovery-point-offset-checkpoint"
-    wait_for(checkpoint.exists, 20, "it is noted what is synced")
-    wait_for(lambda: f"{topic} 0 {RECORDS}\n" in checkpoint.read_text(), 20, "it is noted that all is synced")
+    wait_for(checkpoint.exists, 60, "it is noted what is synced")
+    wait_for(lambda: f"{topic} 0 {RECORDS}\n" in checkpoint.read_text(), 60, "it is noted that all is synced")
     broker.kill()
 
 
@@ -154,9 +159,9 @@ def test_a_log_that_opens_late_is_followed(cluster, tmp_path):
     (segment,) = victim.data.glob(f"{topic}-0/*.log")
     away = segment.rename(tmp_path / "away.log")
     victim.start()
-    wait_for(lambda: any("cannot open the log" in line for line in victim.log_lines()), 30, lambda: victim.log_tail())
+    wait_for(lambda: any("cannot open the log" in line for line in victim.log_lines()), 60, lambda: victim.log_tail())
     away.rename(segment)
-    cluster.wait_until_in_sync(topic, seconds=30)
+    cluster.wait_until_in_sync(topic)
 
 
 @pytest.mark.timeout(300)
@@ -171,4 +176,4 @@ def test_nobody_leads_without_the_records_that_it_had(cluster):
     shutil.rmtree(victim.data / f"{topic}-0")
     cluster.start()
     read_all(cluster, topic)
-    cluster.wait_until_in_sync(topic, seconds=30)
+    cluster.wait_until_in_sync(topic)

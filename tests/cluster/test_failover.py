@@ -8,6 +8,7 @@ import pytest
 
 from lib.acknowledged import Ledger
 from lib.batch import Batch
+from lib.broker import wait_for
 from lib.wire import Connection
 
 PARTITIONS = 6
@@ -51,7 +52,7 @@ def test_the_active_controller_is_killed(load, topic_name):
         victim = cluster.controller()
         cluster.kill(victim)
         ledger.wait_for_progress(200, seconds=60)
-        assert cluster.controller() != victim
+        wait_for(lambda victim=victim: cluster.controller() != victim, 60, "another node is the active controller")
         # Whoever is asked finds the new one.
         for survivor in set(cluster.brokers) - {victim}:
             cluster.command("topics", "create", topic_name(f"by-{survivor}"), "--replication-factor", "2", broker=survivor)

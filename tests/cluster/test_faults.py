@@ -35,8 +35,8 @@ class Ground:
 
     def coordinator(self) -> int:
         """Of the group that reads."""
-        with Connection(self.anybody().bootstrap) as connection:
-            return wait_for(lambda: connection.ask("FindCoordinator", 3, key="readers", key_type=0).node_id, 20, "a coordinator")
+        with Connection(self.anybody().bootstrap, timeout=60) as connection:
+            return wait_for(lambda: max(connection.ask("FindCoordinator", 3, key="readers", key_type=0).node_id, 0), 60, "a coordinator")
 
     def coordinator_is_killed(self) -> None:
         victim = self.coordinator()
@@ -48,7 +48,7 @@ class Ground:
         """The kernel has dropped what it could not write: the broker ends, and is started when somebody has repaired the disk."""
         victim = self.anybody()
         with strace.Injected(victim.pid, self.directory, NO_SYNC, calls="fdatasync", path=self.workload.segments(victim)):
-            wait_for(lambda: not victim.is_alive(), 30, "the broker to end")
+            wait_for(lambda: not victim.is_alive(), 60, "the broker to end")
         assert victim.process.returncode == 4, victim.log_tail()
         self.workload.wait_for_progress()
         victim.start()

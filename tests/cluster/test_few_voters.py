@@ -30,7 +30,7 @@ def wait_for_isr_sizes(broker, topic: str, expected: list[int], may_create: bool
     def sizes() -> list[int]:
         return [len(partition.isr_nodes) for partition in partitions_of(broker, topic, may_create)]
 
-    wait_for(lambda: sizes() == expected, 40, lambda: f"ISR sizes {expected} of {topic}: {sizes()}", every=0.2)
+    wait_for(lambda: sizes() == expected, 60, lambda: f"ISR sizes {expected} of {topic}: {sizes()}", every=0.2)
 
 
 def test_the_only_voter_authenticates_as_a_follower(own_cluster):

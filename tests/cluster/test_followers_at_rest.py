@@ -1,5 +1,6 @@
 """Followers fetch all partitions of a leader together: what waits for records costs the same, however many there are."""
 
+import operator
 import re
 import time
 
@@ -21,6 +22,7 @@ def test_many_partitions_need_few_fetches(shared_cluster, topic_name):
     leading = sample("kafka_leader_partitions")
     before, begun = sample('kafka_requests_total{api="Fetch"}'), time.monotonic()
     time.sleep(1)
+    wait_for(lambda: all(map(operator.gt, sample('kafka_requests_total{api="Fetch"}'), before)), 60, "a fetch at every broker")
     after, seconds = sample('kafka_requests_total{api="Fetch"}'), time.monotonic() - begun
     # Each fetch waits for half a second. With one for each partition, both followers would send four times as many a second as there are.
     fetches = [(last - first) / seconds for first, last in zip(before, after, strict=True)]

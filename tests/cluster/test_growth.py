@@ -25,13 +25,9 @@ def is_ready(broker) -> bool:
 
 def replicas(cluster) -> dict[str, set[int]]:
     """How many replicas the partitions of each topic have."""
+    cluster.sync()
     topics = cluster.admin().list_topics(timeout=20).topics.values()
     return {topic.topic: {len(partition.replicas) for partition in topic.partitions.values()} for topic in topics}
-
-
-def voters(cluster) -> list[dict]:
-    members = json.loads(cluster.command("cluster", "quorum", "--output", "json"))["replicas"]
-    return [member for member in members if member["role"] != "observer"]
 
 
 @pytest.mark.timeout(300)
@@ -54,26 +50,31 @@ def test_one_broker_becomes_three_under_load(own_cluster, topic_name, seed):
     # The new nodes have the new list before the old one has it. Kubernetes replaces the old one only when they are ready.
     with ThreadPoolExecutor() as threads:
         for broker in others:
-            broker.seconds_to_start = 60
+            broker.seconds_to_start = 120
         starting = [threads.submit(broker.start) for broker in others]
-        wait_for(lambda: all(is_ready(broker) for broker in others), 20, "the new nodes are ready to be admitted")
+        wait_for(lambda: all(is_ready(broker) for broker in others), 60, "the new nodes are ready to be admitted")
         first.stop()
         first.settings["controller.quorum.voters"] = everybody
         first.start()
         for start in starting:
             start.result(60)
-    wait_for(lambda: len(voters(cluster)) == 3, 30, "three voters")
+    cluster.wait_for_quorum(1, 2, 3)
 
     wait_for(lambda: replicas(cluster)["__consumer_offsets"] == {3}, 60, lambda: f"the cluster's own topic grows: {replicas(cluster)}")
+    # A plan includes the reassignments in progress.
+    under_way = ("cluster", "reassign", "--cancel", "--dry-run", "--output", "json")
+    wait_for(lambda: json.loads(cluster.command(*under_way)) == [], 60, lambda: cluster.command(*under_way))
     plan = json.loads(cluster.command("cluster", "reassign", "--replication-factor", "3", "--output", "json"))
     assert {move["topic"] for move in plan} == {topic}
     assert {move["become"][0] for move in plan} == {1, 2, 3}, "everybody leads something"
     assert set().union(*replicas(cluster).values()) == {3}
-    ledger.wait_for_progress(200, seconds=60)
+    # The producer learns of the new brokers when they lead.
+    cluster.command("cluster", "elect-leaders", "--topic", topic)
+    ledger.wait_for_progress(2_500, seconds=60)
     first.kill()
     ledger.wait_for_progress(200, seconds=60)
     group = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "before-it-grew"})
-    assert [partition.offset for partition in group.committed(committed, timeout=30)] == [7]
+    assert [partition.offset for partition in group.committed(committed, timeout=60)] == [7]
     group.close()
     first.start()
     cluster.wait_until_in_sync(topic)
@@ -93,13 +94,17 @@ def test_what_the_first_release_left_becomes_three(own_cluster):
         broker.settings["hanzo.cluster.id"] = cluster_id
         broker.seconds_to_start = 60
     cluster.start()
-    wait_for(lambda: len(voters(cluster)) == 3, 30, "three voters")
+    cluster.wait_for_quorum(1, 2, 3)
     cluster.command("cluster", "reassign", "--replication-factor", "3", "--yes")
     wait_for(lambda: set().union(*replicas(cluster).values()) == {3}, 60, lambda: f"everything has three replicas: {replicas(cluster)}")
     for topic in replicas(cluster):
         cluster.wait_until_in_sync(topic)
     first.kill()
-    wait_for(lambda: 1 not in cluster.admin().list_topics(timeout=20).brokers, 20, "clients are not sent to the dead broker")
+    wait_for(lambda: 1 not in cluster.admin().list_topics(timeout=20).brokers, 60, "clients are not sent to the dead broker")
+    for topic in replicas(cluster):
+        cluster.wait_until_in_sync(topic, 2)
+        # Unlike librdkafka's admin client, this retries until a new leader knows its high watermark.
+        cluster.command("topics", "offsets", topic)
     others = ",".join(cluster.brokers[number].bootstrap for number in (2, 3))
     assert seen.in_short({"bootstrap.servers": others, "log_level": 0}) == json.loads((release / "seen.json").read_text())
 
@@ -141,9 +146,9 @@ def test_what_moves_is_not_under_replicated(own_cluster, topic_name, tmp_path):
     replicas = [home, home % len(cluster.brokers) + 1]
     plan = tmp_path / "plan.json"
     plan.write_text(json.dumps({"version": 1, "partitions": [{"topic": moves, "partition": 0, "replicas": replicas}]}))
-    slowly = ["--reassignment-json-file", str(plan), "--throttle", "100000"]
+    slowly = ["--reassignment-json-file", str(plan), "--throttle", "10000"]
     cluster.command("kafka-reassign-partitions", *slowly, "--execute")
-    status = json.loads(cluster.command("cluster", "status", "--check", "--output", "json"))
+    status = json.loads(cluster.command("cluster", "status", "--wait", "60s", "--output", "json"))
     assert status["under_replicated_partitions"] == 0
     for broker in cluster.brokers.values():
         metrics = urllib.request.urlopen(f"http://127.0.0.1:{broker.http_port}/metrics", timeout=5).read().decode()

@@ -111,7 +111,7 @@ def test_leadership_leaves_a_broker_whose_disk_hangs(make_disk, own_cluster, top
         with frozen(disks[hung]), Connection(cluster.brokers[hung].bootstrap, timeout=60) as waiting:
             began = time.monotonic()
             waiting.send_raw(produce_request(topic, Batch([b"hangs"]).encode(), timeout_ms=600_000))
-            leader = wait_for(successor, 30, "another broker leads", every=0.2)
+            leader = wait_for(successor, 60, "another broker leads", every=0.2)
             print(f"leadership moved after {time.monotonic() - began:.1f} s")
             # Under `never` one connection's own thread can be inside the write; that client has to time out.
             if flush_policy != "never":

@@ -43,7 +43,6 @@ def test_outgoing_connections_use_renewed_certificates(own_cluster, topic_name, 
         wait_for(lambda broker=broker: "a new certificate is in use" in broker.log_tail(1000), 60, broker.log_tail)
     # Node 3 and the broker-only node 4 keep running, and need new connections to the others.
     for number in (1, 2):
-        cluster.brokers[number].seconds_to_start = 40
         cluster.brokers[number].restart()
     cluster.command("cluster", "status", "--wait", "60s")
     topic = cluster.create_topic(topic_name(), 4, replicas=4, config={"min.insync.replicas": "4"})
@@ -81,7 +80,7 @@ def test_clients_that_use_up_max_connections_do_not_lock_followers_out(own_clust
         wait_for(lambda: connect() and len(clients) == 10, 30, "ten clients are connected")
         assert not connect()
         cluster.start(2)
-        wait_for(lambda: produce(clients[0], topic, Batch([b"replicated"]).encode()).error_code == 0, 40, "the follower is in sync")
+        wait_for(lambda: produce(clients[0], topic, Batch([b"replicated"]).encode()).error_code == 0, 60, "the follower is in sync")
         assert not connect()
 
 

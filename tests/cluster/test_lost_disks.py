@@ -11,6 +11,10 @@ from lib.recovery import GROUP, TOPIC, ask, commit, committed, create, findings,
 pytestmark = pytest.mark.timeout(300)
 
 
+def reported_losses(cluster) -> dict[str, str]:
+    return wait_for(lambda: findings(cluster, "lost-records"), 60, "cluster status reports a loss", every=0.2)
+
+
 def test_forgetting_a_directory_resets_only_partitions_without_another_replica(own_cluster):
     cluster = start_cluster(own_cluster, disks=2)
     create(cluster, [1, 2, 3])
@@ -35,7 +39,7 @@ def test_forgetting_a_directory_resets_only_partitions_without_another_replica(o
     wait_for(lambda: committed(cluster, lost) == 0, 60, "the offset of the lost partition is reset")
     wait_for_isr(cluster, {1, 2, 3}, copied)
     assert [topic for topic in replicas if committed(cluster, topic) != 100] == [lost]
-    assert list(findings(cluster, "lost-records")) == [lost]
+    assert list(reported_losses(cluster)) == [lost]
     cluster.lead(copied, 1)
     assert read(cluster, copied) == list(range(100))
 
@@ -68,8 +72,9 @@ def test_the_only_replica_is_wiped(own_cluster):
     start(cluster, 1)
     wait_for(lambda: committed(cluster) == 0, 60, "the committed offset is reset")
     wait_for_isr(cluster, {1})
-    assert f"{TOPIC}-0 from offset 0" in findings(cluster, "lost-records")[TOPIC]
-    assert any("ERROR" in line and "records from offset 0 on are lost" in line for line in cluster.brokers[1].log_lines())
+    assert f"{TOPIC}-0 from offset 0" in reported_losses(cluster)[TOPIC]
+    lines = cluster.brokers[1].log_lines
+    wait_for(lambda: any("ERROR" in line and "records from offset 0 on are lost" in line for line in lines()), 60, "the ERROR line")
     # Every later coordinator learns of the same loss, and must leave newer commits alone.
     write(cluster, range(20))
     commit(cluster, 20)
@@ -105,6 +110,6 @@ def test_a_partition_directory_of_a_single_node_is_removed(own_cluster):
     shutil.rmtree(cluster.brokers[1].data / f"{TOPIC}-0")
     start(cluster, 1)
     wait_for(lambda: committed(cluster) == 0, 60, "the committed offset is reset")
-    assert list(findings(cluster, "lost-records")) == [TOPIC]
+    assert list(reported_losses(cluster)) == [TOPIC]
     write(cluster, range(10))
     assert read(cluster) == list(range(10))

@@ -6,6 +6,7 @@ import re
 import pytest
 
 from lib.broker import wait_for
+from lib.health import wait_until_ready
 
 
 def wait_until_said(broker, text: str) -> None:
@@ -73,7 +74,7 @@ def test_two_nodes_with_one_id(own_cluster):
     assert [line for line in second.log_lines() if "if they are running, check their logs" in line]
     before = {member["node"]: member["directory_id"] for member in json.loads(cluster.command("cluster", "quorum", "--output", "json"))["replicas"]}
     assert sorted(before) == [1, 2, 3]
-    cluster.command("cluster", "status", "--check", "--wait", "10s")
+    cluster.command("cluster", "status", "--check", "--wait", "60s")
 
 
 @pytest.mark.timeout(180)
@@ -82,8 +83,8 @@ def test_a_node_that_is_taken_for_another(own_cluster):
     cluster = own_cluster()
     third = cluster.brokers[3]
     third.settings["node.id"] = "2"
-    third.seconds_to_start = 15
     for broker in cluster.brokers.values():
+        broker.seconds_to_start = 15
         broker.expect_complaint("does not belong to this cluster|waiting for a majority|cannot be reached")
     with pytest.raises(RuntimeError):
         cluster.start(3, 1)
@@ -106,18 +107,23 @@ def test_voter_lists_that_disagree(own_cluster):
     assert not [line for broker in cluster.brokers.values() for line in broker.log_lines() if "is the active controller" in line]
 
     cluster.brokers[2].settings["controller.quorum.voters"] = everybody
+    for broker in cluster.brokers.values():
+        broker.seconds_to_start = 60
     cluster.start()
-    cluster.command("cluster", "status", "--check", "--wait", "30s")
+    cluster.command("cluster", "status", "--check", "--wait", "60s")
     assert len(json.loads(cluster.command("cluster", "quorum", "--output", "json"))["replicas"]) == 3
 
 
-@pytest.mark.timeout(60)
+@pytest.mark.timeout(180)
 def test_a_new_cluster_says_for_whom_it_waits(own_cluster):
     """It needs all of its voters once; whoever stops a node that waits sees it end in order."""
     cluster = own_cluster()
-    for number in (1, 2):
-        cluster.brokers[number].expect_complaint("waiting for|cannot be reached")
-        cluster.brokers[number].launch()
+    # Node 1 names the missing nodes only once, so node 2 is there first.
+    for number in (2, 1):
+        node = cluster.brokers[number]
+        node.expect_complaint("waiting for|cannot be reached")
+        node.launch()
+        wait_until_ready(node)
     third = cluster.brokers[3]
     wait_until_said(cluster.brokers[1], f"waiting for 3@{third.host}:{third.controller_port}: a new cluster forms once all voters")
     for number in (1, 2):

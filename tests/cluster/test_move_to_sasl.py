@@ -51,7 +51,7 @@ def test_a_broker_restarts_after_the_shipped_catalog_was_applied(own_broker):
     check_exit(broker, 0, STAGED, "--check")
     broker.kill()
     broker.start()
-    wait_for(lambda: STAGED in broker.log_tail(), 30, broker.log_tail)
+    wait_for(lambda: STAGED in broker.log_tail(1000), 30, broker.log_tail)
 
 
 @pytest.mark.parametrize("protocol", ["SASL_PLAINTEXT", "SSL"])
@@ -151,7 +151,7 @@ def test_a_cluster_moves_while_clients_run(cluster, request):
         create_user(cluster.brokers[1], user)
     # Not the broker that received the request.
     cluster.brokers[2].restart()
-    wait_for(lambda: STAGED in cluster.brokers[2].log_tail(), 30, cluster.brokers[2].log_tail)
+    wait_for(lambda: STAGED in cluster.brokers[2].log_tail(1000), 30, cluster.brokers[2].log_tail)
     cluster.command("cluster", "status", "--wait=90s")
 
     for broker in cluster.brokers.values():

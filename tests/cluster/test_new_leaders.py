@@ -29,6 +29,7 @@ def test_a_new_leader_does_not_know_yet_what_is_committed(shared_cluster, topic_
             cluster.wait_until_appended(topic, new, b"waits")
             cluster.lead(topic, new)
             with Connection(cluster.brokers[new].bootstrap) as successor:
+                wait_for(lambda: offset_for(successor, topic, EARLIEST).error_code == 0, 20, "the new leader serves")
                 assert offset_for(successor, topic, LATEST).error_code == OFFSET_NOT_AVAILABLE
                 assert offset_for(successor, topic, EARLIEST).offset == 0
     with Connection(cluster.brokers[new].bootstrap) as successor:

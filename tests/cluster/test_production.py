@@ -11,6 +11,7 @@ def test_the_default_broker_does_not_own_the_data(production, topic_name):
     assert [sorted(partition.replicas) for partition in production.partitions(topic).values()] == [[1, 3, 4]] * 3
     assert production.non_owner(topic) == 2
     assert production.rest().register(f"{topic}-value", {"type": "object"}) == 1
+    production.sync()
     owners = [production.registry_url(number) for number in production.partitions("_schemas")[0].replicas]
     assert len(owners) == 3 and production.registry_url() not in owners
 

@@ -11,7 +11,7 @@ from lib.quorum import digests, new_producer_id, offline, put_back, snapshot
 from lib.router import Router
 from lib.transactional import TransactionalProducer, batches_of, is_commit
 from lib.wire import Connection
-from lib.workload import Workload
+from lib.workload import CLIENT, Workload
 
 pytestmark = pytest.mark.timeout(300)
 RESTORE = ("restore", "--in-place")
@@ -27,7 +27,7 @@ def cluster(own_cluster):
 
 
 def producer_of(cluster) -> Producer:
-    return Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "log_level": 0, "reconnect.backoff.max.ms": 200})
+    return Producer({**CLIENT, "bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
 
 
 def send(producer: Producer, value: str) -> None:

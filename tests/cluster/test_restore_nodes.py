@@ -63,7 +63,7 @@ def test_go_on_without_an_awaited_replica(own_cluster, topic_name, seed):
         (command,) = re.findall(r"'hanzo-stream ([^']+)'", message)
         wait_for(lambda: cluster.run(*command.split(), broker=1).returncode == 0, 60, "both brokers have reported their logs")
         workload.wait_for_progress()
-        assert workload.topic in findings(cluster, "lost-records")
+        wait_for(lambda: workload.topic in findings(cluster, "lost-records"), 60, "cluster status reports the election", every=0.2)
         start(cluster, 3)
         cluster.command("cluster", "status", "--wait")
         workload.stop_clients()

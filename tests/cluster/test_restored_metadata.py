@@ -46,6 +46,7 @@ def test_a_voter_restored_into_a_running_cluster_votes_again(cluster, tmp_path):
     put_back(backup, cluster.brokers[number])
     cluster.start(number)
     cluster.wait_until_in_sync("later")
+    cluster.wait_for_quorum(1, 2, 3)
 
     cluster.kill(leader)
     wait_for(lambda: wait_for_voters(cluster, number, [1, 2, 3]) != leader, 60, "a leader that needed its vote")
@@ -85,7 +86,7 @@ def test_a_node_with_newer_metadata_joins_a_cluster_that_went_on_without_it(clus
     cluster.wait_until_in_sync("common")
     assert any("ERROR" in line and "diverged-log" in line for line in late.log_lines())
     assert list(late.data.glob("hanzo-metadata/diverged-log/*.log"))
-    assert list(late.data.glob("abandoned-0*-stray")), "its records are kept"
+    wait_for(lambda: list(late.data.glob("abandoned-0*-stray")), 60, "its records are kept")
     wait_for(lambda: "abandoned-0" in cluster.run("cluster", "status", broker=1).stdout, 60, "status names the stray directory")
 
 

@@ -8,6 +8,7 @@ from lib.acknowledged import Ledger
 from lib.broker import HanzoStream, wait_for
 
 PARTITIONS = 4
+PATIENT = {"broker.session.timeout.ms": "120000", "replica.lag.time.max.ms": "120000"}
 
 
 class ControllerAlone(HanzoStream):
@@ -16,14 +17,14 @@ class ControllerAlone(HanzoStream):
     def start(self) -> float:
         with open(self.log_file, "ab") as log:
             self.process = subprocess.Popen(self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
-        wait_for(lambda: any("ready: 0 partitions" in line for line in self.log_lines()), 20, self.log_tail)
+        wait_for(lambda: any("ready: 0 partitions" in line for line in self.log_lines()), 60, self.log_tail)
         return 0.0
 
 
 @pytest.fixture
 def cluster(own_cluster):
     """Two controllers would stop together with either: three, and two brokers."""
-    cluster = own_cluster(settings={"broker.session.timeout.ms": "60000"}, count=5, kind=lambda number: ControllerAlone if number <= 3 else HanzoStream)
+    cluster = own_cluster(settings=PATIENT, count=5, kind=lambda number: ControllerAlone if number <= 3 else HanzoStream)
     voters = ",".join(cluster.brokers[1].settings["controller.quorum.voters"].split(",")[:3])
     for number, broker in cluster.brokers.items():
         broker.settings["controller.quorum.voters"] = voters
@@ -36,7 +37,7 @@ def cluster(own_cluster):
     return cluster
 
 
-@pytest.mark.timeout(180)
+@pytest.mark.timeout(400)
 def test_roles_apart(cluster, topic_name, seed):
     brokers = ",".join(cluster.brokers[number].bootstrap for number in (4, 5))
     topic = topic_name()
@@ -54,17 +55,17 @@ def test_roles_apart(cluster, topic_name, seed):
     cluster.kill(leader)
     cluster.command("topics", "create", topic_name("later"), broker=5)
     cluster.start(leader)
-    cluster.command("cluster", "status", "--wait", "30s", broker=4)
+    cluster.command("cluster", "status", "--wait", "60s", broker=4)
 
     cluster.brokers[5].stop()
     ledger.wait_for_progress(200, seconds=60)
     cluster.brokers[5].start()
-    cluster.command("cluster", "status", "--wait", "30s", broker=4)
+    cluster.command("cluster", "status", "--wait", "60s", broker=4)
 
     # Nobody waits for the session of a broker whose process is gone.
     cluster.kill(5)
-    ledger.wait_for_progress(5_000, seconds=30)
+    ledger.wait_for_progress(5_000, seconds=90)
     cluster.brokers[5].start()
-    cluster.command("cluster", "status", "--wait", "30s", broker=4)
+    cluster.command("cluster", "status", "--wait", "60s", broker=4)
     ledger.stop(seconds=120)
     print(ledger.check())

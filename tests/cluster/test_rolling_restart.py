@@ -21,7 +21,7 @@ class Pulse:
         self.longest = 0.0
         self.last = time.monotonic()
         self.is_over = threading.Event()
-        self.thread = threading.Thread(target=self._run)
+        self.thread = threading.Thread(target=self._run, daemon=True)
         self.thread.start()
 
     def _answered(self, error, _) -> None:

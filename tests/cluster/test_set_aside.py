@@ -65,7 +65,7 @@ def test_segments_after_a_lost_tail_are_read_and_removed_under_load(own_cluster,
         wait_for(lambda: any("ERROR" in line and str(entry) in line for line in broker.log_lines()), 30, broker.log_tail)
         assert dumped(entry) == ["record-2", "record-3"]
         wait_for(lambda: metric(broker) > 0, 30, "the metric shows it")
-        assert str(entry.parent) in cluster.run("cluster", "status").stdout
+        wait_for(lambda: str(entry.parent) in cluster.run("cluster", "status").stdout, 60, "cluster status names the directory")
         shutil.rmtree(entry)
         wait_for(lambda: metric(broker) == 0, 60, "the metric is back at 0")
         workload.wait_for_progress()
@@ -80,6 +80,7 @@ def test_the_size_limit_deletes_the_oldest_file(own_cluster, topic_name):
     topic = topic_name()
     broker = lose_a_tail(cluster, topic)
     wait_for(lambda: any("ERROR" in line and "hanzo.set.aside.max.bytes" in line for line in broker.log_lines()), 30, broker.log_tail)
+    wait_for(lambda: len(list(broker.data.glob("hanzo-set-aside/*/*.log"))) == 1, 60, "one file is left")
     assert [dumped(entry) for entry in entries(broker, topic)] == [["record-3"]]
     with Connection(broker.bootstrap) as connection:
         assert end_offset(connection, topic) == 1
@@ -103,6 +104,7 @@ def test_committed_records_survive_an_unclean_election_until_their_topic_is_dele
     cluster.start(leader)
     cluster.wait_until_in_sync(topic, 2)
     assert [(entry.suffix, dumped(entry)) for entry in entries(broker, topic)] == [(".committed", ["record-1", "record-2"])]
-    assert any("ERROR" in line and "the leader lacks committed records" in line for line in broker.log_lines())
+    lines = broker.log_lines
+    wait_for(lambda: any("ERROR" in line and "the leader lacks committed records" in line for line in lines()), 30, broker.log_tail)
     delete_topic(cluster.bootstrap, topic)
     wait_for(lambda: not entries(broker, topic) and metric(broker) == 0, 30, "the files are deleted with their topic")

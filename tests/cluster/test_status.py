@@ -56,6 +56,7 @@ def test_a_wrong_inter_broker_address(own_cluster):
     ]:
         third.settings["advertised.listeners"] = f"PLAINTEXT://{third.bootstrap},NODES://{address}"
         third.restart()
+        cluster.sync()
         (problem,) = wait_for_problems(cluster, [("inter-broker-connection", "3")])["problems"]
         assert address in problem["message"] and reason in problem["message"]
         assert "advertised.listeners of broker 3" in cluster.refusal("cluster", "status", "--check")

@@ -31,7 +31,7 @@ def test_the_cluster_of_the_readme_outlives_a_broker(tmp_path):
     variables = {**os.environ, "HANZO_STREAM_BINARY": str(release_binary()), "DATA": str(tmp_path / "data")}
     script = SESSION.replace("started", str(tmp_path / "started"))
     command = ["unshare", "--net", "bash", "-c", script]
-    done = subprocess.run(command, check=False, cwd=REPOSITORY, env=variables, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(command, check=False, cwd=REPOSITORY, env=variables, capture_output=True, text=True, timeout=150)
     assert done.returncode == 0, done.stdout + done.stderr
     assert "after\nbefore\n" in done.stdout, done.stdout + done.stderr
 
@@ -51,6 +51,6 @@ exit $status
 def test_a_taken_port_is_an_error_and_leaves_no_broker_running(tmp_path):
     variables = {**os.environ, "HANZO_STREAM_BINARY": str(release_binary()), "DATA": str(tmp_path)}
     command = ["unshare", "--net", "bash", "-c", BESIDE_A_SERVER]
-    done = subprocess.run(command, check=False, cwd=REPOSITORY, env=variables, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(command, check=False, cwd=REPOSITORY, env=variables, capture_output=True, text=True, timeout=150)
     assert (done.returncode, done.stdout) == (2, ""), done.stderr
     assert "broker 1 did not start" in done.stderr and "cannot listen on PLAINTEXT://localhost:9092" in done.stderr

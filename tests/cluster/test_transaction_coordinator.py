@@ -9,6 +9,7 @@ from lib.router import Partition, Router, error_name
 from lib.transactional import TransactionalProducer
 from lib.vitals import MIB, Vitals
 from lib.wire import Connection, framed, request_header
+from lib.workload import CLIENT
 
 SECONDS = 60
 INIT_PRODUCER_ID = 22
@@ -17,8 +18,8 @@ FEW_PARTITIONS = {"transaction.state.log.num.partitions": "3", "offsets.topic.nu
 
 
 def new_producer(deployment, transactional_id: str) -> Producer:
-    settings = {"transactional.id": transactional_id, "transaction.timeout.ms": 600_000, "reconnect.backoff.max.ms": 500, "log_level": 0}
-    producer = Producer({**deployment.client(), **settings})
+    settings = {"transactional.id": transactional_id, "transaction.timeout.ms": 600_000}
+    producer = Producer({**CLIENT, **deployment.client(), **settings})
     producer.init_transactions(SECONDS)
     return producer
 
@@ -50,8 +51,8 @@ def test_transactions_commit_abort_and_outlive_every_broker(own_deployment):
     deployment = own_deployment(FEW_PARTITIONS)
     deployment.start()
     topic = deployment.create_topic("payments", 2)
-    settings = {"group.id": "billing", "isolation.level": "read_committed", "enable.auto.commit": False, "log_level": 0}
-    consumer = Consumer({**deployment.client(), **settings})
+    settings = {"group.id": "billing", "isolation.level": "read_committed", "enable.auto.commit": False}
+    consumer = Consumer({**CLIENT, **deployment.client(), **settings})
     survivor, zombie = new_producer(deployment, "survivor"), new_producer(deployment, "replaced")
     begin(survivor, topic, "committed", consumer, 1)
     survivor.commit_transaction(SECONDS)

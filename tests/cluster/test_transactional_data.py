@@ -68,6 +68,7 @@ def reassign(cluster: Cluster, partition: Partition, *replicas: int) -> None:
     wait_for(lambda: sorted(state().isrs) == sorted(replicas), SECONDS, lambda: f"{replicas} are in sync: {state()}")
     elect = ("cluster", "elect-leaders", "--topic", partition.topic)
     wait_for(lambda: state().leader == replicas[0] or not cluster.run(*elect), SECONDS, f"{replicas[0]} leads")
+    cluster.sync()
 
 
 def wait_for_values(cluster: Cluster, partition: Partition, expected: list[bytes], **client) -> None:
@@ -119,7 +120,7 @@ def test_aborted_records_stay_hidden_after_reassignment_relocation_and_repair(ow
     segment.unlink()
     damaged.expect_complaint("ledger-0")
     cluster.start(3)
-    wait_for(lambda: any(b"on 2 1.3" in path.read_bytes() for path in damaged.data.glob("ledger-0/*.log")), SECONDS, "the repair")
+    cluster.wait_until_appended("ledger", 3, b"on 2 1.3")
     reassign(cluster, ledger, 3)
     cluster.kill(3)
     cluster.start(3)
@@ -196,7 +197,7 @@ def test_what_older_releases_left_is_migrated(own_broker, tmp_path):
 
 
 def test_a_waiting_fetch_gets_records_when_their_transaction_ends(deployment, router, topic_name):
-    (partition,) = router.create_topic(topic_name(), 1, deployment.replication_factor)
+    partition = Partition(deployment.create_topic(topic_name()), 0)
     producer = initialized(router, topic_name())
     producer.must(producer.produce, partition, b"first", acks=1)
     assert (router.end_offset(partition), router.end_offset(partition, read_committed=True)) == (1, 0), "acks=1 waits for the commit"
@@ -217,6 +218,7 @@ def test_an_invalid_record_of_a_transaction_is_rejected_and_never_a_dead_letter(
     letters = topic_name("letters")
     topic = deployment.create_topic(topic_name(), config={"hanzo.validation": "dead_letter", "hanzo.dead.letter.topic": letters})
     deployment.rest().register(f"{topic}-value", {"type": "integer"})
+    deployment.sync()
     producer, partition, schemas = initialized(router, topic), Partition(topic, 0), Partition("_schemas", 0)
     assert router.retry(lambda: producer.produce(partition, b"1", b"no number")) == "INVALID_RECORD"
     (letter_topic,) = router.ask(1, "Metadata", 12, topics=[{"name": letters}], allow_auto_topic_creation=False).topics
@@ -248,6 +250,7 @@ def test_a_transaction_ends_on_a_full_disk(own_broker):
     broker.start()
     with Router.of_address(broker.bootstrap) as producer.router:
         assert producer.router.end_offset(partition, read_committed=True) == 0
+        producer.describe()
         assert producer.produce(partition, b"refused") == "KAFKA_STORAGE_ERROR"
         producer.must(producer.end, True)
         producer.describe()
@@ -289,4 +292,5 @@ def test_a_changelog_of_transactions_is_compacted(own_deployment):
 
         # The last value and its marker. After an election, also the marker of the batch that begins the leader epoch.
         wait_for(lambda: old_records() <= 3, SECONDS, lambda: f"{old_records()} records are left", every=0.2)
+        wait_for(lambda: transact("other", b"other") or None not in read_committed(deployment.client(), changelog), SECONDS, "no tombstone")
     assert [value for value in read_committed(deployment.client(), changelog) if value != b"other"] == [b"value 4"]

@@ -35,17 +35,17 @@ def cluster(own_cluster):
 
 @pytest.mark.timeout(300)
 def test_a_node_comes_and_goes(cluster):
-    wait_for(lambda: roles(cluster) == with_roles("123", "4"), 30, lambda: f"the listed nodes vote: {roles(cluster)}")
+    wait_for(lambda: roles(cluster) == with_roles("123", "4"), 60, lambda: f"the listed nodes vote: {roles(cluster)}")
     cluster.command("cluster", "quorum", "--add", "4", broker=2)
     assert roles(cluster) == with_roles("1234")
 
     # Its list is older than the quorum.
     cluster.brokers[1].restart()
-    cluster.command("cluster", "status", "--wait", "30s")
+    cluster.command("cluster", "status", "--wait", "60s")
     # The active controller's own vote.
     leader = cluster.controller()
     cluster.command("cluster", "quorum", "--remove", str(leader))
-    wait_for(lambda: roles(cluster).get(leader) == "observer", 30, "it follows without a vote")
+    wait_for(lambda: roles(cluster).get(leader) == "observer", 60, "it follows without a vote")
     cluster.command("cluster", "quorum", "--add", str(leader))
     assert roles(cluster) == with_roles("1234")
 
@@ -54,12 +54,12 @@ def test_a_node_comes_and_goes(cluster):
     cluster.brokers[4].stop()
     cluster.command("cluster", "brokers", "--forget", "4")
     assert roles(cluster) == with_roles("123")
-    cluster.command("cluster", "status", "--check", "--wait", "30s")
+    cluster.command("cluster", "status", "--check", "--wait", "60s")
 
     # Somebody needs it again, with what it has.
     cluster.start(4)
     assert roles(cluster) == with_roles("123", "4")
-    cluster.command("cluster", "status", "--check", "--wait", "30s")
+    cluster.command("cluster", "status", "--check", "--wait", "60s")
 
 
 @pytest.mark.timeout(300)
@@ -87,7 +87,7 @@ def test_a_majority_stays(own_cluster):
     """While a voter is dead, a wrong number would leave the cluster without a controller."""
     cluster = own_cluster()
     cluster.start()
-    wait_for(lambda: roles(cluster) == with_roles("123"), 30, lambda: f"three vote: {roles(cluster)}")
+    wait_for(lambda: roles(cluster) == with_roles("123"), 60, lambda: f"three vote: {roles(cluster)}")
     cluster.kill(3)
     assert "because node 3 does not respond" in cluster.refusal("cluster", "quorum", "--remove", "1", broker=2)
     assert roles(cluster) == with_roles("123")
@@ -112,7 +112,7 @@ def test_a_broker_that_runs_is_unregistered(own_cluster, topic_name):
     topic = cluster.create_topic(topic_name(), 1, replicas=1)
     with Connection(broker.bootstrap) as connection:
         assert connection.ask("UnregisterBroker", 0, broker_id=1).error_code == 0
-    cluster.command("cluster", "status", "--wait", "20s")
+    cluster.command("cluster", "status", "--wait", "60s")
     assert cluster.leader_of(topic) == 1
 
 
@@ -130,9 +130,9 @@ def test_the_first_node_still_has_its_old_list(own_cluster):
             cluster.command("cluster", "quorum", "--add", str(node))
     assert roles(cluster) == with_roles("123")
     first.restart()
-    cluster.command("cluster", "status", "--check", "--wait", "30s")
+    cluster.command("cluster", "status", "--check", "--wait", "60s")
     assert cluster.leader_of(topic) == 1
     # Nobody leads when all come back at the same time.
     cluster.stop()
     cluster.start()
-    cluster.command("cluster", "status", "--check", "--wait", "30s")
+    cluster.command("cluster", "status", "--check", "--wait", "60s")

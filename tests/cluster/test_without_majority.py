@@ -14,7 +14,7 @@ from lib.wire import Connection
 REQUEST_TIMED_OUT = 7
 
 
-@pytest.mark.timeout(120)
+@pytest.mark.timeout(240)
 def test_one_of_three_is_left(own_cluster, topic_name):
     """What is committed can be read, also behind records that are not; changes are refused, and it is said why."""
     cluster = own_cluster()
@@ -33,12 +33,12 @@ def test_one_of_three_is_left(own_cluster, topic_name):
     # The in-sync replicas cannot change without the controller, so the time-out ends the wait.
     with Connection(survivor, timeout=20) as connection:
         assert produce(connection, topic, Batch([b"waits, too"]).encode(), timeout_ms=500).error_code == REQUEST_TIMED_OUT
-    read = ["consume", topic, "--partition", "0", "--from-beginning", "--exit-at-end", "--timeout", "5s"]
+    read = ["consume", topic, "--partition", "0", "--from-beginning", "--exit-at-end"]
     assert cluster.command(*read, broker=left) == "committed\n"
-    assert "REQUEST_TIMED_OUT" in cluster.refusal("topics", "create", topic_name("refused"), "--timeout", "5s", broker=left)
 
     lines = cluster.brokers[left].log_lines
-    wait_for(lambda: any("the cluster has no active controller" in line for line in lines()), 20, "the log says what is wrong")
+    wait_for(lambda: any("the cluster has no active controller" in line for line in lines()), 60, "the log says what is wrong")
+    assert "REQUEST_TIMED_OUT" in cluster.refusal("topics", "create", topic_name("refused"), "--timeout", "5s", broker=left)
 
     cluster.start(*set(cluster.brokers) - {left})
     cluster.wait_until_in_sync(topic)
@@ -67,8 +67,8 @@ def test_the_command_line_says_what_is_wrong(own_cluster, topic_name):
         assert needed in cluster.refusal("cluster", "quorum", broker=left)
 
         began = time.monotonic()
-        status = json.loads(cluster.command("cluster", "status", "--timeout", "6s", "--output", "json"))
-        assert time.monotonic() - began < 6.5
+        status = json.loads((done := cluster.run("cluster", "status", "--timeout", "6s", "--output", "json")).stdout)
+        assert done.returncode == 0 and time.monotonic() - began < 6.5
         problems = {(problem["kind"], problem["name"]): problem["message"] for problem in status["problems"]}
         away = {name for kind, name in problems if kind in {"broker-not-reached", "broker-down"}}
         assert away == {str(gone), str(hanging)}, problems

@@ -61,6 +61,7 @@ def test_a_group_is_coordinated_by_another(shared_cluster, topic_name):
     names = Names(topics=(topic,), groups=(topic,))
     with Connection(cluster.brokers[1].bootstrap) as connection:
         coordinator = wait_for(lambda: max(connection.ask("FindCoordinator", 3, key=topic, key_type=0).node_id, 0), 30, "a coordinator")
+    cluster.sync()
     for other in set(cluster.brokers) - {coordinator}:
         with Connection(cluster.brokers[other].bootstrap) as connection:
             told = {label: errors(ask(connection, label, names)) for label in OF_GROUPS}

@@ -45,7 +45,7 @@ def pod(tmp_path):
 
 
 def wait_until_ready(pod: Pod, scheme: str = "http") -> None:
-    deadline = time.monotonic() + 20
+    deadline = time.monotonic() + 60
     while time.monotonic() < deadline:
         try:
             if pod.get("/readyz", scheme)[0] == 200:

@@ -11,6 +11,7 @@ from confluent_kafka.admin import AdminClient
 from lib.acknowledged import Ledger
 from lib.admin import create_topic
 from lib.broker import wait_for
+from lib.workload import CLIENT
 
 PARTITIONS = 4
 
@@ -24,8 +25,8 @@ class Reader:
         self.failure: BaseException | None = None
         self._stopping = threading.Event()
         self._consumer = Consumer({
-            "bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False,
-            "session.timeout.ms": 10_000, "heartbeat.interval.ms": 500, "reconnect.backoff.max.ms": 200, "log_level": 0,
+            **CLIENT, "bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False,
+            "session.timeout.ms": 10_000, "heartbeat.interval.ms": 500,
         })  # fmt: skip
         self._consumer.subscribe([topic])
         self._thread = threading.Thread(target=self._run, name="reader", daemon=True)

@@ -1,6 +1,6 @@
 """A topic is deleted, and one of its name is created: nothing of the first is taken for the second's, whenever the broker is killed."""
 
-import os
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -29,8 +29,11 @@ def directories(broker, topic: str) -> list[str]:
 
 
 def is_open(broker, path: Path) -> bool:
-    descriptors = Path(f"/proc/{broker.pid}/fd")
-    return any(os.path.realpath(descriptors / name) == str(path) for name in os.listdir(descriptors))
+    for descriptor in Path(f"/proc/{broker.pid}/fd").iterdir():
+        with suppress(FileNotFoundError):  # closed just now
+            if descriptor.readlink() == path:
+                return True
+    return False
 
 
 def counts_of(connection: Connection, topic: str, partition: int = 0) -> list[int]:
@@ -88,7 +91,8 @@ def test_deleted_while_it_is_compacted(request, own_broker, topic_name):
     if request.config.getoption("--kafka"):
         pytest.skip("looks at the files that the cleaner writes")
     topic = topic_name()
-    broker = own_broker({"log.cleaner.backoff.ms": "100"})
+    # Nothing is compacted before the restart.
+    broker = own_broker({"log.cleaner.backoff.ms": "3600000"})
     broker.start()
     compacted = {"cleanup_policy": "compact", "segment_bytes": str(50 << 20), "min_cleanable_dirty_ratio": "0"}
     with Connection(broker.bootstrap, 60) as connection:
@@ -97,6 +101,7 @@ def test_deleted_while_it_is_compacted(request, own_broker, topic_name):
         batch = Batch([b"old" * 10] * len(keys), keys=keys).encode()
         for _ in range(60):
             assert produce(connection, topic, batch).error_code == 0
+    broker.settings["log.cleaner.backoff.ms"] = "100"
     broker.restart()  # closes every file
     directory = broker.data / f"{topic}-0"
     with Connection(broker.bootstrap, 60) as connection:

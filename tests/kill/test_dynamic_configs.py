@@ -1,7 +1,7 @@
 """What is changed while the broker runs, for a topic, one broker or all of them, is there after a restart and after kill -9, and has its effect."""
 
 import json
-import socket
+from contextlib import ExitStack, suppress
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException, Producer
@@ -9,6 +9,7 @@ from confluent_kafka import KafkaError, KafkaException, Producer
 from lib.admin import create_topic
 from lib.broker import release_binary
 from lib.commands import run
+from lib.wire import Connection
 
 CONNECTIONS = 60  # of one address: more than the clients of this test have open, fewer than it then tries
 
@@ -37,21 +38,12 @@ def refusal(bootstrap: str, topic: str, size: int) -> int | None:
 
 def connections_taken(bootstrap: str, attempts: int) -> int:
     """How many of these connections the broker keeps; one too many is closed at once."""
-    host, port = bootstrap.rsplit(":", 1)
-    taken, open_ones = 0, []
-    for _ in range(attempts):
-        connection = socket.create_connection((host, int(port)), timeout=10)
-        open_ones.append(connection)
-    for connection in open_ones:
-        connection.settimeout(0.005 if taken else 0.3)
-        try:
-            assert connection.recv(1) == b""
-        except TimeoutError:
-            taken += 1
-        except ConnectionResetError:
-            pass
-    for connection in open_ones:
-        connection.close()
+    taken = 0
+    with ExitStack() as stack:
+        for _ in range(attempts):
+            with suppress(ConnectionError):
+                stack.enter_context(Connection(bootstrap, 60)).ask("ApiVersions", 0)
+                taken += 1
     return taken
 
 

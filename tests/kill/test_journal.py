@@ -75,11 +75,14 @@ def test_pipelined_requests_share_one_fsync(own_broker, tmp_path, partitions):
 def test_records_survive_after_their_journal_space_is_reused(disk, own_broker, partitions):
     broker = own_broker({"hanzo.journal.bytes": str(64 * journal.BLOCK)}, data=disk.mountpoint / "data")
     written = start(broker, partitions)
+    path, size = broker.data / journal.FILE, (2 + 64) * journal.BLOCK
     with Connection(broker.bootstrap, 60) as connection:
         write_pipelined(connection, written, range(partitions))
+        # The file grows in the background.
+        wait_for(lambda: write_pipelined(connection, written, [0]) or path.stat().st_size >= size, 60, "the journal's full size", every=0)
         for _ in range(150):
             write_pipelined(connection, written, [0])
-    assert (broker.data / journal.FILE).stat().st_size == (2 + 64) * journal.BLOCK
+    assert path.stat().st_size == size
     lose_power(disk, broker)
     broker.start()
     written.check(broker.bootstrap)
@@ -93,7 +96,7 @@ def test_power_loss_at_each_write_and_sync(disk, own_broker, tmp_path, long_run,
     for paths in ([broker.data / journal.FILE], list(broker.data.glob(f"{TOPIC}-*/{SEGMENT}"))):
         for number in range(1, 40 if long_run else 4):
             with strace.Injected(broker.pid, tmp_path, f"{call}:signal=SIGKILL:when={number}", calls=call, path=paths):
-                with Connection(broker.bootstrap, 60) as connection, pytest.raises(ConnectionError):
+                with pytest.raises(ConnectionError), Connection(broker.bootstrap, 60) as connection:
                     for _ in range(5000):
                         write_pipelined(connection, written, range(2))
             lose_power(disk, broker)

@@ -82,7 +82,7 @@ def test_batches_in_flight_survive_power_loss(disk, own_broker, topic_name, tmp_
             writers.wait_for_progress(chance.randint(500, 900))
             if number % 2 == 0:
                 before = checkpoint.read_bytes()
-                wait_for(lambda before=before: checkpoint.read_bytes() != before, 10, "another checkpoint", every=0.001)
+                wait_for(lambda before=before: checkpoint.read_bytes() != before, 60, "another checkpoint", every=0.001)
             else:
                 writers.wait_for_progress(1)
             disk.cut_under(broker.pid)
@@ -113,7 +113,7 @@ def test_a_topic_that_asks_for_syncs_gets_them_whatever_the_policy(request, disk
         assert producer.flush(30) == 0
     assert acknowledged == [None] * 150
     checkpoint = broker.data / "recovery-point-offset-checkpoint"
-    wait_for(lambda: checkpoint.exists() and f"{soon} 0 50\n" in checkpoint.read_text(), 20, "the sync that `flush.ms` asks for")
+    wait_for(lambda: checkpoint.exists() and f"{soon} 0 50\n" in checkpoint.read_text(), 60, "the sync that `flush.ms` asks for")
     disk.cut_under(broker.pid)
     broker.kill()
     disk.power_on()

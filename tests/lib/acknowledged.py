@@ -11,6 +11,7 @@ from collections import defaultdict
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 from lib.events import Generator
+from lib.workload import CLIENT
 
 
 class Ledger:
@@ -39,9 +40,8 @@ class Ledger:
 
     def _produce(self) -> None:
         settings = {
-            "bootstrap.servers": self.bootstrap, "log_level": 0, "acks": "all", "enable.idempotence": self.idempotent, "linger.ms": 1,
-            "compression.type": "lz4", "message.timeout.ms": 170_000, "reconnect.backoff.max.ms": 200, "retry.backoff.max.ms": 200,
-            "socket.timeout.ms": 10_000,
+            **CLIENT, "bootstrap.servers": self.bootstrap, "acks": "all", "enable.idempotence": self.idempotent, "linger.ms": 1,
+            "compression.type": "lz4", "message.timeout.ms": 170_000,
         }  # fmt: skip
         if not self.idempotent:
             settings["max.in.flight"] = 1  # the order survives retries only so
@@ -119,7 +119,7 @@ class Ledger:
             consumer.assign([TopicPartition(self.topic, partition, OFFSET_BEGINNING) for partition in stored])
             unfinished = set(stored)
             while unfinished:
-                message = consumer.poll(30)
+                message = consumer.poll(60)
                 assert message is not None, f"partitions {unfinished} do not answer"
                 if message.error() is None:
                     stored[message.partition()].append((message.offset(), message.value()))

@@ -15,6 +15,8 @@ from lib.hosts import Hosts
 from lib.wire import Connection
 
 _clusters = itertools.count(1)
+_CLUSTER_AUTHORIZATION_FAILED = 31
+_QUORUM = [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]
 
 
 class Cluster:
@@ -28,10 +30,12 @@ class Cluster:
         kind: Callable[[int], type[HanzoStream]] = lambda number: HanzoStream,
     ):
         self.brokers: dict[int, HanzoStream] = {}
+        self._frozen: set[int] = set()
         name = f"cluster-of-the-tests-{next(_clusters)}"
         for number in range(1, count + 1):
             own = {"node.id": str(number), "hanzo.cluster.id": name, **(settings or {})}
             self.brokers[number] = broker = kind(number)(directory / f"node-{number}", own, listeners=listeners)
+            broker.seconds_to_start = max(broker.seconds_to_start, 60)
             if hosts:
                 # Not `ip netns exec`: its mount namespace would keep every disk mounted, also one that loses power.
                 broker.host, broker.prefix = hosts.address(number), ("nsenter", f"--net=/run/netns/{hosts.host(number)}")
@@ -45,8 +49,55 @@ class Cluster:
 
     def start(self, *numbers: int) -> None:
         """Starts these brokers, or all: a majority needs several at the same time."""
+        numbers = numbers or tuple(self.brokers)
+        new = {number for number in numbers if self.brokers[number].process is None}
         with ThreadPoolExecutor() as threads:
-            list(threads.map(lambda number: self.brokers[number].start(), numbers or self.brokers))
+            list(threads.map(lambda number: self.brokers[number].start(), numbers))
+        listed = self.brokers[min(numbers)].settings.get("controller.quorum.voters", "").split(",")
+        if len(listed) > 1 and any(map(self._is_broker, numbers)) and (voters := {int(voter.partition("@")[0]) for voter in listed}) <= new:
+            # A new cluster serves while its first node is still the only voter, and would not survive the loss of that node.
+            self.wait_for_quorum(*voters)
+        self._await_metadata()
+
+    def wait_for_quorum(self, *voters: int) -> None:
+        """Until exactly these nodes vote, and each has the whole metadata log: any one of three may fail then."""
+        asked = min(filter(self._is_broker, self._responsive()), key=lambda number: number not in voters)
+        seen = None
+
+        def is_complete() -> bool:
+            nonlocal seen
+            with self.connect(asked) as connection:
+                seen = connection.ask("DescribeQuorum", 0, topics=_QUORUM)
+            if seen.error_code == _CLUSTER_AUTHORIZATION_FAILED:
+                return True  # the test's own ACLs hide it
+            quorum = seen.topics[0].partitions[0]
+            ends = sorted((voter.replica_id, voter.log_end_offset) for voter in quorum.current_voters)
+            return quorum.error_code == 0 and ends == [(voter, quorum.high_watermark) for voter in sorted(voters)]
+
+        wait_for(is_complete, 60, lambda: f"the voters {voters} have caught up: {seen}", every=0.02)
+        self._await_metadata()
+
+    def sync(self) -> None:
+        """Waits until every broker that runs has applied all earlier metadata changes."""
+        self._await_metadata()
+
+    def _await_metadata(self) -> None:
+        """A broker responds to a change once it has applied all earlier ones, even if the change is empty like this election.
+
+        Leaves out brokers that do not listen or need a login, and gives up without a controller: tests provoke all of these.
+        """
+        for number in self._responsive() if len(self.brokers) > 1 else ():
+            broker = self.brokers[number]
+            if "PLAINTEXT" in broker.ports and self._is_broker(number):
+                with suppress(OSError), Connection(broker.bootstrap, timeout=20) as connection:
+                    if connection.ask("ElectLeaders", 2, election_type=0, topic_partitions=[], timeout_ms=20_000).error_code != 0:
+                        return
+
+    def _responsive(self) -> list[int]:
+        return [number for number, broker in self.brokers.items() if broker.is_alive() and number not in self._frozen]
+
+    def _is_broker(self, number: int) -> bool:
+        return self.brokers[number].settings.get("process.roles") != "controller"
 
     def kill(self, *numbers: int) -> None:
         for number in numbers or self.brokers:
@@ -56,6 +107,7 @@ class Cluster:
     def frozen(self, number: int) -> Iterator[None]:
         """The process of this broker stands still, and keeps its connections."""
         process = self.brokers[number].process
+        self._frozen.add(number)
         process.send_signal(signal.SIGSTOP)
 
         def stands_still() -> bool:
@@ -70,6 +122,7 @@ class Cluster:
             yield
         finally:
             process.send_signal(signal.SIGCONT)
+            self._frozen.discard(number)
 
     def stop(self) -> None:
         """SIGTERM to all at the same time; each must end in order."""
@@ -77,9 +130,10 @@ class Cluster:
             list(threads.map(lambda broker: broker.stop(), self.brokers.values()))
 
     def command(self, *arguments: str, broker: int | None = None) -> str:
-        """What `hanzo-stream` prints that is asked of this broker, or of any."""
+        """What `hanzo-stream` prints that is asked of this broker, or of any. Every broker knows what it has changed."""
         done = self.run(*arguments, broker=broker)
         assert done.returncode == 0, f"{arguments}: {done.stdout}{done.stderr}"
+        self._await_metadata()
         return done.stdout
 
     def refusal(self, *arguments: str, broker: int | None = None) -> str:
@@ -103,15 +157,21 @@ class Cluster:
     def create_topic(self, name: str, partitions: int, replicas: int = 3, config: dict[str, str] | None = None) -> str:
         admin = self.admin()
         wait_for(lambda: len(admin.list_topics(timeout=20).brokers) >= replicas, 30, f"{replicas} brokers serve")
-        admin.create_topics([NewTopic(name, partitions, replicas, config=config or {})])[name].result(30)
+        admin.create_topics([NewTopic(name, partitions, replicas, config=config or {})])[name].result(60)
+        self._await_metadata()
         return name
 
     def partitions(self, topic: str):
-        """What the cluster says of each partition: leader, replicas, in-sync replicas."""
+        """What the cluster says of each partition: leader, replicas, in-sync replicas. Never older than an earlier result."""
+        self._await_metadata()
         return self.admin().list_topics(topic, timeout=20).topics[topic].partitions
 
     def leader_of(self, topic: str, partition: int = 0) -> int:
-        return wait_for(lambda: max(self.partitions(topic)[partition].leader, 0), 30, f"{topic}-{partition} has a leader")
+        def find() -> int:
+            found = self.partitions(topic).get(partition)
+            return max(found.leader, 0) if found else 0
+
+        return wait_for(find, 60, f"{topic}-{partition} has a leader")
 
     def lead(self, topic: str, number: int) -> None:
         """Has this replica lead the only partition of a topic. No other broker is asked."""
@@ -125,12 +185,19 @@ class Cluster:
 
     def controller(self) -> int:
         """The active controller."""
+        self._await_metadata()
         return wait_for(lambda: max(self.admin().list_topics(timeout=20).controller_id, 0), 30, "there is a controller")
 
     def wait_until_appended(self, topic: str, number: int, value: bytes) -> None:
         """The log of this replica of the topic's only partition has the value, committed or not."""
         logs = self.brokers[number].data
-        wait_for(lambda: any(value in log.read_bytes() for log in logs.glob(f"{topic}-0/*.log")), 30, f"broker {number} has {value}")
+
+        def has_value() -> bool:
+            with suppress(FileNotFoundError):  # of a log that is being replaced
+                return any(value in log.read_bytes() for log in logs.glob(f"{topic}-0/*.log"))
+            return False
+
+        wait_for(has_value, 60, f"broker {number} has {value}")
 
     def wait_until_in_sync(self, topic: str, replicas: int = 3, seconds: float = 60) -> None:
         """Every in-sync replica says so, and names the same leaders: one that was cut off says for a while what was true before."""
@@ -139,7 +206,7 @@ class Cluster:
             known = {index: (partition.leader, sorted(partition.isrs)) for index, partition in self.partitions(topic).items()}
             in_sync = {number for _, isr in known.values() for number in isr}
             with suppress(OSError):  # of one that does not answer
-                return all(len(isr) == replicas for _, isr in known.values()) and all(self._view(number, topic) == known for number in in_sync)
+                return {len(isr) for _, isr in known.values()} == {replicas} and all(self._view(one, topic) == known for one in in_sync)
             return False
 
         wait_for(are_in_sync, seconds, lambda: f"{replicas} replicas in sync: {self.partitions(topic)}")

@@ -9,7 +9,9 @@ from confluent_kafka.admin import (
     AclBindingFilter, AclOperation, AclPermissionType, AdminClient, ConfigResource, OffsetSpec, ResourcePatternType, ResourceType,
 )  # fmt: skip
 
-SECONDS = 30
+from lib.broker import wait_for
+
+SECONDS = 60
 # Settings of confluent-kafka.
 Client = dict[str, object]
 
@@ -26,9 +28,7 @@ def cluster(client: Client, secured: bool) -> dict:
     for resource, future in admin.describe_configs(resources).items():
         configs[resource.name] = {key: entry.value for key, entry in sorted(future.result(SECONDS).items()) if entry.source == 1}
     offsets = {}
-    listed = admin.list_consumer_groups().result(SECONDS)
-    assert not listed.errors, f"not every broker lists its groups: {listed.errors}"
-    for group in sorted(group.group_id for group in listed.valid):
+    for group in group_ids(admin):
         committed = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result(SECONDS)
         offsets[group] = sorted([each.topic, each.partition, each.offset, each.metadata] for each in committed.topic_partitions)
     everything = AclBindingFilter(ResourceType.ANY, None, ResourcePatternType.ANY, None, None, AclOperation.ANY, AclPermissionType.ANY)
@@ -50,6 +50,19 @@ def cluster(client: Client, secured: bool) -> dict:
         "records": all_records(client, partitions, "read_uncommitted"),
         "committed": {place: [record[0] for record in records] for place, records in all_records(client, partitions, "read_committed").items()},
     }  # fmt: skip
+
+
+def group_ids(admin: AdminClient) -> list[str]:
+    """librdkafka does not retry while a coordinator loads, as after a start or a failover."""
+    listed = None
+
+    def is_complete() -> bool:
+        nonlocal listed
+        listed = admin.list_consumer_groups().result(SECONDS)
+        return not listed.errors
+
+    wait_for(is_complete, SECONDS, lambda: f"every broker lists its groups: {listed.errors}")
+    return sorted(group.group_id for group in listed.valid)
 
 
 def all_records(client: Client, topics: dict[str, int], isolation: str) -> dict[str, list]:

@@ -382,7 +382,7 @@ class Workload:
         places = {(log.topic, log.partition): log for log in logs}
         found: dict[Log, dict[int, Record]] = {log: {} for log in logs}
         while places:
-            message = consumer.poll(30)
+            message = consumer.poll(60)
             assert message is not None, f"no answer from {places}"
             place = message.topic(), message.partition()
             if message.error() is None:

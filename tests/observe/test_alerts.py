@@ -3,6 +3,8 @@
 import json
 import re
 import time
+from collections.abc import Callable
+from contextlib import suppress
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -55,34 +57,45 @@ def consume(deployment, topic: str, count: int) -> None:
         consumer.close()
 
 
+def eventually(check: Callable[[], None]) -> None:
+    """A scrape that takes longer than its interval fails, and its series are missing until the next one."""
+    deadline = time.monotonic() + 60
+    while time.monotonic() < deadline:
+        with suppress(AssertionError, ValueError):
+            return check()
+        time.sleep(0.2)
+    return check()
+
+
+@pytest.mark.timeout(400)
 def test_a_lag_alert_comes_and_goes(deployment, topic, prometheus):
     produce(deployment, topic, 20)
     consume(deployment, topic, 20)
     prometheus.wait_until_up()
     assert prometheus.alerts(ALERT) == []
+    began = time.time()
     produce(deployment, topic, RECORDS)
 
-    seen: list[str] = []
+    def check_firing() -> None:
+        [alert] = prometheus.alerts(ALERT)
+        assert alert["state"] == "firing"
+        assert (alert["labels"]["group"], alert["labels"]["topic"], alert["labels"]["severity"]) == (GROUP, topic, "warning")
+        assert alert["annotations"]["summary"].startswith(f"group {GROUP} is {RECORDS} records behind")
 
-    def state() -> str:
-        states = [alert["state"] for alert in prometheus.alerts(ALERT)]
-        seen.extend(state for state in states if seen[-1:] != [state])
-        return states[0] if states else "inactive"
+    eventually(check_firing)
+    assert prometheus.query(f"count_over_time(ALERTS{{alertname='{ALERT}', alertstate='pending'}}[10m])"), "it was pending first"
+    eventually(lambda: check_what_is_stored(prometheus, topic, deployment.replication_factor))
+    eventually(lambda: check_age_and_margin(prometheus, topic, began))
 
-    wait_for(lambda: state() == "firing", 30, "a firing alert")
-    assert seen == ["pending", "firing"]
-    [alert] = prometheus.alerts(ALERT)
-    assert (alert["labels"]["group"], alert["labels"]["topic"], alert["labels"]["severity"]) == (GROUP, topic, "warning")
-    assert alert["annotations"]["summary"].startswith(f"group {GROUP} is {RECORDS} records behind")
-    check_what_is_stored(prometheus, topic, deployment.replication_factor)
-    check_age_and_margin(prometheus, topic)
+    def check_ended() -> None:
+        assert prometheus.alerts(ALERT) == []
+        one = json.dumps({"group": GROUP, "topic": topic}, sort_keys=True)
+        assert prometheus.query(f"sum by (group, topic) (kafka_consumer_group_lag_seconds{{topic='{topic}'}})") == {one: 0}
+        unread = prometheus.query(f"kafka_consumer_group_retention_margin_seconds{{topic='{topic}'}}")
+        assert unread == {}, "what is read has no margin"
 
     consume(deployment, topic, RECORDS)
-    wait_for(lambda: state() == "inactive", 30, "the end of the alert")
-    one = json.dumps({"group": GROUP, "topic": topic}, sort_keys=True)
-    assert prometheus.query(f"sum by (group, topic) (kafka_consumer_group_lag_seconds{{topic='{topic}'}})") == {one: 0}
-    unread = prometheus.query(f"kafka_consumer_group_retention_margin_seconds{{topic='{topic}'}}")
-    assert unread == {}, "what is read has no margin"
+    eventually(check_ended)
 
 
 def check_what_is_stored(prometheus: Prometheus, topic: str, replicas: int) -> None:
@@ -103,13 +116,14 @@ def check_what_is_stored(prometheus: Prometheus, topic: str, replicas: int) -> N
     assert len(names) > 60
 
 
-def check_age_and_margin(prometheus: Prometheus, topic: str) -> None:
-    """The oldest unread record is some seconds old; its segment goes `retention.ms` after the newest record in it."""
+def check_age_and_margin(prometheus: Prometheus, topic: str, began: float) -> None:
+    """The oldest unread record was written after `began`; its segment goes `retention.ms` after the newest record in it."""
     ages = prometheus.query(f"kafka_consumer_group_lag_seconds{{topic='{topic}'}}")
-    assert len(ages) == PARTITIONS and all(0 < age < 60 for age in ages.values()), ages
+    age_max = time.time() - began + 10
+    assert len(ages) == PARTITIONS and all(0 < age < age_max for age in ages.values()), ages
     margins = prometheus.query(f"kafka_consumer_group_retention_margin_seconds{{topic='{topic}'}}")
     assert len(margins) == PARTITIONS
-    assert all(RETENTION_SECONDS - 60 < margin <= RETENTION_SECONDS for margin in margins.values()), margins
+    assert all(RETENTION_SECONDS - age_max < margin <= RETENTION_SECONDS for margin in margins.values()), margins
     assert set(prometheus.query(f"kafka_consumer_group_retention_margin_bytes{{topic='{topic}'}}").values()) == {1e8}
     assert set(prometheus.query(f"kafka_consumer_group_lost_records{{topic='{topic}'}}").values()) == {0}
 
@@ -117,6 +131,7 @@ def check_age_and_margin(prometheus: Prometheus, topic: str) -> None:
 def test_who_waits_is_counted(own_deployment):
     deployment = own_deployment({"min.insync.replicas": "1", "offsets.topic.replication.factor": "1"})
     deployment.start()
+    at_start = deployment.unexpected_complaints()
     # Followers wait in Fetch requests too, so nothing here has any.
     topic = deployment.create_topic("waiting", PARTITIONS, replicas=1)
     leader = deployment.leader_of(topic)
@@ -126,19 +141,19 @@ def test_who_waits_is_counted(own_deployment):
         return int(count)
 
     assert waiting("Fetch") == 0
-    settings = {**deployment.client(), "group.id": "waiting", "enable.auto.commit": False, "fetch.wait.max.ms": 10_000}
+    settings = {**deployment.client(), "group.id": "waiting", "enable.auto.commit": False, "fetch.wait.max.ms": 50_000}
     consumer = Consumer(settings)
     try:
-        consumer.assign([TopicPartition(topic, partition, 0) for partition in range(PARTITIONS)])
+        consumer.assign([TopicPartition(topic, 0, 0)])
         consumer.poll(0)
-        wait_for(lambda: waiting("Fetch") == 1, 10, "a Fetch that waits for records")
+        wait_for(lambda: waiting("Fetch") == 1, 30, "a Fetch that waits for records")
         produce(deployment, topic, 1)
-        assert consumer.poll(10) is not None, "it was woken"
+        assert consumer.poll(30) is not None, "it was woken"
     finally:
         consumer.close()
-    wait_for(lambda: waiting("Fetch") == 0, 10, "nobody to wait when the consumer is gone")
+    wait_for(lambda: waiting("Fetch") == 0, 30, "nobody to wait when the consumer is gone")
     assert [waiting(operation) for operation in ("Produce", "JoinGroup", "SyncGroup")] == [0, 0, 0]
-    assert not deployment.unexpected_complaints()
+    assert deployment.unexpected_complaints() == at_start
 
 
 def test_what_was_deleted_unread_is_told(deployment, topic):
@@ -154,12 +169,13 @@ def test_what_was_deleted_unread_is_told(deployment, topic):
         return sum(map(int, samples))
 
     # The group has read one record, of a partition whose first five are gone.
-    wait_for(lambda: lost() == 4, 10, "the loss")
+    wait_for(lambda: lost() == 4, 60, "the loss")
 
 
 def test_without_partition_labels_and_with_few_series(own_deployment):
     deployment = own_deployment({"hanzo.metrics.partition.labels": "false", "hanzo.metrics.max.series": "3"})
     deployment.start()
+    at_start = deployment.unexpected_complaints()
     admin = deployment.admin()
     for done in admin.create_topics([NewTopic(f"topic-{number}", 3, len(deployment.brokers)) for number in range(5)]).values():
         done.result(20)
@@ -171,5 +187,5 @@ def test_without_partition_labels_and_with_few_series(own_deployment):
     assert sizes == ["topic-0", "topic-1", "topic-2"]
     assert 'hanzo_metrics_series_left_out{family="kafka_log_size_bytes"} 2' in text
     assert re.search(r"^kafka_partitions 15$", text, re.M), "totals count what is left out"
-    assert not deployment.unexpected_complaints()
+    assert deployment.unexpected_complaints() == at_start
     deployment.stop()

@@ -90,7 +90,7 @@ def test_every_committed_partition_has_one_series(production, topic_name, partit
         text = production.scrape()
         return text if all(len(values) >= partitions for group in groups for values in series(text, group).values()) else None
 
-    text = wait_for(complete_scrape, 20, "every series")
+    text = wait_for(complete_scrape, 60, "every series")
     for group in groups:
         assert series(text, group) == {
             "lag": [100] * partitions,

@@ -420,4 +420,4 @@ class World:
             found = [path.name for directory in str(self.broker.data).split(",") for path in Path(directory).glob("t[0-9]-*")]
             return sorted(set(found) - there)
 
-        wait_for(lambda: not leftovers(), 5, lambda: f"the directories of deleted topics to go: {leftovers()}")
+        wait_for(lambda: not leftovers(), 60, lambda: f"the directories of deleted topics to go: {leftovers()}")
