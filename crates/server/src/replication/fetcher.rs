@@ -23,6 +23,8 @@ use crate::partitions::{LogDirs, Partition, WorkerEvent};
 const VERSION: i16 = 17;
 /// How long a leader may take to accept a connection.
 const DIAL_MAX: Duration = Duration::from_secs(2);
+/// One failed connection that the next attempt replaces needs no operator.
+const FAILURES_BEFORE_WARNING: u32 = 2;
 /// How much longer than it was asked to wait a leader may take (`replica.socket.timeout.ms`).
 const ANSWER_MAX: Duration = Duration::from_secs(30);
 /// Before a leader is asked again that does not answer.
@@ -101,7 +103,7 @@ impl Fetcher {
 
     /// Fetches until the broker stops.
     pub(super) async fn run(self: Arc<Fetcher>) {
-        let mut is_reached = true;
+        let mut failures = 0_u32;
         loop {
             let address = {
                 let mut work = self.work.lock();
@@ -116,16 +118,19 @@ impl Fetcher {
                 self.told.notified().await;
                 continue;
             };
-            let fetched = self.fetch_from(&address).await;
-            if fetched.is_ok() != is_reached {
-                is_reached = fetched.is_ok();
-                match &fetched {
-                    Ok(()) => tracing::info!("replication from broker {} has resumed", self.leader),
-                    Err(error) => tracing::warn!("cannot replicate from broker {}: {error}", self.leader),
+            match self.fetch_from(&address).await {
+                Ok(()) => {
+                    if std::mem::take(&mut failures) >= FAILURES_BEFORE_WARNING {
+                        tracing::info!("replication from broker {} has resumed", self.leader);
+                    }
                 }
-            }
-            if fetched.is_err() {
-                tokio::time::sleep(PAUSE).await;
+                Err(error) => {
+                    failures = failures.saturating_add(1);
+                    if failures == FAILURES_BEFORE_WARNING {
+                        tracing::warn!("cannot replicate from broker {}: {error}", self.leader);
+                    }
+                    tokio::time::sleep(PAUSE).await;
+                }
             }
         }
     }
