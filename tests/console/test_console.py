@@ -83,7 +83,7 @@ def test_every_page_fits_its_window_and_can_be_read(browser, page):
 
 def test_the_front_page_says_whether_it_is_well(browser, filled):
     text = browser.open("/")
-    assert "All is well." in text and filled.bootstrap in text, text
+    assert "The cluster is healthy." in text and filled.bootstrap in text, text
     assert len(get(filled, "/")[1]) < 150_000
 
 

@@ -110,7 +110,7 @@ def test_a_lag_has_a_time(browser, api):
     assert api.get("/groups?sort=-behind")["rows"][0]["group"] == "slow"
     assert "60 min" in browser.open("/groups?sort=-behind")
     text = browser.open("/groups/slow")
-    assert "Retention deletes the first records that it has not read in" in text, text
+    assert "Retention deletes the oldest unread record in" in text, text
 
 
 def test_clients_are_known_by_what_they_say_and_do(browser, watched, api):
@@ -132,12 +132,12 @@ def test_clients_are_known_by_what_they_say_and_do(browser, watched, api):
 
 def test_what_is_wrong_is_said_with_a_command_that_works(browser, watched, api, tmp_path):
     expected = [
-        r"The group slow loses records at \d{4}-\d\d-\d\d \d\d:\d\d, in \d+ s: retention deletes what it has not read, 1,000 records\.",
-        r"The group restless rebalances again and again, \d+ times in the last 5 minutes",
-        r"A client at 127\.0\.0\.1 cannot connect: the client does not speak TLS\.",
-        r"The certificate of the listener TLS expires at .*, in 12 d\.",
+        r"Group slow will lose records at \d{4}-\d\d-\d\d \d\d:\d\d, in \d+ s: retention reaches its lag of 1,000\.",
+        r"Group restless rebalances frequently: \d+ times in the last 5 minutes",
+        r"Connection rejected for a client at 127\.0\.0\.1 on broker \d+: the client does not speak TLS\.",
+        r"The certificate of listener TLS on broker \d+ expires at .*, in 12 d\.",
     ]
-    text = wait_for(lambda: "rebalances again" in (shown := browser.open("/")) and shown, 40, browser.text, every=1)
+    text = wait_for(lambda: "rebalances frequently" in (shown := browser.open("/")) and shown, 40, browser.text, every=1)
     found = [re.search(what, text) for what in expected]
     assert all(found) and [match.start() for match in found] == sorted(match.start() for match in found), text
     (tmp_path / "hanzo-stream").symlink_to(release_binary().resolve())

@@ -37,6 +37,7 @@ mod units;
 mod users;
 mod watch;
 
+pub use cluster::{ClusterFacts, Diagnosis};
 pub use command::{Command, run};
 pub use completions::answer_shell;
 pub use consume::record_format::as_json as record_as_json;

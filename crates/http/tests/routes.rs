@@ -125,11 +125,11 @@ impl History for Shown {
 }
 
 impl DeadLetters for Shown {
-    fn letter_topics(&self) -> Vec<LetterTopic> {
-        Vec::new()
+    fn letter_topics(&self) -> console::Partial<LetterTopic> {
+        Vec::new().into()
     }
 
-    fn letters(&self, _: &str) -> Result<Letters, String> {
+    fn letters(&self, _: &str) -> Result<Option<Letters>, String> {
         Err("there is none".to_owned())
     }
 }
@@ -167,12 +167,21 @@ impl Console for Shown {
         Overview { topics: 5000, brokers: 1, quorum_leader: Some(1), address: self.address(), ..Overview::default() }
     }
 
-    fn topics(&self) -> Vec<TopicRow> {
-        (0..5000).map(|n| TopicRow { name: format!("topic-{n:04}"), records: n, ..TopicRow::default() }).collect()
+    fn topics(&self, _: bool) -> console::Partial<TopicRow> {
+        let rows = self.topic_names().into_iter().zip(0..).map(|(name, records)| TopicRow {
+            name,
+            records,
+            ..TopicRow::default()
+        });
+        rows.collect::<Vec<_>>().into()
+    }
+
+    fn topic_names(&self) -> Vec<String> {
+        (0..5000).map(|n| format!("topic-{n:04}")).collect()
     }
 
     fn topic(&self, name: &str) -> Option<Topic> {
-        let row = self.topics().into_iter().find(|topic| topic.name == name)?;
+        let row = self.topics(true).rows.into_iter().find(|topic| topic.name == name)?;
         Some(Topic { row, ..Topic::default() })
     }
 
@@ -180,12 +189,20 @@ impl Console for Shown {
         self.topic(topic).map(|topic| Messages { topic: topic.row.name, ..Messages::default() })
     }
 
-    fn groups(&self) -> Vec<GroupRow> {
-        vec![GroupRow { group: "<script>".to_owned(), ..GroupRow::default() }]
+    fn groups(&self) -> console::Partial<GroupRow> {
+        vec![GroupRow { group: "<script>".to_owned(), ..GroupRow::default() }].into()
     }
 
-    fn group(&self, _: &str) -> Option<Group> {
-        None
+    fn group_names(&self) -> console::Partial<String> {
+        vec!["<script>".to_owned()].into()
+    }
+
+    fn group(&self, _: &str) -> Result<Option<Group>, String> {
+        Ok(None)
+    }
+
+    fn transactions(&self) -> console::Partial<console::Transaction> {
+        Vec::new().into()
     }
 
     fn cluster(&self) -> Cluster {
@@ -281,7 +298,11 @@ async fn the_console_shows_pages_and_the_same_as_json() {
     tokio::spawn(serve(sockets, None, Site::Broker(backend.clone(), backend.clone()), std::future::pending()));
 
     let front = get(address, "/").await;
-    assert!(front.starts_with("HTTP/1.1 200") && front.contains("All is well.") && front.contains("127.0.0.1:19092"));
+    assert!(
+        front.starts_with("HTTP/1.1 200")
+            && front.contains("The cluster is healthy.")
+            && front.contains("127.0.0.1:19092")
+    );
     for header in
         ["content-security-policy: default-src 'none'; ", "x-content-type-options: nosniff", "referrer-policy: "]
     {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stream_client::{ClientError, Connection, Security};
 use stream_metadata::MetadataImage;
-use stream_types::NodeId;
+use stream_types::{Monotonic, NodeId};
 use tokio::sync::OnceCell;
 
 const DIAL_MAX: Duration = Duration::from_secs(2);
@@ -42,6 +42,8 @@ pub(crate) struct BrokerLinks {
     links: Mutex<BTreeMap<(NodeId, Traffic), Arc<Link>>>,
     /// By address.
     idle: Mutex<BTreeMap<String, Vec<Connection>>>,
+    /// When a console's request to each broker timed out, unless one has ended otherwise since.
+    pub(crate) timed_out: Mutex<BTreeMap<NodeId, Monotonic>>,
 }
 
 /// One attempt to connect. All callers that arrive during the attempt share its result, also a failure.

@@ -53,6 +53,7 @@ mod registry;
 #[cfg(test)]
 mod released_messages;
 mod replication;
+mod reports;
 mod schemas;
 mod stopping;
 mod transactions;

@@ -134,6 +134,8 @@ pub(super) fn add_partitions(
     for problem in problems.iter_mut().filter(|problem| !problem.partitions.is_empty()) {
         problem.effects =
             State::ALL.iter().filter_map(|state| effect(*state, &symptoms, &problem.partitions)).collect();
+        let mut stopped = symptoms.iter().filter(|symptom| symptom.state <= State::UnderMinIsr);
+        problem.stops_partitions = stopped.any(|symptom| problem.partitions.contains(&symptom.name));
     }
 }
 

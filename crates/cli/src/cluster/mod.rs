@@ -2,6 +2,7 @@
 
 mod brokers;
 mod causes;
+mod diagnosis;
 mod elect_leaders;
 mod log_dirs;
 mod problems;
@@ -16,6 +17,7 @@ use clap::Subcommand;
 
 use crate::error::CliError;
 
+pub use diagnosis::{ClusterFacts, Diagnosis};
 pub(crate) use reassign::set_replication;
 pub(crate) use transactions::shown as shown_transactional_id;
 pub(crate) use unread::{Committed, committed};

@@ -27,6 +27,8 @@ pub(super) struct Problem {
     pub(super) partitions: BTreeSet<String>,
     /// A line for each unhealthy state that these are in.
     pub(super) effects: Vec<String>,
+    /// Whether one of these is offline or under min ISR.
+    pub(super) stops_partitions: bool,
 }
 
 /// Which missing replicas a problem accounts for.
@@ -52,7 +54,15 @@ impl Explains {
 impl Problem {
     pub(super) fn new(kind: &str, name: String, message: String) -> Problem {
         let (partitions, effects) = (BTreeSet::new(), Vec::new());
-        Problem { kind: kind.to_owned(), name, message, explains: Explains::Nothing, partitions, effects }
+        Problem {
+            kind: kind.to_owned(),
+            name,
+            message,
+            explains: Explains::Nothing,
+            partitions,
+            effects,
+            stops_partitions: false,
+        }
     }
 
     pub(super) fn as_json(&self) -> Value {
@@ -156,7 +166,7 @@ pub(super) async fn of_log_dirs(client: &Client, broker: i32) -> Result<LogDirs,
     Ok(LogDirs { problems: dirs.iter().filter_map(|dir| of_log_dir(broker, dir, reserve)).collect(), sizes, is_hanzo })
 }
 
-fn of_log_dir(broker: i32, dir: &LogDir, reserve: i64) -> Option<Problem> {
+pub(super) fn of_log_dir(broker: i32, dir: &LogDir, reserve: i64) -> Option<Problem> {
     let name = dir.path.clone();
     if let Err(error) = ClientError::check("", dir.error_code, None) {
         let reason = short_reason(&error);

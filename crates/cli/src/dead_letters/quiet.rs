@@ -31,8 +31,10 @@ pub async fn count_letters(
     client: &Client,
     letters: &str,
     newest: i64,
+    skipped_partitions: Vec<i32>,
 ) -> Result<(u64, u64, Vec<LetterCount>), CliError> {
-    let chosen = Chosen::of(letters, &[]);
+    let mut chosen = Chosen::of(letters, &[]);
+    chosen.skipped = skipped_partitions;
     let Some(range) = chosen.range(client).await? else { return Ok((0, 0, Vec::new())) };
     let last = range.last(newest);
     let mut counts = Counts::default();

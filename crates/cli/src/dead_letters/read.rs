@@ -43,6 +43,9 @@ pub(super) struct Chosen {
     /// Whether nobody watches at a terminal.
     #[arg(skip)]
     pub(super) is_quiet: bool,
+    /// Partitions that are left out, because their leaders are unavailable.
+    #[arg(skip)]
+    pub(super) skipped: Vec<i32>,
 }
 
 /// The part of a topic that is read: offsets by partition.
@@ -129,7 +132,8 @@ impl Chosen {
             }
             topic => topic.tried(tried)?,
         };
-        let partitions: Vec<_> = topic.partitions.iter().map(|found| (name.to_owned(), found.index)).collect();
+        let available = topic.partitions.iter().filter(|found| !self.skipped.contains(&found.index));
+        let partitions: Vec<_> = available.map(|found| (name.to_owned(), found.index)).collect();
         let by_partition = |found: BTreeMap<(String, i32), i64>| -> BTreeMap<i32, i64> {
             found.into_iter().map(|((_, partition), offset)| (partition, offset)).collect()
         };

@@ -64,7 +64,8 @@ impl Finding {
         Bytes::from(json!({"findings": findings}).to_string())
     }
 
-    fn decode_all(content: &[u8]) -> Option<Vec<Finding>> {
+    /// `None` if the content is malformed.
+    pub fn decode_all(content: &[u8]) -> Option<Vec<Finding>> {
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let decode = |value: &Value| {
             Some(Finding {

@@ -11,7 +11,8 @@ use super::clients::Guests;
 use super::dead_letters::{LetterTopic, Letters};
 use super::find::Found;
 use super::history::Past;
-use super::model::{Cluster, Group, GroupRow, Overview, Topic, TopicRow};
+use super::model::{Cluster, Group, GroupRow, Overview, Topic, TopicRow, Transaction};
+use super::parts::missing::Listing;
 use super::parts::table::Rows;
 use super::record::Messages;
 use super::schemas::{Schema, Subject};
@@ -53,7 +54,7 @@ const ROUTES: &[Route] = &[
         takes: &[],
         gives: of::<Overview>,
     },
-    Route { method: "get", path: "/topics", does: "The topics.", takes: TABLE, gives: of::<Rows<TopicRow>> },
+    Route { method: "get", path: "/topics", does: "The topics.", takes: TABLE, gives: of::<Listing<TopicRow>> },
     Route {
         method: "post",
         path: "/topics",
@@ -113,9 +114,9 @@ const ROUTES: &[Route] = &[
     Route {
         method: "get",
         path: "/groups",
-        does: "The groups of this broker.",
+        does: "The consumer groups.",
         takes: TABLE,
-        gives: of::<Rows<GroupRow>>,
+        gives: of::<Listing<GroupRow>>,
     },
     Route { method: "get", path: "/groups/{group}", does: "One group.", takes: &[], gives: of::<Group> },
     Route {
@@ -139,6 +140,13 @@ const ROUTES: &[Route] = &[
         does: "Forgets a group with its offsets.",
         takes: &[CONFIRM, EXECUTE],
         gives: of::<Effect>,
+    },
+    Route {
+        method: "get",
+        path: "/transactions",
+        does: "Open transactions, the oldest first.",
+        takes: TABLE,
+        gives: of::<Listing<Transaction>>,
     },
     Route {
         method: "get",
@@ -201,7 +209,7 @@ const ROUTES: &[Route] = &[
         path: "/dead-letters",
         does: "Topics of records that did not fit their schema.",
         takes: TABLE,
-        gives: of::<Rows<LetterTopic>>,
+        gives: of::<Listing<LetterTopic>>,
     },
     Route {
         method: "get",

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use axum::response::Response;
 use maud::{Markup, html};
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::Asked;
 use super::address::Address;
@@ -69,7 +69,7 @@ pub struct ApiUse {
 }
 
 /// Somebody was refused.
-#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
 pub struct TurnedAway {
     /// The last time (milliseconds since 1970).
     pub at: i64,
@@ -86,7 +86,7 @@ pub struct TurnedAway {
 }
 
 /// What was refused.
-#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RefusalKind {
     /// A connection.

@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use super::frame::Page;
 use super::model::{BrokerRow, Cluster, DirState, LogDir, QuorumMember};
 use super::parts::figure::{count, size};
+use super::parts::missing::banner;
 use super::parts::table::{Column, plain};
 
 const BROKERS: &[Column<BrokerRow>] = &[
@@ -20,7 +21,7 @@ const BROKERS: &[Column<BrokerRow>] = &[
         title: "State",
         is_number: false,
         order: |a, b| a.is_up.cmp(&b.is_up),
-        cell: |row| html! { @if row.is_up { span.state.well { "up" } } @else { span.state.outage { "down" } } },
+        cell: |row| html! { @if row.is_up { span.state.well { "up" } } @else { span.state.outage { @if row.is_fenced { "fenced" } @else { "unreachable" } } } },
     },
     Column {
         key: "address",
@@ -38,7 +39,7 @@ const BROKERS: &[Column<BrokerRow>] = &[
     },
     Column {
         key: "leads",
-        title: "Leads",
+        title: "Leaders",
         is_number: true,
         order: |a, b| a.leads.cmp(&b.leads),
         cell: |row| html! { (count(row.leads as u64)) },
@@ -65,18 +66,25 @@ const MEMBERS: &[Column<QuorumMember>] = &[
         title: "Role",
         is_number: false,
         order: |a, b| a.votes.cmp(&b.votes),
-        cell: |row| html! { @if row.votes { "votes" } @else { "follows" } },
+        cell: |row| html! { @if row.votes { "voter" } @else { "observer" } },
     },
     Column {
         key: "lag",
-        title: "Entries behind",
+        title: "Lag",
         is_number: true,
         order: |a, b| a.lag.cmp(&b.lag),
-        cell: |row| html! { @if let Some(lag) = row.lag { (count(lag)) } @else { span.note { "the leader knows" } } },
+        cell: |row| html! { @if let Some(lag) = row.lag { (count(lag)) } @else { span.note { "unknown" } } },
     },
 ];
 
 const DIRS: &[Column<LogDir>] = &[
+    Column {
+        key: "broker",
+        title: "Broker",
+        is_number: false,
+        order: |a, b| a.broker.cmp(&b.broker),
+        cell: |row| html! { (row.broker) },
+    },
     Column {
         key: "path",
         title: "Directory",
@@ -94,7 +102,7 @@ const DIRS: &[Column<LogDir>] = &[
     },
     Column {
         key: "used",
-        title: "Logs",
+        title: "Log size",
         is_number: true,
         order: |a, b| a.used_bytes.cmp(&b.used_bytes),
         cell: |row| html! { (size(row.used_bytes)) },
@@ -119,16 +127,17 @@ pub(crate) fn page(cluster: &Cluster) -> Page {
     let quorum = &cluster.quorum;
     let live = html! {
         h1 { "Cluster" }
-        p.note { "Cluster " code { (cluster.cluster_id) } ", seen by broker " (cluster.node_id) }
+        p.note { "Cluster " code { (cluster.cluster_id) } ", served by broker " (cluster.node_id) }
+        (banner(&cluster.missing))
         h2 { "Brokers" }
         (plain("Brokers", BROKERS, &cluster.brokers))
         h2 { "Metadata quorum" }
         p {
-            @if let Some(leader) = quorum.leader { "Node " (leader) " leads" } @else { span.state.outage { "Nobody leads" } }
-            ", epoch " (quorum.epoch) ", " (count(u64::try_from(quorum.high_watermark).unwrap_or(0))) " entries are committed."
+            @if let Some(leader) = quorum.leader { "Active controller " (leader) } @else { span.state.outage { "No active controller" } }
+            ", epoch " (quorum.epoch) ", high watermark " (quorum.high_watermark) "."
         }
         (plain("Metadata quorum", MEMBERS, &quorum.members))
-        h2 { "Log directories of broker " (cluster.node_id) }
+        h2 { "Log directories" }
         (plain("Log directories", DIRS, &cluster.log_dirs))
     };
     Page { title: "Cluster".to_owned(), live, still: Markup::default() }

@@ -1,4 +1,4 @@
-//! `/dead-letters`, and `/dead-letters/TOPIC`: records that did not fit their schema and were moved away, and the way back.
+//! `/dead-letters`, and `/dead-letters/TOPIC`: records that failed schema validation.
 
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -6,24 +6,25 @@ use maud::{Markup, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::Asked;
 use super::address::{Address, path};
 use super::frame::Page;
 use super::parts::figure::count;
-use super::parts::table::{Column, Rows, choose, plain, table};
+use super::parts::missing::{Listing, Missing, Partial, banner};
+use super::parts::table::{Column, plain, table};
 use super::parts::text::{foreign, inert};
 use super::parts::time::time;
+use super::{Action, Asked};
 
-/// Records that were moved away.
+/// The cluster's dead letters.
 pub trait DeadLetters {
     /// Topics that hold them, by name.
-    fn letter_topics(&self) -> Vec<LetterTopic>;
+    fn letter_topics(&self) -> Partial<LetterTopic>;
 
-    /// Why those of one topic are there.
+    /// Those of one topic by reason; `None` if there is no such topic.
     ///
     /// # Errors
-    /// Why it cannot be told.
-    fn letters(&self, topic: &str) -> Result<Letters, String>;
+    /// If they cannot be read.
+    fn letters(&self, topic: &str) -> Result<Option<Letters>, String>;
 }
 
 /// A topic of dead letters.
@@ -33,7 +34,9 @@ pub struct LetterTopic {
     pub topic: String,
     /// How many records it has.
     pub records: u64,
-    /// Topics whose records are moved there.
+    /// Partitions that are missing from `records`, because no leader responded.
+    pub unknown_partitions: usize,
+    /// The topics that send their invalid records to it.
     pub sources: Vec<String>,
 }
 
@@ -44,16 +47,18 @@ pub struct Letters {
     pub topic: String,
     /// How many records it has.
     pub records: u64,
-    /// So many of them were looked at, the newest ones.
+    /// How many of them were counted, the newest ones.
     pub looked_at: u64,
     /// Why they are there, the most frequent reason first.
     pub reasons: Vec<Reason>,
+    /// What this result lacks; empty if it is complete.
+    pub missing: Vec<Missing>,
 }
 
 /// Dead letters with one reason.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, JsonSchema)]
 pub struct Reason {
-    /// Where the records were to go.
+    /// The source topic.
     pub topic: String,
     /// What is wrong with them.
     pub reason: String,
@@ -78,11 +83,11 @@ const TOPICS: &[Column<LetterTopic>] = &[
         title: "Dead letters",
         is_number: true,
         order: |a, b| a.records.cmp(&b.records),
-        cell: |row| html! { (count(row.records)) },
+        cell: |row| html! { @if row.unknown_partitions > 0 { "at least " } (count(row.records)) },
     },
     Column {
         key: "sources",
-        title: "Of the topics",
+        title: "Source topics",
         is_number: false,
         order: |a, b| a.sources.cmp(&b.sources),
         cell: |row| html! { (sources(&row.sources)) },
@@ -112,7 +117,7 @@ const REASONS: &[Column<Reason>] = &[
     },
     Column {
         key: "reason",
-        title: "What is wrong",
+        title: "Validation error",
         is_number: false,
         order: |a, b| a.reason.cmp(&b.reason),
         cell: |row| html! { (inert(&row.reason)) },
@@ -126,51 +131,59 @@ const REASONS: &[Column<Reason>] = &[
     },
     Column {
         key: "last",
-        title: "Last",
+        title: "Latest",
         is_number: false,
         order: |a, b| a.last.cmp(&b.last),
         cell: |row| html! { (time(row.last)) },
     },
 ];
 
+/// Whether the page reads records, and so takes its turn with searches instead of other pages.
+pub(super) fn is_scan(address: &Address) -> bool {
+    let parts = address.parts();
+    let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+    matches!(parts.as_slice(), ["dead-letters", _] | ["api", "v1", "dead-letters", _])
+}
+
 pub(super) fn answer(asked: &Asked) -> Response {
     let address = &asked.address;
-    let rows = choose(address, TOPICS, asked.visit.console.letter_topics(), Some(|row| &row.topic));
-    asked.show(&rows, |rows| page(address, rows))
+    let listing = Listing::new(address, TOPICS, asked.visit.console.letter_topics(), |row| &row.topic);
+    asked.show(&listing, |Listing { rows, missing }| {
+        let live = html! {
+            h1 { "Dead letters" }
+            (banner(missing))
+            @if rows.total == 0 {
+                section.empty {
+                    p { "There are no dead-letter topics. A topic with " code { "hanzo.validation=dead_letter" } " sends records that fail schema validation to one." }
+                }
+            } @else { (table(address, "Dead-letter topics", TOPICS, rows)) }
+        };
+        Page { title: "Dead letters".to_owned(), live, still: Markup::default() }
+    })
 }
 
 pub(super) fn one(asked: &Asked, topic: &str) -> Response {
     match asked.visit.console.letters(topic) {
-        Ok(letters) => asked.show(&letters, letters_page),
-        Err(why) => asked.told(StatusCode::NOT_FOUND, &why),
+        Ok(Some(letters)) => asked.show(&letters, |letters| page(asked, letters)),
+        Ok(None) => asked.missing("topic"),
+        Err(why) => asked.told(StatusCode::SERVICE_UNAVAILABLE, &why),
     }
 }
 
-fn page(address: &Address, rows: &Rows<LetterTopic>) -> Page {
-    let live = html! {
-        h1 { "Dead letters" }
-        @if rows.total == 0 {
-            section.empty {
-                p { "No record was moved away. A topic with " code { "hanzo.validation=dead_letter" } " moves records here that do not fit their schema." }
-            }
-        } @else { (table(address, "Topics of dead letters", TOPICS, rows)) }
-    };
-    Page { title: "Dead letters".to_owned(), live, still: Markup::default() }
-}
-
-fn letters_page(letters: &Letters) -> Page {
-    let Letters { topic, records, looked_at, reasons } = letters;
+fn page(asked: &Asked, letters: &Letters) -> Page {
+    let Letters { topic, records, looked_at, reasons, missing } = letters;
     let still = html! {
         p.trail { a href="/dead-letters" { "Dead letters" } }
         h1 { (foreign(topic)) }
         p.actions {
-            @if !reasons.is_empty() { a.button.change href=(path(&["dead-letters", topic, "replay"])) { "Send them back" } }
-            a.button href=(path(&["topics", topic, "messages"])) { "Messages" }
+            @if !reasons.is_empty() { (asked.button(Action::Replay(topic), "Replay")) }
+            (asked.button(Action::ReadRecords(topic), "Browse records"))
         }
-        @if looked_at < records { p { "Of " (count(*records)) " records the newest " (count(*looked_at)) " were looked at." } }
-        p.note { "Dead letters stay here, also when they were sent back." }
-        @if reasons.is_empty() { section.empty { p { "There are no dead letters here." } } }
-        @else { (plain("Reasons", REASONS, reasons)) }
+        (banner(missing))
+        @if looked_at < records { p { "The counts cover the newest " (count(*looked_at)) " of " (count(*records)) " records." } }
+        p.note { "Dead letters stay in this topic after a replay." }
+        @if !reasons.is_empty() { (plain("Reasons", REASONS, reasons)) }
+        @else if missing.is_empty() { section.empty { p { "This topic has no dead letters." } } }
     };
     Page { title: topic.clone(), live: Markup::default(), still }
 }

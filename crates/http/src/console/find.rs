@@ -1,11 +1,14 @@
 //! `/find?q=`: topics and groups whose names contain it, those that begin with it first.
 
+use axum::response::{IntoResponse, Redirect, Response};
 use maud::{Markup, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::Asked;
 use super::address::{Address, path};
 use super::frame::Page;
+use super::parts::missing::{Missing, Partial, banner};
 use super::parts::text::foreign;
 
 const FOUND_MAX: usize = 50;
@@ -15,11 +18,22 @@ const FOUND_MAX: usize = 50;
 pub(crate) struct Found {
     pub(crate) topics: Vec<String>,
     pub(crate) groups: Vec<String>,
+    /// What this result lacks; empty if it is complete.
+    pub(crate) missing: Vec<Missing>,
 }
 
-pub(crate) fn find(address: &Address, topics: Vec<String>, groups: Vec<String>) -> Found {
+pub(super) fn answer(asked: &Asked) -> Response {
+    let console = &asked.visit.console;
+    let found = find(&asked.address, console.topic_names(), console.group_names());
+    match found.only(&asked.address) {
+        Some(page) if !asked.is_json() => Redirect::to(&page).into_response(),
+        _ => asked.show(&found, |found| page(&asked.address, found)),
+    }
+}
+
+fn find(address: &Address, topics: Vec<String>, groups: Partial<String>) -> Found {
     let sought = address.text("q").unwrap_or_default().to_lowercase();
-    Found { topics: choose(&sought, topics), groups: choose(&sought, groups) }
+    Found { topics: choose(&sought, topics), groups: choose(&sought, groups.rows), missing: groups.missing }
 }
 
 fn choose(sought: &str, names: Vec<String>) -> Vec<String> {
@@ -31,12 +45,12 @@ fn choose(sought: &str, names: Vec<String>) -> Vec<String> {
 
 impl Found {
     /// The page to go to at once: that of the one name which was meant.
-    pub(crate) fn only(&self, address: &Address) -> Option<String> {
+    fn only(&self, address: &Address) -> Option<String> {
         let sought = address.text("q")?;
         let is_exact = |names: &[String]| names.iter().any(|name| name == sought);
         match (self.topics.as_slice(), self.groups.as_slice()) {
-            ([topic], []) => Some(path(&["topics", topic])),
-            ([], [group]) => Some(path(&["groups", group])),
+            ([topic], []) if self.missing.is_empty() => Some(path(&["topics", topic])),
+            ([], [group]) if self.missing.is_empty() => Some(path(&["groups", group])),
             (topics, groups) if is_exact(topics) && !is_exact(groups) => Some(path(&["topics", sought])),
             (topics, groups) if is_exact(groups) && !is_exact(topics) => Some(path(&["groups", sought])),
             _ => None,
@@ -44,7 +58,7 @@ impl Found {
     }
 }
 
-pub(crate) fn page(address: &Address, found: &Found) -> Page {
+fn page(address: &Address, found: &Found) -> Page {
     let list = |title: &str, kind: &str, names: &[String]| {
         html! {
             @if !names.is_empty() {
@@ -54,8 +68,9 @@ pub(crate) fn page(address: &Address, found: &Found) -> Page {
         }
     };
     let still = html! {
-        h1 { "Names with “" (foreign(address.text("q").unwrap_or_default())) "”" }
-        @if found.topics.is_empty() && found.groups.is_empty() { p.empty { "No topic and no group is called so. " a href="/topics" { "All topics" } } }
+        h1 { "Names containing “" (foreign(address.text("q").unwrap_or_default())) "”" }
+        (banner(&found.missing))
+        @if found.topics.is_empty() && found.groups.is_empty() { p.empty { "No topic or group was found. " a href="/topics" { "All topics" } } }
         (list("Topics", "topics", &found.topics))
         (list("Groups", "groups", &found.groups))
     };
@@ -69,7 +84,7 @@ mod tests {
     fn found(sought: &str) -> (Found, Option<String>) {
         let address = Address::parse("/find", &format!("q={sought}"));
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-        let found = find(&address, names(&["usage", "llm_usage", "orders"]), names(&["billing", "usage-agg"]));
+        let found = find(&address, names(&["usage", "llm_usage", "orders"]), names(&["billing", "usage-agg"]).into());
         let only = found.only(&address);
         (found, only)
     }

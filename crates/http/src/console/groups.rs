@@ -2,16 +2,20 @@
 
 use std::cmp::Ordering;
 
+use axum::http::StatusCode;
+use axum::response::Response;
 use maud::{Markup, html};
 
 use super::address::{Address, path};
-use super::course::Course;
 use super::frame::Page;
+use super::lag_trend::LagTrend;
 use super::model::{self, Group, GroupRow, Member, Position};
 use super::parts::command::{command, shown};
-use super::parts::figure::{count, duration, figure, many};
-use super::parts::table::{Column, Rows, choose, plain, table};
+use super::parts::figure::{count, duration, figure};
+use super::parts::missing::{Listing, banner};
+use super::parts::table::{Column, choose, plain, table};
 use super::parts::text::foreign;
+use super::{Action, Actions, Asked, history};
 
 /// Open transactions that a group's page names.
 const TRANSACTIONS_MAX: usize = 5;
@@ -47,10 +51,10 @@ const COLUMNS: &[Column<GroupRow>] = &[
     },
     Column {
         key: "behind",
-        title: "Behind",
+        title: "Time lag",
         is_number: true,
         order: |a, b| order(a.age_seconds, b.age_seconds),
-        cell: |row| html! { (age(row.lag, row.age_seconds)) @if let course @ (Course::CatchesUp(_) | Course::FallsBehind(_)) = Course::of(row) { div.note.course { (course.text()) } } },
+        cell: |row| html! { (age(row.lag, row.age_seconds)) @if let trend @ (LagTrend::CatchingUp(_) | LagTrend::FallingBehind(_)) = LagTrend::of(row) { div.note.course { (trend.text()) } } },
     },
     Column {
         key: "lost",
@@ -68,63 +72,77 @@ const COLUMNS: &[Column<GroupRow>] = &[
     },
 ];
 
-const POSITIONS: &[Column<Position>] = &[
+/// A position with its group, for the link that resets it.
+struct OffsetRow {
+    position: Position,
+    group: String,
+}
+
+/// The last column is for users who may reset offsets.
+const OFFSETS: &[Column<OffsetRow>] = &[
     Column {
         key: "topic",
         title: "Topic",
         is_number: false,
-        order: |a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)),
-        cell: |row| html! { a href=(path(&["topics", &row.topic])) { (row.topic) } },
+        order: |a, b| (&a.position.topic, a.position.partition).cmp(&(&b.position.topic, b.position.partition)),
+        cell: |row| html! { a href=(path(&["topics", &row.position.topic])) { (row.position.topic) } },
     },
     Column {
         key: "partition",
         title: "Partition",
         is_number: true,
-        order: |a, b| a.partition.cmp(&b.partition),
-        cell: |row| html! { (row.partition) },
+        order: |a, b| a.position.partition.cmp(&b.position.partition),
+        cell: |row| html! { (row.position.partition) },
     },
-    Column { key: "lag", title: "Lag", is_number: true, order: |a, b| a.lag.cmp(&b.lag), cell: lag },
+    Column {
+        key: "lag",
+        title: "Lag",
+        is_number: true,
+        order: |a, b| a.position.lag.cmp(&b.position.lag),
+        cell: |row| lag(&row.position),
+    },
     Column {
         key: "behind",
-        title: "Behind",
+        title: "Time lag",
         is_number: true,
-        order: |a, b| order(a.age_seconds, b.age_seconds),
-        cell: |row| age(row.lag.unwrap_or(0), row.age_seconds),
+        order: |a, b| order(a.position.age_seconds, b.position.age_seconds),
+        cell: |row| age(row.position.lag.unwrap_or(0), row.position.age_seconds),
     },
     Column {
         key: "kept",
-        title: "Deleted in",
+        title: "Retention left",
         is_number: true,
-        order: |a, b| order(a.kept_seconds, b.kept_seconds),
-        cell: |row| kept(row.kept_seconds),
+        order: |a, b| order(a.position.kept_seconds, b.position.kept_seconds),
+        cell: |row| kept(row.position.kept_seconds),
     },
     Column {
         key: "committed",
         title: "Committed",
         is_number: true,
-        order: |a, b| a.committed.cmp(&b.committed),
-        cell: committed,
+        order: |a, b| a.position.committed.cmp(&b.position.committed),
+        cell: |row| committed(&row.position),
     },
     Column {
         key: "end",
-        title: "End",
+        title: "End offset",
         is_number: true,
-        order: |a, b| a.end.cmp(&b.end),
-        cell: |row| html! { @if let Some(end) = row.end { (end) } @else { "–" } },
+        order: |a, b| a.position.end.cmp(&b.position.end),
+        cell: |row| html! { @if let Some(end) = row.position.end { (end) } @else { "–" } },
     },
     Column {
         key: "lost",
         title: "Lost",
         is_number: true,
-        order: |a, b| a.lost.cmp(&b.lost),
-        cell: |row| row.lost.map_or_else(|| html! { "unknown" }, lost),
+        order: |a, b| a.position.lost.cmp(&b.position.lost),
+        cell: |row| row.position.lost.map_or_else(|| html! { "unknown" }, lost),
     },
+    Column { key: "reset", title: "Action", is_number: false, order: |_, _| Ordering::Equal, cell: reset },
 ];
 
 const MEMBERS: &[Column<Member>] = &[
     Column {
         key: "client",
-        title: "Client",
+        title: "Client id",
         is_number: false,
         order: |a, b| a.client_id.cmp(&b.client_id),
         cell: client,
@@ -136,15 +154,15 @@ const MEMBERS: &[Column<Member>] = &[
         order: |a, b| a.host.cmp(&b.host),
         cell: |row| foreign(&row.host),
     },
-    Column { key: "reads", title: "Reads", is_number: false, order: |a, b| a.id.cmp(&b.id), cell: reads },
+    Column { key: "reads", title: "Assignment", is_number: false, order: |a, b| a.id.cmp(&b.id), cell: reads },
 ];
 
 /// What each state means, for those who meet it the first time.
 fn state(state: &str) -> Markup {
     let (class, meaning) = match state {
-        "Stable" => ("well", "members read"),
-        "Empty" => ("note", "nobody reads"),
-        "PreparingRebalance" | "CompletingRebalance" => ("warning", "members share partitions anew"),
+        "Stable" => ("well", "its members have their assignments"),
+        "Empty" => ("note", "it has no members"),
+        "PreparingRebalance" | "CompletingRebalance" => ("warning", "it is rebalancing"),
         "Assigning" => ("warning", "the coordinator has yet to compute a new assignment"),
         "Reconciling" => ("warning", "members are moving to the new assignment"),
         _ => ("note", ""),
@@ -158,7 +176,7 @@ fn order(a: Option<f64>, b: Option<f64>) -> Ordering {
 
 /// How old the oldest record is that is not read.
 fn age(lag: u64, seconds: Option<f64>) -> Markup {
-    html! { @match seconds { _ if lag == 0 => "–", Some(seconds) => (duration(seconds)), None => span.note { "not known" } } }
+    html! { @match seconds { _ if lag == 0 => "–", Some(seconds) => (duration(seconds)), None => span.note { "unknown" } } }
 }
 
 /// How long retention leaves it.
@@ -178,12 +196,17 @@ fn lost(lost: u64) -> Markup {
 
 /// To the first record that is not read.
 fn committed(row: &Position) -> Markup {
-    let Some(committed) = row.committed else { return html! { span.note { "nothing yet" } } };
+    let Some(committed) = row.committed else { return html! { span.note { "none" } } };
     let query = format!("?partition={}&from={committed}&limit=1", row.partition);
     html! {
-        @if row.lag.is_some_and(|lag| lag > 0) { a href=(path(&["topics", &row.topic, "messages"]) + &query) title="The first record that is not read" { (committed) } }
+        @if row.lag.is_some_and(|lag| lag > 0) { a href=(path(&["topics", &row.topic, "messages"]) + &query) title="The next record to consume" { (committed) } }
         @else { (committed) }
     }
+}
+
+fn reset(OffsetRow { position, group }: &OffsetRow) -> Markup {
+    let query = format!("?topic={}&partition={}", position.topic, position.partition);
+    html! { a href=(path(&["groups", group, "offsets"]) + &query) aria-label={ "Reset " (position.topic) "-" (position.partition) } { "Reset" } }
 }
 
 fn lag(row: &Position) -> Markup {
@@ -214,7 +237,7 @@ fn reads(row: &Member) -> Markup {
 
 fn assignment(topics: &[(String, Vec<i32>)]) -> Markup {
     html! {
-        @if topics.is_empty() { span.note { "nothing" } }
+        @if topics.is_empty() { span.note { "none" } }
         @for (topic, partitions) in topics {
             @let numbers = partitions.iter().map(i32::to_string).collect::<Vec<_>>().join(", ");
             div { (foreign(topic)) ": " (numbers) }
@@ -222,58 +245,71 @@ fn assignment(topics: &[(String, Vec<i32>)]) -> Markup {
     }
 }
 
-pub(crate) fn rows(address: &Address, groups: Vec<GroupRow>) -> Rows<GroupRow> {
-    choose(address, COLUMNS, groups, Some(|group| &group.group))
-}
-
-pub(crate) fn page(address: &Address, clients: &model::Address, rows: &Rows<GroupRow>) -> Page {
-    let live = html! {
-        h1 { "Groups" }
-        @if rows.total == 0 {
-            section.empty {
-                p { "No group reads yet. A consumer with a group id makes one:" }
-                (shown(&format!("{} --group my-service --from-beginning", command(clients, "consume", Some("orders")))))
+pub(super) fn answer(asked: &Asked) -> Response {
+    let (address, console) = (&asked.address, &asked.visit.console);
+    asked.show(&Listing::new(address, COLUMNS, console.groups(), |group| &group.group), |Listing { rows, missing }| {
+        let live = html! {
+            h1 { "Consumer groups" }
+            (banner(missing))
+            @if rows.total > 0 { (table(address, "Groups", COLUMNS, rows)) }
+            @else if missing.is_empty() {
+                section.empty {
+                    p { "There are no consumer groups yet. A consumer with a group id creates one:" }
+                    (shown(&format!("{} --group my-service --from-beginning", command(&console.address(), "consume", Some("orders")))))
+                }
             }
-        } @else { (table(address, "Groups", COLUMNS, rows)) }
-        p.note { "Lag is the number of records that a group has not read, behind is the age of the oldest of them; lost are those that were deleted before. Groups of other brokers are on their own pages." }
-    };
-    Page { title: "Groups".to_owned(), live, still: Markup::default() }
+            p.note { "Lag counts the records that a group has not consumed, and time lag is the age of the oldest. Lost records were deleted before the group consumed them." }
+        };
+        Page { title: "Groups".to_owned(), live, still: Markup::default() }
+    })
 }
 
-/// `history` is the plot of its lag.
-pub(crate) fn one(address: &Address, clients: &model::Address, group: &Group, history: &Markup) -> Page {
-    let row = &group.row;
-    let positions = choose(address, POSITIONS, group.positions.clone(), Some(|position| &position.topic));
+pub(super) fn one(asked: &Asked, id: &str) -> Response {
+    let console = &asked.visit.console;
+    match console.group(id) {
+        Ok(Some(group)) => asked.show(&group, |group| {
+            page(&asked.address, &console.address(), group, asked.actions(), &history::group(asked, id))
+        }),
+        Ok(None) => asked.missing("group"),
+        Err(why) => asked.told(StatusCode::SERVICE_UNAVAILABLE, &why),
+    }
+}
+
+fn page(address: &Address, clients: &model::Address, group: &Group, actions: Actions<'_>, charts: &Markup) -> Page {
+    let (row, id) = (&group.row, group.row.group.as_str());
+    let may_reset = actions.may(Action::ResetOffsets(id));
+    let offset_row = |position: &Position| OffsetRow { position: position.clone(), group: id.to_owned() };
+    let columns = if may_reset { OFFSETS } else { &OFFSETS[..OFFSETS.len() - 1] };
+    let offsets =
+        choose(address, columns, group.positions.iter().map(offset_row).collect(), Some(|row| &row.position.topic));
     let live = html! {
         p.trail { a href="/groups" { "Groups" } }
-        h1 { (foreign(&row.group)) }
-        @if group.may_reset || group.may_delete {
-            p.actions {
-                @if group.may_reset { a.button.change href=(path(&["groups", &row.group, "offsets"])) { "Reset offsets" } }
-                @if group.may_delete { a.button.change href=(path(&["groups", &row.group, "delete"])) { "Delete" } }
-            }
-        }
+        h1 { (foreign(id)) }
+        p.actions { (actions.button(Action::ResetOffsets(id), "Reset offsets")) (actions.button(Action::DeleteGroup(id), "Delete")) }
+        (banner(&group.missing))
         dl.figures {
-            (figure("Lag", &total_lag(row.lag, row.unknown_partitions), &html! { "records to read" }))
-            @if row.lag > 0 { (figure("Behind", &row.age_seconds.map_or_else(|| "–".to_owned(), duration), &html! { "the age of the oldest" })) }
+            (figure("Lag", &total_lag(row.lag, row.unknown_partitions), &html! { "records" }))
+            @if row.lag > 0 { (figure("Time lag", &row.age_seconds.map_or_else(|| "–".to_owned(), duration), &html! { "age of the oldest" })) }
             (figure("Members", &count(group.members.len() as u64), &state(&row.state)))
-            (figure("Reads", &many(row.topics, "topic", "topics"), &html! { @if !group.assignor.is_empty() { "shared by " (foreign(&group.assignor)) } }))
-            @if row.lost > 0 { (figure("Lost", &count(row.lost), &html! { "deleted before they were read" })) }
+            (figure("Topics", &count(row.topics as u64), &html! { @if !group.assignor.is_empty() { "assignor " (foreign(&group.assignor)) } }))
+            @if row.lost > 0 { (figure("Lost", &count(row.lost), &html! { "deleted before they were consumed" })) }
         }
-        p { "This group " (Course::of(row).text()) "." @if let Some(seconds) = row.kept_seconds { " " (until_lost(seconds)) } }
+        p { "This group " (LagTrend::of(row).text()) "." @if let Some(seconds) = row.kept_seconds { " " (until_lost(seconds)) } }
         @for row in group.positions.iter().filter(|row| row.open_transaction.is_some()).take(TRANSACTIONS_MAX) { (open_transaction(clients, row)) }
-        (history)
+        (charts)
         h2 { "Members" }
-        @if group.members.is_empty() { p.empty { "Nobody reads for this group now. Its offsets are kept, and a consumer that comes back goes on from there." } }
+        @if group.members.is_empty() { p.empty { "The group has no members. A consumer that joins resumes at the committed offsets." } }
         @else { (plain("Members", MEMBERS, &group.members)) }
-        h2 { "How far it has come" }
-        @if group.positions.is_empty() { p.empty { "It has committed nothing." } }
-        @else { (table(address, "Topics", POSITIONS, &positions)) }
+        h2 { "Offsets" }
+        @if group.positions.is_empty() { p.empty { "The group has no committed offsets." } }
+        @else { (table(address, "Topics", columns, &offsets)) }
     };
     let still = html! {
-        h2 { "Read again, or skip" }
-        p { "Stop its consumers first. This shows what would change; " code { "--execute" } " does it:" }
-        (shown(&format!("{} --all-topics --to-earliest", command(clients, "groups reset-offsets", Some(&row.group)))))
+        @if may_reset {
+            h2 { "CLI" }
+            p { "Stop the group's consumers before a reset. This previews it; " code { "--execute" } " applies it:" }
+            (shown(&format!("{} --all-topics --to-earliest", command(clients, "groups reset-offsets", Some(id)))))
+        }
     };
     Page { title: row.group.clone(), live, still }
 }
@@ -294,9 +330,9 @@ fn open_transaction(clients: &model::Address, row: &Position) -> Markup {
 /// What becomes of the records that it does not read.
 fn until_lost(seconds: f64) -> String {
     if seconds <= 0.0 {
-        return "Retention may delete records that it has not read at any minute.".to_owned();
+        return "Retention may delete unread records at any minute.".to_owned();
     }
-    format!("Retention deletes the first records that it has not read in {}.", duration(seconds))
+    format!("Retention deletes the oldest unread record in {}.", duration(seconds))
 }
 
 #[cfg(test)]
@@ -334,16 +370,23 @@ mod tests {
             ..Position::default()
         };
         let group = Group { row, members: vec![member], positions: vec![position], ..Group::default() };
-        let page = one(&Address::parse("/groups/x", ""), &model::Address::default(), &group, &Markup::default())
-            .live
-            .into_string();
+        let page = page(
+            &Address::parse("/groups/x", ""),
+            &model::Address::default(),
+            &group,
+            Actions::ALL,
+            &Markup::default(),
+        )
+        .live
+        .into_string();
         assert!(page.contains("1,200") && page.contains("orders</bdi>: 0, 2") && page.contains("U+202E"), "{page}");
         assert!(
-            page.contains("This group falls behind by 120 records a minute. Retention deletes the first"),
+            page.contains("This group is falling behind by 120 records a minute. Retention deletes the oldest"),
             "{page}"
         );
         assert!(page.contains("cluster transactions abort --topic orders --partition 0 --start-offset 9"), "{page}");
         assert!(page.contains("Target assignment: ") && page.contains("orders</bdi>: 2<"), "{page}");
+        assert!(page.contains("/offsets?topic=orders&amp;partition=0"), "{page}");
         assert!(page.contains("23 min") && page.contains("any minute"), "{page}");
         assert!(!page.contains("<b>") && page.contains("from=5&amp;limit=1"), "{page}");
     }

@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::address::Address;
 use super::frame::Page;
 use super::parts::figure::{count, duration, per_second, rate, size};
+use super::parts::missing::{Missing, banner};
 use super::parts::plot::{Line, Plot, plot};
 use super::parts::text::foreign;
 use super::parts::time::time;
@@ -44,6 +45,8 @@ pub struct Past {
     pub since: i64,
     /// None where nothing is kept of the subject.
     pub tracks: Vec<Track>,
+    /// What this result lacks; empty if it is complete.
+    pub missing: Vec<Missing>,
 }
 
 /// One quantity.
@@ -150,6 +153,7 @@ fn shown(address: &Address, subject: PastOf<'_>, past: &Past) -> Markup {
     let hours = hours(address);
     let begin = past.end.saturating_sub(i64::from(hours) * 3_600_000);
     html! {
+        (banner(&past.missing))
         p.ranges {
             "The last"
             @for range in RANGES_HOURS {
@@ -202,7 +206,7 @@ mod tests {
     fn what_is_there_is_drawn_and_its_beginning_told() {
         let end = 100 * 3_600_000;
         let track = Track { name: "lag_records", values: vec![Some(1200.0), None, Some(3.0)] };
-        let mut past = Past { step_seconds: 10, end, since: end - 60_000, tracks: vec![track] };
+        let mut past = Past { step_seconds: 10, end, since: end - 60_000, tracks: vec![track], ..Past::default() };
         let young = page("hours=6&q=x", &past);
         assert!(
             young.contains("3 records now, at most 1,200 records at 03:59") && !young.contains("Free disk"),

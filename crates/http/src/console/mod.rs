@@ -17,24 +17,25 @@ mod clients;
 mod closed;
 mod cluster;
 mod connect;
-mod course;
 mod dead_letters;
 mod fields;
 mod find;
 mod forms;
 mod frame;
-mod front;
 mod groups;
 mod history;
+mod lag_trend;
 mod login;
 mod messages;
 mod model;
+mod overview;
 mod parts;
+mod problems;
 mod record;
 mod schemas;
 mod topic;
 mod topics;
-mod wrong;
+mod transactions;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -56,7 +57,7 @@ use crate::accept::Peer;
 use crate::body::BodyLimits;
 use crate::guard::credentials;
 use crate::places::Ticket;
-use crate::{Backend, Caller, Readiness, Resource};
+use crate::{Backend, Caller, Resource};
 use actions::Actions;
 use address::Address;
 use fields::Fields;
@@ -72,11 +73,11 @@ pub use dead_letters::{DeadLetters, LetterTopic, Letters, Reason};
 pub use history::{History, Past, PastOf, Track};
 pub use messages::Cursor;
 pub use model::{
-    Address as ClientAddress, BrokerRow, Certificate, Cluster, DirState, Group, GroupRow, Log, LogDir, Member, Misfit,
-    OpenTransaction, Overview, Partition, Places, Position, Problem, Quorum, QuorumMember, Reader, Setting, Signs,
-    Topic, TopicRow,
+    Address as ClientAddress, BrokerRow, Cause, Certificate, Cluster, DirState, Group, GroupRow, InvalidRecord,
+    InvalidTopic, Log, LogDir, Member, OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember,
+    Reader, Setting, Symptoms, Topic, TopicRow, Transaction,
 };
-pub use parts::missing::Missing;
+pub use parts::missing::{Missing, Partial};
 pub use record::{Fault, FileFormat, Form, Message, Messages, Payload, Search, Shown, Wanted};
 pub use schemas::{Schema, Subject};
 
@@ -125,7 +126,10 @@ pub trait Console: Clients + DeadLetters + History + Send + Sync + 'static {
     fn overview(&self) -> Overview;
 
     /// Every topic, by name.
-    fn topics(&self) -> Vec<TopicRow>;
+    fn topics(&self, with_internal: bool) -> Partial<TopicRow>;
+
+    /// The names of all topics.
+    fn topic_names(&self) -> Vec<String>;
 
     /// One topic.
     fn topic(&self, name: &str) -> Option<Topic>;
@@ -133,11 +137,20 @@ pub trait Console: Clients + DeadLetters + History + Send + Sync + 'static {
     /// Committed records of a topic, the newest first.
     fn messages(&self, topic: &str, wanted: &Wanted) -> Option<Messages>;
 
-    /// Every group that this broker coordinates, by name.
-    fn groups(&self) -> Vec<GroupRow>;
+    /// Every group, by name.
+    fn groups(&self) -> Partial<GroupRow>;
 
-    /// One group.
-    fn group(&self, group: &str) -> Option<Group>;
+    /// The names of all groups.
+    fn group_names(&self) -> Partial<String>;
+
+    /// One group; `None` if it does not exist.
+    ///
+    /// # Errors
+    /// If its coordinator is unavailable.
+    fn group(&self, group: &str) -> Result<Option<Group>, String>;
+
+    /// Open transactions, the oldest first.
+    fn transactions(&self) -> Partial<Transaction>;
 
     /// Brokers, quorum and log directories.
     fn cluster(&self) -> Cluster;
@@ -248,7 +261,11 @@ impl Site {
         }
         match self.enter(peer, &head.headers).await {
             Ok(visit) => {
-                let turns = if messages::is_scan(&address) { &self.scans } else { &self.pages };
+                let turns = if messages::is_scan(&address) || dead_letters::is_scan(&address) {
+                    &self.scans
+                } else {
+                    &self.pages
+                };
                 self.make(peer, address, visit, turns, Asked::answer).await
             }
             Err(refusal) => login::needed(&address, head, "", refusal),
@@ -432,26 +449,14 @@ impl Asked {
         if let Some(why) = right.and_then(|right| console.denied(right)) {
             return self.told(StatusCode::FORBIDDEN, &why);
         }
-        let clients = console.address();
         match parts.as_slice() {
-            [] | ["overview"] => self.show(&self.overview(), |overview| front::page(overview, &history::broker(self))),
-            ["topics"] => {
-                self.show(&topics::rows(address, console.topics()), |rows| topics::page(address, &clients, rows))
-            }
-            ["topics", name] => match console.topic(name) {
-                Some(topic) => self.show(&topic, |topic| topic::page(address, &clients, topic)),
-                None => self.missing("topic"),
-            },
+            [] | ["overview"] => overview::answer(self),
+            ["topics"] => topics::answer(self),
+            ["topics", name] => topic::answer(self, name),
             ["topics", name, "messages"] => messages::answer(self, name),
-            ["groups"] => {
-                self.show(&groups::rows(address, console.groups()), |rows| groups::page(address, &clients, rows))
-            }
-            ["groups", id] => match console.group(id) {
-                Some(group) => {
-                    self.show(&group, |group| groups::one(address, &clients, group, &history::group(self, id)))
-                }
-                None => self.missing("group"),
-            },
+            ["groups"] => groups::answer(self),
+            ["groups", id] => groups::one(self, id),
+            ["transactions"] => transactions::answer(self),
             ["clients"] => clients::answer(self),
             ["history"] => history::answer(self),
             ["schemas"] => schemas::answer(self),
@@ -461,7 +466,7 @@ impl Asked {
             ["access"] => access::answer(self),
             ["access", principal] => access::one(self, principal),
             ["cluster"] => self.show(&console.cluster(), cluster::page),
-            ["find"] => self.find(),
+            ["find"] => find::answer(self),
             _ if self.is_read_only() && forms::is_there(self, &parts) => {
                 self.told(StatusCode::FORBIDDEN, acting::ONLY_SHOWS)
             }
@@ -484,7 +489,6 @@ impl Asked {
         Actions(&*self.visit.permissions)
     }
 
-    #[allow(dead_code)]
     fn may(&self, action: Action<'_>) -> bool {
         self.actions().may(action)
     }
@@ -521,26 +525,6 @@ impl Asked {
             frame(&self.address, page, &self.visit, self.site.authenticator.mode())
         };
         (status, [(header::CONTENT_TYPE, "text/html; charset=utf-8")], markup.into_string()).into_response()
-    }
-
-    fn overview(&self) -> Overview {
-        let mut overview = self.visit.console.overview();
-        overview.problems = wrong::problems(&overview);
-        if let Readiness::NotReady(reason) = self.site.backend.readiness() {
-            overview.problems.insert(0, wrong::not_ready(&overview, &reason));
-        }
-        overview
-    }
-
-    fn find(&self) -> Response {
-        let console = &self.visit.console;
-        let topics = console.topics().into_iter().map(|topic| topic.name).collect();
-        let groups = console.groups().into_iter().map(|group| group.group).collect();
-        let found = find::find(&self.address, topics, groups);
-        match found.only(&self.address) {
-            Some(page) if !self.is_json() => Redirect::to(&page).into_response(),
-            _ => self.show(&found, |found| find::page(&self.address, found)),
-        }
     }
 
     fn missing(&self, what: &str) -> Response {

@@ -1,9 +1,10 @@
-//! What pages show, and what `/api/v1` answers: one and the same.
+//! The models behind the pages, which are also the responses of `/api/v1`. Those with `Deserialize` travel between brokers too.
 
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::clients::TurnedAway;
+use super::parts::missing::Missing;
 
 /// How clients reach the broker.
 #[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
@@ -18,12 +19,12 @@ pub struct Address {
     pub registry: Option<String>,
 }
 
-/// What the front page says.
+/// The health and totals of the cluster.
 #[derive(Clone, PartialEq, Debug, Default, JsonSchema, Serialize)]
 pub struct Overview {
     /// The cluster's id.
     pub cluster_id: String,
-    /// The broker that answers.
+    /// The broker that responds.
     pub node_id: i32,
     /// Its version.
     pub version: &'static str,
@@ -35,96 +36,103 @@ pub struct Overview {
     pub bytes_in: f64,
     /// Bytes that consumers read.
     pub bytes_out: f64,
-    /// Topics that are not the cluster's own.
+    /// Topics, without internal ones.
     pub topics: usize,
     /// Their partitions.
     pub partitions: usize,
-    /// Groups that this broker coordinates.
+    /// Consumer groups.
     pub groups: usize,
-    /// Records that they have not read.
+    /// Their total lag.
     pub lag: u64,
     /// Partitions that are missing from `lag`, because no leader responded.
     pub unknown_partitions: usize,
-    /// Brokers, and those of them that are down.
+    /// Registered brokers.
     pub brokers: usize,
-    /// Their ids.
+    /// Those that are fenced or unreachable.
     pub brokers_down: Vec<i32>,
-    /// Who leads the metadata quorum.
+    /// The leader of the metadata quorum.
     pub quorum_leader: Option<i32>,
-    /// How many vote in it.
+    /// Its voters.
     pub voters: usize,
-    /// The log directories of this broker.
+    /// The log directories of all brokers.
     pub log_dirs: Vec<LogDir>,
-    /// What is wrong, the worst first.
+    /// The most severe first.
     pub problems: Vec<Problem>,
+    /// What is worth knowing, and does not make the cluster unhealthy.
+    pub notes: Vec<String>,
+    /// What this result lacks; empty if it is complete.
+    pub missing: Vec<Missing>,
     /// What the problems are made from.
     #[serde(skip)]
-    pub signs: Signs,
+    pub symptoms: Symptoms,
 }
 
-/// Facts that may be problems.
+/// The facts from which the problems are made.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct Signs {
-    /// Partitions of the cluster that nobody leads, and those of this broker that cannot be served.
-    pub offline: Places,
-    /// Partitions of the cluster whose replicas are not all in sync.
-    pub under_replicated: Places,
-    /// Groups that lost records to retention before they had read them, with how many.
-    pub lost: Vec<(String, u64)>,
-    /// Topics with records that did not fit their schema since the broker's start, with how many.
-    pub misfits: Vec<(String, u64)>,
-    /// When all this was so (milliseconds since 1970).
+pub struct Symptoms {
+    /// When they were collected (milliseconds since 1970).
     pub now: i64,
-    /// Groups that have not read everything.
-    pub behind: Vec<GroupRow>,
-    /// Groups that rebalance again and again, with how often in the last five minutes.
-    pub restless: Vec<(String, u32)>,
-    /// Log directories whose disks have less and less room, with the seconds until records will be refused.
-    pub filling: Vec<(String, f64)>,
-    /// Certificates that the listeners show.
+    /// What `cluster status` reports about brokers, the quorum, log directories and partitions.
+    pub causes: Vec<Cause>,
+    /// Groups that have a lag or have lost records.
+    pub lagging: Vec<GroupRow>,
+    /// Groups that rebalance too often, with the number of rebalances in the last five minutes.
+    pub frequent_rebalances: Vec<(String, u32)>,
+    /// Topics with records that failed schema validation, the most first.
+    pub invalid: Vec<InvalidTopic>,
+    /// Broker and path of log directories whose free space shrinks, with the seconds until they are full.
+    pub filling: Vec<(i32, String, f64)>,
+    /// The certificates of all listeners.
     pub certificates: Vec<Certificate>,
-    /// Who was refused in the last ten minutes, the newest first.
-    pub refusals: Vec<TurnedAway>,
+    /// Clients rejected in the last ten minutes, each with its broker, the newest first.
+    pub refusals: Vec<(i32, TurnedAway)>,
 }
 
-/// A certificate of this broker.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+/// A problem of `cluster status`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Cause {
+    /// Such as `broker-down`.
+    pub kind: String,
+    /// The broker, directory or first partition.
+    pub name: String,
+    /// One line, in lower case.
+    pub message: String,
+    /// A line for each unhealthy state that its partitions are in.
+    pub effects: Vec<String>,
+    /// Whether one of its partitions is offline or under min ISR.
+    pub stops_partitions: bool,
+}
+
+/// How many records for a topic failed schema validation.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct InvalidTopic {
+    /// The topic.
+    pub topic: String,
+    /// Since the brokers started.
+    pub total: u64,
+    /// In the last five minutes, at least.
+    pub recent: usize,
+}
+
+/// A listener's certificate.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Certificate {
-    /// The listener that shows it.
+    /// The broker.
+    pub broker: i32,
+    /// The listener's name.
     pub listener: String,
-    /// `HOST:PORT`, where it can be looked at.
+    /// The listener's `HOST:PORT`.
     pub address: String,
-    /// When it ends (milliseconds since 1970).
+    /// When it expires (milliseconds since 1970).
     pub ends: i64,
 }
 
-/// Partitions: how many, and the first of them.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Places {
-    /// How many.
-    pub count: usize,
-    /// The topic of the first.
-    pub topic: String,
-    /// Its number.
-    pub partition: i32,
-}
-
-impl Places {
-    /// Counts one more.
-    pub fn add(&mut self, topic: &str, partition: i32) {
-        if self.count == 0 {
-            (self.topic, self.partition) = (topic.to_owned(), partition);
-        }
-        self.count += 1;
-    }
-}
-
-/// Something that somebody has to look at.
+/// Something that needs an operator.
 #[derive(Clone, PartialEq, Eq, Debug, JsonSchema, Serialize)]
 pub struct Problem {
     /// Whether records cannot be read or written now.
     pub is_outage: bool,
-    /// What it is, in one sentence.
+    /// What is wrong.
     pub what: String,
     /// What to do.
     pub next: String,
@@ -135,15 +143,17 @@ pub struct Problem {
 }
 
 /// A directory that holds logs.
-#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
 pub struct LogDir {
+    /// Its broker.
+    pub broker: i32,
     /// Its path.
     pub path: String,
     /// Size of its file system.
     pub total_bytes: u64,
-    /// What may still be written.
+    /// Free space.
     pub free_bytes: u64,
-    /// What its logs take.
+    /// The size of its logs.
     pub used_bytes: u64,
     /// How many partitions it holds.
     pub partitions: usize,
@@ -152,7 +162,7 @@ pub struct LogDir {
 }
 
 /// Whether a log directory works.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DirState {
     /// It does.
@@ -169,21 +179,25 @@ pub enum DirState {
 pub struct TopicRow {
     /// Its name.
     pub name: String,
-    /// Whether it is the cluster's own.
+    /// Whether it is an internal topic.
     pub is_internal: bool,
     /// How many partitions it has.
     pub partitions: usize,
-    /// How many replicas each of them has.
+    /// Its replication factor.
     pub replicas: usize,
     /// Partitions without a leader.
     pub offline: usize,
-    /// Partitions whose replicas are not all in sync.
+    /// Under-replicated partitions.
     pub under_replicated: usize,
-    /// Offsets from the start to the end, in the partitions that this broker holds.
+    /// Partitions that reject acks=all, because their ISR is smaller than `min.insync.replicas`.
+    pub under_min_isr: usize,
+    /// Partitions that are missing from `records` and `bytes`, because no leader responded.
+    pub unknown_partitions: usize,
+    /// Offsets from the log start to the high watermark, summed over its partitions.
     pub records: u64,
-    /// Bytes of the logs on this broker.
+    /// The size of the leaders' logs.
     pub bytes: u64,
-    /// Records that this broker takes in (per second, over the last minute).
+    /// Records produced (per second, over the last minute).
     pub messages_in: f64,
 }
 
@@ -201,26 +215,30 @@ pub struct Topic {
     pub configuration: Vec<Setting>,
     /// Groups that have committed offsets in it.
     pub readers: Vec<Reader>,
-    /// Records that did not fit their schema since the broker's start.
-    pub misfits: u64,
+    /// Records that failed schema validation since the brokers started.
+    #[serde(rename = "misfits")]
+    pub invalid_records: u64,
     /// The last of them, the newest first.
-    pub last_misfits: Vec<Misfit>,
+    #[serde(rename = "last_misfits")]
+    pub last_invalid_records: Vec<InvalidRecord>,
+    /// What this result lacks; empty if it is complete.
+    pub missing: Vec<Missing>,
 }
 
-/// A record that did not fit its schema.
-#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
-pub struct Misfit {
+/// A record that failed schema validation.
+#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
+pub struct InvalidRecord {
     /// Milliseconds since 1970.
     pub at: i64,
     /// Where in the value.
     pub path: String,
     /// What is wrong.
     pub message: String,
-    /// Who sent it.
+    /// The producer's principal.
     pub user: String,
-    /// What that client calls itself.
+    /// Its client id.
     pub client_id: String,
-    /// Whether it became a dead letter; it was refused otherwise.
+    /// Whether it became a dead letter; otherwise it was rejected.
     pub is_moved: bool,
 }
 
@@ -229,18 +247,20 @@ pub struct Misfit {
 pub struct Partition {
     /// Its number.
     pub partition: i32,
-    /// Who leads it.
+    /// Its leader; none if it is offline.
     pub leader: Option<i32>,
-    /// Who holds it.
+    /// The brokers with a replica.
     pub replicas: Vec<i32>,
-    /// Who of them has everything.
+    /// The in-sync replicas.
     pub in_sync: Vec<i32>,
-    /// What this broker's replica knows; none where it has no open one.
+    /// Whether it rejects acks=all.
+    pub is_under_min_isr: bool,
+    /// The leader's log; none if no leader responded.
     pub log: Option<Log>,
 }
 
 /// A replica's log.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
 pub struct Log {
     /// The first offset.
     pub start: i64,
@@ -259,7 +279,7 @@ pub struct Setting {
     pub value: Option<String>,
     /// Where it was set, in words.
     pub source: &'static str,
-    /// Whether somebody set it.
+    /// Whether it overrides the default.
     pub is_set: bool,
     /// What it does.
     pub doc: &'static str,
@@ -272,7 +292,7 @@ pub struct Reader {
     pub group: String,
     /// Partitions in which it has committed offsets.
     pub partitions: usize,
-    /// Records that it has not read.
+    /// Its lag.
     pub lag: u64,
     /// Partitions that are missing from `lag`, because no leader responded.
     pub unknown_partitions: usize,
@@ -289,7 +309,7 @@ pub struct GroupRow {
     pub state: String,
     /// Topics in which it has committed offsets.
     pub topics: usize,
-    /// Records that it has not read.
+    /// Its lag.
     pub lag: u64,
     /// Partitions that are missing from `lag`, because no leader responded.
     pub unknown_partitions: usize,
@@ -309,36 +329,38 @@ pub struct Group {
     /// As in the list.
     #[serde(flatten)]
     pub row: GroupRow,
-    /// How members share partitions.
+    /// The partition assignor.
     pub assignor: String,
-    /// Who reads for it now.
+    /// Its members.
     pub members: Vec<Member>,
-    /// How far it has come.
+    /// Its offsets.
     pub positions: Vec<Position>,
-    /// Whether who asks may have it go on elsewhere.
+    /// Whether the user may reset its offsets.
     pub may_reset: bool,
-    /// Whether who asks may delete it.
+    /// Whether the user may delete it.
     pub may_delete: bool,
+    /// What this result lacks; empty if it is complete.
+    pub missing: Vec<Missing>,
 }
 
 /// A member of a group.
-#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
 pub struct Member {
     /// Its id.
     pub id: String,
-    /// What it calls itself.
+    /// Its client id.
     pub client_id: String,
     /// Its address.
     pub host: String,
     /// Of a static member.
     pub instance_id: Option<String>,
-    /// What it reads: topics with their partitions.
+    /// Its assignment: topics with their partitions.
     pub assignment: Vec<(String, Vec<i32>)>,
     /// What it will read once the group is stable; none in a classic group.
     pub target_assignment: Option<Vec<(String, Vec<i32>)>>,
 }
 
-/// How far a group has come in a partition.
+/// A group's offset and lag in one partition.
 #[derive(Clone, PartialEq, Debug, Default, JsonSchema, Serialize)]
 pub struct Position {
     /// The topic.
@@ -373,19 +395,42 @@ pub struct OpenTransaction {
     pub age_seconds: f64,
 }
 
+/// An open transaction.
+#[derive(Clone, PartialEq, Debug, Default, JsonSchema, Serialize, Deserialize)]
+pub struct Transaction {
+    /// None if only a partition leader reports it: it is hanging, its coordinator is unavailable, or the user may not describe it.
+    pub transactional_id: Option<String>,
+    /// Its state at the coordinator, such as `Ongoing`.
+    pub state: Option<String>,
+    /// The broker that coordinates it.
+    pub coordinator: Option<i32>,
+    /// Its producer id.
+    pub producer_id: i64,
+    /// How long it has been open.
+    pub age_seconds: f64,
+    /// After this time the coordinator aborts it.
+    pub timeout_ms: Option<i32>,
+    /// Topics and partitions.
+    pub partitions: Vec<(String, i32)>,
+    /// Its first offset, if a partition leader reports it.
+    pub start_offset: Option<i64>,
+}
+
 /// The cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
 pub struct Cluster {
     /// Its id.
     pub cluster_id: String,
-    /// The broker that answers.
+    /// The broker that responds.
     pub node_id: i32,
     /// Every broker.
     pub brokers: Vec<BrokerRow>,
     /// The metadata quorum.
     pub quorum: Quorum,
-    /// The log directories of this broker.
+    /// The log directories of all brokers.
     pub log_dirs: Vec<LogDir>,
+    /// What this result lacks; empty if it is complete.
+    pub missing: Vec<Missing>,
 }
 
 /// A broker.
@@ -397,8 +442,10 @@ pub struct BrokerRow {
     pub listeners: Vec<(String, String)>,
     /// `broker.rack`
     pub rack: Option<String>,
-    /// Whether the cluster hears from it.
+    /// Whether it is unfenced and reachable.
     pub is_up: bool,
+    /// Whether the controller has fenced it.
+    pub is_fenced: bool,
     /// Partitions that it leads.
     pub leads: usize,
     /// Partitions that it holds.
@@ -408,13 +455,13 @@ pub struct BrokerRow {
 /// The metadata quorum.
 #[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
 pub struct Quorum {
-    /// Who leads it.
+    /// The active controller.
     pub leader: Option<i32>,
     /// The Raft term.
     pub epoch: i32,
     /// The first offset that is not committed.
     pub high_watermark: i64,
-    /// Who votes, and who only follows.
+    /// Voters and observers.
     pub members: Vec<QuorumMember>,
 }
 
@@ -423,8 +470,8 @@ pub struct Quorum {
 pub struct QuorumMember {
     /// `node.id`
     pub id: i32,
-    /// Whether it votes.
+    /// Whether it is a voter.
     pub votes: bool,
-    /// Entries that it does not have yet; only the leader knows.
+    /// Entries that it lacks; none without a leader.
     pub lag: Option<u64>,
 }

@@ -1,16 +1,19 @@
 //! `/topics/T`
 
+use axum::response::Response;
 use maud::{Markup, html};
 
 use super::address::{Address, path};
 use super::frame::Page;
-use super::model::{self, Misfit, Partition, Reader, Setting, Topic};
+use super::model::{self, InvalidRecord, Partition, Reader, Setting, Topic};
 use super::parts::command::{command, shown};
 use super::parts::figure::{count, figure, meaning, per_second, size};
-use super::parts::table::{Column, Rows, choose, plain, table};
+use super::parts::missing::banner;
+use super::parts::table::{Column, choose, plain, table};
 use super::parts::text::foreign;
 use super::parts::time::time;
-use super::topics::state;
+use super::topics::{state, total};
+use super::{Action, Asked};
 
 const PARTITIONS: &[Column<Partition>] = &[
     Column {
@@ -23,7 +26,7 @@ const PARTITIONS: &[Column<Partition>] = &[
     Column { key: "leader", title: "Leader", is_number: false, order: |a, b| a.leader.cmp(&b.leader), cell: leader },
     Column {
         key: "replicas",
-        title: "In sync",
+        title: "In-sync replicas",
         is_number: false,
         order: |a, b| in_sync(a).cmp(&in_sync(b)),
         cell: replicas,
@@ -33,18 +36,18 @@ const PARTITIONS: &[Column<Partition>] = &[
         title: "Size",
         is_number: true,
         order: |a, b| a.log.map(|log| log.bytes).cmp(&b.log.map(|log| log.bytes)),
-        cell: |row| html! { @if let Some(log) = row.log { (size(log.bytes)) } @else { "elsewhere" } },
+        cell: |row| html! { @if let Some(log) = row.log { (size(log.bytes)) } @else { "–" } },
     },
     Column {
         key: "start",
-        title: "Start",
+        title: "Start offset",
         is_number: true,
         order: |a, b| start(a).cmp(&start(b)),
         cell: |row| offset(start(row)),
     },
     Column {
         key: "end",
-        title: "End",
+        title: "End offset",
         is_number: true,
         order: |a, b| end(a).cmp(&end(b)),
         cell: |row| offset(end(row)),
@@ -75,28 +78,28 @@ const READERS: &[Column<Reader>] = &[
     },
 ];
 
-const MISFITS: &[Column<Misfit>] = &[
-    Column { key: "at", title: "When", is_number: false, order: |a, b| a.at.cmp(&b.at), cell: |row| time(row.at) },
+const INVALID_RECORDS: &[Column<InvalidRecord>] = &[
+    Column { key: "at", title: "Time", is_number: false, order: |a, b| a.at.cmp(&b.at), cell: |row| time(row.at) },
     Column {
         key: "what",
-        title: "What is wrong",
+        title: "Error",
         is_number: false,
         order: |a, b| a.message.cmp(&b.message),
         cell: |row| html! { code { (foreign(&row.path)) } " " (foreign(&row.message)) },
     },
     Column {
         key: "who",
-        title: "Sent by",
+        title: "Producer",
         is_number: false,
         order: |a, b| a.user.cmp(&b.user),
         cell: |row| html! { (foreign(&row.user)) ", " (foreign(&row.client_id)) },
     },
     Column {
         key: "became",
-        title: "Became",
+        title: "Result",
         is_number: false,
         order: |a, b| a.is_moved.cmp(&b.is_moved),
-        cell: |row| html! { @if row.is_moved { "a dead letter" } @else { "refused" } },
+        cell: |row| html! { @if row.is_moved { "dead letter" } @else { "rejected" } },
     },
 ];
 
@@ -111,7 +114,7 @@ const SETTINGS: &[Column<Setting>] = &[
     Column { key: "value", title: "Value", is_number: false, order: |a, b| a.value.cmp(&b.value), cell: setting },
     Column {
         key: "source",
-        title: "Set",
+        title: "Source",
         is_number: false,
         order: |a, b| a.source.cmp(b.source),
         cell: |row| html! { (row.source) },
@@ -119,7 +122,7 @@ const SETTINGS: &[Column<Setting>] = &[
 ];
 
 fn leader(row: &Partition) -> Markup {
-    html! { @if let Some(leader) = row.leader { (leader) } @else { span.state.outage { "none" } } }
+    html! { @if let Some(leader) = row.leader { (leader) } @else { span.state.outage { "offline" } } }
 }
 
 fn in_sync(row: &Partition) -> usize {
@@ -128,8 +131,12 @@ fn in_sync(row: &Partition) -> usize {
 
 fn replicas(row: &Partition) -> Markup {
     let ids: Vec<String> = row.replicas.iter().map(i32::to_string).collect();
-    let is_whole = row.in_sync.len() >= row.replicas.len();
-    html! { span.state.(if is_whole { "well" } else { "warning" }) { (in_sync(row)) " of " (row.replicas.len()) } " " span.note { "(" (ids.join(", ")) ")" } }
+    let class = match row.in_sync.len() < row.replicas.len() {
+        _ if row.is_under_min_isr => "outage",
+        true => "warning",
+        false => "well",
+    };
+    html! { span.state.(class) { (in_sync(row)) " of " (row.replicas.len()) @if row.is_under_min_isr { ", under min ISR" } } " " span.note { "(" (ids.join(", ")) ")" } }
 }
 
 fn start(row: &Partition) -> Option<i64> {
@@ -148,61 +155,69 @@ fn setting(row: &Setting) -> Markup {
     html! { @if let Some(value) = &row.value { @if value.is_empty() { span.note { "empty" } } @else { code { (foreign(value)) } @if let Some(meaning) = meaning(&row.name, value) { " " span.note { (meaning) } } } } @else { span.note { "none" } } }
 }
 
-pub(crate) fn partitions(address: &Address, topic: &Topic) -> Rows<Partition> {
-    choose(address, PARTITIONS, topic.partition_list.clone(), None)
+pub(super) fn answer(asked: &Asked, name: &str) -> Response {
+    match asked.visit.console.topic(name) {
+        Some(topic) => asked.show(&topic, |topic| page(asked, topic)),
+        None => asked.missing("topic"),
+    }
 }
 
-pub(crate) fn page(address: &Address, clients: &model::Address, topic: &Topic) -> Page {
-    let row = &topic.row;
-    let messages = path(&["topics", &row.name, "messages"]);
-    let history = Address::parse("/history", "").with(&[("topic", &row.name)]);
-    let rows = partitions(address, topic);
+fn page(asked: &Asked, topic: &Topic) -> Page {
+    let (address, clients, row) = (&asked.address, asked.visit.console.address(), &topic.row);
+    let name = row.name.as_str();
+    let history = Address::parse("/history", "").with(&[("topic", name)]);
+    let rows = choose(address, PARTITIONS, topic.partition_list.clone(), None);
     let live = html! {
         p.trail { a href="/topics" { "Topics" } }
-        h1 { (row.name) }
+        h1 { (name) }
         p.actions {
-            a.button href=(messages) { "Read records" }
-            a.button.change href=(path(&["topics", &row.name, "send"])) { "Send a record" }
-            a.button.change href=(path(&["topics", &row.name, "configuration"])) { "Configure" }
-            a.button.change href=(path(&["topics", &row.name, "partitions"])) { "Add partitions" }
-            a.button.change href=(path(&["topics", &row.name, "delete"])) { "Delete" }
+            (asked.button(Action::ReadRecords(name), "Browse records"))
+            (asked.button(Action::Produce(name), "Produce a record"))
+            (asked.button(Action::AlterConfigs(name), "Configure"))
+            (asked.button(Action::AddPartitions(name), "Add partitions"))
+            (asked.button(Action::Purge(name), "Purge"))
+            (asked.button(Action::DeleteTopic(name), "Delete"))
         }
+        (banner(&topic.missing))
         dl.figures {
-            (figure("Records", &count(row.records), &Markup::default()))
-            (figure("Records in", &format!("{}/s", per_second(row.messages_in)), &html! { a href=(history) { "the last hours" } }))
-            (figure("Size", &size(row.bytes), &html! { "on this broker" }))
+            (figure("Records", &total(row, count(row.records)), &Markup::default()))
+            (figure("Records in", &format!("{}/s", per_second(row.messages_in)), &html! { a href=(history) { "History" } }))
+            (figure("Size", &total(row, size(row.bytes)), &html! { "per replica; replication factor " (row.replicas) }))
             (figure("Partitions", &count(row.partitions as u64), &state(row)))
         }
-        h2 { "Who reads it" }
+        h2 { "Consumer groups" }
         @if topic.readers.is_empty() {
             div.empty {
-                p { "No group has committed offsets here. To read as one:" }
-                (shown(&format!("{} --group my-service", command(clients, "consume", Some(&row.name)))))
+                p { "No group with committed offsets was found. To consume in a group:" }
+                (shown(&format!("{} --group my-service", command(&clients, "consume", Some(name)))))
             }
-        } @else { (plain("Groups that read it", READERS, &topic.readers)) }
-        @if topic.misfits > 0 {
-            h2 { "Records that did not fit their schema" }
-            p { (count(topic.misfits)) " since the broker's start; what was moved away is with the " a href="/dead-letters" { "dead letters" } ". The last ones:" }
-            (plain("Records that did not fit", MISFITS, &topic.last_misfits))
+        } @else { (plain("Consumer groups", READERS, &topic.readers)) }
+        @if topic.invalid_records > 0 {
+            h2 { "Invalid records" }
+            p { (count(topic.invalid_records)) " failed schema validation since the brokers started; see also the " a href="/dead-letters" { "dead letters" } ". The latest:" }
+            (plain("Invalid records", INVALID_RECORDS, &topic.last_invalid_records))
         }
         h2 { "Partitions" }
         (table(address, "Partitions", PARTITIONS, &rows))
     };
-    Page { title: row.name.clone(), live, still: configuration(clients, topic) }
+    Page { title: row.name.clone(), live, still: configuration(asked, &clients, topic) }
 }
 
-fn configuration(clients: &model::Address, topic: &Topic) -> Markup {
+fn configuration(asked: &Asked, clients: &model::Address, topic: &Topic) -> Markup {
+    let name = topic.row.name.as_str();
     let (set, others): (Vec<Setting>, Vec<Setting>) =
         topic.configuration.iter().cloned().partition(|entry| entry.is_set);
     html! {
         h2 { "Configuration" }
-        @if topic.configuration.is_empty() { p.empty { "You may not see it. Whoever manages ACLs can allow you DescribeConfigs." } }
-        @else if set.is_empty() { p { "Nothing is set: every key has its default." } } @else { (plain("What is set", SETTINGS, &set)) }
+        @if topic.configuration.is_empty() { p.empty { "Showing it needs the DescribeConfigs permission on the topic." } }
+        @else if set.is_empty() { p { "Every key has its default." } } @else { (plain("Overrides", SETTINGS, &set)) }
         @if !others.is_empty() { details {
             summary { (others.len()) " keys with their defaults" }
             (plain("Defaults", SETTINGS, &others))
         } }
-        p { a href=(path(&["topics", &topic.row.name, "configuration"])) { "Change a key" } ", or type:" }
-        (shown(&format!("{} --set retention.ms=7d", command(clients, "configs alter --topic", Some(&topic.row.name)))))
+        @if asked.may(Action::AlterConfigs(name)) {
+            p { a href=(path(&["topics", name, "configuration"])) { "Change a key" } ", or use the CLI:" }
+            (shown(&format!("{} --set retention.ms=7d", command(clients, "configs alter --topic", Some(name)))))
+        }
     }
 }

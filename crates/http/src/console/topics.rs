@@ -1,29 +1,26 @@
 //! `/topics`
 
+use axum::response::Response;
 use maud::{Markup, html};
 
-use super::address::{Address, path};
+use super::address::path;
 use super::frame::Page;
-use super::model::{self, TopicRow};
+use super::model::TopicRow;
 use super::parts::command::{command, shown};
 use super::parts::figure::{count, per_second, size};
-use super::parts::table::{Column, Rows, choose, table};
+use super::parts::missing::{Listing, banner};
+use super::parts::table::{Column, table};
+use super::{Action, Asked};
 
 const COLUMNS: &[Column<TopicRow>] = &[
     Column { key: "name", title: "Topic", is_number: false, order: |a, b| a.name.cmp(&b.name), cell: name },
-    Column {
-        key: "state",
-        title: "State",
-        is_number: false,
-        order: |a, b| (b.offline, b.under_replicated).cmp(&(a.offline, a.under_replicated)),
-        cell: state,
-    },
+    Column { key: "state", title: "State", is_number: false, order: |a, b| severity(b).cmp(&severity(a)), cell: state },
     Column {
         key: "records",
         title: "Records",
         is_number: true,
         order: |a, b| a.records.cmp(&b.records),
-        cell: |row| html! { (count(row.records)) },
+        cell: |row| html! { (total(row, count(row.records))) },
     },
     Column {
         key: "in",
@@ -37,7 +34,7 @@ const COLUMNS: &[Column<TopicRow>] = &[
         title: "Size",
         is_number: true,
         order: |a, b| a.bytes.cmp(&b.bytes),
-        cell: |row| html! { (size(row.bytes)) },
+        cell: |row| html! { (total(row, size(row.bytes))) },
     },
     Column {
         key: "partitions",
@@ -48,42 +45,54 @@ const COLUMNS: &[Column<TopicRow>] = &[
     },
 ];
 
+fn severity(row: &TopicRow) -> [usize; 4] {
+    [row.offline, row.under_min_isr, row.unknown_partitions, row.under_replicated]
+}
+
 fn name(row: &TopicRow) -> Markup {
     html! { a href=(path(&["topics", &row.name])) { (row.name) } }
 }
 
-/// Whether the topic's partitions work, in words.
+/// The worst state of the topic's partitions.
 pub(crate) fn state(row: &TopicRow) -> Markup {
     html! {
-        @if row.offline > 0 { span.state.outage { (row.offline) " down" } }
-        @else if row.under_replicated > 0 { span.state.warning { (row.under_replicated) " behind" } }
-        @else { span.state.well { "ok" } }
+        @if row.offline > 0 { span.state.outage { (row.offline) " offline" } }
+        @else if row.under_min_isr > 0 { span.state.outage { (row.under_min_isr) " under min ISR" } }
+        @else if row.unknown_partitions > 0 { span.state.warning { (row.unknown_partitions) " unknown" } }
+        @else if row.under_replicated > 0 { span.state.warning { (row.under_replicated) " under-replicated" } }
+        @else { span.state.well { "healthy" } }
     }
 }
 
-/// The cluster's own topics are there on demand.
-pub(crate) fn rows(address: &Address, mut topics: Vec<TopicRow>) -> Rows<TopicRow> {
-    if address.text("internal").is_none() {
-        topics.retain(|topic| !topic.is_internal);
+/// A sum over the topic's partitions, which says so if some are missing from it.
+pub(super) fn total(row: &TopicRow, sum: String) -> String {
+    match row.unknown_partitions {
+        0 => sum,
+        unknown if unknown == row.partitions => "unknown".to_owned(),
+        _ => format!("at least {sum}"),
     }
-    choose(address, COLUMNS, topics, Some(|topic| &topic.name))
 }
 
-pub(crate) fn page(address: &Address, clients: &model::Address, rows: &Rows<TopicRow>) -> Page {
+pub(super) fn answer(asked: &Asked) -> Response {
+    let (address, console) = (&asked.address, &asked.visit.console);
     let with_internal = address.text("internal").is_some();
-    let live = html! {
-        h1 { "Topics" }
-        p.actions { a.button.change href="/create-topic" { "Create a topic" } }
-        @if rows.total == 0 {
-            section.empty {
-                p { "There are no topics yet. " a href="/create-topic" { "Create one" } ", or type:" }
-                (shown(&command(clients, "topics create orders --partitions 4", None)))
+    let listing = Listing::new(address, COLUMNS, console.topics(with_internal), |topic| &topic.name);
+    asked.show(&listing, |Listing { rows, missing }| {
+        let live = html! {
+            h1 { "Topics" }
+            p.actions { (asked.button(Action::CreateTopic, "Create a topic")) }
+            (banner(missing))
+            @if rows.total == 0 {
+                section.empty {
+                    p { "There are no topics yet. To create one with the CLI:" }
+                    (shown(&command(&console.address(), "topics create orders --partitions 4", None)))
+                }
+            } @else { (table(address, "Topics", COLUMNS, rows)) }
+            p.note {
+                @if with_internal { a href=(address.with(&[("internal", ""), ("page", "")])) { "Hide internal topics" } }
+                @else { a href=(address.with(&[("internal", "yes"), ("page", "")])) { "Show internal topics" } }
             }
-        } @else { (table(address, "Topics", COLUMNS, rows)) }
-        p.note {
-            @if with_internal { a href=(address.with(&[("internal", ""), ("page", "")])) { "Without the cluster's own" } }
-            @else { a href=(address.with(&[("internal", "yes"), ("page", "")])) { "With the cluster's own" } }
-        }
-    };
-    Page { title: "Topics".to_owned(), live, still: Markup::default() }
+        };
+        Page { title: "Topics".to_owned(), live, still: Markup::default() }
+    })
 }

@@ -123,7 +123,7 @@ fn create(
 }
 
 fn configure(pages: &Pages, topic: &str, lines: &[String], executes: bool) -> Result<Effect, Refused> {
-    let known = topics::one(&pages.broker, topic).ok_or_else(|| no_topic(topic))?.configuration;
+    let known = topics::one(pages, topic).ok_or_else(|| no_topic(topic))?.configuration;
     let known: BTreeMap<&str, &Setting> = known.iter().map(|entry| (entry.name.as_str(), entry)).collect();
     let before = |key: &str| known.get(key).and_then(|entry| entry.value.clone()).unwrap_or_default();
     let is_own = |key: &str| known.get(key).is_some_and(|entry| entry.source == topics::OWN);
@@ -197,7 +197,7 @@ fn no_topic(topic: &str) -> Refused {
 }
 
 fn delete_topic(pages: &Pages, topic: &str, executes: bool) -> Result<Effect, Refused> {
-    let found = topics::one(&pages.broker, topic).ok_or_else(|| no_topic(topic))?;
+    let found = topics::one(pages, topic).ok_or_else(|| no_topic(topic))?;
     if found.row.is_internal || topic == SCHEMAS_TOPIC {
         let why =
             "holds what the cluster itself has to remember: offsets of groups, or schemas. It is not deleted here.";
@@ -304,7 +304,7 @@ fn send(
 }
 
 fn delete_group(pages: &Pages, group: &str, executes: bool) -> Result<Effect, Refused> {
-    let Some(found) = groups::one(&pages.broker, group) else {
+    let Some(found) = groups::one(pages, group)? else {
         return Err(Refused::from(format!("There is no group {group} at this broker.")));
     };
     if !found.members.is_empty() {

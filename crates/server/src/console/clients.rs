@@ -1,10 +1,9 @@
-//! Who uses this broker, and who is refused.
+//! This broker's clients, and those that it rejected.
 
-use stream_http::console::{ApiUse, Client, Clients, RefusalKind, TurnedAway};
+use stream_http::console::{ApiUse, Client, Clients, TurnedAway};
 
 use super::Pages;
-use crate::audit::{Refused, Why};
-use crate::broker::Broker;
+use crate::reports::refusals;
 
 impl Clients for Pages {
     fn clients(&self) -> Vec<Client> {
@@ -37,25 +36,4 @@ impl Clients for Pages {
     fn refusals(&self) -> Vec<TurnedAway> {
         refusals(&self.broker)
     }
-}
-
-/// The last ones, the newest first.
-pub(super) fn refusals(broker: &Broker) -> Vec<TurnedAway> {
-    broker.audit.refusals().into_iter().map(refusal).collect()
-}
-
-fn refusal(refused: Refused) -> TurnedAway {
-    let Refused { at, count, from, listener, why } = refused;
-    let (kind, why) = match why {
-        Why::Connection { reason } => (RefusalKind::Connection, reason),
-        Why::Login { mechanism, reason } => (RefusalKind::Login, format!("{mechanism}: {reason}")),
-        Why::Right { principal, operation, resource_type, name } => {
-            let (operation, resource) = (operation.name().to_owned(), resource_type.name().to_owned());
-            let what = resource.to_lowercase().replace('_', " ");
-            let why = format!("{principal} may not {} the {what} {name}", operation.to_lowercase().replace('_', " "));
-            (RefusalKind::Right { principal, operation, resource, name }, why)
-        }
-    };
-    let address = from.map(|from| from.to_string()).unwrap_or_default();
-    TurnedAway { at, count, address, listener, kind, why }
 }

@@ -1,21 +1,34 @@
-//! Brokers, the metadata quorum, and the log directories of this broker.
+//! Brokers, the metadata quorum, and every broker's log directories.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
-use stream_http::console::{BrokerRow, Cluster, DirState, LogDir, Quorum, QuorumMember};
-use stream_types::{NodeId, Offset};
+use stream_client::ClientError;
+use stream_http::console::{BrokerRow, Cluster, LogDir, Missing, Quorum, QuorumMember};
+use stream_types::{ErrorCode, NodeId};
+use tokio::runtime::Handle;
+use tokio::time::timeout;
 
+use super::Pages;
+use super::gather::{Reports, gather};
 use crate::broker::Broker;
-use crate::partitions::Space;
+use crate::reports::Query;
 
-pub(super) fn describe(broker: &Broker) -> Cluster {
-    let image = broker.image();
+const QUORUM_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// The response to DescribeQuorum.
+pub(super) type DescribedQuorum = Result<stream_client::Quorum, ClientError>;
+
+pub(super) fn describe(pages: &Pages) -> Cluster {
+    let (reports, described) = gather_with_quorum(pages, &Query { status: true, ..Query::default() });
+    let image = &reports.image;
     let (mut leads, mut holds) = (HashMap::<NodeId, usize>::new(), HashMap::<NodeId, usize>::new());
     for partition in image.topics().iter().flat_map(|topic| topic.partitions.values()) {
         partition.leader.iter().for_each(|leader| *leads.entry(*leader).or_default() += 1);
         partition.replicas.iter().for_each(|replica| *holds.entry(*replica).or_default() += 1);
     }
     let count = |counts: &HashMap<NodeId, usize>, id| counts.get(&id).copied().unwrap_or(0);
+    let down = brokers_down(&reports);
     let brokers = image.brokers().map(|known| BrokerRow {
         id: known.id.get(),
         listeners: known
@@ -24,69 +37,91 @@ pub(super) fn describe(broker: &Broker) -> Cluster {
             .map(|endpoint| (endpoint.name.clone(), address(&endpoint.host, endpoint.port)))
             .collect(),
         rack: known.rack.clone(),
-        is_up: !known.fenced,
+        is_up: !down.contains(&known.id.get()),
+        is_fenced: known.fenced,
         leads: count(&leads, known.id),
         replicas: count(&holds, known.id),
     });
+    let mut missing = reports.missing_brokers("The log directories");
+    let fenced = image.brokers().filter(|known| known.fenced && !reports.reports.contains_key(&known.id));
+    missing.extend(fenced.map(|known| Missing {
+        broker: Some(known.id.get()),
+        what: format!("The log directories of broker {} are missing: it is fenced.", known.id),
+    }));
     Cluster {
         cluster_id: image.cluster_id().to_owned(),
-        node_id: broker.node_id().get(),
+        node_id: pages.broker.node_id().get(),
         brokers: brokers.collect(),
-        quorum: quorum(broker),
-        log_dirs: log_dirs(broker),
+        quorum: quorum(&pages.broker, &described),
+        log_dirs: log_dirs(&reports),
+        missing,
+    }
+}
+
+/// Gathers reports, and describes the quorum meanwhile. Without that description, the error says whether this broker knows a leader.
+pub(super) fn gather_with_quorum(pages: &Pages, query: &Query) -> (Reports, DescribedQuorum) {
+    // A denied request would be audited on every refresh.
+    let task = pages.sees_cluster().then(|| {
+        let client = pages.client();
+        tokio::spawn(async move { timeout(QUORUM_WAIT_MAX, client.describe_quorum_as_known()).await })
+    });
+    let reports = gather(pages, query);
+    let described = task.and_then(|task| Handle::current().block_on(task).ok()?.ok()).unwrap_or_else(|| {
+        let has_leader = pages.broker.controller.status().leader.is_some();
+        let code = if has_leader { ErrorCode::RequestTimedOut } else { ErrorCode::NotLeaderOrFollower };
+        Err(ClientError::refused("the metadata quorum", code))
+    });
+    (reports, described)
+}
+
+/// Fenced brokers, and unreachable ones: without a quorum, the controller cannot fence a dead broker.
+pub(super) fn brokers_down(reports: &Reports) -> Vec<i32> {
+    let is_unreachable = |id| reports.unreachable().any(|(node, _)| node == id);
+    reports
+        .image
+        .brokers()
+        .filter(|known| known.fenced || is_unreachable(known.id))
+        .map(|known| known.id.get())
+        .collect()
+}
+
+pub(super) fn log_dirs(reports: &Reports) -> Vec<LogDir> {
+    reports.reports.values().flat_map(|report| report.status.log_dirs.iter().cloned()).collect()
+}
+
+/// The quorum as its leader describes it, or else as this broker knows it.
+pub(super) fn quorum(broker: &Broker, described: &DescribedQuorum) -> Quorum {
+    let Ok(quorum) = described else {
+        let status = broker.controller.status();
+        let voters = status.voters.iter().map(|member| (member, true));
+        let members = voters.chain(status.observers.iter().map(|member| (member, false)));
+        return Quorum {
+            leader: status.leader.map(NodeId::get),
+            epoch: status.leader_epoch.get(),
+            high_watermark: status.high_watermark.get(),
+            members: members
+                .map(|(member, votes)| QuorumMember { id: member.replica.node.get(), votes, lag: None })
+                .collect(),
+        };
+    };
+    let end = quorum.voters.iter().find(|voter| voter.id == quorum.leader_id).map(|leader| leader.log_end_offset);
+    let voters = quorum.voters.iter().map(|member| (member, true));
+    let members = voters.chain(quorum.observers.iter().map(|member| (member, false))).map(|(member, votes)| {
+        let end = end.filter(|_| member.log_end_offset >= 0);
+        QuorumMember {
+            id: member.id,
+            votes,
+            lag: end.map(|end| u64::try_from(end - member.log_end_offset).unwrap_or(0)),
+        }
+    });
+    Quorum {
+        leader: (quorum.leader_id >= 0).then_some(quorum.leader_id),
+        epoch: quorum.leader_epoch,
+        high_watermark: quorum.high_watermark,
+        members: members.collect(),
     }
 }
 
 fn address(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
-}
-
-fn quorum(broker: &Broker) -> Quorum {
-    let status = broker.controller.status();
-    let leads = status.leader == Some(broker.node_id());
-    let lag = |end: Offset| u64::try_from(status.log_end_offset.get() - end.get()).unwrap_or(0);
-    let voters = status.voters.iter().map(|member| (member, true));
-    let members =
-        voters.chain(status.observers.iter().map(|member| (member, false))).map(|(member, votes)| QuorumMember {
-            id: member.replica.node.get(),
-            votes,
-            // Only the leader knows of the others.
-            lag: (leads && member.log_end_offset >= Offset::ZERO).then(|| lag(member.log_end_offset)),
-        });
-    Quorum {
-        leader: status.leader.map(NodeId::get),
-        epoch: status.leader_epoch.get(),
-        high_watermark: status.high_watermark.get(),
-        members: members.collect(),
-    }
-}
-
-/// Asks the file systems for their space, which may wait for them.
-pub(super) fn log_dirs(broker: &Broker) -> Vec<LogDir> {
-    let (failed, missing) = (broker.log_dirs.offline(), broker.log_dirs.missing());
-    let mut dirs: Vec<LogDir> = Vec::new();
-    for path in &broker.config.log_dirs {
-        let absolute = std::path::absolute(path).unwrap_or_else(|_| path.clone());
-        let is_offline = missing.contains(&absolute) || failed.iter().any(|failed| failed.path == *path);
-        let is_full = broker.disk_space.known().any(|(known, _, is_full)| known == path && is_full);
-        let space = if is_offline { None } else { Space::of(path).ok().flatten() };
-        let mut dir = LogDir { path: absolute.to_string_lossy().into_owned(), ..LogDir::default() };
-        dir.state = match (is_offline, is_full) {
-            (true, _) => DirState::Offline,
-            (false, true) => DirState::Full,
-            (false, false) => DirState::Online,
-        };
-        if let Some(space) = space {
-            (dir.total_bytes, dir.free_bytes) = (space.total_bytes, space.free_bytes);
-        }
-        for partition in broker.partitions.all() {
-            let Some(reader) = partition.reader() else { continue };
-            if reader.dir().parent() == Some(path.as_path()) {
-                dir.partitions += 1;
-                dir.used_bytes += reader.size().bytes;
-            }
-        }
-        dirs.push(dir);
-    }
-    dirs
 }

@@ -1,61 +1,78 @@
-//! Records that did not fit their schema. They are read and sent back by the same code as at a command line, in the name of who looks.
+//! Dead letters. They are counted and replayed by the code of the command line, in the user's name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use stream_cli::{LetterCount, LettersToReplay, Replayed};
-use stream_http::console::{DeadLetters, Effect, LetterTopic, Letters, Reason, Refused};
+use stream_http::console::{DeadLetters, Effect, LetterTopic, Letters, Partial, Reason, Refused};
 use stream_metadata::ConfigResource;
 
 use super::remote::block_on;
 use super::{Pages, topics};
 
-/// Letters of each partition that are looked at.
-const LOOKED_AT_MAX: i64 = 10_000;
-/// How long somebody waits for it.
+/// The newest dead letters of each partition that are counted by reason.
+const COUNTED_MAX: i64 = 10_000;
+/// How long counting or a preview may take, and one request of a replay.
 const WAIT_MAX: Duration = Duration::from_secs(20);
+const REPLAY_WAIT_MAX: Duration = Duration::from_secs(60);
 
 impl DeadLetters for Pages {
-    fn letter_topics(&self) -> Vec<LetterTopic> {
-        let rows: BTreeMap<String, u64> =
-            topics::rows(&self.broker).into_iter().map(|row| (row.name, row.records)).collect();
+    fn letter_topics(&self) -> Partial<LetterTopic> {
         let image = self.broker.image();
         let mut found = BTreeMap::<String, BTreeSet<&str>>::new();
-        for source in rows.keys() {
+        for source in image.topics().iter().map(|topic| &*topic.name) {
             let value = |key| image.configs().value(&ConfigResource::topic(source), key);
             let letters = value("hanzo.dead.letter.topic").unwrap_or("dead_letter").replace("{topic}", source);
-            if letters == *source || !rows.contains_key(&letters) || !self.sees_topic(&letters) {
+            if letters == source {
                 continue;
             }
             let sources = found.entry(letters).or_default();
-            if value("hanzo.validation") == Some("dead_letter") {
+            if value("hanzo.validation") == Some("dead_letter") && self.sees_topic(source) {
                 sources.insert(source);
             }
         }
-        let topic = |(topic, sources): (String, BTreeSet<&str>)| {
-            let sources = sources.into_iter().filter(|source| self.sees_topic(source));
-            let sources = sources.map(str::to_owned).collect();
-            LetterTopic { records: rows.get(&topic).copied().unwrap_or(0), topic, sources }
-        };
-        found.into_iter().map(topic).collect()
+        let Partial { rows, missing } = topics::rows(self, |topic| found.contains_key(&*topic.name));
+        let rows = rows.into_iter().map(|row| LetterTopic {
+            sources: found.get(&row.name).into_iter().flatten().map(|source| (*source).to_owned()).collect(),
+            topic: row.name,
+            records: row.records,
+            unknown_partitions: row.unknown_partitions,
+        });
+        Partial { rows: rows.collect(), missing }
     }
 
-    fn letters(&self, topic: &str) -> Result<Letters, String> {
-        let counted = block_on(WAIT_MAX, stream_cli::count_letters(&self.client(), topic, LOOKED_AT_MAX));
-        let (records, looked_at, reasons) = counted?;
+    fn letters(&self, topic: &str) -> Result<Option<Letters>, String> {
+        let Some((skipped, missing)) = topics::unavailable(self, topic, "Dead letters are missing from") else {
+            return Ok(None);
+        };
+        let (records, looked_at, reasons) =
+            block_on(WAIT_MAX, stream_cli::count_letters(&self.client(), topic, COUNTED_MAX, skipped))?;
         let reasons = reasons.into_iter().map(|counted| {
             let LetterCount { topic, reason, letters, first, last } = counted;
             Reason { topic, reason, letters, first, last }
         });
-        Ok(Letters { topic: topic.to_owned(), records, looked_at, reasons: reasons.collect() })
+        Ok(Some(Letters { topic: topic.to_owned(), records, looked_at, reasons: reasons.collect(), missing }))
     }
 }
 
-/// Sends letters back, or says which.
+/// Replays dead letters, or previews that. A replay that leaves some unsent is an error.
 pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool) -> Result<Effect, Refused> {
-    let replayed = block_on(WAIT_MAX, stream_cli::replay_letters(&pages.client_within(WAIT_MAX), wanted, executes))
-        .map_err(Refused::from)?;
-    let Replayed { due, notes, sent, refusal, again } = replayed;
+    // The replay itself denies a user who may not describe the topic.
+    if pages.sees_topic(wanted.letters)
+        && let Some((_, missing)) =
+            topics::unavailable(pages, wanted.letters, "Nothing is replayed, because it cannot be read from")
+        && let Some(first) = missing.into_iter().next()
+    {
+        return Err(Refused::from(first.what));
+    }
+    let (client, wait) = (pages.client_within(WAIT_MAX), if executes { REPLAY_WAIT_MAX } else { WAIT_MAX });
+    let replay = async { Ok::<_, String>(stream_cli::replay_letters(&client, wanted, executes).await) };
+    let late = |why: String| match executes {
+        true => format!("{why} Some dead letters may have been replayed; a new preview shows what is left."),
+        false => why,
+    };
+    let replayed = block_on(wait, replay).map_err(late)?;
+    let Replayed { due, notes, sent, refusal, again } = replayed.map_err(|error| error.to_string())?;
     if due.is_empty() {
         let why = if notes.is_empty() {
             "There are no such dead letters.".to_owned()
@@ -65,17 +82,20 @@ pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool)
         return Err(Refused::from(why));
     }
     let total: u64 = due.iter().map(|counted| counted.letters).sum();
+    let letters = if total == 1 { "1 dead letter".to_owned() } else { format!("{total} dead letters") };
+    if let Some(refusal) = refusal {
+        return Err(Refused::from(format!("Replayed only {sent} of {letters}: {refusal}.")));
+    }
     let line = |counted: &LetterCount| format!("{} to {}: {}", counted.letters, counted.topic, counted.reason);
     let mut effect = Effect::default();
     if executes {
-        effect.says.push(format!("{sent} of {total} dead letters went back to their topics."));
-        effect.warnings.extend(refusal.map(|refusal| format!("{refusal}.")));
+        effect.says.push(format!("Replayed {sent} of {letters}."));
         if !again.is_empty() {
-            effect.says.push("These did not fit again, and were moved away once more:".to_owned());
+            effect.says.push("These failed validation again, and are new dead letters:".to_owned());
             effect.says.extend(again.iter().map(line));
         }
     } else {
-        effect.says.push(format!("{total} dead letters go back to their topics, to be judged again:"));
+        effect.says.push(format!("{letters} will be replayed and validated again:"));
         effect.says.extend(due.iter().map(line));
         effect.says.extend(notes);
     }

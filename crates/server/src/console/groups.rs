@@ -1,54 +1,132 @@
-//! Groups that this broker coordinates, and how far they have come.
+//! Consumer groups: what their coordinators report, and their lag from the partition leaders (`lag`).
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::sync::Arc;
-use std::time::Duration;
 
-use stream_codec::stored::consumer_protocol::ConsumerProtocolAssignment;
-use stream_coordinator::{AssignedTopic, DescribeGroup, DescribedMember, GroupCommand, GroupReply, ListGroups};
-use stream_http::console::{Group, GroupRow, Member, OpenTransaction, Position};
-use stream_types::PartitionIndex;
-use tokio::runtime::Handle;
-use tokio::time::timeout;
+use stream_http::console::{Group, GroupRow, Missing, OpenTransaction, Partial, Position};
+use stream_security::acl::{Operation, ResourceType};
+use stream_types::{Offset, PartitionIndex, Uuid};
 
-use crate::broker::Broker;
-use crate::coordinator::{Committed, PendingReply};
+use super::Pages;
+use super::gather::{Gaps, Reports, gather};
+use crate::config::ConsoleMode;
+use crate::coordinator::{Committed, OFFSETS_TOPIC};
 use crate::lag::{self, GroupLag};
+use crate::reports::{GroupReport, GroupScope, Query};
 
-/// Whoever looks waits so long for a coordinator.
-const REPLY_WAIT_MAX: Duration = Duration::from_secs(3);
+/// Every group that the user may describe, by name.
+pub(super) fn rows(pages: &Pages) -> Partial<GroupRow> {
+    rows_of(pages, &gather(pages, &Query { groups: Some(GroupScope::All), ..Query::default() }))
+}
 
-/// Every group, by name.
-pub(super) fn rows(broker: &Arc<Broker>) -> Vec<GroupRow> {
-    let mut groups = BTreeMap::<String, (GroupRow, BTreeSet<String>)>::new();
-    let replies = broker.groups.submit_to_all(&GroupCommand::List(ListGroups::default()));
-    for listed in replies.into_iter().filter_map(wait) {
-        let GroupReply::List(listed) = listed else { continue };
-        for group in listed {
-            let (group, group_type, state) = (group.group_id.to_string(), group.group_type.into(), group.state.into());
-            groups.insert(group.clone(), (GroupRow { group, group_type, state, ..begun() }, BTreeSet::new()));
+/// The same from reports with [`GroupScope::All`].
+pub(super) fn rows_of(pages: &Pages, reports: &Reports) -> Partial<GroupRow> {
+    let empty = |(id, group): (&str, _)| (id.to_owned(), (empty_row(id, group), BTreeSet::new()));
+    let mut groups: BTreeMap<String, (GroupRow, BTreeSet<&str>)> = reported(reports).into_iter().map(empty).collect();
+    let positions = positions(pages, reports);
+    for (group, position) in &positions {
+        let Some((row, topics)) = groups.get_mut(group) else { continue };
+        add(row, position);
+        topics.insert(&position.topic);
+    }
+    let lags = missing_lags(reports, positions.iter().map(|(_, position)| position));
+    Partial {
+        rows: groups.into_values().map(|(row, topics)| GroupRow { topics: topics.len(), ..row }).collect(),
+        missing: [missing_coordinators(reports), lags].concat(),
+    }
+}
+
+/// The names of the groups that the user may describe.
+pub(super) fn names(pages: &Pages) -> Partial<String> {
+    let reports = gather(pages, &Query { groups: Some(GroupScope::Names), ..Query::default() });
+    Partial {
+        rows: reported(&reports).into_keys().map(str::to_owned).collect(),
+        missing: missing_coordinators(&reports),
+    }
+}
+
+/// One group with its members and offsets; `None` if its coordinator does not know it.
+///
+/// # Errors
+/// If its coordinator is unavailable.
+pub(super) fn one(pages: &Pages, id: &str) -> Result<Option<Group>, String> {
+    let reports = gather(pages, &Query { groups: Some(GroupScope::One(id.to_owned())), ..Query::default() });
+    let Some(group) = reported(&reports).remove(id) else {
+        return check_coordinator(pages, &reports, id).map(|()| None);
+    };
+    let mut positions: Vec<Position> = positions(pages, &reports).into_iter().map(|(_, position)| position).collect();
+    let topics: BTreeSet<&str> = positions.iter().map(|position| position.topic.as_str()).collect();
+    let mut row = GroupRow { topics: topics.len(), ..empty_row(id, group) };
+    positions.iter().for_each(|position| add(&mut row, position));
+    positions.extend(uncommitted(pages, &reports, group, &positions));
+    positions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+    let may = |operation| {
+        pages.broker.config.console == ConsoleMode::On
+            && pages.broker.would_let(&pages.session, operation, ResourceType::Group, id)
+    };
+    Ok(Some(Group {
+        row,
+        assignor: group.assignor.clone(),
+        members: group.members.clone(),
+        missing: missing_lags(&reports, positions.iter()),
+        positions,
+        may_reset: may(Operation::Read),
+        may_delete: may(Operation::Delete),
+    }))
+}
+
+/// The reported offsets with their groups, in no order.
+pub(super) fn positions(pages: &Pages, reports: &Reports) -> Vec<(String, Position)> {
+    let mut committed = Vec::new();
+    for (id, group) in reported(reports) {
+        for (topic, offsets) in &group.committed {
+            committed.extend(offsets.iter().map(|&(topic_id, partition, offset)| Committed {
+                group: id.into(),
+                topic: topic.clone(),
+                topic_id,
+                partition,
+                offset,
+            }));
         }
     }
-    for (group, position) in positions(broker, |_| true) {
-        let Some((row, topics)) = groups.get_mut(&group) else { continue };
-        add(row, &position);
-        topics.insert(position.topic);
-    }
-    let growth = growth(broker);
-    let row = |(row, topics): (GroupRow, BTreeSet<String>)| GroupRow {
-        topics: topics.len(),
-        growth: growth.get(row.group.as_str()).copied(),
-        ..row
+    measure(pages, reports, committed)
+}
+
+pub(super) fn missing_coordinators(reports: &Reports) -> Vec<Missing> {
+    let gaps = reports.uncovered(OFFSETS_TOPIC, |report| &report.group_shards);
+    gaps.describe("Groups may be missing, because no coordinator responded for", reports)
+}
+
+/// The reported groups by id. While a coordinator moves, two brokers may report a group.
+pub(super) fn reported(reports: &Reports) -> BTreeMap<&str, &GroupReport> {
+    reports.reports.values().flat_map(|report| &report.groups).map(|(id, group)| (id.as_str(), group)).collect()
+}
+
+/// Fails unless the coordinator of `id` has reported, or there are no groups at all yet.
+fn check_coordinator(pages: &Pages, reports: &Reports, id: &str) -> Result<(), String> {
+    let (Some(topic), Some(shard)) = (reports.image.topic(OFFSETS_TOPIC), pages.broker.groups.partition_of(id)) else {
+        return Ok(());
     };
-    groups.into_values().map(row).collect()
+    if reports.reports.values().any(|report| report.group_shards.contains(&shard.get())) {
+        return Ok(());
+    }
+    let mut gaps = Gaps::default();
+    gaps.add(topic, shard.get());
+    let missing = gaps.describe("The group's coordinator is unavailable. It is the leader of", reports);
+    Err(missing.into_iter().map(|missing| missing.what).collect())
 }
 
-/// A group of which nothing is added yet.
-fn begun() -> GroupRow {
-    GroupRow { age_seconds: Some(0.0), ..GroupRow::default() }
+fn empty_row(id: &str, group: &GroupReport) -> GroupRow {
+    GroupRow {
+        group: id.to_owned(),
+        group_type: group.group_type.clone(),
+        state: group.state.clone(),
+        age_seconds: Some(0.0),
+        growth: group.growth,
+        ..GroupRow::default()
+    }
 }
 
-/// Adds up lags and losses; of ages the largest counts, of what is left until retention the smallest.
+/// Lags and losses add up; the oldest age and the nearest deletion count.
 fn add(row: &mut GroupRow, position: &Position) {
     row.unknown_partitions += usize::from(position.lag.is_none());
     row.lag = row.lag.saturating_add(position.lag.unwrap_or(0));
@@ -57,21 +135,49 @@ fn add(row: &mut GroupRow, position: &Position) {
     row.kept_seconds = [row.kept_seconds, position.kept_seconds].into_iter().flatten().reduce(f64::min);
 }
 
-/// Records that each lag grows by (per second).
-fn growth(broker: &Broker) -> HashMap<Box<str>, f64> {
-    broker.history.group_trends().into_iter().collect()
+fn missing_lags<'a>(reports: &Reports, positions: impl Iterator<Item = &'a Position>) -> Vec<Missing> {
+    let unknown = positions.filter(|position| position.lag.is_none());
+    let unknown: BTreeSet<(&str, i32)> =
+        unknown.map(|position| (position.topic.as_str(), position.partition)).collect();
+    let mut gaps = Gaps::default();
+    for (topic, partition) in unknown {
+        reports.image.topic(topic).into_iter().for_each(|topic| gaps.add(topic, partition));
+    }
+    gaps.describe("The lag is unknown for", reports)
 }
 
-/// The selected committed offsets with their groups, in no order.
-pub(super) fn positions(broker: &Arc<Broker>, select: impl Fn(&Committed) -> bool) -> Vec<(String, Position)> {
-    let image = broker.image();
-    let report = lag::report(broker, broker.groups.census().committed.into_iter().filter(select).collect());
-    let rates = broker.metrics.topics();
-    let rates: HashMap<&str, f64> = rates.iter().map(|(topic, _, rates)| (&**topic, rates.bytes_in)).collect();
+/// Partitions that are assigned to members and have no committed offset yet.
+fn uncommitted(pages: &Pages, reports: &Reports, group: &GroupReport, positions: &[Position]) -> Vec<Position> {
+    let mut known: HashSet<(&str, i32)> =
+        positions.iter().map(|position| (position.topic.as_str(), position.partition)).collect();
+    let mut assigned = Vec::new();
+    let topics = group.members.iter().flat_map(|member| &member.assignment);
+    for (topic, partitions) in topics.filter(|(topic, _)| pages.sees_topic(topic)) {
+        // Nothing follows the largest offset, so the leader reports only the end.
+        assigned.extend(partitions.iter().filter(|index| known.insert((topic, **index))).map(|index| Committed {
+            group: Box::default(),
+            topic: topic.as_str().into(),
+            topic_id: Uuid::ZERO,
+            partition: PartitionIndex(*index),
+            offset: Offset(i64::MAX),
+        }));
+    }
+    let ends = measure(pages, reports, assigned).into_iter();
+    ends.map(|(_, position)| Position { committed: None, age_seconds: None, ..position }).collect()
+}
+
+fn measure(pages: &Pages, reports: &Reports, committed: Vec<Committed>) -> Vec<(String, Position)> {
+    if committed.is_empty() {
+        return Vec::new();
+    }
+    let mut rates = HashMap::<&str, f64>::new();
+    for (topic, reported) in reports.reports.values().flat_map(|report| &report.topic_rates) {
+        *rates.entry(topic).or_default() += reported.bytes_in;
+    }
     let position = |lag: GroupLag| {
         let partition = lag.partition?;
-        // Of a topic's bytes each partition has its part, as far as anybody knows.
-        let partitions = image.topic(&lag.topic)?.partition_count().max(1) as f64;
+        // Brokers measure topics, so each partition is assumed to get an equal share.
+        let partitions = reports.image.topic(&lag.topic)?.partition_count().max(1) as f64;
         let rate = rates.get(&*lag.topic).map_or(0.0, |rate| rate / partitions);
         let backlog = lag.backlog.unwrap_or_default();
         let until_full = backlog.margin_bytes.filter(|_| rate > 0.0).map(|bytes| bytes as f64 / rate);
@@ -92,95 +198,6 @@ pub(super) fn positions(broker: &Arc<Broker>, select: impl Fn(&Committed) -> boo
         };
         Some((lag.group.into(), position))
     };
-    report.lags.into_iter().filter_map(position).collect()
-}
-
-/// One group with its members.
-pub(super) fn one(broker: &Arc<Broker>, id: &str) -> Option<Group> {
-    let described = consumer_group(broker, id).or_else(|| classic_group(broker, id))?;
-    let own = positions(broker, |committed| &*committed.group == id).into_iter();
-    let mut positions: Vec<Position> = own.map(|(_, position)| position).collect();
-    let topics: BTreeSet<&str> = positions.iter().map(|position| position.topic.as_str()).collect();
-    let mut row =
-        GroupRow { group: id.to_owned(), topics: topics.len(), growth: growth(broker).remove(id), ..described.row };
-    positions.iter().for_each(|position| add(&mut row, position));
-    positions.extend(not_begun(broker, &described.members, &positions));
-    positions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-    Some(Group { row, positions, ..described })
-}
-
-/// The type, state, assignor and members of a classic group.
-fn classic_group(broker: &Broker, id: &str) -> Option<Group> {
-    let command = GroupCommand::Describe(DescribeGroup { group_id: id.into(), unknown_is_error: true });
-    let GroupReply::Describe(described) = wait(broker.groups.submit(id, command))? else { return None };
-    described.error.is_none().then(|| Group {
-        row: GroupRow { group_type: "classic".to_owned(), state: described.state.to_string(), ..begun() },
-        assignor: described.protocol.to_string(),
-        members: described.members.into_iter().map(member).collect(),
-        ..Group::default()
-    })
-}
-
-/// The same of a consumer group.
-fn consumer_group(broker: &Broker, id: &str) -> Option<Group> {
-    let reply = wait(broker.groups.submit(id, GroupCommand::DescribeConsumer(id.into())))?;
-    let GroupReply::DescribeConsumer(Ok(described)) = reply else { return None };
-    let topics =
-        |topics: Vec<AssignedTopic>| topics.into_iter().map(|topic| (topic.name.into(), topic.partitions)).collect();
-    let members = described.members.into_iter().map(|member| Member {
-        id: member.member_id.into(),
-        client_id: member.client_id.into(),
-        host: member.client_host.trim_start_matches('/').to_owned(),
-        instance_id: member.instance_id.map(String::from),
-        assignment: topics(member.assignment),
-        target_assignment: Some(topics(member.target)),
-    });
-    Some(Group {
-        row: GroupRow { group_type: "consumer".to_owned(), state: described.state.to_owned(), ..begun() },
-        assignor: described.assignor.to_owned(),
-        members: members.collect(),
-        ..Group::default()
-    })
-}
-
-/// Partitions that members read and have committed nothing in.
-fn not_begun(broker: &Broker, members: &[Member], positions: &[Position]) -> Vec<Position> {
-    let known: HashSet<(&str, i32)> =
-        positions.iter().map(|position| (position.topic.as_str(), position.partition)).collect();
-    let image = broker.image();
-    let assigned = members.iter().flat_map(|member| &member.assignment);
-    let assigned =
-        assigned.flat_map(|(topic, partitions)| partitions.iter().map(move |index| (topic.as_str(), *index)));
-    let position = |(topic, index): (&str, i32)| {
-        let partition = broker.partitions.get(image.topic(topic)?.id, PartitionIndex(index))?;
-        let end = partition.reader()?.high_watermark().get();
-        Some(Position {
-            topic: topic.to_owned(),
-            partition: index,
-            end: Some(end),
-            lag: Some(0),
-            lost: Some(0),
-            ..Position::default()
-        })
-    };
-    assigned.filter(|place| !known.contains(place)).filter_map(position).collect()
-}
-
-fn member(member: DescribedMember) -> Member {
-    // What is no consumer's has a format of its own.
-    let assigned = ConsumerProtocolAssignment::from_member(member.assignment).unwrap_or_default();
-    let assignment = assigned.assigned_partitions.into_iter().map(|topic| (topic.topic.to_string(), topic.partitions));
-    Member {
-        id: member.member_id.to_string(),
-        client_id: member.client_id.to_string(),
-        host: member.client_host.trim_start_matches('/').to_owned(),
-        instance_id: member.group_instance_id.map(|id| id.to_string()),
-        assignment: assignment.collect(),
-        target_assignment: None,
-    }
-}
-
-/// None where the coordinator is elsewhere, or takes too long. Blocks: not for tasks.
-fn wait(reply: PendingReply) -> Option<GroupReply> {
-    Handle::current().block_on(async { timeout(REPLY_WAIT_MAX, reply.wait()).await }).ok()?.ok()
+    let unreachable: Vec<_> = reports.unreachable().map(|(node, _)| node).collect();
+    lag::report_without(&pages.broker, committed, &unreachable).lags.into_iter().filter_map(position).collect()
 }

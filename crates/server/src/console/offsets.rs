@@ -26,7 +26,7 @@ pub(super) fn reset(
     to: &Place,
     executes: bool,
 ) -> Result<Effect, Refused> {
-    let Some(found) = groups::one(&pages.broker, group) else {
+    let Some(found) = groups::one(pages, group)? else {
         return Err(Refused::from(format!("There is no group {group} at this broker.")));
     };
     if !found.members.is_empty() {

@@ -1,4 +1,4 @@
-//! What the schema registry has, asked as its clients ask it.
+//! The schema registry, with the user's permissions.
 
 use serde_json::Value;
 use stream_http::console::{Effect, Refused, Schema, Subject};
@@ -79,7 +79,7 @@ fn refused(error: RegistryError) -> Refused {
     Refused { is_forbidden: error.code == 40301, why: error.message }
 }
 
-/// Registers a schema, or says whether it fits the versions before it.
+/// Registers a schema, or checks its compatibility with earlier versions.
 pub(super) fn register(
     pages: &Pages,
     (name, kind): (&str, &str),
@@ -98,19 +98,24 @@ pub(super) fn register(
     if executes {
         let request = Request::Register { subject, schema: new, normalize: false };
         let answer = ask(pages, request).map_err(refused)?;
-        return Ok(Effect { says: vec![format!("{name} has the schema {} now.", answer["id"])], ..Effect::default() });
+        return Ok(Effect {
+            says: vec![format!("Registered for {name} with schema id {}.", answer["id"])],
+            ..Effect::default()
+        });
     }
     let versions = ask(pages, Request::Versions { subject: subject.clone(), deleted: false, deleted_only: false });
     let newest = versions.ok().and_then(|versions| versions.as_array()?.last()?.as_i64());
     let request = Request::Compatible { subject, version: None, schema: new, normalize: false, verbose: true };
     let answer = ask(pages, request).map_err(refused)?;
     let says = match newest {
-        Some(newest) => format!("The schema becomes a version of {name} after {newest}, unless it is one already."),
-        None => format!("{name} is a new subject, and this its first version."),
+        Some(newest) => {
+            format!("The schema becomes the version of {name} after {newest}, unless it is already registered.")
+        }
+        None => format!("{name} is a new subject, and this is its first version."),
     };
     let warnings = if answer["is_compatible"] == false {
         let reasons = answer["messages"].as_array().into_iter().flatten().map(text);
-        reasons.map(|reason| format!("it does not fit, and will be refused: {reason}")).collect()
+        reasons.map(|reason| format!("Incompatible, so the registry will reject it: {reason}")).collect()
     } else {
         Vec::new()
     };
@@ -124,7 +129,6 @@ fn references(lines: &[String]) -> Result<Vec<Reference>, Refused> {
         let (subject, version) = place.rsplit_once(':')?;
         Some(Reference { name: name.to_owned(), subject: subject.to_owned(), version: version.trim().parse().ok()? })
     };
-    let wrong =
-        || Refused::from("A schema that this one uses is written NAME=SUBJECT:VERSION, one in each line.".to_owned());
+    let wrong = || Refused::from("Write each schema reference as NAME=SUBJECT:VERSION, one per line.".to_owned());
     lines.iter().map(|line| reference(line).ok_or_else(wrong)).collect()
 }

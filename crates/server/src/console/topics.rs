@@ -1,105 +1,159 @@
-//! Topics: what the metadata says of them, and what the logs on this broker hold.
+//! Topics: their metadata, and what the leader of each partition reports.
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
-use stream_http::console::{Log, Misfit, Partition, Reader, Setting, Topic, TopicRow};
+use stream_http::console::{InvalidRecord, Log, Missing, Partial, Partition, Reader, Setting, Topic, TopicRow};
 use stream_metadata::config_def::{self, ConfigEntry, ConfigSource};
 use stream_metadata::{PartitionImage, TopicImage};
+use stream_security::acl::{Operation, ResourceType};
 use stream_types::{NodeId, PartitionIndex};
 
-use super::groups;
-use crate::broker::Broker;
+use super::gather::{Gaps, Reports, gather};
+use super::{Pages, groups};
+use crate::health::min_isr::is_under_min_isr;
+use crate::reports::{GroupScope, LedPartition, Query, Report, TopicScope};
 
-/// Every topic, by name.
-pub(super) fn rows(broker: &Broker) -> Vec<TopicRow> {
-    let rates = broker.metrics.topics();
-    let rates: HashMap<&str, f64> = rates.iter().map(|(name, _, rates)| (&**name, rates.messages_in)).collect();
-    let image = broker.image();
-    image.topics().iter().map(|topic| row(broker, topic, rates.get(&*topic.name).copied().unwrap_or(0.0))).collect()
+/// The source of a key that is set on the topic.
+pub(super) const OWN: &str = "for this topic";
+/// Invalid records that a topic's page lists.
+const INVALID_RECORDS_MAX: usize = 20;
+
+/// A partition, by the metadata and its leader's report.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PartitionState {
+    /// `None` also if the leader cannot serve its log.
+    pub(super) leader: Option<NodeId>,
+    pub(super) log: Option<Log>,
+    pub(super) is_under_min_isr: bool,
 }
 
-fn row(broker: &Broker, topic: &TopicImage, messages_in: f64) -> TopicRow {
+/// The topics that the user may describe, by name.
+pub(super) fn rows(pages: &Pages, select: impl Fn(&TopicImage) -> bool) -> Partial<TopicRow> {
+    let reports = gather(pages, &Query { topics: Some(TopicScope::All), ..Query::default() });
+    let mut gaps = Gaps::default();
+    let topics = reports.image.topics().iter().filter(|topic| select(topic) && pages.sees_topic(&topic.name));
+    let rows = topics.map(|topic| row(pages, &reports, topic, &mut gaps)).collect();
+    Partial { rows, missing: missing_logs(gaps, &reports) }
+}
+
+/// One topic with its partitions, configuration and consumer groups.
+pub(super) fn one(pages: &Pages, name: &str) -> Option<Topic> {
+    pages.broker.image().topic(name)?;
+    let (topics, groups) = (TopicScope::One(name.to_owned()), GroupScope::Reading(name.to_owned()));
+    let reports = gather(pages, &Query { topics: Some(topics), groups: Some(groups), ..Query::default() });
+    let topic = reports.image.topic(name)?;
+    let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.get()).collect();
+    let partitions = topic.partitions.iter().map(|(index, partition)| {
+        let state = state(pages, &reports, topic, *index, partition);
+        Partition {
+            partition: index.get(),
+            leader: state.leader.map(NodeId::get),
+            replicas: ids(&partition.replicas),
+            in_sync: ids(&partition.isr),
+            is_under_min_isr: state.is_under_min_isr,
+            log: state.log,
+        }
+    });
+    let invalid = || reports.reports.values().filter_map(|report| report.invalid_records.get(name));
+    let mut last_invalid: Vec<InvalidRecord> = invalid().flat_map(|invalid| invalid.last.iter().cloned()).collect();
+    last_invalid.sort_by_key(|record| Reverse(record.at));
+    last_invalid.truncate(INVALID_RECORDS_MAX);
+    let mut configuration = Vec::new();
+    if pages.broker.would_let(&pages.session, Operation::DescribeConfigs, ResourceType::Topic, name) {
+        let entries = config_def::describe_topic(&reports.image, &pages.broker.static_config, name);
+        configuration.extend(entries.into_iter().map(setting));
+    }
+    let mut gaps = Gaps::default();
+    let row = row(pages, &reports, topic, &mut gaps);
+    Some(Topic {
+        row,
+        id: topic.id.to_string(),
+        partition_list: partitions.collect(),
+        configuration,
+        readers: readers(pages, &reports),
+        invalid_records: invalid().map(|invalid| invalid.count).sum(),
+        last_invalid_records: last_invalid,
+        missing: [missing_logs(gaps, &reports), groups::missing_coordinators(&reports)].concat(),
+    })
+}
+
+/// The partitions of a topic that no leader serves now, and why; `None` if there is no such topic.
+pub(super) fn unavailable(pages: &Pages, name: &str, what: &str) -> Option<(Vec<i32>, Vec<Missing>)> {
+    let reports = gather(pages, &Query { topics: Some(TopicScope::One(name.to_owned())), ..Query::default() });
+    let topic = reports.image.topic(name)?;
+    let (mut indexes, mut gaps) = (Vec::new(), Gaps::default());
+    for (index, partition) in &topic.partitions {
+        let state = state(pages, &reports, topic, *index, partition);
+        if state.leader.is_none() || state.log.is_none() {
+            indexes.push(index.get());
+            gaps.add(topic, index.get());
+        }
+    }
+    Some((indexes, gaps.describe(what, &reports)))
+}
+
+pub(super) fn state(
+    pages: &Pages,
+    reports: &Reports,
+    topic: &TopicImage,
+    index: PartitionIndex,
+    partition: &PartitionImage,
+) -> PartitionState {
+    let find = |report: &Report| -> Option<LedPartition> {
+        let led = report.led.get(&*topic.name)?;
+        Some(led[led.binary_search_by_key(&index.get(), |led| led.partition).ok()?])
+    };
+    let Some(leader) = partition.leader else {
+        return PartitionState { leader: None, log: None, is_under_min_isr: false };
+    };
+    // Leadership may have moved while the reports were collected.
+    match reports.reports.get(&leader).and_then(find).or_else(|| reports.reports.values().find_map(find)) {
+        Some(led) => PartitionState {
+            leader: (!led.is_offline).then_some(leader),
+            log: led.log,
+            is_under_min_isr: led.is_under_min_isr,
+        },
+        None => PartitionState {
+            leader: Some(leader),
+            log: None,
+            is_under_min_isr: is_under_min_isr(&pages.broker, &reports.image, &topic.name, partition),
+        },
+    }
+}
+
+fn row(pages: &Pages, reports: &Reports, topic: &TopicImage, gaps: &mut Gaps) -> TopicRow {
+    let rates = reports.reports.values().filter_map(|report| report.topic_rates.get(&*topic.name));
     let mut row = TopicRow {
         name: topic.name.to_string(),
         is_internal: topic.is_internal(),
         partitions: topic.partition_count(),
         replicas: topic.replication_factor(),
-        messages_in,
+        messages_in: rates.fold(0.0, |sum, rates| sum + rates.messages_in),
         ..TopicRow::default()
     };
     for (index, partition) in &topic.partitions {
-        if is_offline(broker, topic, *index, partition) {
+        let state = state(pages, reports, topic, *index, partition);
+        if state.leader.is_none() {
             row.offline += 1;
-        } else if partition.is_under_replicated() {
-            row.under_replicated += 1;
+        } else {
+            row.under_replicated += usize::from(partition.is_under_replicated());
+            row.under_min_isr += usize::from(state.is_under_min_isr);
         }
-        if let Some(log) = log(broker, topic, *index) {
+        if let Some(log) = state.log {
             row.records += u64::try_from(log.end - log.start).unwrap_or(0);
             row.bytes += log.bytes;
+        } else {
+            row.unknown_partitions += 1;
+            gaps.add(topic, index.get());
         }
     }
     row
 }
 
-/// Whether nobody leads the partition, or this broker should and cannot.
-pub(super) fn is_offline(
-    broker: &Broker,
-    topic: &TopicImage,
-    index: PartitionIndex,
-    partition: &PartitionImage,
-) -> bool {
-    let cannot_serve = || broker.partitions.get(topic.id, index).is_some_and(|held| held.online_reader().is_err());
-    partition.leader.is_none() || (partition.leader == Some(broker.node_id()) && cannot_serve())
+fn missing_logs(gaps: Gaps, reports: &Reports) -> Vec<Missing> {
+    gaps.describe("Records, sizes and rates are missing for", reports)
 }
-
-fn log(broker: &Broker, topic: &TopicImage, index: PartitionIndex) -> Option<Log> {
-    let held = broker.partitions.get(topic.id, index)?;
-    let reader = held.reader()?;
-    let (start, end) = (reader.log_start().get(), reader.high_watermark().get());
-    Some(Log { start, end, bytes: reader.size().bytes })
-}
-
-/// One topic with all that is known of it.
-pub(super) fn one(broker: &Arc<Broker>, name: &str) -> Option<Topic> {
-    let image = broker.image();
-    let topic = image.topic(name)?;
-    let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.get()).collect();
-    let rates = broker.metrics.topics();
-    let messages_in =
-        rates.iter().find(|(known, _, _)| **known == *name).map_or(0.0, |(_, _, rates)| rates.messages_in);
-    let partitions = topic.partitions.iter().map(|(index, partition)| Partition {
-        partition: index.get(),
-        leader: partition.leader.filter(|_| !is_offline(broker, topic, *index, partition)).map(NodeId::get),
-        replicas: ids(&partition.replicas),
-        in_sync: ids(&partition.isr),
-        log: log(broker, topic, *index),
-    });
-    let problems = broker.problems.of(name).unwrap_or_default();
-    let last_misfits = problems.last.into_iter().map(|problem| Misfit {
-        at: problem.at,
-        path: problem.path,
-        message: problem.message,
-        user: problem.sender.user,
-        client_id: problem.sender.client_id,
-        is_moved: problem.is_moved,
-    });
-    Some(Topic {
-        row: row(broker, topic, messages_in),
-        id: topic.id.to_string(),
-        partition_list: partitions.collect(),
-        configuration: config_def::describe_topic(&image, &broker.static_config, name)
-            .into_iter()
-            .map(setting)
-            .collect(),
-        readers: readers(broker, name),
-        misfits: problems.count,
-        last_misfits: last_misfits.collect(),
-    })
-}
-
-/// What is said of a key that the topic has itself.
-pub(super) const OWN: &str = "for this topic";
 
 fn setting(entry: ConfigEntry) -> Setting {
     let source = match entry.source {
@@ -113,16 +167,16 @@ fn setting(entry: ConfigEntry) -> Setting {
     Setting { name: entry.name, value: entry.value, source, is_set, doc: entry.doc }
 }
 
-/// Groups that have committed offsets in the topic, the largest lag first.
-fn readers(broker: &Arc<Broker>, topic: &str) -> Vec<Reader> {
+/// The reported groups, the largest lag first.
+fn readers(pages: &Pages, reports: &Reports) -> Vec<Reader> {
     let mut readers = BTreeMap::<String, Reader>::new();
-    for (group, position) in groups::positions(broker, |committed| &*committed.topic == topic) {
+    for (group, position) in groups::positions(pages, reports) {
         let reader = readers.entry(group.clone()).or_insert_with(|| Reader { group, ..Reader::default() });
         reader.partitions += 1;
         reader.unknown_partitions += usize::from(position.lag.is_none());
         reader.lag = reader.lag.saturating_add(position.lag.unwrap_or(0));
     }
     let mut readers: Vec<Reader> = readers.into_values().collect();
-    readers.sort_by_key(|reader| std::cmp::Reverse(reader.lag));
+    readers.sort_by_key(|reader| Reverse(reader.lag));
     readers
 }

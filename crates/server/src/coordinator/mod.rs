@@ -119,8 +119,13 @@ impl<K: Kind> Coordinator<K> {
 
     /// Hands `command` to every shard of this broker.
     pub(crate) fn submit_to_all(&self, command: &K::Command) -> Vec<PendingReply<K::Reply>> {
+        self.submit_to_each(command).into_iter().map(|(_, reply)| reply).collect()
+    }
+
+    /// As [`Coordinator::submit_to_all`], with the partition of each shard.
+    pub(crate) fn submit_to_each(&self, command: &K::Command) -> Vec<(i32, PendingReply<K::Reply>)> {
         let shards: Vec<i32> = self.led.lock().keys().copied().collect();
-        shards.into_iter().map(|shard| self.submit_to(shard, command.clone())).collect()
+        shards.into_iter().map(|shard| (shard, self.submit_to(shard, command.clone()))).collect()
     }
 
     /// Gives a command of the broker's own to every shard. One that is loading handles it afterwards.

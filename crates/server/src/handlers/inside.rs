@@ -8,21 +8,27 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use stream_codec::Decoder;
 use stream_log::disk::read_up_to;
-use stream_types::{ErrorCode, NodeId, limits};
+use stream_types::{NodeId, limits};
 use stream_wire::api::ApiKey;
-use stream_wire::node_message::NodeMessageResponse;
+use stream_wire::node_message::NodeMessageRequest;
 use stream_wire::{frame, header};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use super::ask::settle;
 use super::request::{Request, Responder};
 use crate::broker::Broker;
-use crate::forwarding;
+use crate::forwarding::{self, Envelope};
 use crate::net::{Answer, ListenerInfo, OutputSegment, Pending, Session};
+use crate::reports::{self, Query};
 
 /// What one side may have written before the other one reads it (bytes).
 const BUFFER_BYTES: usize = 64 * 1024;
+const DISK_HANGS: &str = "it is fenced because its disk hangs";
+
+/// Limits the threads that compute reports for other brokers.
+static REPORT_PERMITS: Semaphore = Semaphore::const_new(4);
 
 /// The client's end of a connection to `node`. Requests are served in the name of `session`, one after another; another broker gets
 /// `wait` for each.
@@ -36,7 +42,7 @@ pub(crate) async fn connect(
     wait: Duration,
 ) -> io::Result<DuplexStream> {
     if node != broker.node_id() {
-        forwarding::forward(&broker, node, &session, &[], wait).await?;
+        forwarding::forward(&broker, node, &session, forwarding::MESSAGE_KIND, &[], wait).await?;
     }
     let (near, mut far) = duplex(BUFFER_BYTES);
     tokio::spawn(async move {
@@ -66,44 +72,53 @@ async fn serve(
         let response = if node == broker.node_id() {
             respond(broker, decode(broker, session.clone(), request.freeze())?).await?
         } else {
-            forwarding::forward(broker, node, session, &request, wait).await?
+            forwarding::forward(broker, node, session, forwarding::MESSAGE_KIND, &request, wait).await?
         };
         stream.write_all(&response).await?;
     }
 }
 
-/// Serves the request in an envelope. The caller has checked that the peer has ClusterAction.
-pub(super) fn handle_forwarded(broker: &Arc<Broker>, outer: &Request, envelope: &Bytes) -> Pending {
-    // Not INVALID_REQUEST, by which the sender recognizes an older release.
-    let failed = |reason: String| NodeMessageResponse {
-        error_code: ErrorCode::UnknownServerError.code(),
-        content: reason.into(),
-        ..NodeMessageResponse::default()
+/// Serves the envelope in `message`. The caller has checked that the peer has ClusterAction.
+pub(super) fn handle_forwarded(broker: &Arc<Broker>, outer: &Request, message: &NodeMessageRequest) -> Pending {
+    let envelope = match Envelope::open(&outer.session, &message.content) {
+        Ok(envelope) => envelope,
+        Err(error) => return outer.ready(&forwarding::response(Err(error))),
     };
-    if outer.session.is_http() || outer.session.listener.is_controller {
-        return outer.ready(&failed("an envelope must come directly from a broker, on a broker listener".to_owned()));
-    }
-    let Some((session, request)) = forwarding::open(&outer.session, envelope) else {
-        return outer.ready(&failed("the envelope is malformed".to_owned()));
-    };
-    if request.is_empty() {
-        return outer.ready(&NodeMessageResponse::default());
-    }
-    let request = match decode(broker, session, request) {
-        Ok(request) => request,
-        Err(error) => return outer.ready(&failed(error.to_string())),
-    };
-    if broker.disk_watch.is_withdrawn() && !super::is_diagnostic(request.responder.api) {
-        return outer.ready(&failed("it is fenced because its disk hangs".to_owned()));
-    }
-    let (broker, responder) = (Arc::clone(broker), outer.responder);
+    let (broker, responder, kind) = (Arc::clone(broker), outer.responder, message.kind);
     // The connection begins no other request meanwhile, so it holds one response at a time.
     Pending::beginning(async move {
-        Pending::Ready(responder.respond(&match respond(&broker, request).await {
-            Ok(content) => NodeMessageResponse { content, ..NodeMessageResponse::default() },
-            Err(error) => failed(error.to_string()),
-        }))
+        let result = match kind {
+            reports::MESSAGE_KIND => serve_query(broker, envelope).await,
+            _ => serve_request(&broker, envelope).await,
+        };
+        Pending::Ready(responder.respond(&forwarding::response(result)))
     })
+}
+
+async fn serve_request(broker: &Arc<Broker>, envelope: Envelope) -> io::Result<Bytes> {
+    if broker.disk_watch.is_withdrawn() {
+        return Err(io::Error::other(DISK_HANGS));
+    }
+    if envelope.request.is_empty() {
+        return Ok(Bytes::new());
+    }
+    envelope.catch_up(broker).await;
+    respond(broker, decode(broker, envelope.session, envelope.request)?).await
+}
+
+async fn serve_query(broker: Arc<Broker>, envelope: Envelope) -> io::Result<Bytes> {
+    let query: Query = serde_json::from_slice(&envelope.request)?;
+    if !broker.disk_watch.is_withdrawn() {
+        envelope.catch_up(&broker).await;
+    } else if query.status || !query.findings {
+        return Err(io::Error::other(DISK_HANGS));
+    }
+    let permit = REPORT_PERMITS.acquire().await;
+    let report = spawn_blocking(move || {
+        let _permit = permit;
+        serde_json::to_vec(&reports::report(&broker, &envelope.session, &query))
+    });
+    Ok(report.await.map_err(io::Error::other)??.into())
 }
 
 fn decode(broker: &Broker, mut session: Session, request: Bytes) -> io::Result<Request> {

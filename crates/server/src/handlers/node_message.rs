@@ -33,6 +33,7 @@ use crate::lag;
 use crate::net::Pending;
 use crate::peers::MessageKind;
 use crate::registry;
+use crate::reports;
 
 /// How often a node is looked for that has hung up, how long each time, and the pause after it.
 const LOOKS: usize = 3;
@@ -65,7 +66,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         known_nodes::MESSAGE_KIND if listener.is_controller => {
             request.ready(&NodeMessageResponse { content: known_nodes::respond(broker, sender), ..Default::default() })
         }
-        forwarding::MESSAGE_KIND => inside::handle_forwarded(broker, request, &body.content),
+        forwarding::MESSAGE_KIND | reports::MESSAGE_KIND => inside::handle_forwarded(broker, request, &body),
         lag::remote::MESSAGE_KIND => {
             let broker = Arc::clone(broker);
             respond_blocking(request, &BACKLOG_PERMITS, move || lag::remote::respond(&broker, &body.content))

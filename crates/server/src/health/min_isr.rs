@@ -1,8 +1,8 @@
 //! Partitions that refuse acks=all because their ISR is smaller than `min.insync.replicas`.
 
 use stream_client::Finding;
-use stream_metadata::MetadataImage;
 use stream_metadata::config_def::min_insync_replicas;
+use stream_metadata::{MetadataImage, PartitionImage};
 
 use crate::broker::Broker;
 
@@ -11,16 +11,23 @@ pub(crate) fn partitions(broker: &Broker, image: &MetadataImage) -> Vec<String> 
     let mut names = Vec::new();
     for topic in image.topics().iter() {
         for (index, partition) in &topic.partitions {
-            // A leader never requires more replicas than the partition has.
-            if partition.leader == Some(broker.node_id())
-                && partition.isr.len() < partition.replicas.len()
-                && partition.isr.len() < min_insync_replicas(image, &broker.static_config, &topic.name)
-            {
+            if partition.leader == Some(broker.node_id()) && is_under_min_isr(broker, image, &topic.name, partition) {
                 names.push(format!("{}-{index}", topic.name));
             }
         }
     }
     names
+}
+
+/// Whether the partition refuses acks=all, by this broker's configuration. A leader never requires more replicas than there are.
+pub(crate) fn is_under_min_isr(
+    broker: &Broker,
+    image: &MetadataImage,
+    topic: &str,
+    partition: &PartitionImage,
+) -> bool {
+    partition.isr.len() < partition.replicas.len()
+        && partition.isr.len() < min_insync_replicas(image, &broker.static_config, topic)
 }
 
 pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {

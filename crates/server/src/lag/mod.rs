@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_metadata::MetadataImage;
+use stream_types::NodeId;
 
 use crate::broker::Broker;
 use crate::coordinator::Committed;
@@ -49,6 +50,11 @@ pub(crate) struct Report {
 
 /// The lag at each committed offset. Waits for other brokers and for no disk. Blocks: not for tasks.
 pub(crate) fn report(broker: &Arc<Broker>, committed: Vec<Committed>) -> Report {
+    report_without(broker, committed, &[])
+}
+
+/// As [`report`], without waiting for brokers that are known to be `unreachable`.
+pub(crate) fn report_without(broker: &Arc<Broker>, committed: Vec<Committed>, unreachable: &[NodeId]) -> Report {
     let image = broker.image();
     let (mut requests, mut rows) = (Requests::new(), Vec::new());
     for Committed { group, topic, topic_id, partition, offset } in committed {
@@ -58,14 +64,14 @@ pub(crate) fn report(broker: &Arc<Broker>, committed: Vec<Committed>) -> Report 
         };
         let Some(assigned) = known.partition(partition) else { continue };
         let position = Position { topic_id: known.id, partition, offset };
-        if let Some(leader) = assigned.leader {
+        if let Some(leader) = assigned.leader.filter(|leader| !unreachable.contains(leader)) {
             requests.entry(leader).or_default().insert(position);
         }
         rows.push((group, topic, position));
     }
     let (found, mut waited) = remote::collect(broker, requests, LEADER_WAIT_MAX);
     let mut backlogs: HashMap<Position, Backlog> = found.into_iter().filter(|(_, backlog)| backlog.is_leader).collect();
-    waited += confirm_losses(broker, &image, &mut backlogs);
+    waited += confirm_losses(broker, &image, &mut backlogs, unreachable);
     let lags = rows.into_iter().map(|(group, topic, position)| GroupLag {
         group,
         topic,
@@ -77,12 +83,19 @@ pub(crate) fn report(broker: &Arc<Broker>, committed: Vec<Committed>) -> Report 
 }
 
 /// A leader that got its replica after a deletion does not know which deleted offsets had no record. An older replica does.
-fn confirm_losses(broker: &Arc<Broker>, image: &MetadataImage, backlogs: &mut HashMap<Position, Backlog>) -> Duration {
+fn confirm_losses(
+    broker: &Arc<Broker>,
+    image: &MetadataImage,
+    backlogs: &mut HashMap<Position, Backlog>,
+    unreachable: &[NodeId],
+) -> Duration {
     let mut requests = Requests::new();
     for (position, _) in backlogs.iter().filter(|(_, backlog)| backlog.lost > Some(0)) {
         let topic = image.topics().by_id(position.topic_id);
         let Some(partition) = topic.and_then(|topic| topic.partition(position.partition)) else { continue };
-        for follower in partition.isr.iter().filter(|replica| Some(**replica) != partition.leader) {
+        for follower in
+            partition.isr.iter().filter(|replica| Some(**replica) != partition.leader && !unreachable.contains(replica))
+        {
             requests.entry(*follower).or_default().insert(*position);
         }
     }

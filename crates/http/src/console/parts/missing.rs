@@ -4,7 +4,9 @@ use maud::{Markup, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::table::{Column, Rows, choose};
 use super::text::inert;
+use crate::console::address::Address;
 
 /// Partitions that one sentence names.
 const NAMED_MAX: usize = 20;
@@ -16,6 +18,36 @@ pub struct Missing {
     pub broker: Option<i32>,
     /// What is missing and why, in one sentence.
     pub what: String,
+}
+
+/// A list that may be incomplete.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Partial<T> {
+    /// What is known.
+    pub rows: Vec<T>,
+    /// What this result lacks; empty if it is complete.
+    pub missing: Vec<Missing>,
+}
+
+/// One page of such a list.
+#[derive(Debug, JsonSchema, Serialize)]
+pub(crate) struct Listing<T> {
+    #[serde(flatten)]
+    pub(crate) rows: Rows<T>,
+    /// What this result lacks; empty if it is complete.
+    pub(crate) missing: Vec<Missing>,
+}
+
+impl<T> From<Vec<T>> for Partial<T> {
+    fn from(rows: Vec<T>) -> Partial<T> {
+        Partial { rows, missing: Vec::new() }
+    }
+}
+
+impl<T> Listing<T> {
+    pub(crate) fn new(address: &Address, columns: &[Column<T>], list: Partial<T>, name: fn(&T) -> &str) -> Listing<T> {
+        Listing { rows: choose(address, columns, list.rows, Some(name)), missing: list.missing }
+    }
 }
 
 impl Missing {

@@ -1,0 +1,140 @@
+//! Collects every broker's report for one page, and words what is missing from them.
+//!
+//! A broker that does not respond delays one page by [`REPORT_WAIT_MAX`]. Later pages wait for it only briefly, until it responds again.
+
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use std::time::Duration;
+
+use stream_http::console::Missing;
+use stream_metadata::{MetadataImage, TopicImage};
+use stream_types::{NodeId, PartitionIndex};
+use tokio::runtime::Handle;
+use tokio::time::timeout_at;
+
+use super::Pages;
+use crate::broker::Broker;
+use crate::forwarding;
+use crate::net::Session;
+use crate::reports::{self, Query, Report};
+
+const REPORT_WAIT_MAX: Duration = Duration::from_secs(4);
+/// The wait for a broker that is fenced, or whose last report timed out less than [`SUSPECT_MAX`] ago.
+const SUSPECT_WAIT_MAX: Duration = Duration::from_millis(300);
+const SUSPECT_MAX: Duration = Duration::from_secs(10);
+/// Partitions that one sentence names.
+const NAMED_MAX: usize = 3;
+
+/// The cluster at one moment.
+#[derive(Debug)]
+pub(super) struct Reports {
+    pub(super) image: Arc<MetadataImage>,
+    /// Of this broker, and of the unfenced brokers that responded.
+    pub(super) reports: BTreeMap<NodeId, Report>,
+    /// Of the other unfenced brokers.
+    pub(super) failures: BTreeMap<NodeId, io::Error>,
+    /// Of fenced brokers that still run. They have only findings.
+    pub(super) fenced: BTreeMap<NodeId, Report>,
+}
+
+/// Partitions whose leaders contributed nothing to a result.
+#[derive(Debug, Default)]
+pub(super) struct Gaps(BTreeMap<Option<NodeId>, (usize, Vec<String>)>);
+
+/// Queries all brokers at the same time. Blocks: not for tasks.
+pub(super) fn gather(pages: &Pages, query: &Query) -> Reports {
+    let (broker, image) = (&pages.broker, pages.broker.image());
+    let mut pending = Vec::new();
+    for other in image.brokers().filter(|other| other.id != broker.node_id() && (query.findings || !other.fenced)) {
+        let query = if other.fenced { Query { findings: true, ..Query::default() } } else { query.clone() };
+        let timed_out = broker.links.timed_out.lock().get(&other.id).copied();
+        let is_suspect = other.fenced || timed_out.is_some_and(|at| broker.clock.monotonic().since(at) < SUSPECT_MAX);
+        let deadline = broker.clock.deadline(if is_suspect { SUSPECT_WAIT_MAX } else { REPORT_WAIT_MAX * 2 });
+        // The task outlives a page that gives up early, and notes when the broker is back.
+        let task = tokio::spawn(request(Arc::clone(broker), pages.session.clone(), other.id, query));
+        pending.push((other.id, other.fenced, deadline, task));
+    }
+    let reports = BTreeMap::from([(broker.node_id(), reports::report(broker, &pages.session, query))]);
+    let mut gathered = Reports { image, reports, failures: BTreeMap::new(), fenced: BTreeMap::new() };
+    for (node, is_fenced, deadline, task) in pending {
+        let result = match Handle::current().block_on(async { timeout_at(deadline, task).await }) {
+            Ok(joined) => joined.unwrap_or_else(|error| Err(io::Error::other(error))),
+            Err(_) => Err(forwarding::timed_out()),
+        };
+        match (result, is_fenced) {
+            (Ok(report), false) => drop(gathered.reports.insert(node, report)),
+            (Ok(report), true) => drop(gathered.fenced.insert(node, report)),
+            (Err(error), false) => drop(gathered.failures.insert(node, error)),
+            (Err(_), true) => {}
+        }
+    }
+    gathered
+}
+
+async fn request(broker: Arc<Broker>, session: Session, node: NodeId, query: Query) -> io::Result<Report> {
+    let query = serde_json::to_vec(&query)?;
+    let response = forwarding::forward(&broker, node, &session, reports::MESSAGE_KIND, &query, REPORT_WAIT_MAX).await;
+    if response.as_ref().is_err_and(|error| error.kind() == ErrorKind::TimedOut) {
+        broker.links.timed_out.lock().insert(node, broker.clock.monotonic());
+    } else {
+        broker.links.timed_out.lock().remove(&node);
+    }
+    let response = response?;
+    // The report of a large cluster takes milliseconds to decode.
+    Ok(tokio::task::spawn_blocking(move || serde_json::from_slice(&response)).await.map_err(io::Error::other)??)
+}
+
+impl Reports {
+    /// Unfenced brokers that could not be reached, and why. A broker of an older release is not among them.
+    pub(super) fn unreachable(&self) -> impl Iterator<Item = (NodeId, &io::Error)> {
+        let failures = self.failures.iter().map(|(node, error)| (*node, error));
+        failures.filter(|(_, error)| error.kind() != ErrorKind::Unsupported)
+    }
+
+    /// One sentence for each unfenced broker without a report. `what` is a plural noun phrase.
+    pub(super) fn missing_brokers(&self, what: &str) -> Vec<Missing> {
+        let missing = |(node, error): (&NodeId, &io::Error)| Missing {
+            broker: Some(node.get()),
+            what: format!("{what} of broker {node} are missing: {error}."),
+        };
+        self.failures.iter().map(missing).collect()
+    }
+
+    /// The partitions of a coordinators' topic that no report covers.
+    pub(super) fn uncovered(&self, topic: &str, covered: impl Fn(&Report) -> &[i32]) -> Gaps {
+        let mut gaps = Gaps::default();
+        let Some(topic) = self.image.topic(topic) else { return gaps };
+        for index in topic.partitions.keys().map(|index| index.get()) {
+            if !self.reports.values().any(|report| covered(report).contains(&index)) {
+                gaps.add(topic, index);
+            }
+        }
+        gaps
+    }
+}
+
+impl Gaps {
+    pub(super) fn add(&mut self, topic: &TopicImage, partition: i32) {
+        let leader = topic.partition(PartitionIndex(partition)).and_then(|partition| partition.leader);
+        let (count, named) = self.0.entry(leader).or_default();
+        *count += 1;
+        if named.len() < NAMED_MAX {
+            named.push(format!("{}-{partition}", topic.name));
+        }
+    }
+
+    /// One sentence for each leader. `what` is continued by the partitions: "The lag is unknown for".
+    pub(super) fn describe(self, what: &str, reports: &Reports) -> Vec<Missing> {
+        let describe = |(leader, (count, named)): (Option<NodeId>, (usize, Vec<String>))| {
+            let more = if count > named.len() { format!(" and {} more", count - named.len()) } else { String::new() };
+            let reason = match leader.map(|leader| (leader, reports.failures.get(&leader))) {
+                None => "no leader".to_owned(),
+                Some((leader, Some(error))) => format!("broker {leader} is unavailable ({error})"),
+                Some((leader, None)) => format!("broker {leader} is not ready as the leader"),
+            };
+            Missing { broker: leader.map(NodeId::get), what: format!("{what} {}{more}: {reason}.", named.join(", ")) }
+        };
+        self.0.into_iter().map(describe).collect()
+    }
+}
