@@ -27,6 +27,9 @@ def worker(bootstrap, topic_name, tmp_path):
         "value.converter": "org.apache.kafka.connect.storage.StringConverter",
         "offset.storage.file.filename": str(tmp_path / "offsets"),
         "offset.flush.interval.ms": "200",
+        # A worker that gives up on its last commit copies lines twice.
+        "offset.flush.timeout.ms": "60000",
+        "task.shutdown.graceful.timeout.ms": "60000",
         "plugin.discovery": "service_load",
         "listeners": f"http://127.0.0.1:{free_port()}",
     })  # fmt: skip
@@ -60,7 +63,7 @@ def test_a_file_is_copied_through_a_topic_over_a_restart(bootstrap, worker, tmp_
 
     def copy(upto: int) -> None:
         with worker() as connect:
-            wait_for(lambda: len(copied.read_text().splitlines()) >= upto, 60, lambda: f"{upto} lines\n{connect.tail()}", every=0.2)
+            wait_for(lambda: len(copied.read_text().splitlines()) >= upto, 180, lambda: f"{upto} lines\n{connect.tail()}", every=0.2)
 
     written.write_text("".join(f"{line}\n" for line in lines[: COUNT // 2]))
     copy(COUNT // 2)
@@ -73,7 +76,7 @@ def test_a_file_is_copied_through_a_topic_over_a_restart(bootstrap, worker, tmp_
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": f"connect-sink-{worker.topic}"})
     partition = TopicPartition(worker.topic, 0, 0)
     consumer.assign([partition])
-    assert [message.value().decode() for message in consumer.consume(COUNT, timeout=20)] == lines
+    assert [message.value().decode() for message in consumer.consume(COUNT, timeout=60)] == lines
     assert consumer.committed([partition], timeout=10)[0].offset == COUNT
     consumer.close()
 

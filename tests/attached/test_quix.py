@@ -34,7 +34,7 @@ def results(bootstrap: str, topic: str, count: int) -> list[dict]:
         found.extend(json.loads(message.value()) for message in consumer.consume(1000, timeout=0.3))
         return len(found) >= count
 
-    wait_for(all_there, 20, lambda: f"{count} results, not {len(found)}")
+    wait_for(all_there, 60, lambda: f"{count} results, not {len(found)}")
     assert not consumer.consume(1, timeout=0.3), "more than there should be"
     consumer.close()
     return found
@@ -60,7 +60,7 @@ def test_a_filter_and_a_count_go_on_after_a_restart(bootstrap, topic_name, tmp_p
         produce(bootstrap, source, part)
         # Each run has an empty directory: the second one has its counts from the changelog topic.
         command = [TOOLS / "quix/bin/python", "attached/quix_application.py", bootstrap, source, target, tmp_path / str(start), str(len(expected(part)))]
-        run(command, seconds=90)
+        run(command)
     wanted = expected(range(2 * COUNT))
     assert sorted(results(bootstrap, target, len(wanted)), key=lambda row: row["number"]) == wanted
 
@@ -71,7 +71,6 @@ def test_a_filter_and_a_count_go_on_after_a_restart(bootstrap, topic_name, tmp_p
 
 
 @pytest.mark.long
-@pytest.mark.timeout(400)
 def test_counts_are_exact_after_a_kill_in_a_transaction(bootstrap, topic_name, tmp_path):
     source, target = (create_topic(bootstrap, topic_name(suffix), PARTITIONS) for suffix in ("in", "out"))
     client, stall_after = {"bootstrap.servers": bootstrap}, COUNT + 102

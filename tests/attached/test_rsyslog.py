@@ -17,7 +17,7 @@ COUNT = 200
 CONFIGURATION = """
 module(load="imudp")
 module(load="omkafka")
-input(type="imudp" address="127.0.0.1" port="{port}")
+input(type="imudp" address="127.0.0.1" port="{port}" rcvbufSize="1m")
 template(name="line" type="string" string="%programname%: %msg:2:$%")
 action(
   type="omkafka" broker=["{bootstrap}"] topic="{topic}" template="line" key="%programname%" confParam=["acks=all", "linger.ms=20"]

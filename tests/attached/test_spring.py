@@ -23,7 +23,7 @@ def read(bootstrap: str, topic: str, count: int) -> list:
         messages.extend(consumer.consume(1000, timeout=0.3))
         return len(messages) >= count
 
-    wait_for(all_there, 20, lambda: f"{count} records of {topic}, not {len(messages)}")
+    wait_for(all_there, 60, lambda: f"{count} records of {topic}, not {len(messages)}")
     assert not consumer.consume(1, timeout=0.3), "more than there should be"
     consumer.close()
     return messages
@@ -33,7 +33,7 @@ def test_orders_are_answered_or_put_aside(bootstrap, topic_name):
     topic, answers, dead = (name := topic_name("orders")), f"{name}-answers", f"{name}-dlt"
     for each in (topic, answers, dead):
         create_topic(bootstrap, each, PARTITIONS)
-    printed = run([*JAVA, f"@{TOOLS}/spring/classpath", "Application", bootstrap, topic, str(COUNT)], seconds=90, complaints="SLF4J|Backoff|dead|DLT|cannot take|Exception")
+    printed = run([*JAVA, f"@{TOOLS}/spring/classpath", "Application", bootstrap, topic, str(COUNT)], complaints="SLF4J|Backoff|dead|DLT|cannot take|Exception")
 
     bad = {number for number in range(COUNT) if number % 25 == 24}
     orders = {f"order {number}" for number in range(COUNT)}
@@ -62,7 +62,6 @@ def test_orders_are_answered_or_put_aside(bootstrap, topic_name):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(300)
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_a_transfer_is_booked_in_both_topics_or_rolled_back(bootstrap, topic_name, tmp_path, protocol):
     topic, debits, credits = (name := topic_name("transfers")), f"{name}-debits", f"{name}-credits"

@@ -140,5 +140,6 @@ def test_totals_are_exact_when_application_and_broker_are_killed(own_deployment,
     assert len(isolation.values(client, TARGET, "read_uncommitted")) > len(usage.totals), "the aborted totals are in the log"
     topics = deployment.admin().list_topics(timeout=SECONDS).topics
     (changelog,) = (topic for topic in topics if topic.endswith("-changelog"))
+    isolation.wait_until_stable(client, changelog)
     assert by_team(isolation.values(client, changelog)) == by_team(usage.totals)
     assert f"{APPLICATION}-teams-repartition" in topics

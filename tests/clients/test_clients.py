@@ -117,7 +117,6 @@ def everybodys_records(shared_broker):
     return topic, sent
 
 
-@pytest.mark.timeout(300)
 def test_reads_what_others_wrote(client, bootstrap, everybodys_records):
     topic, sent = everybodys_records
     if "zstd" not in client.codecs:
@@ -129,7 +128,6 @@ def test_reads_what_others_wrote(client, bootstrap, everybodys_records):
         assert record.holds(event), f"written by {writer} with {codec}"
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.parametrize(
     ("client", "protocol"), [pytest.param(one, protocol, id=f"{one.name}-{protocol}") for one in CHOSEN for protocol in one.protocols]
 )

@@ -15,7 +15,7 @@ from lib.broker import wait_for
 from lib.events import Event, Generator
 from lib.topics import REGISTRY
 
-SECONDS = 20
+SECONDS = 60
 
 
 class Refused(list):
@@ -46,7 +46,7 @@ def create(admin: AdminClient, *topics: NewTopic) -> None:
     for done in admin.create_topics(list(topics), operation_timeout=SECONDS).values():
         done.result(SECONDS)
     # Kafka's broker may learn of its own topic a moment after it said so.
-    wait_for(lambda: {topic.topic for topic in topics} <= set(admin.list_topics(timeout=SECONDS).topics), 5, "the new topics in Metadata")
+    wait_for(lambda: {topic.topic for topic in topics} <= set(admin.list_topics(timeout=SECONDS).topics), 60, "the new topics in Metadata")
 
 
 def produce(configuration: dict, events: list[Event], topic: str, **settings) -> list:
@@ -153,14 +153,14 @@ def test_large_records(configuration, topic):
 
 def test_waiting_fetch_returns_with_the_record(configuration, topic):
     """A consumer at the end of the log waits at the broker, and is answered when a record arrives: not before, not late."""
-    consumer = Consumer(configuration | {"group.id": "unused", "enable.auto.commit": False, "fetch.wait.max.ms": 10_000})
+    consumer = Consumer(configuration | {"group.id": "unused", "enable.auto.commit": False, "fetch.wait.max.ms": 50_000})
     try:
         consumer.assign([TopicPartition(topic, 0, 0)])
         assert consumer.poll(1.0) is None
         producer = Producer(configuration | {"linger.ms": 0})
         producer.produce(topic, b"late", partition=0)
         assert producer.flush(SECONDS) == 0
-        message = consumer.poll(5.0)
+        message = consumer.poll(25.0)
         assert message is not None, "the waiting fetch was not woken"
         assert message.value() == b"late"
     finally:

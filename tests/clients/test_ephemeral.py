@@ -48,17 +48,17 @@ def left_behind(directory: Path) -> list[str]:
 
 
 def wait_until_gone(directory: Path) -> None:
-    wait_for(lambda: not left_behind(directory), 10, lambda: f"nothing left in {left_behind(directory)[:5]}")
+    wait_for(lambda: not left_behind(directory), 60, lambda: f"nothing left in {left_behind(directory)[:5]}")
 
 
 @pytest.mark.parametrize("end", [signal.SIGTERM, signal.SIGINT, signal.SIGKILL])
 def test_nothing_is_left_behind(start, tmp_path, end):
     broker, address = start(COMMAND)
     assert re.fullmatch(r"127\.0\.0\.1:\d+", address), (tmp_path / "log").read_text()
-    assert probe.brokers_in_metadata(address) == 1, "it serves once it says where"
+    assert probe.brokers_in_metadata(address, 30) == 1, "it serves once it says where"
     assert left_behind(tmp_path / "temporary")
     broker.send_signal(end)
-    assert broker.wait(10) == (-signal.SIGKILL if end == signal.SIGKILL else 0)
+    assert broker.wait(60) == (-signal.SIGKILL if end == signal.SIGKILL else 0)
     if end == signal.SIGKILL:
         wait_until_gone(tmp_path / "temporary")
     assert not left_behind(tmp_path / "temporary")
@@ -77,7 +77,7 @@ def test_it_ends_with_the_process_that_started_it(start, tmp_path):
 def test_several_run_side_by_side(start, tmp_path):
     brokers = [start(COMMAND, directory) for directory in ("shared", "shared", "other")]
     assert len({address for _, address in brokers}) == 3
-    clusters = {AdminClient({"bootstrap.servers": address}).list_topics(timeout=10).cluster_id for _, address in brokers}
+    clusters = {AdminClient({"bootstrap.servers": address}).list_topics(timeout=60).cluster_id for _, address in brokers}
     assert len(clusters) == 3
 
 
@@ -145,6 +145,6 @@ def test_the_lines_for_a_test_suite(tmp_path, language, file, comment, suite):
     (directory / file).write_text((SUITES / file).read_text().replace(comment, lines_for(language)))
     (programs / "hanzo-stream").symlink_to(release_binary())
     environment = {**os.environ, "PATH": f"{programs}:{os.environ['PATH']}", "TMPDIR": str(temporary)}
-    done = subprocess.run(suite(directory), cwd=directory, env=environment, capture_output=True, text=True, timeout=180)
+    done = subprocess.run(suite(directory), cwd=directory, env=environment, capture_output=True, text=True, timeout=480)
     assert done.returncode == 0, done.stdout + done.stderr
-    wait_for(lambda: not list(temporary.glob("hanzo-stream-*")), 10, "the broker's directory removed")
+    wait_for(lambda: not list(temporary.glob("hanzo-stream-*")), 60, "the broker's directory removed")

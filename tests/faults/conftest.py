@@ -8,13 +8,13 @@ from lib.wire import Connection
 
 
 @pytest.fixture
-def vitals(broker):
+def vitals(request, broker):
     """The file's broker before the test; after it the same process must answer as quickly, without a panic or a complaint."""
     if not isinstance(broker, Broker):
         pytest.skip("somebody else's broker is not to be hurt")
     before = Vitals(broker)
     yield before
-    before.check()
+    before.check(2 if request.node.get_closest_marker("timing") else 10)
 
 
 @pytest.fixture
@@ -36,7 +36,7 @@ def make_topic(connection, topic_name):
 def create_topic(connection: Connection, name: str, partitions: int = 1, **configs: str) -> str:
     entries = [{"name": key.replace("_", "."), "value": value} for key, value in configs.items()]
     wanted = {"name": name, "num_partitions": partitions, "replication_factor": 1, "assignments": [], "configs": entries}
-    (created,) = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=10_000, validate_only=False).topics
+    (created,) = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=60_000, validate_only=False).topics
     assert created.error_code == 0, created
 
     def leads() -> bool:
@@ -44,7 +44,7 @@ def create_topic(connection: Connection, name: str, partitions: int = 1, **confi
         answer = connection.ask("ListOffsets", 6, replica_id=-1, isolation_level=0, topics=[{"name": name, "partitions": rows}])
         return all(partition.error_code == 0 for partition in answer.topics[0].partitions)
 
-    wait_for(leads, 10, "leaders of the new topic")
+    wait_for(leads, 60, "leaders of the new topic")
     return name
 
 

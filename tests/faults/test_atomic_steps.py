@@ -25,7 +25,7 @@ def broker(request, own_broker):
 def test_a_commit_is_stored_in_one_batch_or_rejected(broker, connection, topic_name):
     # Every record repeats the group id.
     topic, group = create_topic(connection, topic_name(), 40), "g" * 30_000
-    wait_for(lambda: coordinator_error(connection, group) == 0 and commit(connection, "other", topic, 1) == 0, 20, "a coordinator")
+    wait_for(lambda: coordinator_error(connection, group) == 0 and commit(connection, "other", topic, 1) == 0, 60, "a coordinator")
 
     def commit_many(count: int) -> set[int]:
         row = {"committed_offset": count, "committed_leader_epoch": -1, "committed_metadata": ""}

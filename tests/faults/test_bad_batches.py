@@ -181,7 +181,7 @@ def test_a_bad_topic_name_is_refused_everywhere(broker, vitals, connection, outs
     topic, (listing, before) = NAMES[name], outside
     wanted = {"name": topic, "num_partitions": 1, "replication_factor": 1, "assignments": [], "configs": []}
     for validate_only in (True, False):
-        (created,) = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=10_000, validate_only=validate_only).topics
+        (created,) = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=60_000, validate_only=validate_only).topics
         assert created.error_code == INVALID_TOPIC, created
     (described,) = connection.ask("Metadata", 9, topics=[{"name": topic}], allow_auto_topic_creation=True).topics
     assert described.error_code == INVALID_TOPIC, described
@@ -316,7 +316,7 @@ def test_a_bomb_is_compacted_with_a_limit(request, own_broker):
         # Enough to close the segment that they are in.
         for _ in range(3):
             assert produce(client, topic, Batch([random.randbytes(MIB // 2)], [b"filler"]).encode()).error_code == 0
-        wait_for(lambda: any("INFO  compacted " in line for line in broker.log_lines()), 30, "the compaction")
+        wait_for(lambda: any("INFO  compacted " in line for line in broker.log_lines()), 120, "the compaction")
         kept = [batch.count for batch in read_batches(fetch(client, topic, 0).records)[:2]]
     assert kept == [1, 7], "of the second batch its own key stays, of the third all; the first is gone"
     usual.check_growth(OPENED_MIB)
@@ -445,7 +445,7 @@ def test_who_sends_a_large_batch_and_leaves_has_sent_it(broker, vitals, connecti
     large = encode_with(gzip.compress(Batch([b"\0" * (50 * MIB)]).encode()[61:]), attributes=GZIP)
     with Connection(broker.bootstrap) as client:
         client.send_raw(produce_request(topic, large, acks=0) + produce_request(topic, GOOD, acks=0))
-    wait_for(lambda: end_offset(connection, topic) == 2, 20, "both records")
+    wait_for(lambda: end_offset(connection, topic) == 2, 60, "both records")
 
 
 def test_a_later_time_than_that_of_any_record_is_put_right(vitals, connection, make_topic):

@@ -25,7 +25,6 @@ def read_of_segments(traces: Path, topic: str) -> int:
     return read
 
 
-@pytest.mark.timeout(300)
 def test_a_million_records_are_not_read_again(request, own_broker, topic_name, tmp_path):
     if request.config.getoption("--kafka"):
         pytest.skip("about this repository's binary")
@@ -37,7 +36,7 @@ def test_a_million_records_are_not_read_again(request, own_broker, topic_name, t
     with Connection(broker.bootstrap, 60) as connection:
         configs = [{"name": "segment.bytes", "value": str(4 << 20)}]
         wanted = {"name": topic, "num_partitions": 1, "replication_factor": 1, "assignments": [], "configs": configs}
-        (created,) = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=10_000, validate_only=False).topics
+        (created,) = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=60_000, validate_only=False).topics
         assert created.error_code == 0
         batch = Batch([b"record %03d" % (number % 1000) for number in range(PER_BATCH)]).encode()
         for _ in range(RECORDS // PER_BATCH):

@@ -87,14 +87,14 @@ def test_one_partition_is_offline(own_broker, topic_name):
     for start in (["--from-beginning"], ["--offset", "-3"], ["--at", "1h"]):
         done = run(broker, "consume", topic, "--partition", "0", *start, "--exit-at-end")
         assert (done.returncode, done.stdout, done.stderr) == (0, "good\n" * 3, "")
-    done = run(broker, "consume", topic, "--from-beginning", "--timeout", "1s")
+    done = run(broker, "consume", topic, "--from-beginning", "--timeout", "3s")
     assert done.returncode == 1
     assert f"partition {topic}-1: LEADER_NOT_AVAILABLE; 'hanzo-stream cluster status' shows what is offline" in done.stderr
 
     # Whoever waits is told as soon as it is over.
     assert status(broker, "--wait=1s")[0] == 1
-    threading.Timer(1, lambda: elsewhere.rename(segment)).start()
     started = time.monotonic()
+    threading.Timer(1, lambda: elsewhere.rename(segment)).start()
     assert status(broker, "--wait")[0] == 0
     assert time.monotonic() - started > 1
 

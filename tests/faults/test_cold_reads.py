@@ -13,6 +13,7 @@ import pytest
 from lib import strace
 from lib.batch import Batch, read_batches
 from lib.broker import wait_for
+from lib.coordinator import wait_for_coordinator
 from lib.produce import fetch, produce
 from lib.prometheus import scrape
 from lib.vitals import LATENCY_FACTOR, Repeating
@@ -109,7 +110,7 @@ def test_a_scrape_reads_what_is_cold_after_its_answer(own_broker, topic_name, tm
         topic = create_topic(connection, topic_name())
         for number in range(BATCHES):
             assert produce(connection, topic, Batch([b"%08d" % number + os.urandom(50_000)]).encode()).error_code == 0
-        wait_for(lambda: connection.ask("FindCoordinator", 3, key="old", key_type=0).error_code == 0, 20, "the group's coordinator")
+        wait_for_coordinator(connection, "old")
         rows = [{"partition_index": 0, "committed_offset": BATCHES // 2, "committed_leader_epoch": -1, "committed_metadata": ""}]
         committed = connection.ask(
             "OffsetCommit", 7, group_id="old", generation_id_or_member_epoch=-1, member_id="", group_instance_id=None,
@@ -133,4 +134,4 @@ def test_a_scrape_reads_what_is_cold_after_its_answer(own_broker, topic_name, tm
         print(f"age {age}, lag {lag}, {first * 1e3:.0f} and {second * 1e3:.0f} ms")
         assert lag == [str(BATCHES // 2)], "the lag is known whatever the disk does"
         assert max(first, second) < DELAY_US / 1e6 / 2, "waited for the disk"
-        wait_for(lambda: scraped("kafka_consumer_group_lag_seconds")[0], 20, "the age, at a later scrape if not at the first")
+        wait_for(lambda: scraped("kafka_consumer_group_lag_seconds")[0], 60, "the age, at a later scrape if not at the first")

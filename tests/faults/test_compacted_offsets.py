@@ -2,6 +2,7 @@
 
 import re
 import struct
+from contextlib import suppress
 
 import pytest
 
@@ -27,21 +28,21 @@ def test_a_million_commits_of_a_thousand_keys(request, own_broker, topic_name):
     with Connection(broker.bootstrap, 60) as connection:
         topic = topic_name()
         wanted = {"name": topic, "num_partitions": KEYS, "replication_factor": 1, "assignments": [], "configs": []}
-        (created,) = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=10_000, validate_only=False).topics
+        (created,) = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=60_000, validate_only=False).topics
         assert created.error_code == 0
-        wait_for(lambda: connection.ask("FindCoordinator", 3, key="readers", key_type=0).error_code == 0, 20, "the coordinator")
-        wait_for(lambda: set(committed(connection, topic)) == {-1}, 20, "the empty coordinator")
+        wait_for(lambda: connection.ask("FindCoordinator", 3, key="readers", key_type=0).error_code == 0, 60, "the coordinator")
+        wait_for(lambda: set(committed(connection, topic)) == {-1}, 60, "the empty coordinator")
         last = commit_again_and_again(connection, topic, COMMITS // KEYS)
         assert committed(connection, topic) == [last - 1] * KEYS
     # The thread that compacts looks for compacted topics every ten seconds until there is one.
     wait_for(lambda: read_by_compaction(broker) > 10 * SEGMENT_BYTES, 60, "a compaction with much to read")
-    wait_for(lambda: left(broker) < 2 * SEGMENT_BYTES, 60, lambda: f"{left(broker)} bytes are left")
+    wait_for(lambda: is_compacted(broker), 60, lambda: f"{left(broker)} bytes are left")
 
     for end in (broker.stop, broker.kill):
         end()
         remaining, before = left(broker), len(broker.log_lines())
         broker.start()
-        records, replayed = wait_for(lambda: loaded(broker, before), 20, "the line that says what was replayed")  # noqa: B023
+        records, replayed = wait_for(lambda: loaded(broker, before), 60, "the line that says what was replayed")  # noqa: B023
         print(f"{COMMITS} commits; {end.__name__}: {records} records, {replayed} of {remaining} bytes were replayed")
         assert replayed <= remaining < 2 * SEGMENT_BYTES
         assert KEYS <= records < COMMITS / 10
@@ -93,7 +94,16 @@ def read_by_compaction(broker: Broker) -> int:
 
 def left(broker: Broker) -> int:
     """Bytes of the log, as they count for a reader."""
-    return sum(path.stat().st_size for path in (broker.data / "__consumer_offsets-0").glob("*.log"))
+    while True:
+        with suppress(FileNotFoundError):  # compaction has just replaced a segment
+            return sum(path.stat().st_size for path in (broker.data / "__consumer_offsets-0").glob("*.log"))
+
+
+def is_compacted(broker: Broker) -> bool:
+    """While segments are being replaced, fewer bytes are there than before and after."""
+    size = left(broker)
+    is_replacing = any((broker.data / "__consumer_offsets-0").glob("*.swap"))
+    return size < 2 * SEGMENT_BYTES and not is_replacing and left(broker) == size
 
 
 def loaded(broker: Broker, before: int) -> tuple[int, int] | None:

@@ -14,6 +14,8 @@ MINUTE_MS = 60_000
 DAY_MS = 24 * 60 * MINUTE_MS
 RECORDS = 30
 KEYS = 200
+# Compactions that twice as many records take at least, some twenty at a time.
+PASSES_MIN = 10
 
 
 @pytest.fixture
@@ -38,7 +40,7 @@ def send(broker: Broker, topic: str, records: list[tuple[bytes, bytes | None, in
     failed = []
     for key, value, timestamp in records:
         producer.produce(topic, value, key, timestamp=timestamp, on_delivery=lambda error, _: failed.append(error) if error else None)
-    assert producer.flush(30) == 0 and not failed
+    assert producer.flush(180) == 0 and not failed
 
 
 def read(broker: Broker, topic: str) -> list[tuple[bytes, bytes | None]]:
@@ -46,7 +48,7 @@ def read(broker: Broker, topic: str) -> list[tuple[bytes, bytes | None]]:
     consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
     found = []
     while True:
-        message = consumer.poll(20)
+        message = consumer.poll(60)
         assert message is not None, "neither a record nor the end"
         if message.error():
             consumer.close()
@@ -60,10 +62,10 @@ def compactions(broker: Broker, topic: str) -> int:
 
 def a_look_at_all_topics(broker: Broker, topic: str) -> None:
     """Waits until the cleaner has compacted this topic twice: between the two it has looked at every other one."""
-    for _ in range(2):
+    now = time.time_ns() // 1_000_000
+    for first in (now - 20_000, now - 10_000):
         before = compactions(broker, topic)
-        now = time.time_ns() // 1_000_000
-        send(broker, topic, [(b"key", b"%d" % number, now - 10_000 + number * 2_000) for number in range(5)])
+        send(broker, topic, [(b"key", b"%d" % number, first + number * 2_000) for number in range(5)])
         wait_for(lambda: compactions(broker, topic) > before, 30, "a compaction")  # noqa: B023
 
 
@@ -71,7 +73,6 @@ def alter(broker: Broker, *arguments: str) -> None:
     run([release_binary(), "configs", "alter", "--bootstrap-server", broker.bootstrap, *arguments])
 
 
-@pytest.mark.timeout(180)
 def test_records_are_compacted_neither_too_early_nor_too_late(broker, topic_name):
     now = time.time_ns() // 1_000_000
     one_key = [(b"key", b"%d" % number, now - MINUTE_MS + number * 2_000) for number in range(RECORDS)]
@@ -101,20 +102,25 @@ def test_records_are_compacted_neither_too_early_nor_too_late(broker, topic_name
     wait_for(lambda: len(read(broker, young)) < 5, 30, "the records that waited for the topic's setting")
 
 
-@pytest.mark.timeout(180)
 def test_deleted_keys_do_not_come_back_when_there_is_little_memory(broker, topic_name):
     """There is memory for a tenth of the keys, tombstones may go at once, and the broker is killed in between."""
     topic = compacted(broker, topic_name(), delete_retention_ms="0")
     start = time.time_ns() // 1_000_000 - 10 * MINUTE_MS
     keys = [b"key %d" % number for number in range(KEYS)]
     records = [*((key, b"value") for key in keys), *((key, None) for key in keys), (b"last", b"value"), (b"end", b"value")]
+    # The cleaner would keep up with the producer, and have nothing left to be interrupted in.
+    alter(broker, "--topic", topic, "--set", f"min.compaction.lag.ms={DAY_MS}")
     # A segment for every ten or so.
     send(broker, topic, [(key, value, start + number * 100) for number, (key, value) in enumerate(records)])
+    alter(broker, "--topic", topic, "--delete", "min.compaction.lag.ms")
+    before = 0
     for ends in (broker.kill, broker.stop):
-        before = compactions(broker, topic)
-        wait_for(lambda: compactions(broker, topic) >= before + 3, 30, "some compactions")  # noqa: B023
+        # If this test was held up, the cleaner has finished.
+        wait_for(lambda: compactions(broker, topic) >= before + 3 or before >= PASSES_MIN, 60, "some compactions")  # noqa: B023
         ends()
+        before = compactions(broker, topic)
         broker.start()
     wait_for(lambda: len(read(broker, topic)) < KEYS / 2, 60, lambda: f"{len(read(broker, topic))} records are left")
-    latest = dict(read(broker, topic))
+    # A reader can get a value, and then miss its tombstone, which may go at once. The next read then differs.
+    latest = dict(wait_for(lambda: (found := read(broker, topic)) == read(broker, topic) and found, 60, "two equal reads"))
     assert {key for key, value in latest.items() if value is not None} == {b"last", b"end"}

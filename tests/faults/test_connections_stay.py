@@ -23,7 +23,8 @@ def keepalive_seconds(port: int, client: socket.socket) -> float | None:
         if tuple(int(address.split(":")[1], 16) for address in (local, remote)) == wanted:
             kind, jiffies = timer.split(":")
             return int(jiffies, 16) / 100 if kind == "02" else None
-    raise AssertionError("there is no such connection")
+    # The kernel skips rows while other sockets come and go.
+    return None
 
 
 def test_silent_clients_are_asked_whether_they_are_there(broker):
@@ -31,23 +32,26 @@ def test_silent_clients_are_asked_whether_they_are_there(broker):
         pytest.skip("Apache Kafka leaves it to the system, which waits for two hours")
     with Connection(broker.bootstrap) as client:
         client.ask("ApiVersions", 0)
-        seconds = wait_for(lambda: keepalive_seconds(broker.port, client.socket), 5, "a timer")
+        seconds = wait_for(lambda: keepalive_seconds(broker.port, client.socket), 60, "a timer")
         assert seconds < FORGOTTEN_SECONDS
     with socket.create_connection(("127.0.0.1", broker.http_port)) as client:
-        seconds = wait_for(lambda: keepalive_seconds(broker.http_port, client), 5, "a timer")
+        seconds = wait_for(lambda: keepalive_seconds(broker.http_port, client), 60, "a timer")
         assert seconds < FORGOTTEN_SECONDS
 
 
 def test_a_reader_that_takes_nothing_may_be_idle_as_others_may(request, own_broker, topic_name):
     if request.config.getoption("--kafka"):
         pytest.skip("looks at this broker's log")
-    broker = own_broker({"connections.max.idle.ms": "2000"})
+    broker = own_broker()
     broker.start()
     megabyte = Batch([b"x" * (1000 * 1000)]).encode()
-    with Connection(broker.bootstrap, 30) as connection, Connection(broker.bootstrap) as reader:
+    with Connection(broker.bootstrap, 30) as connection:
         topic = create_topic(connection, topic_name())
         for _ in range(20):
             assert produce(connection, topic, megabyte).error_code == 0
+    broker.settings["connections.max.idle.ms"] = "4000"
+    broker.restart()
+    with Connection(broker.bootstrap) as reader:
         send_fetch(reader, topic, 0, bytes_max=100 * MIB, wait_ms=0)
         wait_for(lambda: any("the client read nothing for" in line for line in broker.log_lines()), 30, "the end of its connection")
 

@@ -16,6 +16,7 @@ import pytest
 from lib import costly, filled
 from lib.batch import Batch
 from lib.broker import HanzoStream
+from lib.coordinator import wait_for_coordinator
 from lib.produce import produce
 from lib.vitals import MIB, Vitals
 from lib.wire import Connection
@@ -57,8 +58,7 @@ def world(costly_broker) -> costly.World:
         (node,) = connection.ask("Metadata", 8, topics=[]).brokers
         topic, deletable = create_topic(connection, "costs", 1000), create_topic(connection, "gone", 1000)
         for group in ("committed", "rebalancing"):
-            found = connection.ask("FindCoordinator", 3, key=group, key_type=0)
-            assert found.error_code == 0, found
+            wait_for_coordinator(connection, group)
         rows = [{"partition_index": number, "committed_offset": 1, "committed_leader_epoch": -1, "committed_metadata": ""} for number in range(1000)]
         connection.ask(
             "OffsetCommit", 7, group_id="committed", generation_id_or_member_epoch=-1, member_id="", group_instance_id=None,

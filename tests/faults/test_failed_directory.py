@@ -9,6 +9,7 @@ import pytest
 from lib import strace
 from lib.batch import Batch, read_batches
 from lib.broker import Broker, wait_for
+from lib.coordinator import wait_for_coordinator
 from lib.produce import delete_records, end_offset, fetch, offset_for, produce
 from lib.wire import Connection
 from .conftest import create_topic
@@ -72,12 +73,12 @@ def coordinator_error(connection: Connection, group: str) -> int:
 
 def groups_of(connection: Connection, dirs: list[Path], topic: str) -> tuple[str, str]:
     """A group whose offsets are in the first directory, and one whose are in the second."""
-    wait_for(lambda: coordinator_error(connection, "any") == 0, 20, "the groups' coordinator")
+    wait_for_coordinator(connection, "any")
     found = {}
     for number in range(100):
         group = f"group-{number}"
         sizes = {path: path.stat().st_size for directory in dirs for path in directory.glob(f"__consumer_offsets-*/{SEGMENT}")}
-        wait_for(lambda: commit(connection, group, topic, 7) == 0, 20, "a commit")
+        wait_for(lambda: commit(connection, group, topic, 7) == 0, 60, "a commit")
         (grown,) = [path for path, size in sizes.items() if path.stat().st_size > size]
         found.setdefault(grown.parents[1], group)
         if len(found) == 2:
@@ -86,7 +87,7 @@ def groups_of(connection: Connection, dirs: list[Path], topic: str) -> tuple[str
 
 
 def metric(broker: Broker, name: str) -> float:
-    with urllib.request.urlopen(f"http://127.0.0.1:{broker.http_port}/metrics", timeout=10) as answer:
+    with urllib.request.urlopen(f"http://127.0.0.1:{broker.http_port}/metrics", timeout=60) as answer:
         (line,) = [line for line in answer.read().decode().splitlines() if line.startswith(f"{name} ")]
     return float(line.split()[1])
 
@@ -127,7 +128,7 @@ def led_by_both(connection: Connection, topic: str) -> tuple[list[Led], list[Led
 
 def elect(connection: Connection, topic: str, partition: int, election_type: int) -> int:
     wanted = [{"topic": topic, "partitions": [partition]}]
-    answer = connection.ask("ElectLeaders", 1, election_type=election_type, topic_partitions=wanted, timeout_ms=10_000)
+    answer = connection.ask("ElectLeaders", 1, election_type=election_type, topic_partitions=wanted, timeout_ms=60_000)
     return answer.replica_election_results[0].partition_result[0].error_code
 
 
@@ -140,7 +141,7 @@ def fail_second(broker, connection, tmp_path, dirs, topic, partition, faults) ->
     with strace.Injected(broker.pid, tmp_path, *faults, path=[dirs[1] / f"{topic}-{partition}" / SEGMENT, dirs[1] / "hanzo-journal"]):
         answer = produce(connection, topic, Batch([b"never acknowledged"]).encode(), partition=partition)
         assert answer.error_code == KAFKA_STORAGE_ERROR
-    wait_for(lambda: "is offline until restart" in "\n".join(broker.log_lines()), 10, "the line that says so")
+    wait_for(lambda: "is offline until restart" in "\n".join(broker.log_lines()), 60, "the line that says so")
 
 
 @pytest.mark.parametrize("faults", [NO_SYNC, NO_WRITE], ids=["sync", "write"])
@@ -161,7 +162,7 @@ def test_the_whole_directory_is_offline(broker, dirs, topic_name, tmp_path, faul
         fail_second(broker, connection, tmp_path, dirs, topic, ill[0], faults)
 
         # Clients are not sent here for what is in it, as with Kafka 4.3.
-        wait_for(lambda: metadata(connection, topic)[ill[-1]].leader == -1, 10, "the controller to know")
+        wait_for(lambda: metadata(connection, topic)[ill[-1]].leader == -1, 60, "the controller to know")
         told = metadata(connection, topic)
         for partition in ill:
             assert told[partition] == Led(LEADER_NOT_AVAILABLE, -1, before[partition].epoch + 1, [1])
@@ -207,7 +208,7 @@ def test_the_whole_directory_is_offline(broker, dirs, topic_name, tmp_path, faul
             end = end_offset(connection, topic, partition)
             assert end in (3, 4), "three were acknowledged; the fourth may have survived"
             assert produce(connection, topic, GOOD, partition=partition).base_offset == end
-        wait_for(lambda: committed(connection, group_ill, topic) == (0, 7), 20, "the offset committed before the failure")
+        wait_for(lambda: committed(connection, group_ill, topic) == (0, 7), 60, "the offset committed before the failure")
         assert commit(connection, group_ill, topic, 9) == 0
         assert set(log_dir_errors(connection).values()) == {0}
         assert all(led == Led(0, 1, led.epoch, []) for led in metadata(connection, topic))
@@ -225,10 +226,9 @@ def test_who_waits_for_another_sync_is_told(broker, dirs, topic_name, tmp_path):
             "partition_max_bytes": 1 << 20,
         }  # fmt: skip
         correlation_id = waiting.send(
-            "Fetch", 12, replica_id=-1, max_wait_ms=25_000, min_bytes=1, max_bytes=1 << 20, isolation_level=0, session_id=0,
+            "Fetch", 12, replica_id=-1, max_wait_ms=600_000, min_bytes=1, max_bytes=1 << 20, isolation_level=0, session_id=0,
             session_epoch=-1, topics=[{"topic": topic, "partitions": [row]}], forgotten_topics_data=[], rack_id="",
         )  # fmt: skip
-        waiting.socket.settimeout(10)
         fail_second(broker, connection, tmp_path, dirs, topic, ill[0], NO_SYNC)
         ((told,),) = [response.partitions for response in waiting.receive("Fetch", 12, correlation_id).responses]
         assert told.error_code == KAFKA_STORAGE_ERROR
@@ -266,13 +266,14 @@ def test_without_the_metadata_logs_directory_the_process_ends(own_broker, topic_
         topic = create_topic(connection, topic_name())
         for _ in range(3):
             assert produce(connection, topic, GOOD).error_code == 0
+        wait_for((broker.data / "hanzo-journal").exists, 60, "the journal, which is created in the background")
         before = len(broker.log_lines())
         with strace.Injected(broker.pid, tmp_path, *NO_SYNC, path=[broker.data / f"{topic}-0" / SEGMENT, broker.data / "hanzo-journal"]):
             try:
                 assert produce(connection, topic, GOOD).error_code == KAFKA_STORAGE_ERROR
             except (ConnectionError, TimeoutError):
                 pass
-            assert broker.process.wait(20) == 4, broker.log_tail()
+            assert broker.process.wait(60) == 4, broker.log_tail()
     (line,) = broker.log_lines()[before:]
     assert f"log directory {broker.data} failed" in line and "metadata log" in line and "os error 5" in line, line
     assert not (broker.data / ".kafka_cleanshutdown").exists()

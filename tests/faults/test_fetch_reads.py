@@ -98,12 +98,12 @@ def test_recent_records_are_verified_after_an_eviction(broker, connection, topic
     append(connection, topic, LARGE, BATCHES)
     segment = segment_of(broker, topic)
     evict(segment, damage_at=30 * len(LARGE) + 500)
-    if first_reader == "Fetch":
-        assert fetch(connection, topic, 0).error_code == 0
-    else:
-        # A single read can complete before the kernel reports it as a miss.
-        for _ in range(5):
-            evict(segment)
+    # A single read can complete before the kernel reports it as a miss.
+    for _ in range(5):
+        evict(segment)
+        if first_reader == "Fetch":
+            assert fetch(connection, topic, 0).error_code == 0
+        else:
             assert offset_for(connection, topic, 1).offset == 0
     segment.read_bytes()
     fetch(connection, topic, 30)

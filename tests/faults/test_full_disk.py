@@ -8,6 +8,7 @@ import pytest
 from lib import small_disk
 from lib.batch import Batch, read_batches
 from lib.broker import wait_for
+from lib.coordinator import wait_for_coordinator
 from lib.produce import EARLIEST, delete_records, end_offset, fetch, offset_for, produce
 from lib.vitals import MIB, Vitals
 from lib.wire import Connection
@@ -72,7 +73,7 @@ def assert_holds(connection: Connection, topic: str, count: int, start: int = 0)
 
 
 def delete_topic(connection: Connection, topic: str) -> None:
-    (answer,) = connection.ask("DeleteTopics", 5, topic_names=[topic], timeout_ms=10_000).responses
+    (answer,) = connection.ask("DeleteTopics", 5, topic_names=[topic], timeout_ms=60_000).responses
     assert answer.error_code == 0, answer
 
 
@@ -262,6 +263,8 @@ def test_records_stay_if_their_deletion_cannot_be_noted(broker, stranger, topic_
         topic = create_topic(connection, topic_name())
         for number in range(10):
             assert produce(connection, topic, record(number)).error_code == 0
+        # Creating it replaces meta.properties, which frees a block.
+        wait_for((broker.data / "hanzo-journal").exists, 60, "the journal, which is created in the background")
         stranger.take_all()
         assert delete_records(connection, topic, 5) == (KAFKA_STORAGE_ERROR, -1)
         assert offset_for(connection, topic, EARLIEST).offset == 0
@@ -285,7 +288,7 @@ def test_groups_go_on_in_the_reserve(request, broker, disk, topic_name):
         topic = create_topic(connection, topic_name())
         count = fill(connection, topic)
         print(f"{disk.free_bytes()} bytes free")
-        wait_for(lambda: connection.ask("FindCoordinator", 3, key="readers", key_type=0).error_code == 0, 20, "the group's coordinator")
+        wait_for_coordinator(connection, "readers")
         for offset in range(0, count, 10):
             rows = [{"partition_index": 0, "committed_offset": offset, "committed_leader_epoch": -1, "committed_metadata": ""}]
             answer = connection.ask(

@@ -33,16 +33,16 @@ def test_a_new_topic_does_not_inherit_offsets(request, own_broker, topic_name):
     broker.start()
     with Connection(broker.bootstrap, 30) as connection:
         topic, other = create_topic(connection, topic_name()), create_topic(connection, topic_name("other"))
-        wait_for(lambda: coordinator_error(connection, "group") == 0, 20, "a coordinator")
+        wait_for(lambda: coordinator_error(connection, "group") == 0, 60, "a coordinator")
         for name in (topic, other):
-            wait_for(lambda name=name: commit(connection, "group", name, 100) == 0, 20, "a commit")
+            wait_for(lambda name=name: commit(connection, "group", name, 100) == 0, 60, "a commit")
         assert committed_by_id(connection, "group", topic) == 100
     broker.stop()
     offsets, kept = broker.data / f"{OFFSETS}-0", broker.directory / "kept"
     shutil.copytree(offsets, kept)
     broker.start()
     with Connection(broker.bootstrap, 30) as connection:
-        (answer,) = connection.ask("DeleteTopics", 5, topic_names=[topic], timeout_ms=10_000).responses
+        (answer,) = connection.ask("DeleteTopics", 5, topic_names=[topic], timeout_ms=60_000).responses
         assert answer.error_code == 0
     broker.kill()
     shutil.rmtree(offsets)
@@ -50,7 +50,7 @@ def test_a_new_topic_does_not_inherit_offsets(request, own_broker, topic_name):
     broker.start()
     with Connection(broker.bootstrap, 30) as connection:
         create_topic(connection, topic)
-        wait_for(lambda: committed(connection, "group", other) == (0, 100), 20, "the groups to be loaded")
+        wait_for(lambda: committed(connection, "group", other) == (0, 100), 60, "the groups to be loaded")
         assert committed(connection, "group", topic) == (0, -1)
         assert committed_by_id(connection, "group", topic) == -1
         everything = connection.ask("OffsetFetch", 5, group_id="group", topics=None).topics
@@ -64,8 +64,8 @@ def test_a_record_that_does_not_fit_is_refused_alone(own_broker, topic_name):
     broker.start()
     with Connection(broker.bootstrap, 30) as connection, Connection(broker.bootstrap, 30) as another:
         topic = create_topic(connection, topic_name())
-        wait_for(lambda: coordinator_error(connection, "large") == 0, 20, "a coordinator")
-        wait_for(lambda: commit(another, "small", topic, 0) == 0, 20, "a commit")
+        wait_for(lambda: coordinator_error(connection, "large") == 0, 60, "a coordinator")
+        wait_for(lambda: commit(another, "small", topic, 0) == 0, 60, "a commit")
         fields = {
             "group_id": "large", "session_timeout_ms": 30_000, "rebalance_timeout_ms": 30_000, "member_id": "", "group_instance_id": None,
             "protocol_type": "consumer", "protocols": [{"name": "range", "metadata": b""}],
@@ -91,12 +91,12 @@ def test_coordinators_topics_keep_their_number_of_partitions(request, own_broker
     broker.start()
     with Connection(broker.bootstrap, 30) as connection:
         topic = create_topic(connection, topic_name())
-        wait_for(lambda: coordinator_error(connection, "group") == 0, 20, "a coordinator")
+        wait_for(lambda: coordinator_error(connection, "group") == 0, 60, "a coordinator")
         groups = [f"group-{number}" for number in range(20)]
         for group in groups:
-            wait_for(lambda group=group: commit(connection, group, topic, 7) == 0, 20, "a commit")
+            wait_for(lambda group=group: commit(connection, group, topic, 7) == 0, 60, "a commit")
         wanted = [{"name": name, "count": 8, "assignments": None} for name in (OFFSETS, topic)]
-        answer = connection.ask("CreatePartitions", 1, topics=wanted, timeout_ms=10_000, validate_only=False)
+        answer = connection.ask("CreatePartitions", 1, topics=wanted, timeout_ms=60_000, validate_only=False)
         results = {result.name: result for result in answer.results}
         assert results[OFFSETS].error_code == INVALID_REQUEST and "would not be found" in results[OFFSETS].error_message
         assert results[topic].error_code == 0

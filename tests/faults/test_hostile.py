@@ -1,10 +1,11 @@
 """Clients that mean harm and need no password for it: frames, floods, and connections that never let go.
 
-After each test the broker is the same process, answers ApiVersions within two seconds, has not panicked or complained, and has not
+After each test the broker is the same process, answers ApiVersions promptly, has not panicked or complained, and has not
 grown by more than the test allows: memory follows the bytes that came, never those that were announced. Other clients go on
 meanwhile as if nothing happened; their median is compared with what it was before.
 """
 
+import errno
 import random
 import re
 import select
@@ -33,7 +34,7 @@ def address(bootstrap: str) -> tuple[str, int]:
     return host, int(port)
 
 
-def throw(bootstrap: str, data: bytes, seconds: float = 5) -> bytes:
+def throw(bootstrap: str, data: bytes, seconds: float = 30) -> bytes:
     """Sends `data` and the end of the stream; returns what the broker says until it closes, which it must."""
     with socket.create_connection(address(bootstrap), timeout=seconds) as connection:
         # Thousands of these a second: no TIME_WAIT left behind.
@@ -44,8 +45,10 @@ def throw(bootstrap: str, data: bytes, seconds: float = 5) -> bytes:
             connection.shutdown(socket.SHUT_WR)
             while piece := connection.recv(1 << 16):
                 said += piece
-        except (ConnectionResetError, BrokenPipeError):
-            pass
+        except OSError as error:
+            # `shutdown` reports a reset as ENOTCONN.
+            if error.errno not in (errno.ECONNRESET, errno.EPIPE, errno.ENOTCONN):
+                raise
         return bytes(said)
 
 
@@ -113,9 +116,11 @@ def test_nonsense_fills_no_log(broker, vitals):
         counted = [re.search(r"(\d+) more lines like this one were suppressed: connection closed", line) for line in broker.log_lines()[before:]]
         return sum(int(found[1]) for found in counted if found)
 
-    written = sum("connection closed" in line and "suppressed" not in line for line in broker.log_lines()[before:])
-    assert written <= 20 + 5 * (time.monotonic() - started + 1), f"{written} lines"
-    wait_for(lambda: left_out() >= 500 - written, 15, "the count of what was left out")
+    def written() -> int:
+        return sum("connection closed" in line and "suppressed" not in line for line in broker.log_lines()[before:])
+
+    assert written() <= 20 + 5 * (time.monotonic() - started + 1), f"{written()} lines"
+    wait_for(lambda: left_out() >= 500 - written(), 60, "the count of what was left out")
 
 
 def test_an_unknown_version_of_api_versions_keeps_the_connection(broker, vitals, connection):

@@ -119,12 +119,12 @@ def test_a_disk_that_is_not_mounted(two_disks, topic_name, tmp_path):
 def committed(connection: Connection, topic: str) -> list[int]:
     """What the group has committed for each partition."""
     wanted = [{"name": topic, "partition_indexes": list(range(PARTITIONS))}]
-    answer = wait_for(lambda: not (answer := connection.ask("OffsetFetch", 5, group_id="group", topics=wanted)).error_code and answer, 20, "the group")
+    answer = wait_for(lambda: not (answer := connection.ask("OffsetFetch", 5, group_id="group", topics=wanted)).error_code and answer, 60, "the group")
     return [partition.committed_offset for partition in answer.topics[0].partitions]
 
 
 def commit_to_all(connection: Connection, topic: str, offset: int) -> None:
-    wait_for(lambda: coordinator_error(connection, "group") == 0, 20, "a coordinator")
+    wait_for(lambda: coordinator_error(connection, "group") == 0, 60, "a coordinator")
     rows = [{"partition_index": number, "committed_offset": offset, "committed_leader_epoch": -1, "committed_metadata": ""} for number in range(PARTITIONS)]
 
     def errors() -> set[int]:
@@ -135,7 +135,7 @@ def commit_to_all(connection: Connection, topic: str, offset: int) -> None:
         return {partition.error_code for partition in answer.topics[0].partitions}
 
     # A coordinator that has just begun reads its offsets first.
-    wait_for(lambda: errors() == {0}, 20, "the commit is taken")
+    wait_for(lambda: errors() == {0}, 60, "the commit is taken")
     assert committed(connection, topic) == [offset] * PARTITIONS
 
 

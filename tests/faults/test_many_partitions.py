@@ -21,7 +21,6 @@ SECONDS = 10
 OTHER_FILES = 60
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.timing
 def test_they_cost_little_and_come_back(request, own_broker, topic_name):
     if request.config.getoption("--kafka"):

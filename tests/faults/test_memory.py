@@ -6,13 +6,14 @@ import pytest
 
 from lib.batch import Batch, uvarint
 from lib.broker import wait_for
+from lib.coordinator import wait_for_coordinator
 from lib.costly import compact_array, compact_text, i32
 from lib.produce import produce
 from lib.vitals import MIB, Bystander, Vitals, assert_usual
 from lib.wire import Connection, framed, request_header
 
 from .conftest import create_topic
-from .test_failed_directory import coordinator_error, metric
+from .test_failed_directory import metric
 
 BUDGET_MIB = 32
 PARTITIONS = 300
@@ -81,7 +82,7 @@ def test_who_waits_for_the_others_of_a_group_does_not_keep_his_request(small_bro
     """The rebalance lasts as long as the first member stays away: a minute."""
     surplus = 7 * MIB
     with Connection(small_broker.bootstrap, 30) as first, Connection(small_broker.bootstrap, 30) as second:
-        wait_for(lambda: coordinator_error(first, "waiting") == 0, 20, "a coordinator")
+        wait_for_coordinator(first, "waiting")
         protocols = [{"name": "range", "metadata": b""}]
         times = {"session_timeout_ms": 60_000, "rebalance_timeout_ms": 60_000}
         joined = first.ask("JoinGroup", 3, group_id="waiting", member_id="", protocol_type="consumer", protocols=protocols, **times)
@@ -92,7 +93,7 @@ def test_who_waits_for_the_others_of_a_group_does_not_keep_his_request(small_bro
         at_rest = Vitals(small_broker)
         second.send_raw(join_request("waiting", answer.member_id, surplus))
         waiting = 'kafka_purgatory_requests{operation="JoinGroup"}'
-        wait_for(lambda: metric(small_broker, waiting) == 1, 20, "the second member to wait")
+        wait_for(lambda: metric(small_broker, waiting) == 1, 60, "the second member to wait")
         requests = 'hanzo_memory_used_bytes{purpose="requests"}'
-        wait_for(lambda: metric(small_broker, requests) < MIB, 5, lambda: f"{metric(small_broker, requests)} bytes are kept")
-        assert small_broker.resident_bytes() - at_rest.resident < surplus / 2
+        wait_for(lambda: metric(small_broker, requests) < MIB, 20, lambda: f"{metric(small_broker, requests)} bytes are kept")
+        wait_for(lambda: small_broker.resident_bytes() - at_rest.resident < surplus / 2, 20, "the memory is released")

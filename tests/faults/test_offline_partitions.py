@@ -21,7 +21,7 @@ def of_this_repository(request):
 
 
 def readiness(broker: Broker) -> tuple[int, str]:
-    with urllib.request.urlopen(f"http://127.0.0.1:{broker.http_port}/readyz", timeout=10) as answer:
+    with urllib.request.urlopen(f"http://127.0.0.1:{broker.http_port}/readyz", timeout=60) as answer:
         return answer.status, answer.read().decode()
 
 
@@ -76,9 +76,9 @@ def test_a_topic_that_is_offline_can_be_deleted(own_broker, topic_name):
     broker.start()
     with Connection(broker.bootstrap, 30) as connection:
         assert metadata(connection, topic)[0].leader == -1
-        (answer,) = connection.ask("DeleteTopics", 5, topic_names=[topic], timeout_ms=10_000).responses
+        (answer,) = connection.ask("DeleteTopics", 5, topic_names=[topic], timeout_ms=60_000).responses
         assert answer.error_code == 0
-        wait_for(lambda: not list(broker.data.glob(f"{topic}-*")), 20, "its files to be removed")
+        wait_for(lambda: not list(broker.data.glob(f"{topic}-*")), 60, "its files to be removed")
         create_topic(connection, topic)
         assert produce(connection, topic, GOOD).base_offset == 0
         assert metric(broker, "kafka_offline_partitions") == 0

@@ -118,7 +118,7 @@ def test_every_interface_is_ipv4_too_whatever_the_system_prefers(own_broker):
     connect = "import socket, sys; [socket.create_connection((host, int(port)), 5) for port in sys.argv[1:] for host in ('127.0.0.1', '::1')]"
     with Process(command, broker.directory / "own-network.log") as process:
         inside = ["nsenter", "--target", str(process.child.pid), "--net", sys.executable, "-c", connect, "9092", "8080"]
-        wait_for(lambda: "ready" in process.tail(), 20, process.tail)
+        wait_for(lambda: "ready" in process.tail(), 60, process.tail)
         connected = subprocess.run(inside, capture_output=True, text=True, timeout=30)
         assert connected.returncode == 0, connected.stderr
 

@@ -18,6 +18,7 @@ from lib import power
 from lib.acknowledged import Ledger
 from lib.broker import wait_for
 from lib.wire import Connection
+from lib.workload import NO_REBOOTSTRAP
 from .conftest import create_topic
 
 PARTITIONS = 4
@@ -35,7 +36,7 @@ class Reader:
         self._stopping = threading.Event()
         self._consumer = Consumer({
             "bootstrap.servers": bootstrap, "group.id": "unused", "enable.auto.commit": False, "auto.offset.reset": "error", "log_level": 0,
-            "reconnect.backoff.max.ms": 200, "fetch.wait.max.ms": 50, "socket.timeout.ms": 10_000,
+            "reconnect.backoff.max.ms": 200, "fetch.wait.max.ms": 50, "socket.timeout.ms": 10_000, **NO_REBOOTSTRAP,
         })  # fmt: skip
         self._consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in range(PARTITIONS)])
         self._thread = threading.Thread(target=self._read, name="reader", daemon=True)
@@ -114,7 +115,7 @@ class Committer:
             promised = dict(self.acknowledged)
 
         def ask() -> dict[int, int] | None:
-            with Connection(self._bootstrap, 10) as connection:
+            with Connection(self._bootstrap) as connection:
                 wanted = [{"name": self._topic, "partition_indexes": list(range(PARTITIONS))}]
                 answer = connection.ask("OffsetFetch", 7, group_id=GROUP, topics=wanted, require_stable=False)
                 if answer.error_code in (14, 15, 16):
@@ -122,7 +123,7 @@ class Committer:
                 assert answer.error_code == 0, answer
                 return {row.partition_index: row.committed_offset for row in answer.topics[0].partitions}
 
-        found = wait_for(ask, 20, "the group's offsets")
+        found = wait_for(ask, 60, "the group's offsets")
         back = {partition: (promised[partition], found[partition]) for partition in promised if found[partition] < promised[partition]}
         assert not back, f"committed offsets went back: {back}"
 
@@ -190,7 +191,7 @@ def test_what_was_read_stays_read(request, crashing, topic_name, seed, long_run)
         offered = {row.api_key for row in connection.ask("ApiVersions", 0).api_keys}
         has_groups = offered >= {OFFSET_COMMIT, OFFSET_FETCH, FIND_COORDINATOR}
         if has_groups:
-            wait_for(lambda: connection.ask("FindCoordinator", 3, key=GROUP, key_type=0).error_code == 0, 20, "the group's coordinator")
+            wait_for(lambda: connection.ask("FindCoordinator", 3, key=GROUP, key_type=0).error_code == 0, 60, "the group's coordinator")
     ledger = Ledger(broker.bootstrap, topic, PARTITIONS, seed, idempotent=True)
     ledger.start()
     reader = Reader(broker.bootstrap, topic)

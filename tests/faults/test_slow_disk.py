@@ -14,6 +14,7 @@ from lib import strace
 from lib.batch import Batch, read_batches
 from lib.broker import wait_for
 
+from lib.coordinator import wait_for_coordinator
 from lib.produce import end_offset, fetch, produce, produce_request
 from lib.prometheus import scrape
 from lib.vitals import LATENCY_FACTOR, Repeating
@@ -52,9 +53,7 @@ def join(connection: Connection, group: str) -> tuple[int, str]:
         "group_id": group, "session_timeout_ms": 30_000, "rebalance_timeout_ms": 30_000, "member_id": "", "group_instance_id": None,
         "protocol_type": "consumer", "protocols": [{"name": "range", "metadata": b""}],
     }  # fmt: skip
-    wait_for(
-        lambda: connection.ask("FindCoordinator", 3, key=group, key_type=0).error_code == 0, 20, "the group's coordinator"
-    )
+    wait_for_coordinator(connection, group)
     answer = connection.ask("JoinGroup", 5, **fields)
     answer = connection.ask("JoinGroup", 5, **(fields | {"member_id": answer.member_id}))
     assert answer.error_code == 0, answer
@@ -182,7 +181,7 @@ def test_no_space_is_refused_and_forgotten_when_there_is_some(broker, topic_name
         assert produce(connection, topic, GOOD).base_offset == 0
         broker.expect_complaint("no space|No space|read-only|quota|os error 28|os error 122|cannot write records")
         big = Batch([b"x" * 400_000]).encode()
-        with strace.Injected(broker.pid, tmp_path, f"{fault}:when=1+"):
+        with strace.Injected(broker.pid, tmp_path, f"{fault}:when=1+", path=list(broker.data.glob(f"{topic}-0/*.log"))):
             for _ in range(3):
                 assert produce(connection, topic, big).error_code == KAFKA_STORAGE_ERROR
             numbered = Batch([b"x" * 400_000], producer_id=7, producer_epoch=0, base_sequence=0).encode()
@@ -192,7 +191,7 @@ def test_no_space_is_refused_and_forgotten_when_there_is_some(broker, topic_name
             assert errors == [KAFKA_STORAGE_ERROR] * 2, f"a repeat is answered as its original: {errors}"
             read = fetch(connection, topic, 0)
             assert (read.error_code, read.high_watermark) == (0, 1)
-        wait_for(lambda: produce(connection, topic, big).error_code == 0, 15, "writing to go on by itself", every=0.3)
+        wait_for(lambda: produce(connection, topic, big).error_code == 0, 60, "writing to go on by itself", every=0.3)
         end = end_offset(connection, topic)
         batches = read_batches(fetch(connection, topic, 0, bytes_max=10 << 20).records)
         assert [batch.base_offset for batch in batches] == list(range(end)), "no torn append in between"
@@ -207,8 +206,9 @@ def test_a_short_write_is_finished(broker, topic_name, tmp_path):
     with Connection(broker.bootstrap, 30) as connection:
         topic = create_topic(connection, topic_name())
         assert produce(connection, topic, GOOD).base_offset == 0
-        with strace.Injected(broker.pid, tmp_path, "pwritev:retval=3:when=1"):
+        with strace.Injected(broker.pid, tmp_path, "pwritev:retval=3:when=1", path=list(broker.data.glob(f"{topic}-0/*.log"))) as short:
             assert produce(connection, topic, Batch([b"second"]).encode()).base_offset == 1
+        assert short.injected() == 1
         batches = read_batches(fetch(connection, topic, 0).records)
         assert [(batch.base_offset, batch.crc_is_right) for batch in batches] == [(0, True), (1, True)]
     broker.kill()

@@ -44,7 +44,7 @@ def server(data: Path | None, *flags: str, env: dict[str, str] | None = None, as
     clean = {name: value for name, value in os.environ.items() if not name.startswith("KAFKA_")}
     process = subprocess.Popen(command, env=clean | (env or {}), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     try:
-        output, errors = process.communicate(timeout=15)
+        output, errors = process.communicate(timeout=60)
     except subprocess.TimeoutExpired:
         process.kill()
         output, errors = process.communicate()
@@ -106,9 +106,13 @@ def test_two_log_directories_of_two_clusters(own_broker):
 def test_a_directory_that_is_in_use(own_broker):
     broker = own_broker()
     broker.start()
+    # Paused, it keeps its lock, and creates no files of its own.
+    broker.process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, broker.pid, os.WSTOPPED)
     before = set(snapshot(broker.data))
     assert_refused(server(broker.data), "in use", str(broker.data))
     assert set(snapshot(broker.data)) == before
+    broker.process.send_signal(signal.SIGCONT)
     assert broker.is_alive()
     broker.stop()
 
@@ -121,9 +125,9 @@ def test_a_directory_that_is_given_up_in_a_moment(own_broker):
     following.expect_complaint("WARN .*waiting up to 60 s from startup for this to clear: data directory .* is in use")
     with open(following.log_file, "ab") as log:
         following.process = subprocess.Popen(following.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
-    wait_for(lambda: "waiting up to" in following.log_tail(), 10, "it does not wait")
+    wait_for(lambda: "waiting up to" in following.log_tail(), 60, "it does not wait")
     last.stop()
-    probe.wait_until_serving(following.bootstrap, 10, following.is_alive)
+    probe.wait_until_serving(following.bootstrap, 60, following.is_alive)
     assert following.log_tail(1000).count("waiting up to") == 1
     following.stop()
 
@@ -313,10 +317,10 @@ def test_signals_of_runbooks(own_broker):
     broker = own_broker()
     broker.start()
     broker.process.send_signal(signal.SIGQUIT)
-    wait_for(lambda: "SIGQUIT" in broker.log_tail(), 5, "it says nothing")
-    probe.wait_until_serving(broker.bootstrap, 5, broker.is_alive)
+    wait_for(lambda: "SIGQUIT" in broker.log_tail(), 60, "it says nothing")
+    probe.wait_until_serving(broker.bootstrap, 60, broker.is_alive)
     broker.process.send_signal(signal.SIGHUP)
-    assert broker.process.wait(20) == 0, broker.log_tail()
+    assert broker.process.wait(60) == 0, broker.log_tail()
     assert (broker.data / ".kafka_cleanshutdown").exists()
 
 
@@ -327,7 +331,7 @@ def test_a_broker_under_nohup_outlives_its_terminal(own_broker):
     broker.start()
     broker.process.send_signal(signal.SIGHUP)
     broker.process.send_signal(signal.SIGQUIT)
-    wait_for(lambda: "SIGQUIT" in broker.log_tail(), 5, "it says nothing")
+    wait_for(lambda: "SIGQUIT" in broker.log_tail(), 60, "it says nothing")
     assert broker.is_alive() and "SIGHUP" not in broker.log_tail()
     broker.stop()
 
@@ -343,7 +347,7 @@ def test_what_is_open_is_said_at_start(own_broker):
     broker.expect_complaint("other machines can reach the controller")
     broker.start()
     # It serves a moment before it has said everything.
-    wait_for(lambda: any(" ready: " in line for line in broker.log_lines()), 20, broker.log_tail)
+    wait_for(lambda: any(" ready: " in line for line in broker.log_lines()), 60, broker.log_tail)
     warnings = [line for line in broker.log_lines() if " WARN " in line]
     assert len(warnings) == 2, warnings
     assert any("authorizer.class.name=" in line and "CLIENTS://" in line for line in warnings)

@@ -7,6 +7,7 @@ import threading
 import pytest
 
 from lib import probe
+from lib.broker import wait_for
 from lib.wire import Connection, framed, request_header
 from .conftest import create_topic
 
@@ -23,7 +24,7 @@ def unread(request, own_broker):
     broker = own_broker({"hanzo.log.level": "info,request=debug"})
     process = subprocess.Popen(broker.command(), stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, cwd=broker.directory)
     try:
-        probe.wait_until_serving(broker.bootstrap, 10, lambda: process.poll() is None)
+        probe.wait_until_serving(broker.bootstrap, 60, lambda: process.poll() is None)
         with Connection(broker.bootstrap, 30) as connection:
             for _ in range(REQUESTS // 50):
                 connection.send_raw(framed(request_header(API_VERSIONS, 0)) * 50)
@@ -49,6 +50,8 @@ def test_lines_that_were_dropped_are_counted_once_somebody_reads(unread):
     lines: list[str] = []
     reader = threading.Thread(target=lambda: lines.extend(line.decode() for line in process.stderr), daemon=True)
     reader.start()
+    # A broker that stops waits only a second for its reader.
+    wait_for(lambda: any("log lines were dropped" in line for line in lines[-100:]), 60, "the count of dropped lines")
     process.terminate()
     assert process.wait(30) == 0
     reader.join(10)

@@ -4,7 +4,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from lib.broker import wait_for
 
-SECONDS = 30
+SECONDS = 60
 
 
 def create_topic(bootstrap: str, name: str, partitions: int = 1, **config: str) -> str:
@@ -13,7 +13,7 @@ def create_topic(bootstrap: str, name: str, partitions: int = 1, **config: str) 
     settings = {key.replace("_", "."): value for key, value in config.items()}
     admin.create_topics([NewTopic(name, partitions, 1, config=settings)], operation_timeout=SECONDS)[name].result(SECONDS)
     # Kafka's broker may learn of its own topic a moment after it said so.
-    wait_for(lambda: name in admin.list_topics(timeout=SECONDS).topics, 5, "the new topic in Metadata")
+    wait_for(lambda: name in admin.list_topics(timeout=SECONDS).topics, SECONDS, "the new topic in Metadata")
     return name
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from lib.broker import TOOLS, release_binary
 
-SECONDS = 60
+SECONDS = 180
 
 # Stack traces, what the JVM's client logs, what its options mean, and advice about options that will be gone in Kafka 5.
 _NOISE = re.compile(

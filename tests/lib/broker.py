@@ -29,7 +29,7 @@ def release_binary() -> Path:
 class Broker:
     """One broker process. A subclass says how it is started; data and ports stay the same over restarts."""
 
-    seconds_to_start = 10.0
+    seconds_to_start = 60.0
     # Where its listeners are.
     host = "127.0.0.1"
     # What comes before the command.
@@ -107,7 +107,7 @@ class Broker:
             self.kill()
             raise RuntimeError(f"{error}\n--- {self.log_file.name} ends with\n{self.log_tail()}") from error
 
-    def stop(self, seconds: float = 30.0) -> None:
+    def stop(self, seconds: float = 60.0) -> None:
         """SIGTERM, and the clean exit that must follow."""
         if self.is_alive():
             self.process.send_signal(signal.SIGTERM)
@@ -122,7 +122,7 @@ class Broker:
         """SIGKILL: the process gets no chance to write anything."""
         if self.process is not None and self.process.poll() is None:
             self.process.kill()
-            self.process.wait(10)
+            self.process.wait(60)
 
     def restart(self) -> float:
         self.stop()

@@ -219,3 +219,10 @@ def _key_pem(key: ec.EllipticCurvePrivateKey, how) -> bytes:
 
 def _certificate_pem(certificate: x509.Certificate) -> bytes:
     return certificate.public_bytes(serialization.Encoding.PEM)
+
+
+def replace_file(path: Path, content: bytes) -> None:
+    """In one step: a broker that watches the file would complain of a part."""
+    new = path.with_name(f"{path.name}.new")
+    new.write_bytes(content)
+    new.rename(path)

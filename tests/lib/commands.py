@@ -14,7 +14,7 @@ class CommandFailed(AssertionError):
     """The command's exit status, or what it complained of."""
 
 
-def run(arguments: list[str | Path], stdin: bytes | str = b"", seconds: float = 60, status: int = 0, complaints: str | None = None) -> str:
+def run(arguments: list[str | Path], stdin: bytes | str = b"", seconds: float = 180, status: int = 0, complaints: str | None = None) -> str:
     """Runs a command to its end and returns its stdout.
 
     `status` is the exit status it must have; `complaints` a pattern of the warnings it may print.

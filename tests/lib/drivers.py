@@ -114,7 +114,7 @@ def _text(data: bytes | None) -> str | None:
     return None if data is None else base64.b64encode(data).decode()
 
 
-def _run(client: Client, *arguments: str, stdin: str = "", seconds: float = 90, security: Security | None = None) -> list[dict]:
+def _run(client: Client, *arguments: str, stdin: str = "", seconds: float = 180, security: Security | None = None) -> list[dict]:
     command = [*client.command, *arguments]
     done = subprocess.run(command, input=stdin.encode(), capture_output=True, timeout=seconds, env=_environment(security))
     assert done.returncode == 0, f"{client.name} {arguments[0]}: exit status {done.returncode}\n{done.stderr.decode(errors='replace')[-3000:]}"
@@ -191,7 +191,7 @@ class Member:
     def places(self) -> set[tuple[int, int]]:
         return {record.place for record in self.records}
 
-    def commit(self, seconds: float = 30) -> None:
+    def commit(self, seconds: float = 60) -> None:
         self._request("commit", seconds)
 
     def _request(self, command: str, seconds: float) -> None:
@@ -202,7 +202,7 @@ class Member:
         self._requested += 1
         self.wait_until(lambda: self._done >= self._requested, seconds, what)
 
-    def stop(self, seconds: float = 30) -> None:
+    def stop(self, seconds: float = 60) -> None:
         """Leaves the group."""
         self._tell("stop")
         status = self.process.wait(seconds)

@@ -44,7 +44,7 @@ class BareGroup:
     def classic_join(self, member: str = "", protocol_type: str = "consumer", protocol: str = "range", metadata: bytes | None = None):
         """Version 3, which needs no second request for a member id."""
         subscription = self._topic_list() + struct.pack(">i", -1) if metadata is None else metadata
-        fields = {"group_id": self.name, "session_timeout_ms": JOIN_TIMEOUT_MS, "rebalance_timeout_ms": JOIN_TIMEOUT_MS}
+        fields = {"group_id": self.name, "session_timeout_ms": JOIN_TIMEOUT_MS, "rebalance_timeout_ms": 10 * JOIN_TIMEOUT_MS}
         fields |= {"member_id": member, "protocol_type": protocol_type, "protocols": [{"name": protocol, "metadata": subscription}]}
         return self.ask("JoinGroup", 3, **fields)
 

@@ -1,11 +1,12 @@
 """A topic as consumers of each isolation level see it. `settings` are those of a confluent-kafka client."""
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, IsolationLevel, KafkaError, Message, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, IsolationLevel, KafkaError, KafkaException, Message, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
 from lib.broker import wait_for
 
 SECONDS = 60
+_LEADER_CHANGES = (KafkaError.NOT_LEADER_FOR_PARTITION, KafkaError.LEADER_NOT_AVAILABLE, KafkaError.OFFSET_NOT_AVAILABLE)
 
 
 def read(settings: dict, topic: str, isolation: str = "read_committed") -> list[Message]:
@@ -50,4 +51,14 @@ def has_open_transaction(settings: dict, topic: str) -> bool:
 
 def wait_until_stable(settings: dict, topic: str) -> None:
     """Markers are written after the response to EndTxn."""
-    wait_for(lambda: not has_open_transaction(settings, topic), SECONDS, f"no transaction is open in {topic}", every=0.1)
+
+    def is_stable() -> bool:
+        try:
+            return not has_open_transaction(settings, topic)
+        except KafkaException as failure:
+            # The admin client does not retry when a leader changes.
+            if failure.args[0].code() not in _LEADER_CHANGES:
+                raise
+            return False
+
+    wait_for(is_stable, SECONDS, f"no transaction is open in {topic}", every=0.1)

@@ -14,15 +14,18 @@ if _lane := os.environ.get("PYTEST_XDIST_WORKER"):
     FIRST += int(_lane.removeprefix("gw")) * _share
     LAST = FIRST + _share - 1
 
-_handed_out: set[int] = set()
+# Oldest first.
+_handed_out: dict[int, None] = {}
 
 
 def free_port() -> int:
-    """A port that nobody listens on now, and that this process has not handed out before."""
+    """A port that nobody listens on now, and that this process has not handed out recently."""
+    if len(_handed_out) > (LAST - FIRST) * 9 // 10:
+        del _handed_out[next(iter(_handed_out))]
     for _ in range(10 * (LAST - FIRST + 1)):
         port = random.SystemRandom().randint(FIRST, LAST)
         if port not in _handed_out and _can_bind(port):
-            _handed_out.add(port)
+            _handed_out[port] = None
             return port
     raise RuntimeError(f"no free port between {FIRST} and {LAST}")
 

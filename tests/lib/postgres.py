@@ -43,7 +43,7 @@ class Postgres:
         return self.connect
 
     def connect(self) -> psycopg.Connection:
-        for _ in range(100):
+        for _ in range(600):
             try:
                 return psycopg.connect(host=str(self.directory), user="test", dbname="postgres")
             except psycopg.OperationalError:

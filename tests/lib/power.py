@@ -11,6 +11,7 @@ import signal
 import struct
 import subprocess
 import time
+from contextlib import suppress
 from pathlib import Path
 
 from lib.broker import wait_for
@@ -49,7 +50,7 @@ class PowerCutDisk:
         It matters: an fdatasync that is under way when ext4 is shut down may return success although its bytes are gone.
         """
         os.kill(pid, signal.SIGSTOP)
-        deadline = time.monotonic() + 10
+        deadline = time.monotonic() + 60
         while any(state not in "TtD" for state in _thread_states(pid)):
             assert time.monotonic() < deadline, f"process {pid} does not stop"
         self.cut()
@@ -80,7 +81,11 @@ class PowerCutDisk:
 
 def _thread_states(pid: int) -> list[str]:
     """T is stopped; D is inside a call such as fdatasync, and will be stopped before it returns."""
-    return [(task / "stat").read_text().rsplit(")", 1)[1].split()[0] for task in Path(f"/proc/{pid}/task").iterdir()]
+    states = []
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(FileNotFoundError, ProcessLookupError):  # the thread has just ended
+            states.append((task / "stat").read_text().rsplit(")", 1)[1].split()[0])
+    return states
 
 
 def _run(*command) -> bytes:

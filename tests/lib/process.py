@@ -28,20 +28,20 @@ class Process:
     def __exit__(self, *_):
         self.stop()
 
-    def stop(self, seconds: float = 30) -> int:
+    def stop(self, seconds: float = 90) -> int:
         if self.child.poll() is None:
             self.child.send_signal(signal.SIGTERM)
             try:
                 self.child.wait(seconds)
             except subprocess.TimeoutExpired:
                 self.child.kill()
-                self.child.wait(10)
+                self.child.wait(60)
                 raise AssertionError(f"it does not stop\n{self.tail()}") from None
         return self.child.returncode
 
     def kill(self) -> None:
         self.child.kill()
-        self.child.wait(10)
+        self.child.wait(60)
 
     def wait_until(self, condition, seconds: float, what: str):
         """Like `wait_for`, and fails at once if the program exits."""

@@ -13,6 +13,7 @@ from confluent_kafka.admin import AdminClient
 from lib.broker import WithVariables, release_binary, wait_for
 from lib.certificates import Certificates
 from lib.cluster import Cluster
+from lib.coordinator import wait_for_coordinator
 from lib.rest import Rest
 from lib.wire import Connection
 
@@ -136,6 +137,13 @@ class Deployment(Cluster):
 
         return wait_for(find, _SECONDS, f"{group} has a coordinator")
 
+    def wait_for_coordinator(self, group: str) -> None:
+        """Until the group's coordinator has loaded its offsets."""
+        number = self.coordinator(group)
+        self.sync()
+        with self.connect(number) as connection:
+            wait_for_coordinator(connection, group)
+
     def create_topic(
         self, name: str, partitions: int = 1, replicas: int | None = None, config: dict[str, str] | None = None, avoid: int | None = None
     ) -> str:
@@ -180,6 +188,10 @@ class Deployment(Cluster):
 
     def unexpected_complaints(self) -> list[str]:
         return [f"node {number}: {line}" for number, broker in self.brokers.items() for line in broker.unexpected_complaints()]
+
+    def complaints_since_start(self) -> list[str]:
+        """In a cluster, without those of the start: a node warns when the others take long to come up."""
+        return self.unexpected_complaints()
 
 
 class OneNode(Deployment):
@@ -229,6 +241,7 @@ class ProductionCluster(Deployment):
         self.ca_file = str(self.certificates.authority.pem_file)
         self.tls = ssl.create_default_context(cafile=self.ca_file)
         self._spare_users = iter(_SPARE_USERS)
+        self._startup_complaints: set[str] = set()
         super().__init__(directory, 4, self._settings() | (settings or {}), _SecuredNode)
         for broker in self.brokers.values():
             broker.tls = self.tls
@@ -261,6 +274,10 @@ class ProductionCluster(Deployment):
     def start(self, *numbers: int) -> None:
         super().start(*numbers)
         self.sync()
+        self._startup_complaints = set(super().unexpected_complaints())
+
+    def complaints_since_start(self) -> list[str]:
+        return [line for line in self.unexpected_complaints() if line not in self._startup_complaints]
 
     def client(self, user: str = ADMIN, broker: int | None = None) -> dict:
         login = {"sasl.mechanism": "PLAIN", "sasl.username": user, "sasl.password": password(user)}
@@ -282,6 +299,7 @@ class ProductionCluster(Deployment):
             for method, body in (("PUT", {"compatibility": "NONE"}), ("DELETE", None)):
                 status, response = rest.ask(method, "/config/placement", body)
                 assert status == 200, response
+            self.sync()
         return self.non_owner("_schemas")
 
     def new_user(self) -> str:

@@ -19,7 +19,7 @@ def promtool(*arguments: str | Path, stdin: str | None = None) -> subprocess.Com
 
 
 def scrape(http_port: int) -> str:
-    with urllib.request.urlopen(f"http://127.0.0.1:{http_port}/metrics", timeout=10) as answer:
+    with urllib.request.urlopen(f"http://127.0.0.1:{http_port}/metrics", timeout=60) as answer:
         return answer.read().decode()
 
 
@@ -56,7 +56,7 @@ class Prometheus:
     def get(self, path: str, **parameters: str):
         """The `data` of an answer of its API."""
         query = urllib.parse.urlencode(parameters)
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/api/v1/{path}?{query}", timeout=10) as answer:
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/api/v1/{path}?{query}", timeout=60) as answer:
             return json.load(answer)["data"]
 
     def wait_until_up(self) -> None:
@@ -70,7 +70,7 @@ class Prometheus:
                 return False
             return bool(targets) and all(target["health"] == "up" for target in targets)
 
-        wait_for(is_up, 20, "a scrape")
+        wait_for(is_up, 90, "a scrape")
 
     def alerts(self, name: str) -> list[dict]:
         return [alert for alert in self.get("alerts")["alerts"] if alert["labels"]["alertname"] == name]

@@ -34,6 +34,7 @@ class Injected:
     def __init__(self, pid: int, directory: Path, *faults: str, calls: str = STORAGE_CALLS, path: Path | list[Path] = ()):
         self._pid = pid
         self._log = directory / f"strace-{time.monotonic_ns()}"
+        self._messages = self._log.with_suffix(".stderr")
         paths = [path] if isinstance(path, Path) else path
         only = [word for path in paths for word in ("-P", str(path))]
         injections = [word for fault in faults for word in ("-e", f"inject={fault}")]
@@ -41,15 +42,19 @@ class Injected:
         self._process: subprocess.Popen | None = None
 
     def __enter__(self) -> "Injected":
-        self._process = subprocess.Popen(self._command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
-        wait_for(self._is_attached, 20, "strace to trace every thread")
+        with self._messages.open("wb") as messages:
+            self._process = subprocess.Popen(self._command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=messages)
+        wait_for(self._is_attached, 60, "strace to trace every thread")
         return self
 
     def _is_attached(self) -> bool:
         if self._process.poll() is not None:
             # A fault may hit background work and end the process at once.
-            assert self.injected(), self._process.stderr.read().decode(errors="replace")
+            assert self.injected(), self._messages.read_text(errors="replace")
             return True
+        # A thread has a tracer a moment before its calls are intercepted. strace prints this line once it has interrupted them all.
+        if f"Process {self._pid} attached" not in self._messages.read_text(errors="replace"):
+            return False
         with suppress(FileNotFoundError, ProcessLookupError):  # a thread has just ended
             return all("TracerPid:\t0\n" not in (task / "status").read_text() for task in Path(f"/proc/{self._pid}/task").iterdir())
         return False

@@ -41,15 +41,15 @@ class Terminal:
             return bool(data)
         return True
 
-    def wait_for(self, text: str, seconds: float = 20) -> None:
+    def wait_for(self, text: str, seconds: float = 60) -> None:
         end = time.monotonic() + seconds
         while text not in self.shown:
             assert time.monotonic() < end and self.read(0.1), f"{text!r} is not in\n{self.shown}"
 
-    def finish(self, seconds: float = 20) -> int:
+    def finish(self, seconds: float = 60) -> int:
         """Reads to the end; the exit status."""
         end = time.monotonic() + seconds
         while self.read(0.1):
             assert time.monotonic() < end, f"it goes on:\n{self.shown}"
         os.close(self.screen)
-        return self.process.wait(5)
+        return self.process.wait(seconds)

@@ -48,7 +48,7 @@ def build(container: type, fields: dict, version: int | None = None):
 class Connection:
     """One TCP connection, in TLS when there is a context for it; requests may be pipelined."""
 
-    def __init__(self, bootstrap: str, timeout: float = 10, tls: ssl.SSLContext | None = None):
+    def __init__(self, bootstrap: str, timeout: float = 60, tls: ssl.SSLContext | None = None):
         host, port = bootstrap.rsplit(":", 1)
         self.socket = socket.create_connection((host, int(port)), timeout=timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

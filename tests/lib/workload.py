@@ -47,9 +47,9 @@ PARTITIONS = 4
 # What the page on operations says of three brokers.
 SETTINGS = {"default.replication.factor": "3", "min.insync.replicas": "2"}
 
-CLIENT = {"log_level": 0, "reconnect.backoff.max.ms": 200, "retry.backoff.max.ms": 200, "socket.timeout.ms": 10_000}
 # After all brokers were down, librdkafka 2.16 re-bootstraps, and a consumer that is committing then may never reconnect.
-CLIENT["metadata.recovery.strategy"] = "none"
+NO_REBOOTSTRAP = {"metadata.recovery.strategy": "none"}
+CLIENT = {"log_level": 0, "reconnect.backoff.max.ms": 200, "retry.backoff.max.ms": 200, "socket.timeout.ms": 10_000, **NO_REBOOTSTRAP}
 _SECONDS = 60
 
 

@@ -13,6 +13,7 @@ from lib.broker import REPOSITORY, wait_for
 from lib.events import Generator
 from lib.process import Process
 from lib.production import password
+from lib.workload import NO_REBOOTSTRAP
 
 CATALOG = REPOSITORY / "config" / "topics.yaml"
 USERS = ["llm-gateway", "insights-capture", "iam-service", "billing-aggregator", "analytics-ingest", "audit-archiver"]
@@ -31,7 +32,7 @@ def cluster(own_production):
 
 
 def login(cluster, user: str) -> dict:
-    return {**cluster.client(user), "sasl.mechanism": "SCRAM-SHA-256", "reconnect.backoff.max.ms": 500}
+    return {**cluster.client(user), "sasl.mechanism": "SCRAM-SHA-256", "reconnect.backoff.max.ms": 500, **NO_REBOOTSTRAP}
 
 
 def billed(event: dict) -> tuple[str, str, int]:

@@ -12,14 +12,13 @@ from confluent_kafka import Producer
 from lib.batch import Batch
 from lib.broker import REPOSITORY, wait_for
 from lib.produce import fetch, produce
+from lib.workload import NO_REBOOTSTRAP
 
 CATALOGS = Path(__file__).parent / "catalogs"
 USAGE = json.loads((CATALOGS / "schemas/usage.json").read_text())
 MESSAGE_TOO_LARGE, INVALID_RECORD = 10, 87
 # As by default, so that a dead-letter topic cannot get its replicas from here.
 BROKER_SETTINGS = {"default.replication.factor": "1", "min.insync.replicas": "1"}
-
-pytestmark = pytest.mark.timeout(240)
 
 
 def send(cluster, topic: str, value: bytes, key: bytes | None = None, header: bytes | None = None) -> int:
@@ -147,7 +146,8 @@ def test_no_batch_is_lost_when_the_dead_letter_leader_freezes_and_dies(productio
     target = production.create_topic(topic_name("dlq"), avoid=victim % 4 + 1)
     production.lead(target, victim)
     topic, errors = source_topic(production, topic_name(), target, avoid=victim), []
-    producer = Producer(production.client(broker=production.leader_of(topic)) | {"enable.idempotence": True, "log_level": 0})
+    settings = {"enable.idempotence": True, "log_level": 0, **NO_REBOOTSTRAP}
+    producer = Producer(production.client(broker=production.leader_of(topic)) | settings)
     # Without its producer id it would gather the first records into one large batch.
     producer.produce(target, b"warm-up")
     assert producer.flush(60) == 0

@@ -20,7 +20,7 @@ class CommandLine:
 
     def run(self, *words: str, status: int = 0, stdin: str = "") -> tuple[str, str]:
         command = [release_binary(), *words, *self.flags]
-        done = subprocess.run(command, check=False, input=stdin, capture_output=True, text=True, timeout=30)
+        done = subprocess.run(command, check=False, input=stdin, capture_output=True, text=True, timeout=120)
         assert done.returncode == status, f"{words}: {done.returncode}\n{done.stdout}{done.stderr}"
         return done.stdout, done.stderr
 
@@ -131,6 +131,9 @@ def test_who_is_killed_in_a_replay_goes_on(cli, judged):
     cli.run("produce", topic, "--key-separator", "=", stdin="".join(f'1={{"team_id":1,"tokens":"{n}"}}\n' for n in range(count)))
     cli.mend_schema(topic)
     words = ["dead-letters", "replay", "--topic", topic, "--reason", "integer", "--yes"]
+    # The compressed records take many times the quota's burst, so the replay cannot end before it is killed.
+    cli.run("configs", "alter", "--client", "hanzo-stream", "--set", "producer_byte_rate=1500")
+    cli.deployment.sync()
     process = subprocess.Popen([release_binary(), *words, *cli.flags], stdout=subprocess.DEVNULL)
 
     def reached() -> int:
@@ -139,9 +142,13 @@ def test_who_is_killed_in_a_replay_goes_on(cli, judged):
         [group] = cli.json("groups", "describe", "dead-letters-replay")
         return next((row["committed_offset"] for row in group["partitions"] if row["topic"] == letters), 0)
 
-    wait_for(reached, 20, "a part that is sent", 0.01)
-    process.kill()
-    process.wait(10)
+    try:
+        wait_for(reached, 60, "a part that is sent", 0.01)
+    finally:
+        process.kill()
+        process.wait(10)
+        cli.run("configs", "alter", "--client", "hanzo-stream", "--delete", "producer_byte_rate")
+        cli.deployment.sync()
     done = cli.json(*words)
     assert 0 < done["sent_before"] < count and done["sent"] == count + 2 - done["sent_before"]
     sent = [json.loads(record["value"])["tokens"] for record in cli.read(topic)[1:]]

@@ -20,6 +20,7 @@ from lib.events import Generator
 from lib.ports import free_port
 from lib.postgres import Postgres
 from lib.production import password
+from lib.workload import NO_REBOOTSTRAP
 
 # Topic, the user who writes it, how many events.
 WRITERS = [("llm_usage", "llm-gateway", 3000), ("events_plugin_ingestion", "insights-capture", 3000), ("audit_log", "iam-service", 600)]
@@ -33,6 +34,7 @@ def login(deployment, user: str) -> dict[str, str]:
     return {
         "security.protocol": "SASL_PLAINTEXT", **deployment.client(), "bootstrap.servers": addresses, "sasl.mechanism": "SCRAM-SHA-256",
         "sasl.username": user, "sasl.password": password(user), "client.id": user, "reconnect.backoff.max.ms": "500",
+        **NO_REBOOTSTRAP,
     }  # fmt: skip
 
 
@@ -80,7 +82,7 @@ class Flow:
     def consume(self, settings: dict, group: str, topic: str, handle, finish=lambda: None) -> None:
         """Reads until all is over; `finish` makes lasting what was handled, then it is committed."""
         # A member whose join dies with its coordinator holds up the group for one session timeout.
-        settings = {**settings, "session.timeout.ms": 10_000}
+        settings = {**settings, "session.timeout.ms": 10_000, **NO_REBOOTSTRAP}
         consumer = Consumer({**settings, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False})
         consumer.subscribe([topic])
         while not self.is_over.is_set():
@@ -157,7 +159,6 @@ def deployment(own_deployment):
     deployment.stop()
 
 
-@pytest.mark.timeout(240)
 def test_every_event_is_counted_once_or_is_a_dead_letter(deployment):
     provision(deployment)
     flow = Flow(deployment)
@@ -175,7 +176,7 @@ def test_every_event_is_counted_once_or_is_a_dead_letter(deployment):
             thread(flow.fill_database, connect),
         ]
         command = [TOOLS / "registry" / "gateway", deployment.bootstrap, GATEWAY_TOPIC, str(GATEWAY_REQUESTS), str(MALFORMED_EVERY)]
-        command += [f"{key}={value}" for key, value in deployment.client().items()]
+        command += [f"{key}={value}" for key, value in (deployment.client() | NO_REBOOTSTRAP).items()]
         gateway = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=dict(os.environ))
         writers = [thread(flow.write, *writer) for writer in WRITERS]
         for started in [*consumers, *writers]:
@@ -200,7 +201,7 @@ def test_every_event_is_counted_once_or_is_a_dead_letter(deployment):
             seen = {topic: len(ids) - len(flow.arrived[topic]) for topic, ids in flow.good.items()}
             return {**seen, "rows": len(report["good"]) - rows(), "letters": malformed.total() - len(flow.letters), "bills": len(flow.good["llm_usage"]) - len(flow.billed)}
 
-        wait_for(lambda: not any(progress().values()), 60, lambda: f"all has arrived but {progress()}")
+        wait_for(lambda: not any(progress().values()), 120, lambda: f"all has arrived but {progress()}")
         flow.is_over.set()
         for consumer in consumers:
             consumer.join()

@@ -39,6 +39,7 @@ def copy(deployment, records) -> None:
     for key, value in records:
         producer.produce("_schemas", value, key)
     assert producer.flush(60) == 0
+    deployment.sync()
 
 
 def cpu_seconds(node) -> float:

@@ -72,6 +72,8 @@ def test_everything_is_there_after_kill_9_and_ids_go_on(own_deployment):
     rest.ask("PUT", "/config/kept", {"compatibility": "FULL"})
     deployment.kill()
     deployment.start()
+    # Until `_schemas` has a leader again, a broker has only the part that it knows to be committed.
+    wait_for(lambda: rest.ask("GET", "/config/kept")[0] == 200, 60, "the last change is replayed")
     assert rest.get("/subjects") == ["kept"]
     assert rest.get(f"/schemas/ids/{kept}")["schema"] == json.dumps(CLOSED, separators=(",", ":"))
     assert rest.get("/config/kept") == {"compatibilityLevel": "FULL"}
@@ -93,13 +95,14 @@ def test_a_registry_moves_in_by_copying_its_topic(own_deployment):
     for key, value in records:
         text = None if value is None else json.dumps(value)
         producer.produce("_schemas", text, json.dumps(key, separators=(",", ":")), partition=0)
-    assert producer.flush(30) == 0
+    assert producer.flush(60) == 0
+    deployment.sync()
     rest = deployment.rest()
-    wait_for(lambda: rest.get("/subjects") == ["old"], 10, "the copied subject is known")
+    wait_for(lambda: rest.get("/subjects") == ["old"], 60, "the copied subject is known")
     assert rest.get("/schemas/ids/41")["schema"] == avro
-    assert rest.get("/config") == {"compatibilityLevel": "FULL"}
+    wait_for(lambda: rest.get("/config") == {"compatibilityLevel": "FULL"}, 60, "the copied level is known")
     assert rest.register("new", {"type": "null"}) == 42
-    assert not deployment.unexpected_complaints()
+    assert not deployment.complaints_since_start()
 
 
 def test_rights_follow_topics(own_broker):
@@ -148,7 +151,7 @@ def test_consumers_of_the_topic_see_what_another_registry_reads(deployment, rest
     found = None
     try:
         while found is None:
-            message = consumer.poll(10)
+            message = consumer.poll(60)
             assert message is not None and message.error() is None
             if json.loads(message.key()).get("subject") == subject:
                 found = json.loads(message.key()), json.loads(message.value())

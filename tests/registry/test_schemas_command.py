@@ -33,7 +33,7 @@ class Schemas:
 
     def run(self, *words: str, stdin: str = "", status: int = 0) -> tuple[str, str]:
         done = subprocess.run(
-            [release_binary(), "schemas", *words], cwd=self.folder, env=self.environment, input=stdin, capture_output=True, text=True, timeout=30, check=False
+            [release_binary(), "schemas", *words], cwd=self.folder, env=self.environment, input=stdin, capture_output=True, text=True, timeout=120, check=False
         )  # fmt: skip
         assert done.returncode == status, f"{words}: {done.returncode}\n{done.stdout}\n{done.stderr}"
         return done.stdout, done.stderr

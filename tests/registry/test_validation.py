@@ -31,7 +31,9 @@ def usage(team: int, tokens) -> bytes:
 def send(deployment, topic: str, records: list[tuple[str, bytes]], **settings) -> list[str | None]:
     """Sends everything in one batch; what each record heard."""
     answers: list[str | None] = [None] * len(records)
-    producer = Producer({**deployment.client(), "linger.ms": 200, "client.id": "gateway", **settings})
+    producer = Producer({**deployment.client(), "linger.ms": 60_000, "client.id": "gateway", **settings})
+    # With a known leader the records wait together, until the flush.
+    producer.list_topics(topic, timeout=60)
     for index, (key, value) in enumerate(records):
 
         def heard(error, _, index=index):
@@ -49,7 +51,7 @@ def read(deployment, topic: str, count: int) -> list:
     messages = []
     try:
         while True:
-            message = consumer.poll(20)
+            message = consumer.poll(60)
             assert message is not None, f"{len(messages)} of {count}"
             if message.error():
                 break
@@ -103,17 +105,16 @@ def test_refused_records_are_named(deployment, topic_name):
     assert f'hanzo_validation_failed_records_total{{topic="{topic}"}} 3' in deployment.scrape()
 
 
-@pytest.mark.timeout(120)
 def test_producers_wait_while_dead_letters_cannot_be_stored(own_deployment, topic_name):
     deployment = own_deployment({"hanzo.audit.topic": "trail"})
     deployment.expect_complaint("dead letters cannot be written")
     deployment.start()
     topic = create(deployment, topic_name(), hanzo_validation="dead_letter", hanzo_dead_letter_topic="trail")
     deployment.rest().register(f"{topic}-value", USAGE)
-    settings = {"message.timeout.ms": 3000, "retry.backoff.ms": 100}
+    settings = {"message.timeout.ms": 3000, "linger.ms": 2900, "retry.backoff.ms": 100}
     assert send(deployment, topic, [("1", usage(1, 1)), ("1", usage(1, "x"))], **settings) == ["_MSG_TIMED_OUT"] * 2
     read(deployment, topic, 0)
-    assert not deployment.unexpected_complaints()
+    assert not deployment.complaints_since_start()
 
 
 @pytest.mark.parametrize("letters", ["{topic}", "__consumer_offsets", "_schemas", "no name"])
@@ -140,6 +141,7 @@ def test_only_well_named_and_declared_topics_come_into_being(own_deployment, tmp
     for name in ["llm_usage", "app-1-changelog"]:
         create(deployment, name)
     for group, error in [("Billing_Agg", "INVALID_GROUP_ID"), ("billing-agg", None)]:
+        deployment.wait_for_coordinator(group)
         consumer = Consumer({**deployment.client(), "group.id": group})
         try:
             position = [TopicPartition("llm_usage", 0, 0)]
@@ -151,7 +153,7 @@ def test_only_well_named_and_declared_topics_come_into_being(own_deployment, tmp
                 assert refused.value.args[0].name() == error
         finally:
             consumer.close()
-    assert not deployment.unexpected_complaints()
+    assert not deployment.complaints_since_start()
 
 
 def test_the_first_dead_letter_waits_for_its_new_topic(production, topic_name):

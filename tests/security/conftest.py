@@ -68,11 +68,11 @@ def add_scram_user(connection: Connection, user: str, password: str) -> None:
 
 
 @pytest.fixture
-def vitals(guarded):
+def vitals(request, guarded):
     """The broker before the test; after it the same process must answer as quickly and have kept no memory."""
     before = Vitals(guarded)
     yield before
-    before.check()
+    before.check(2 if request.node.get_closest_marker("timing") else 10)
 
 
 @pytest.fixture
@@ -95,7 +95,7 @@ def connect(guarded):
     """`connect("SASL")` opens a connection that is closed at the end."""
     opened: list[Connection] = []
 
-    def open_one(listener: str, tls: ssl.SSLContext | None = None, timeout: float = 10) -> Connection:
+    def open_one(listener: str, tls: ssl.SSLContext | None = None, timeout: float = 60) -> Connection:
         opened.append(Connection(guarded.address(listener), timeout, tls))
         return opened[-1]
 

@@ -11,7 +11,7 @@ from confluent_kafka.admin import AdminClient
 
 from lib.broker import wait_for
 
-SECONDS = 20
+SECONDS = 60
 ROOT = "root"
 
 

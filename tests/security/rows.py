@@ -89,7 +89,7 @@ def produce(key: str, transactional: bool = False, **fields):
         attributes = TRANSACTIONAL_BIT if transactional else 0
         data = [{"index": 0, "records": batch(attributes=attributes, **fields)}]
         topics = [{key: name if key == "name" else names.id(name), "partition_data": data} for name in names.topics]
-        return {"transactional_id": names.transaction if transactional else None, "acks": -1, "timeout_ms": 5000, "topic_data": topics}
+        return {"transactional_id": names.transaction if transactional else None, "acks": -1, "timeout_ms": 30_000, "topic_data": topics}
 
     return build
 
@@ -158,7 +158,7 @@ def configs(kind: int, incremental: bool = False, describe: bool = False):
 
 def create_topics(names: Names) -> dict:
     topics = [{"name": name, "num_partitions": 1, "replication_factor": 1, "assignments": [], "configs": []} for name in names.new()]
-    return {"topics": topics, "timeout_ms": 5000, "validate_only": False}
+    return {"topics": topics, "timeout_ms": 30_000, "validate_only": False}
 
 
 PROBE_ACL = {
@@ -227,12 +227,12 @@ ROWS = (
     Row("CreateTopics", "CreateTopics", 7, create_topics, (
         sweep("topic CREATE"), sweep("cluster CREATE"), sweep("topic DESCRIBE_CONFIGS", "topic CREATE")), True, "topics", ("configs",)),
     Row("DeleteTopics", "DeleteTopics", 6, lambda names: {
-        "topics": [{"name": name, "topic_id": NO_ID} for name in names.topics], "timeout_ms": 5000}, (sweep("topic DELETE"),), True, "topics"),
+        "topics": [{"name": name, "topic_id": NO_ID} for name in names.topics], "timeout_ms": 30_000}, (sweep("topic DELETE"),), True, "topics"),
     Row("DeleteTopics by id", "DeleteTopics", 6, lambda names: {
-        "topics": [{"name": None, "topic_id": names.id(name)} for name in names.topics], "timeout_ms": 5000},
+        "topics": [{"name": None, "topic_id": names.id(name)} for name in names.topics], "timeout_ms": 30_000},
         (sweep("topic DELETE"), sweep("topic DELETE", "topic DESCRIBE")), True, "topics"),
     Row("DeleteRecords", "DeleteRecords", 2, lambda names: {
-        "topics": _rows({"partitions": [{"partition_index": 0, "offset": -1}]})(names.topics), "timeout_ms": 5000}, (sweep("topic DELETE"),), True, "topics"),
+        "topics": _rows({"partitions": [{"partition_index": 0, "offset": -1}]})(names.topics), "timeout_ms": 30_000}, (sweep("topic DELETE"),), True, "topics"),
     Row("InitProducerId", "InitProducerId", 4, lambda names: {
         "transactional_id": None, "transaction_timeout_ms": 1000, "producer_id": -1, "producer_epoch": -1},
         (sweep("cluster IDEMPOTENT_WRITE"), sweep("topic WRITE"))),
@@ -276,7 +276,7 @@ ROWS = (
     Row("DescribeLogDirs", "DescribeLogDirs", 4, lambda names: {"topics": _rows({"partitions": [0]}, "topic")(names.topics)},
         (sweep("cluster DESCRIBE"),)),
     Row("CreatePartitions", "CreatePartitions", 3, lambda names: {
-        "topics": _rows({"count": 2, "assignments": None})(names.topics), "timeout_ms": 5000, "validate_only": False}, (sweep("topic ALTER"),), True, "topics"),
+        "topics": _rows({"count": 2, "assignments": None})(names.topics), "timeout_ms": 30_000, "validate_only": False}, (sweep("topic ALTER"),), True, "topics"),
     Row("CreateDelegationToken", "CreateDelegationToken", 3, lambda names: {
         "owner_principal_type": None, "owner_principal_name": None, "renewers": [], "max_lifetime_ms": 60000}, (sweep("user CREATE_TOKENS"),)),
     Row("CreateDelegationToken for another", "CreateDelegationToken", 3, lambda names: {
@@ -287,10 +287,10 @@ ROWS = (
         (sweep("user DESCRIBE_TOKENS"), sweep("token DESCRIBE"))),
     Row("DeleteGroups", "DeleteGroups", 2, lambda names: {"groups_names": list(names.groups)}, (sweep("group DELETE"),), True, "groups"),
     Row("ElectLeaders", "ElectLeaders", 2, lambda names: {
-        "election_type": 0, "topic_partitions": _rows({"partitions": [0]}, "topic")(names.topics), "timeout_ms": 5000}, (sweep("cluster ALTER"),)),
+        "election_type": 0, "topic_partitions": _rows({"partitions": [0]}, "topic")(names.topics), "timeout_ms": 30_000}, (sweep("cluster ALTER"),)),
     Row("AlterPartitionReassignments", "AlterPartitionReassignments", 0, lambda names: {
-        "timeout_ms": 5000, "topics": _rows({"partitions": [{"partition_index": 0, "replicas": [1]}]})(names.topics)}, (sweep("cluster ALTER"),)),
-    Row("ListPartitionReassignments", "ListPartitionReassignments", 0, lambda names: {"timeout_ms": 5000, "topics": _rows(PARTITION_INDEXES)(names.topics)},
+        "timeout_ms": 30_000, "topics": _rows({"partitions": [{"partition_index": 0, "replicas": [1]}]})(names.topics)}, (sweep("cluster ALTER"),)),
+    Row("ListPartitionReassignments", "ListPartitionReassignments", 0, lambda names: {"timeout_ms": 30_000, "topics": _rows(PARTITION_INDEXES)(names.topics)},
         (sweep("cluster DESCRIBE"),)),
     Row("OffsetDelete", "OffsetDelete", 0, lambda names: {
         "group_id": names.group, "topics": _rows({"partitions": [{"partition_index": 0}]})(names.topics)},
@@ -306,12 +306,12 @@ ROWS = (
     Row("DescribeQuorum", "DescribeQuorum", 1, lambda names: {
         "topics": [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]}, (sweep("cluster DESCRIBE"),)),
     Row("AddRaftVoter", "AddRaftVoter", 0, lambda names: {
-        "cluster_id": "another", "timeout_ms": 5000, "voter_id": 9, "voter_directory_id": NO_ID, "listeners": []}, (sweep("cluster ALTER"),)),
+        "cluster_id": "another", "timeout_ms": 30_000, "voter_id": 9, "voter_directory_id": NO_ID, "listeners": []}, (sweep("cluster ALTER"),)),
     Row("RemoveRaftVoter", "RemoveRaftVoter", 0, lambda names: {"cluster_id": "another", "voter_id": 9, "voter_directory_id": NO_ID},
         (sweep("cluster ALTER"),)),
     Row("UnregisterBroker", "UnregisterBroker", 0, lambda names: {"broker_id": 9}, (sweep("cluster ALTER"),)),
     Row("UnregisterController", "UnregisterController", 0, lambda names: {"controller_id": 9}, (sweep("cluster ALTER"),)),
-    Row("UpdateFeatures", "UpdateFeatures", 1, lambda names: {"timeout_ms": 5000, "feature_updates": [], "validate_only": True}, (sweep("cluster ALTER"),)),
+    Row("UpdateFeatures", "UpdateFeatures", 1, lambda names: {"timeout_ms": 30_000, "feature_updates": [], "validate_only": True}, (sweep("cluster ALTER"),)),
     Row("DescribeCluster", "DescribeCluster", 1, lambda names: {"include_cluster_authorized_operations": True, "endpoint_type": 1},
         (sweep("cluster DESCRIBE"),)),
     Row("DescribeProducers", "DescribeProducers", 0, lambda names: {"topics": _rows(PARTITION_INDEXES)(names.topics)}, (sweep("topic READ"),),

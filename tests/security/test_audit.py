@@ -37,7 +37,7 @@ def test_changes_are_in_the_log_and_in_the_topic(trail_broker, topic_name):
         found = [record for record in records(bootstrap) if name in record.get("what", "")]
         return found if len(found) >= 3 else []
 
-    found = wait_for(changes, 20, "the trail has three changes", every=0.5)
+    found = wait_for(changes, 60, "the trail has three changes", every=0.5)
     assert [record["action"] for record in found] == ["CreateTopics", "CreatePartitions", "DeleteTopics"]
     assert found[0]["what"].startswith(f"topic {name} partitions=2 replicas=1")
     assert found[1]["what"] == f"topic {name} partitions=3"
@@ -55,8 +55,8 @@ def test_changes_are_in_the_log_and_in_the_topic(trail_broker, topic_name):
 def test_only_the_broker_writes_the_trail(trail_broker, topic_name):
     bootstrap = trail_broker.bootstrap
     create_topic(bootstrap, topic_name())
-    wait_for(lambda: TRAIL in kafka_tool("topics", "--bootstrap-server", bootstrap, "--list").split(), 20, "the trail's topic", every=0.5)
-    before = records(bootstrap)
+    wait_for(lambda: TRAIL in kafka_tool("topics", "--bootstrap-server", bootstrap, "--list").split(), 60, "the trail's topic", every=0.5)
+    before = wait_for(lambda: records(bootstrap), 60, "the record of the new topic", every=0.5)
     with pytest.raises(CommandFailed, match="(?i)authori"):
         kcat(bootstrap, "-P", "-t", TRAIL, "-p", "0", stdin="forged\n")
     assert records(bootstrap) == before

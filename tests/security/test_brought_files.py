@@ -4,7 +4,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from confluent_kafka import KafkaException
+from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 
 from lib.broker import REPOSITORY, HanzoStream, release_binary
@@ -29,12 +29,13 @@ def logs_in(broker: HanzoStream, user: str, password: str) -> bool:
     errors = []
     login = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.username": user, "sasl.password": password}
     admin = AdminClient({"bootstrap.servers": broker.bootstrap, "log_level": 0, "error_cb": errors.append, **login})
-    for _ in range(100):
+    for _ in range(300):
         try:
             return bool(admin.list_topics(timeout=0.2).brokers)
         except KafkaException:
             admin.poll(0)
-            if errors:
+            # Connections are refused until the broker listens.
+            if any(error.code() == KafkaError._AUTHENTICATION for error in errors):
                 return False
     raise AssertionError("neither let in nor refused")
 

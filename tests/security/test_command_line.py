@@ -283,7 +283,7 @@ class TestSasl:
             while not seen.endswith(prompt):
                 seen += os.read(terminal, 1000)
             # What is typed before the terminal is silent is shown, and thrown away.
-            wait_for(lambda: not termios.tcgetattr(terminal)[3] & termios.ECHO, 5, "a silent terminal")
+            wait_for(lambda: not termios.tcgetattr(terminal)[3] & termios.ECHO, 60, "a silent terminal")
             os.write(terminal, answer.encode() + b"\n")
         while said.encode() not in seen:
             seen += os.read(terminal, 1000)

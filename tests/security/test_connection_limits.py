@@ -20,8 +20,9 @@ def is_served(bootstrap: str) -> bool:
         return False
 
 
-def is_open(connection: socket.socket) -> bool:
-    connection.settimeout(0.5)
+def is_open(connection: socket.socket, seconds: float = 5) -> bool:
+    """Whether it stays for that long, which is less than any silent connection may."""
+    connection.settimeout(seconds)
     try:
         return connection.recv(1) != b""
     except TimeoutError:
@@ -58,12 +59,12 @@ def limited(request, own_broker, **settings: str):
 ])  # fmt: skip
 def test_a_connection_too_many_is_closed(request, own_broker, settings):
     bootstrap = limited(request, own_broker, **settings).bootstrap
-    clients = wait_for(lambda: three(bootstrap), 10, "three connections")
+    clients = wait_for(lambda: three(bootstrap), 60, "three connections")
     assert not is_open(connect(bootstrap))
     assert not is_served(bootstrap)
     clients[0].socket.close()
-    wait_for(lambda: is_served(bootstrap), 10, "a place is free again")
-    silent = wait_for(lambda: silent_one(bootstrap), 10, "a silent one has the place")
+    wait_for(lambda: is_served(bootstrap), 60, "a place is free again")
+    silent = wait_for(lambda: silent_one(bootstrap), 60, "a silent one has the place")
     assert is_served(bootstrap), "it makes room"
     assert not is_open(silent)
     for connection in clients[1:]:
@@ -104,7 +105,7 @@ def test_limits_change_while_the_broker_runs(request, own_broker):
 def silent_one(bootstrap: str) -> socket.socket | None:
     """A connection that stays and says nothing, if there is a place for it."""
     connection = connect(bootstrap)
-    return connection if is_open(connection) else None
+    return connection if is_open(connection, 0.5) else None
 
 
 def three(bootstrap: str) -> list[Connection] | None:

@@ -13,7 +13,7 @@ from lib.commands import CommandFailed, kafka_tool
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule"
 SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule"
 PASSWORD = "owner-secret-5d21"
-SECONDS = 30
+SECONDS = 60
 
 
 @pytest.fixture(scope="module")

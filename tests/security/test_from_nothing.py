@@ -30,10 +30,10 @@ def test_the_commands_lead_to_a_record_that_a_user_wrote_and_read(tmp_path):
     assert len(block.split("\n\n")) == 10
     clean = {name: value for name, value in os.environ.items() if not name.startswith("KAFKA_")}
     path = f"{release_binary().parent.resolve()}:{os.environ['PATH']}"
-    # Metrics would take a port that others have.
-    environment = clean | {"PATH": path, "KAFKA_CFG_HANZO_HTTP_LISTENER": ""}
+    # Metrics and the schema registry would take ports that others have.
+    environment = clean | {"PATH": path, "KAFKA_CFG_HANZO_HTTP_LISTENER": "", "KAFKA_CFG_HANZO_REGISTRY_LISTENER": f"localhost:{free_port()}"}
     script = "set -e\ntrap 'kill $! && wait $!' EXIT\n" + block.replace("9093", str(free_port())) + AGAIN
-    done = subprocess.run(["bash", "-c", script], cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(["bash", "-c", script], cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=180)
     assert done.returncode == 0, done.stderr
     assert done.stdout.splitlines()[-1] == "hello", done.stdout
     assert " WARN " not in done.stderr and " ERROR " not in done.stderr, done.stderr

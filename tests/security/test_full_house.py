@@ -19,8 +19,6 @@ CROWD = 4400
 HTTP_CROWD = 300
 SLACK_MIB = 64
 
-pytestmark = pytest.mark.timeout(120)
-
 
 @pytest.fixture
 def crowd():

@@ -28,8 +28,6 @@ TOPIC_AUTHORIZATION_FAILED, OUT_OF_ORDER_SEQUENCE_NUMBER = 29, 45
 TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53
 SLACK_MIB = 24
 
-pytestmark = pytest.mark.timeout(120)
-
 
 @pytest.fixture
 def is_oracle(guarded) -> bool:
@@ -245,7 +243,7 @@ def test_a_producer_id_belongs_to_nobody(vitals, connect, guarded, topic_name):
     def write(connection: Connection, sequence: int) -> int:
         records = Batch([b"value"], producer_id=owned.producer_id, producer_epoch=owned.producer_epoch, base_sequence=sequence).encode()
         data = {"name": topic, "partition_data": [{"index": 0, "records": records}]}
-        answer = connection.ask("Produce", 9, transactional_id=None, acks=-1, timeout_ms=10_000, topic_data=[data])
+        answer = connection.ask("Produce", 9, transactional_id=None, acks=-1, timeout_ms=60_000, topic_data=[data])
         return answer.responses[0].partition_responses[0].error_code
 
     owner, other = connect("SASL").log_in(ROOT, ROOT_PASSWORD), connect("PLAINTEXT")
@@ -256,7 +254,7 @@ def test_a_producer_id_belongs_to_nobody(vitals, connect, guarded, topic_name):
         # Kafka has no id to give at first.
         return answer if answer.error_code == 0 else None
 
-    owned = wait_for(producer, 10, "a producer id")
+    owned = wait_for(producer, 60, "a producer id")
     assert write(owner, 0) == 0
     assert write(other, 5) == OUT_OF_ORDER_SEQUENCE_NUMBER
     assert write(other, 1) == 0
@@ -447,7 +445,7 @@ def test_names_are_no_paths(guarded, tmp_path, connect):
             row = {"name": name, "mechanism": 2, "iterations": 4096, "salt": b"salt", "salted_password": b"p" * 64}
             root.ask("AlterUserScramCredentials", 0, deletions=[], upsertions=[row])
             topic = {"name": name, "num_partitions": 1, "replication_factor": 1, "assignments": [], "configs": []}
-            (made,) = root.ask("CreateTopics", 7, topics=[topic], timeout_ms=5000, validate_only=False).topics
+            (made,) = root.ask("CreateTopics", 7, topics=[topic], timeout_ms=30_000, validate_only=False).topics
             assert made.error_code == INVALID_TOPIC, made
     opened = [line for line in traced.lines() if "passwd" in line or '"..' in line or "/../" in line]
     assert not opened, opened

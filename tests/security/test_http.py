@@ -12,7 +12,7 @@ import pytest
 from confluent_kafka.admin import AdminClient, ScramCredentialInfo, ScramMechanism, UserScramCredentialUpsertion
 
 from lib.broker import wait_for
-from lib.certificates import Certificates
+from lib.certificates import Certificates, replace_file
 from lib.identity_provider import IdentityProvider
 
 AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
@@ -60,6 +60,7 @@ def secured(own_broker, request, certificates, provider):
         )
         broker.settings["hanzo.http.listener"] = f"{scheme}://{host}:{broker.http_port}"
         broker.start()
+        wait_for(lambda: any(provider.url in line for line in broker.log_lines()), 60, "the identity provider's keys are read")
         return broker
 
     return make
@@ -129,7 +130,7 @@ def test_passwords_of_plain_and_scram_and_tokens_open_the_metrics(secured, certi
     assert (status, body) == (403, "User:sam may not Describe the cluster\n")
     status, _, body = ask(broker, user=BOB, ca=ca)
     assert (status, body) == (403, "User:bob may not Describe the cluster\n")
-    wait_for(lambda: "audit: denied principal=User:bob" in "\n".join(broker.log_lines()), 10, "the denial is in the audit trail")
+    wait_for(lambda: "audit: denied principal=User:bob" in "\n".join(broker.log_lines()), 60, "the denial is in the audit trail")
 
     for what in (
         {"user": (ALICE[0], WRONG)},
@@ -193,6 +194,7 @@ def test_handshakes_that_dawdle_hold_up_nobody(secured, certificates):
         assert b"kafka_" not in plain.recv(4096)
         plain.close()
         assert ask(broker, "/readyz", ca=ca)[0] == 200
+        wait_for(lambda: any("TLS handshake failed" in line for line in broker.log_lines()), 60, broker.log_tail)
     finally:
         for connection in idle:
             connection.close()
@@ -228,8 +230,8 @@ def test_a_renewed_certificate_is_shown(secured, certificates, tmp_path):
 
     first = shown()
     renewed = certificates.authority.issue("renewed", certificates.server.certificate.subject.rfc4514_string())
-    store.write_bytes(renewed.key_pem + renewed.chain_pem)
-    wait_for(lambda: shown() != first, 20, "the new certificate", every=0.5)
+    replace_file(store, renewed.key_pem + renewed.chain_pem)
+    wait_for(lambda: shown() != first, 60, "the new certificate", every=0.5)
     _, _, body = ask(broker, user=ALICE, ca=ca)
     assert 'kafka_ssl_certificate_expiry_timestamp_seconds{listener="HTTP"}' in body
 

@@ -11,7 +11,7 @@ from confluent_kafka.admin import AdminClient
 from lib.broker import WithVariables
 from lib.certificates import STORE_PASSWORD, Certificates
 
-SECONDS = 20
+SECONDS = 60
 
 
 def pem_stores(certificates: Certificates, directory) -> None:

@@ -124,7 +124,7 @@ def recorded(request):
 def ask(world: World, row: Row, path: tuple[str, ...], is_oracle: bool) -> str:
     """What is answered, and what it changes."""
     opaque = tuple(name for name in row.opaque if row.api != "DescribeConfigs" or name != "configs")
-    with Connection(world.broker.bootstrap, timeout=10) as connection:
+    with Connection(world.broker.bootstrap, timeout=10 if is_oracle else 60) as connection:
         request = doubled(row.build(Names(ids=world.ids)), path)
         try:
             answer = answers.reduced(connection.ask(row.api, row.version, **request), opaque)

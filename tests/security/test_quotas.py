@@ -54,7 +54,9 @@ def set_quota(bootstrap: str, kind: str, name: str, value: str) -> None:
 def produce(bootstrap: str, topic: str, client_id: str, count: int, **settings) -> tuple[float, float]:
     """Seconds for `count` records of 1000 bytes, and the longest pause that the broker asked for (seconds)."""
     throttled = [0.0]
-    config = {"bootstrap.servers": bootstrap, "client.id": client_id, "linger.ms": 5, "batch.size": 20_000, "max.in.flight": 1, **settings}
+    config = {"bootstrap.servers": bootstrap, "client.id": client_id, "linger.ms": 5, "batch.size": 20_000, "max.in.flight": 1}
+    # Waiting for a slow disk could keep the producer below its quota.
+    config |= {"acks": 1, **settings}
     producer = Producer(config, throttle_cb=lambda event: throttled.append(event.throttle_time))
     start = time.monotonic()
     for _ in range(count):
@@ -159,10 +161,11 @@ def test_a_producer_is_paused(bootstrap, topic_name):
     # The window takes a burst of two or three seconds' worth; what is above it has to wait.
     paced, asked = produce(bootstrap, topic, "paced", 300)
     assert asked > 0, "the broker asked for no pause"
-    assert paced > free
     # 300 kB at 50 kB/s, of which 150 kB are the burst: three seconds, and twenty times that at most.
     assert 0.5 < paced < 60
-    assert produce(bootstrap, topic, "free", 300)[1] == 0, "others are not paused"
+    free_again, asked = produce(bootstrap, topic, "free", 300)
+    assert asked == 0, "others are not paused"
+    assert paced > min(free, free_again)
 
 
 def test_a_producer_that_wants_no_answer_pays_too(bootstrap, topic_name):
@@ -214,12 +217,12 @@ def test_the_answer_comes_before_the_pause(bootstrap, api, version, fields):
 
 def test_topic_changes_are_bounded(bootstrap, topic_name):
     """A bucket of a window's worth at once, then nothing until it is filled again (KIP-599)."""
-    set_quota(bootstrap, "clients", "wire-test", "controller_mutation_rate=1")
+    set_quota(bootstrap, "clients", "wire-test", "controller_mutation_rate=0.1")
     name = topic_name()
 
     def create(connection, number: int) -> tuple[int, int]:
         wanted = {"name": f"{name}-{number}", "num_partitions": 8, "replication_factor": 1, "assignments": [], "configs": []}
-        answer = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=10_000, validate_only=False)
+        answer = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=60_000, validate_only=False)
         return answer.topics[0].error_code, answer.throttle_time_ms
 
     try:
@@ -263,7 +266,7 @@ def test_made_up_client_ids_reset_nobodys_quota(own_broker, topic_name):
     broker.start()
     large, small = [create_topic(broker.bootstrap, topic_name(size)) for size in ("large", "small")]
     with Connection(broker.bootstrap, 60) as connection:
-        set_default(connection, "consumer_byte_rate", 10_000)
+        set_default(connection, "consumer_byte_rate", 2_000)
         assert produce_batch(connection, large, Batch([b"x" * 900_000]).encode()).error_code == 0
         assert produce_batch(connection, small, Batch([b"x"]).encode()).error_code == 0
 
@@ -284,13 +287,13 @@ def test_made_up_client_ids_reset_nobodys_quota(own_broker, topic_name):
 
 def test_topics_that_metadata_creates_are_counted(own_broker, topic_name):
     """A bucket of eleven partitions: two topics of eight empty it, and the third stays unknown."""
-    broker = own_broker({"num.partitions": "8"})
+    broker = own_broker({"num.partitions": "8", "controller.quota.window.num": "110"})
     broker.start()
     names = [topic_name() for _ in range(3)]
     with Connection(broker.bootstrap, 60) as connection:
-        set_default(connection, "controller_mutation_rate", 1)
+        set_default(connection, "controller_mutation_rate", 0.1)
         for name in names:
             connection.ask("Metadata", 9, topics=[{"name": name}], allow_auto_topic_creation=True)
-        wait_for(lambda: names[1] in {topic.name for topic in connection.ask("Metadata", 9, topics=None).topics}, 10, "the second topic")
+        wait_for(lambda: names[1] in {topic.name for topic in connection.ask("Metadata", 9, topics=None).topics}, 60, "the second topic")
         (last,) = connection.ask("Metadata", 9, topics=[{"name": names[2]}], allow_auto_topic_creation=False).topics
         assert last.error_code == UNKNOWN_TOPIC

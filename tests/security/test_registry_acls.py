@@ -203,7 +203,7 @@ def test_access_survives_a_restart_and_goes_with_the_principal(broker):
         ResourceType.TOPIC, "audit_log", ResourcePatternType.LITERAL, "User:auditor", None, AclOperation.ANY, AclPermissionType.ANY
     )  # fmt: skip
     admin.delete_acls([auditors])[auditors].result(SECONDS)
-    wait_for(lambda: acls(broker) == table(), 5, "the ACL made by hand to go")
+    wait_for(lambda: acls(broker) == table(), 60, "the ACL made by hand to go")
 
 
 @pytest.mark.parametrize(

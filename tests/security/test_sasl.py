@@ -21,7 +21,7 @@ SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule"
 # Name and password; the names are those that SCRAM has to escape.
 ALICE, BOB = ("alice", "alice-secret-0419"), ("bob,=", "bob-secret-0419")
 WRONG = "wrong-secret-0419"
-SECONDS = 30
+SECONDS = 60
 DELAY = 0.3
 
 
@@ -42,6 +42,7 @@ def guarded(request, tmp_path_factory, provider):
         "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
         "sasl.jaas.config": f"{PLAIN} required {users} user_carol=\"{ALICE[1]}\";",
         "listener.name.short.connections.max.reauth.ms": "2500",
+        "listener.name.longer.connections.max.reauth.ms": "8000",
         "listener.name.scram.sasl.enabled.mechanisms": "SCRAM-SHA-512",
         "listener.name.token.sasl.enabled.mechanisms": "OAUTHBEARER",
         "sasl.oauthbearer.jwks.endpoint.url": provider.url,
@@ -49,7 +50,7 @@ def guarded(request, tmp_path_factory, provider):
         "sasl.oauthbearer.expected.issuer": "tests",
         "connection.failed.authentication.delay.ms": str(int(DELAY * 1000)),
     }
-    listeners = {name: "SASL_PLAINTEXT" for name in ("CLIENT", "SHORT", "SCRAM", "TOKEN")}
+    listeners = {name: "SASL_PLAINTEXT" for name in ("CLIENT", "SHORT", "LONGER", "SCRAM", "TOKEN")}
     broker = broker_class(request.config)(tmp_path_factory.mktemp("sasl"), settings, listeners=listeners)
     broker.start()
     admin = AdminClient({"bootstrap.servers": broker.bootstrap})
@@ -124,7 +125,7 @@ def test_kafka_python_logs_in(guarded, topic, mechanism):
             sasl_mechanism=mechanism,
             sasl_plain_username=ALICE[0],
             sasl_plain_password=password,
-            bootstrap_timeout_ms=5000,
+            bootstrap_timeout_ms=5000 if password == WRONG else SECONDS * 1000,
         )
 
     good = producer(ALICE[1])
@@ -256,16 +257,18 @@ def log_in_again(connection: Connection, user: tuple[str, str], mechanism: str =
 
 
 def test_sessions_end_and_are_renewed_by_the_same_user(guarded):
-    with Connection(guarded.address("SHORT")) as connection:
+    with Connection(guarded.address("LONGER")) as connection:
         answer = log_in_again(connection, ALICE)
-        assert (answer.error_code, answer.session_lifetime_ms) == (0, 2500)
-        time.sleep(2)
-        assert log_in_again(connection, ALICE).error_code == 0
-        # Once a second is enough.
-        assert connection.ask("SaslHandshake", 1, mechanism="PLAIN").error_code == 34
-        time.sleep(1.5)
+        assert (answer.error_code, answer.session_lifetime_ms) == (0, 8000)
+        time.sleep(6)
+        # Once a second is enough. The requests are sent together, so that the last is not late.
+        handshake = ("SaslHandshake", 1, {"mechanism": "PLAIN"})
+        requests = [handshake, ("SaslAuthenticate", 2, {"auth_bytes": plain(ALICE)}), handshake]
+        sent = [(api, version, connection.send(api, version, **fields)) for api, version, fields in requests]
+        assert [connection.receive(*request).error_code for request in sent] == [0, 0, 34]
+        time.sleep(2.5)
         assert connection.ask("Metadata", 9, topics=None).brokers
-        time.sleep(1.5)
+        time.sleep(6)
         connection.send("Metadata", 9, topics=None)
         assert connection.is_closed_by_peer()
 
@@ -294,15 +297,13 @@ def test_a_session_is_not_renewed_as_somebody_else_or_in_another_way(guarded):
 
 def test_librdkafka_renews_its_session(guarded, topic):
     taken, errors = [], []
-    producer = Producer({**librdkafka(guarded, ALICE, "SCRAM-SHA-256", "SHORT"), "error_cb": lambda error: errors.append(str(error))})
-    deadline = time.monotonic() + 6
-    sent = 0
-    while time.monotonic() < deadline:
+    producer = Producer({**librdkafka(guarded, ALICE, "SCRAM-SHA-256", "LONGER"), "error_cb": lambda error: errors.append(str(error))})
+    # librdkafka renews after 7.2 of the 8 seconds. A record sent just then, on a busy machine, could overtake the renewal.
+    for pause in (10, 0):
         producer.produce(topic, b"value", on_delivery=lambda error, _: taken.append(error))
-        sent += 1
-        producer.poll(0.05)
-    producer.flush(SECONDS)
-    assert taken == [None] * sent and errors == []
+        assert producer.flush(SECONDS) == 0
+        time.sleep(pause)
+    assert taken == [None, None] and errors == []
 
 
 def bearer(guarded, token: str, lifetime: float = 600) -> dict:
@@ -333,7 +334,7 @@ REFUSED = '{"status":"invalid_token"}'
 
 
 def test_tokens_of_the_identity_provider_are_taken(guarded, topic, provider):
-    wait_for(lambda: authenticate(guarded, provider.token()) != REFUSED, 10, "the identity provider's keys")
+    wait_for(lambda: authenticate(guarded, provider.token()) != REFUSED, 60, "the identity provider's keys")
     assert produce(bearer(guarded, provider.token()), topic) == []
     for algorithm in ("RS256", "PS256"):
         lifetime = authenticate(guarded, provider.token(algorithm=algorithm, seconds=60))
@@ -341,7 +342,7 @@ def test_tokens_of_the_identity_provider_are_taken(guarded, topic, provider):
 
 
 def test_other_tokens_are_refused(guarded, topic, provider):
-    wait_for(lambda: authenticate(guarded, provider.token()) != REFUSED, 10, "the identity provider's keys")
+    wait_for(lambda: authenticate(guarded, provider.token()) != REFUSED, 60, "the identity provider's keys")
     stranger = IdentityProvider()
     for token in [
         provider.token(seconds=-60),
@@ -360,9 +361,9 @@ def test_other_tokens_are_refused(guarded, topic, provider):
 
 
 def test_a_new_key_is_found_when_a_token_names_it(guarded, provider):
-    wait_for(lambda: authenticate(guarded, provider.token()) != REFUSED, 10, "the identity provider's keys")
+    wait_for(lambda: authenticate(guarded, provider.token()) != REFUSED, 60, "the identity provider's keys")
     provider.add_key("second")
-    wait_for(lambda: authenticate(guarded, provider.token("second")) != REFUSED, 25, "the new key", every=0.5)
+    wait_for(lambda: authenticate(guarded, provider.token("second")) != REFUSED, 60, "the new key", every=0.5)
 
 
 def test_failures_and_successes_are_counted_and_failures_are_in_the_audit_trail(guarded):

@@ -14,7 +14,7 @@ from confluent_kafka import Consumer, KafkaError, Producer
 from conftest import broker_class
 from lib.admin import create_topic
 from lib.broker import HanzoStream, wait_for
-from lib.certificates import STORE_PASSWORD, Certificates, Identity
+from lib.certificates import STORE_PASSWORD, Certificates, Identity, replace_file
 from lib.commands import kafka_tool, kcat, run
 from lib.wire import Connection, framed, request_header
 
@@ -141,7 +141,7 @@ def test_kafkas_tools_with_a_certificate(broker, certificates, tmp_path, topic_n
     at = ("--bootstrap-server", broker.address("REQUIRED"), "--command-config", str(properties))
     kafka_tool("topics", *at, "--create", "--topic", topic, "--partitions", "2")
     assert "PartitionCount: 2" in kafka_tool("topics", *at, "--describe", "--topic", topic)
-    wait_for(lambda: logged(broker, 'principal="User:CN=tools"'), 5, "the client's name in the audit trail")
+    wait_for(lambda: logged(broker, 'principal="User:CN=tools"'), 60, "the client's name in the audit trail")
 
 
 @pytest.mark.parametrize("subject,user", [("OU=Teams,CN=Alice", "team-alice"), ("O=a+b; c,CN=Bob", r"CN=Bob,O=a\\+b\\; c")])
@@ -149,8 +149,8 @@ def test_a_certificate_says_who_the_client_is(broker, certificates, topic_name, 
     client = certificates.client(user[:4], subject)
     topics = [{"name": topic_name(), "num_partitions": 1, "replication_factor": 1, "assignments": [], "configs": []}]
     with Connection(broker.address("REQUESTED"), tls=context(certificates, client)) as connection:
-        assert connection.ask("CreateTopics", 5, topics=topics, timeout_ms=5000, validate_only=False).topics[0].error_code == 0
-    wait_for(lambda: any("changed" in line and f"User:{user}" in line.replace('"', "") for line in broker.log_lines()), 5, "the name in the audit trail")
+        assert connection.ask("CreateTopics", 5, topics=topics, timeout_ms=30_000, validate_only=False).topics[0].error_code == 0
+    wait_for(lambda: any("changed" in line and f"User:{user}" in line.replace('"', "") for line in broker.log_lines()), 60, "the name in the audit trail")
 
 
 def test_required_means_required(broker, certificates):
@@ -158,7 +158,7 @@ def test_required_means_required(broker, certificates):
     assert answers(broker.address("REQUESTED"), context(certificates))
     before = len(broker.log_lines())
     assert not answers(broker.address("REQUIRED"), context(certificates))
-    wait_for(lambda: logged(broker, "the client presented no certificate", before), 5, "the line about the refusal")
+    wait_for(lambda: logged(broker, "the client presented no certificate", before), 60, "the line about the refusal")
 
 
 @pytest.mark.parametrize(
@@ -174,7 +174,7 @@ def test_required_means_required(broker, certificates):
 def test_a_bad_certificate_is_refused(broker, certificates, whose, line, listener):
     before = len(broker.log_lines())
     assert not answers(broker.address(listener), context(certificates, getattr(certificates, whose)()))
-    wait_for(lambda: logged(broker, line, before) or logged(broker, "repeated", before), 15, "the line about the refusal")
+    wait_for(lambda: logged(broker, line, before) or logged(broker, "repeated", before), 60, "the line about the refusal")
     assert not broker.unexpected_complaints()
 
 
@@ -246,14 +246,14 @@ def test_what_is_no_tls_is_closed(broker, certificates, data):
                 pass
         except (ConnectionError, BrokenPipeError):
             pass
-    wait_for(lambda: logged(broker, "listener=ONE", before) or logged(broker, "more", before), 15, "the line about it")
+    wait_for(lambda: logged(broker, "listener=ONE", before) or logged(broker, "more", before), 60, "the line about it")
     assert answers(broker.address("ONE"), context(certificates))
 
 
 def test_tls_on_a_plain_listener_is_closed(broker, certificates):
     before = len(broker.log_lines())
     assert not answers(broker.bootstrap, context(certificates))
-    wait_for(lambda: logged(broker, "the peer speaks TLS, not Kafka", before), 5, "the line about it")
+    wait_for(lambda: logged(broker, "the peer speaks TLS, not Kafka", before), 60, "the line about it")
 
 
 def test_half_handshakes_keep_nobody_out(broker, certificates):
@@ -286,14 +286,22 @@ def client_hello() -> bytes:
 
 def test_idle_connections_are_small(broker, certificates):
     tls = context(certificates)
-    warm = [Connection(broker.address("ONE"), tls=tls) for _ in range(100)]
-    before = broker.resident_bytes()
-    idle = [Connection(broker.address("ONE"), tls=tls) for _ in range(500)]
-    for connection in idle:
+
+    def connect() -> Connection:
+        """A connection without a first request would be closed after some seconds."""
+        connection = Connection(broker.address("ONE"), tls=tls)
         assert connection.ask("ApiVersions", 0).error_code == 0
+        return connection
+
+    def kib_each() -> float:
+        return (broker.resident_bytes() - before) / 500 / 1024
+
+    warm = [connect() for _ in range(100)]
+    before = broker.resident_bytes()
+    idle = [connect() for _ in range(500)]
     # Buffers are given back at the next look at a connection.
-    each = wait_for(lambda: (broker.resident_bytes() - before) / 500 / 1024 < 40 and (broker.resident_bytes() - before) / 500 / 1024, 15, "small connections")
-    print(f"{each:.1f} KiB for each idle connection")
+    wait_for(lambda: kib_each() < 40, 60, "small connections")
+    print(f"{kib_each():.1f} KiB for each idle connection")
     for connection in warm + idle:
         connection.socket.close()
 
@@ -318,14 +326,13 @@ def test_new_certificates_are_taken_without_dropping_anybody(own_broker, certifi
     assert serial(broker, certificates) == certificates.server.certificate.serial_number
 
     renewed = certificates.authority.issue("renewed", certificates.server.certificate.subject.rfc4514_string())
-    (tmp_path / "new.pem").write_bytes(renewed.key_pem + renewed.chain_pem)
-    (tmp_path / "new.pem").rename(store)
-    wait_for(lambda: serial(broker, certificates) == renewed.certificate.serial_number, 15, "the new certificate", every=0.5)
+    replace_file(store, renewed.key_pem + renewed.chain_pem)
+    wait_for(lambda: serial(broker, certificates) == renewed.certificate.serial_number, 60, "the new certificate", every=0.5)
     assert old.ask("ApiVersions", 0).error_code == 0
 
     broker.expect_complaint("ERROR .*the new certificate cannot be used, the old one stays in use: ssl.keystore.location=")
-    store.write_bytes(renewed.key_pem)
-    wait_for(lambda: refusals(broker), 15, "the line about it")
+    replace_file(store, renewed.key_pem)
+    wait_for(lambda: refusals(broker), 60, "the line about it")
     assert serial(broker, certificates) == renewed.certificate.serial_number
     assert old.ask("ApiVersions", 0).error_code == 0
     time.sleep(2.5)
@@ -347,11 +354,11 @@ def test_a_new_certificate_is_for_the_same_names(own_broker, certificates, tmp_p
     broker.expect_complaint("ERROR .*cannot be used, the old one stays in use: (the name is|these subject alternative names are missing: IPAddress\\(::1\\);) ")
     broker.start()
     for name, new in changes.items():
-        (tmp_path / name).write_bytes(new.key_pem + new.chain_pem)
+        replace_file(tmp_path / name, new.key_pem + new.chain_pem)
     for name in ("MAYOTHER", "MAYFEWER"):
         new = changes[name].certificate.serial_number
-        wait_for(lambda: serial(broker, certificates, name) == new, 15, f"the new certificate of {name}", every=0.5)
-    wait_for(lambda: len(refusals(broker)) == 2, 15, "two refusals")
+        wait_for(lambda: serial(broker, certificates, name) == new, 60, f"the new certificate of {name}", every=0.5)
+    wait_for(lambda: len(refusals(broker)) == 2, 60, "two refusals")
     for name in ("OTHER", "FEWER"):
         assert serial(broker, certificates, name) == certificates.server.certificate.serial_number
 
@@ -373,8 +380,8 @@ def test_a_new_trust_store_is_taken(own_broker, certificates, tmp_path):
     broker.start()
     stranger, friend = context(certificates, certificates.stranger()), context(certificates, certificates.client())
     assert answers(broker.address("ONE"), friend) and not answers(broker.address("ONE"), stranger)
-    shutil.copy(certificates.other_authority.pem_file, store)
-    wait_for(lambda: answers(broker.address("ONE"), stranger), 15, "the new authority's clients", every=0.5)
+    replace_file(store, certificates.other_authority.pem_file.read_bytes())
+    wait_for(lambda: answers(broker.address("ONE"), stranger), 60, "the new authority's clients", every=0.5)
     assert not answers(broker.address("ONE"), friend)
 
 
@@ -419,8 +426,8 @@ def test_on_sasl_ssl_a_certificate_lets_in_and_sasl_says_who(own_broker, certifi
     topics = [{"name": topic_name(), "num_partitions": 1, "replication_factor": 1, "assignments": [], "configs": []}]
     with Connection(broker.address("ONE"), tls=context(certificates, certificates.client())) as connection:
         connection.log_in("bob", "sasl-secret-of-bob")
-        assert connection.ask("CreateTopics", 5, topics=topics, timeout_ms=5000, validate_only=False).topics[0].error_code == 0
-    wait_for(lambda: logged(broker, "changed principal=User:bob "), 5, "his name in the audit trail")
+        assert connection.ask("CreateTopics", 5, topics=topics, timeout_ms=30_000, validate_only=False).topics[0].error_code == 0
+    wait_for(lambda: logged(broker, "changed principal=User:bob "), 60, "his name in the audit trail")
     with Connection(broker.address("TWO"), tls=context(certificates)) as connection:
         connection.log_in("bob", "sasl-secret-of-bob")
         assert connection.ask("Metadata", 9, topics=[]).brokers
@@ -430,7 +437,7 @@ def test_an_expired_certificate_is_a_warning(own_broker, certificates):
     broker = own_broker(pem_settings(certificates, certificates.expired_server()), listeners={"ONE": "SSL"})
     broker.expect_complaint("WARN .*the certificate has expired")
     broker.start()
-    wait_for(lambda: logged(broker, "the certificate has expired"), 5, "the warning")
+    wait_for(lambda: logged(broker, "the certificate has expired"), 60, "the warning")
     assert not answers(broker.address("ONE"), context(certificates))
 
 

@@ -7,6 +7,7 @@ import time
 from dataclasses import replace
 
 from lib.broker import wait_for
+from lib.coordinator import wait_for_coordinator
 from lib.wire import Connection
 from security import rows
 from security.grants import Grant
@@ -35,9 +36,9 @@ class World:
 
     def _make_topics(self, names) -> None:
         topics = [{"name": name, "num_partitions": 1, "replication_factor": 1, "assignments": [], "configs": []} for name in names]
-        answer = self.connection.ask("CreateTopics", 7, topics=topics, timeout_ms=10_000, validate_only=False)
+        answer = self.connection.ask("CreateTopics", 7, topics=topics, timeout_ms=60_000, validate_only=False)
         assert all(topic.error_code == 0 for topic in answer.topics), answer
-        wait_for(lambda: self._fill(names), 10, f"leaders of {names}")
+        wait_for(lambda: self._fill(names), 60, f"leaders of {names}")
 
     def _fill(self, names) -> bool:
         """A record in each topic that has none."""
@@ -52,10 +53,13 @@ class World:
     def _make_groups(self) -> None:
         for kind, keys in ((0, GROUPS), (1, TRANSACTIONS)):
             wait_for(lambda kind=kind, keys=keys: self._coordinators(kind, keys), 30, "coordinators", every=0.2)
+        wait_for_coordinator(self.connection, GROUPS[0])
         self._commit_offsets()
         for transaction in TRANSACTIONS:
             request = {"transactional_id": transaction, "transaction_timeout_ms": 1000, "producer_id": -1, "producer_epoch": -1}
             wait_for(lambda request=request: self.connection.ask("InitProducerId", 4, **request).error_code == 0, 30, "a transaction")
+        everything = {"state_filters": [], "producer_id_filters": []}
+        wait_for(lambda: self.connection.ask("ListTransactions", 0, **everything).error_code == 0, 30, "every coordinator has loaded")
 
     def _coordinators(self, kind: int, keys) -> bool:
         answer = self.connection.ask("FindCoordinator", 4, key_type=kind, coordinator_keys=list(keys))
@@ -166,14 +170,14 @@ class World:
         metadata = ask("Metadata", 12, topics=None, allow_auto_topic_creation=False)
         wrong = [topic.name for topic in metadata.topics if not topic.name.startswith("__") and (topic.name not in TOPICS or len(topic.partitions) != 1)]
         if wrong:
-            ask("DeleteTopics", 6, topics=[{"name": name, "topic_id": rows.NO_ID} for name in wrong], timeout_ms=10_000)
+            ask("DeleteTopics", 6, topics=[{"name": name, "topic_id": rows.NO_ID} for name in wrong], timeout_ms=60_000)
         there = {topic.name for topic in metadata.topics} - set(wrong)
         missing = [name for name in TOPICS if name not in there]
         if missing:
-            wait_for(lambda: not set(missing) & set(self._topic_names()), 10, "topics that are gone")
+            wait_for(lambda: not set(missing) & set(self._topic_names()), 60, "topics that are gone")
             self._make_topics(missing)
         if "log" in changed:
-            wait_for(lambda: self._fill(TOPICS), 10, "a record in each topic")
+            wait_for(lambda: self._fill(TOPICS), 60, "a record in each topic")
         if "configs" in changed:
             resources = [{"resource_type": rows.TOPIC, "resource_name": name, "configs": []} for name in TOPICS]
             ask("AlterConfigs", 2, resources=resources, validate_only=False)
@@ -185,7 +189,7 @@ class World:
         if "users" in changed:
             ask("AlterUserScramCredentials", 0, **DELETE_PROBE)
         self._restore_groups()
-        wait_for(self._is_back, 15, lambda: f"everything as it was: {self.changes()}\n{self.before}\n{self.digest()}")
+        wait_for(self._is_back, 60, lambda: f"everything as it was: {self.changes()}\n{self.before}\n{self.digest()}")
 
     def _topic_names(self) -> list[str]:
         return [topic.name for topic in self.connection.ask("Metadata", 12, topics=None, allow_auto_topic_creation=False).topics]

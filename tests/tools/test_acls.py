@@ -116,7 +116,7 @@ def test_what_is_revoked_is_denied_on_open_connections_and_sessions(start, tmp_p
     broker = start(tmp_path_factory.mktemp("revoked"), super_users="User:admin", allow_everyone_if_no_acl_found="true")
     with Connection(broker.bootstrap) as connection:
         wanted = {"name": "orders", "num_partitions": 1, "replication_factor": 1, "assignments": [], "configs": []}
-        (created,) = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=10_000, validate_only=False).topics
+        (created,) = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=60_000, validate_only=False).topics
         assert created.error_code == 0
         first = fetch(connection, "orders", 0, 0)
         assert first.session_id > 0 and first.responses[0].partitions[0].error_code == 0

@@ -73,7 +73,7 @@ def test_more_partitions(bootstrap, topic):
 def test_deletes_a_topic_and_makes_it_anew(bootstrap, topic):
     fill(bootstrap, topic, 10)
     kafka_tool("topics", "--bootstrap-server", bootstrap, "--delete", "--topic", topic)
-    wait_for(lambda: topic not in kafka_tool("topics", "--bootstrap-server", bootstrap, "--list").split(), 10, "the topic is gone")
+    wait_for(lambda: topic not in kafka_tool("topics", "--bootstrap-server", bootstrap, "--list").split(), 60, "the topic is gone")
     kafka_tool("topics", "--bootstrap-server", bootstrap, "--create", "--topic", topic, "--partitions", "1")
     assert kafka_tool("get-offsets", "--bootstrap-server", bootstrap, "--topic", topic).split() == [f"{topic}:0:0"]
 

@@ -36,7 +36,7 @@ def describe(broker, group: str) -> dict:
 
 def metrics_of(broker, group: str) -> dict[str, int]:
     """Lag and loss of a group, added up over its partitions."""
-    with urllib.request.urlopen(f"http://127.0.0.1:{broker.http_port}/metrics", timeout=10) as answer:
+    with urllib.request.urlopen(f"http://127.0.0.1:{broker.http_port}/metrics", timeout=60) as answer:
         samples = re.findall(rf'^(kafka_consumer_\w+){{group="{group}"[^}}]*}} (\S+)$', answer.read().decode(), re.MULTILINE)
     sums: dict[str, int] = {}
     for name, value in samples:
@@ -52,7 +52,7 @@ def fill(broker, topic: str, *counts: int) -> None:
             if count == 0:
                 continue
             records = Batch([b"record"] * count).encode()
-            wait_for(lambda: produce(connection, topic, records, partition=partition).error_code == 0, 10, "a leader")
+            wait_for(lambda: produce(connection, topic, records, partition=partition).error_code == 0, 60, "a leader")
 
 
 def test_what_was_deleted_is_lost_and_no_lag(broker, topic_name):
@@ -95,7 +95,8 @@ def test_watching_tells_how_fast_a_group_reads(broker, topic_name):
             assert json.loads(watching.stdout.readline())[0]["read_per_second"] is None
             for offset in range(20, 100, 10):
                 run(broker, "groups", "reset-offsets", topic, "--topic", topic, "--to-offset", str(offset), "--execute")
-                (seen,) = json.loads(watching.stdout.readline())
+            # Lines queue up while the commands run.
+            seen = next(group for line in watching.stdout for group in json.loads(line) if group["lag"] == 910)
             assert seen["read_per_second"] > 0 and seen["written_per_second"] == 0
             assert seen["caught_up_in_seconds"] == pytest.approx(seen["lag"] / seen["read_per_second"])
         finally:

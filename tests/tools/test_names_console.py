@@ -38,7 +38,7 @@ PRODUCING = [
     Producing(f"{KEYED} --reader-property null.marker=NULL --sync", "k\tNULL\nNULL\tv\n", [("k", None, None), (None, "v", None)]),
     Producing(f"{KEYED} --reader-property ignore.error=true", "no key\n", [(None, "no key", None)]),
     Producing(f"{KEYED} --compression-codec --batch-size 100 --timeout 5 --request-required-acks 1", "a\tb\n", [("a", "b", None)]),
-    Producing("--producer-property acks=0 --compression-codec zstd --max-block-ms 5000 --socket-buffer-size 1000", "x\n", [(None, "x", None)]),
+    Producing("--producer-property acks=0 --compression-codec zstd --max-block-ms 50000 --socket-buffer-size 1000", "x\n", [(None, "x", None)]),
     Producing(KEYED, "a\tb\nno key\nc\td\n", [("a", "b", None)]),
     Producing("--property parse.headers=true", "h\tv\n", []),
     Producing("--reader-property headers.separator=:", "x\n", []),

@@ -11,6 +11,8 @@ from confluent_kafka.admin import AdminClient
 from lib import both_ways
 from lib.admin import SECONDS, create_topic
 from lib.commands import kcat
+from lib.coordinator import wait_for_coordinator
+from lib.wire import Connection
 
 TOPIC, EMPTY_TOPIC = "runbook-orders", "runbook-empty"
 
@@ -121,6 +123,8 @@ def answers(shared_broker, tmp_path_factory):
             wanted = ConsumerGroupTopicPartitions(group, offsets)
             admin.alter_consumer_group_offsets([wanted], request_timeout=SECONDS)[group].result()
 
+    with Connection(bootstrap) as connection:
+        wait_for_coordinator(connection, "active")
     commit("helixagent-group", "analytics-ingest")
     member = Member(bootstrap, "active")
     lists = [case for case in CASES if case.line.startswith("--list")]

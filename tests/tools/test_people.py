@@ -77,7 +77,7 @@ def test_a_member_that_fails_leaves_its_group(hanzo, topic_name):
     hanzo("topics", "create", topic)
     with ThreadPoolExecutor(1) as threads:
         consuming = threads.submit(hanzo, "consume", topic, "--group", group, status=1)
-        wait_for(lambda: (group, "Stable") in {(one["group"], one["state"]) for one in json.loads(hanzo("groups", "list", "--output", "json"))}, 20, "it reads")
+        wait_for(lambda: (group, "Stable") in {(one["group"], one["state"]) for one in json.loads(hanzo("groups", "list", "--output", "json"))}, 60, "it reads")
         hanzo("topics", "delete", topic, "--yes")
         assert "UNKNOWN_TOPIC" in consuming.result(60)
     hanzo("groups", "delete", group)

@@ -12,9 +12,9 @@ import pytest
 
 from conftest import broker_class
 from lib import secrets
-from lib.broker import REPOSITORY, release_binary, wait_for
-from lib.cluster import Cluster as Brokers
+from lib.broker import REPOSITORY, WithVariables, release_binary, wait_for
 from lib.ports import free_port
+from lib.production import Deployment
 from lib.terminal import Terminal
 
 STANDARD = REPOSITORY / "config" / "topics.yaml"
@@ -96,7 +96,7 @@ def cluster(running, tmp_path) -> Cluster:
     cluster = Cluster(running, tmp_path)
     cluster.apply(NOTHING, "--prune", "--yes")
     # Apache Kafka's brokers hear of it a moment later.
-    wait_for(lambda: cluster.names() == set(), 10, "an empty cluster")
+    wait_for(lambda: cluster.names() == set(), 60, "an empty cluster")
     return cluster
 
 
@@ -104,9 +104,10 @@ def cluster(running, tmp_path) -> Cluster:
 def own_cluster(request, tmp_path):
     if request.config.getoption("--bootstrap") or request.config.getoption("--kafka"):
         pytest.skip("needs two of this repository's brokers")
-    cluster = Brokers(tmp_path, 2)
+    cluster = Deployment(tmp_path, 2, {}, WithVariables)
     cluster.start()
-    wait_for(lambda: len(json.loads(cluster.command("cluster", "brokers", "--output", "json"))) == 2, 20, "two brokers")
+    wait_for(lambda: len(json.loads(cluster.command("cluster", "brokers", "--output", "json"))) == 2, 60, "two brokers")
+    cluster.sync()
     yield cluster, tmp_path
     cluster.stop()
 
@@ -175,13 +176,16 @@ def test_who_is_killed_in_the_middle_goes_on(cluster):
     names = [f"orders_{number}" for number in range(150)]
     text = "topics:\n" + "".join(f"  {name}: {{partitions: 2, retention: 3d}}\n" for name in names)
     command = [release_binary(), "apply", cluster.write(text)]
+    # The quota lets the first topics through at once, and holds up the rest.
+    cluster.run("configs", "alter", "--client", "hanzo-stream", "--set", "controller_mutation_rate=1")
     process = subprocess.Popen(command, cwd=cluster.folder, env=cluster.environment, stdout=subprocess.DEVNULL)
-    wait_for(lambda: len(cluster.names()) > 3, 20, "a topic", 0.01)
+    wait_for(lambda: len(cluster.names()) > 3, 60, "a topic", 0.01)
     process.send_signal(signal.SIGKILL)
-    process.wait(10)
+    assert process.wait(10) == -signal.SIGKILL
+    cluster.run("configs", "alter", "--client", "hanzo-stream", "--delete", "controller_mutation_rate")
     created = int(re.search(r"done: (\d+) created", cluster.apply(text))[1])
     assert 0 < created < len(names), "it was killed before it did anything, or after it did everything"
-    wait_for(lambda: cluster.names() == set(names), 10, "every topic")
+    wait_for(lambda: cluster.names() == set(names), 60, "every topic")
     assert cluster.topics() == dict.fromkeys(names, (2, str(3 * 86_400_000)))
     assert "nothing to do" in cluster.plan(text, "--detailed-exitcode")
 
@@ -371,11 +375,14 @@ def test_replication_grows_with_the_cluster(own_cluster):
     file = folder / "topics.yaml"
     file.write_text("topics: {orders: {partitions: 3, replication: 1}}")
     cluster.command("apply", str(file))
+    cluster.sync()
     assert "replication 1 -> 2" in cluster.command("plan", str(file), "--replication", "2")
     cluster.command("apply", str(file), "--replication", "2")
+    cluster.sync()
     [topic] = json.loads(cluster.command("topics", "describe", "orders", "--output", "json"))
     assert [sorted(partition["isr"]) for partition in topic["partitions"]] == [[1, 2]] * 3
     assert "each record is on 1 broker only" in cluster.command("apply", str(file), "--yes")
+    cluster.sync()
     assert "nothing to do" in cluster.command("plan", str(file), "--detailed-exitcode")
 
 

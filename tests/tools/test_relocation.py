@@ -48,7 +48,7 @@ def wait_until_moved(reassign, arguments: list[str]) -> None:
 
 def wait_until_held(topic: str, expected: dict[Path, list[str]]) -> None:
     """What is left of partitions that have moved away, or were to move, is removed."""
-    wait_for(lambda: {directory: held(topic, directory) for directory in expected} == expected, 20, f"the directories hold {expected}")
+    wait_for(lambda: {directory: held(topic, directory) for directory in expected} == expected, 60, f"the directories hold {expected}")
 
 
 def test_partitions_move_while_clients_write(disks, topic_name, tmp_path, seed):

@@ -6,9 +6,9 @@ import re
 import pytest
 
 from lib.batch import Batch
-from lib.broker import wait_for
-from lib.cluster import Cluster
+from lib.broker import WithVariables, wait_for
 from lib.produce import produce
+from lib.production import Deployment
 from lib.tool_server import Ran
 from lib.wire import Connection
 
@@ -17,8 +17,12 @@ from lib.wire import Connection
 def cluster(request, tmp_path_factory):
     if request.config.getoption("--bootstrap") or request.config.getoption("--kafka"):
         pytest.skip("needs brokers of its own")
-    cluster = Cluster(tmp_path_factory.mktemp("cluster"))
+    # Only the tools move leaders here.
+    settings = {"auto.leader.rebalance.enable": "false", "broker.session.timeout.ms": "60000"}
+    cluster = Deployment(tmp_path_factory.mktemp("cluster"), 3, settings, WithVariables)
     cluster.start()
+    wait_for(lambda: len(cluster.admin().list_topics(timeout=60).brokers) == 3, 60, "three brokers serve")
+    cluster.sync()
     yield cluster
     cluster.kill()
 
@@ -30,6 +34,8 @@ def kafka(tools, cluster):
     def run(tool: str, *arguments: str, status: int = 0) -> str:
         ran: Ran = tools.run(f"kafka-{tool}", "--bootstrap-server", cluster.bootstrap, *arguments)
         assert ran.status == status, f"{ran.output}\n{ran.errors}"
+        # The next tool may ask another broker.
+        cluster.sync()
         return ran.output
 
     return run
@@ -47,8 +53,9 @@ def reassign(kafka, tmp_path):
     return run
 
 
-def create(cluster: Cluster, topic: str, assignment: str) -> str:
+def create(cluster: Deployment, topic: str, assignment: str) -> str:
     cluster.command("kafka-topics", "--create", "--topic", topic, "--replica-assignment", assignment)
+    cluster.sync()
     return topic
 
 

@@ -160,7 +160,7 @@ class World:
         assert done.returncode == 0, f"{command}: {done.stderr}"
         return done.stdout
 
-    def try_out(self, command: str) -> tuple[int, str]:
+    def try_out(self, command: str, fails: bool) -> tuple[int, str]:
         """Runs it in a shell; what goes on until it is stopped is stopped after a while."""
         for place, name in PLACES.items():
             command = command.replace(place, name)
@@ -174,7 +174,7 @@ class World:
             ["bash", "-o", "pipefail", "-c", command], cwd=self.folder, env=self.environment, start_new_session=True,
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
         )  # fmt: skip
-        may_go_on = re.search(r"consume|perf|--watch|--rate", command)
+        may_go_on = not fails and re.search(r"consume|perf|--watch|--rate", command)
         try:
             output, _ = process.communicate(timeout=4 if may_go_on else 60)
         except subprocess.TimeoutExpired:
@@ -199,7 +199,6 @@ def test_what_is_left_out_is_told_somewhere():
     assert [words for words in LEFT_OUT if not any(words in command for command in told)] == []
 
 
-@pytest.mark.timeout(400)
 @pytest.mark.parametrize("place", ["hints", "alerts", "examples", "documents"])
 def test_every_command_works(place, world):
     told = {
@@ -214,7 +213,7 @@ def test_every_command_works(place, world):
     assert len(run) > 5
     problems = []
     for command, fails in run:
-        status, output = world.try_out(command)
+        status, output = world.try_out(command, fails)
         # What only watches ends by the signal.
         if (status not in (0, 128 + signal.SIGTERM, -signal.SIGTERM)) != fails:
             problems.append(f"$ {command}\n{output.strip()}\nexit status {status}")

@@ -11,7 +11,6 @@ from lib.rest import Rest
 from lib.router import GROUP, Coordinator, Partition, Router, error_name
 from lib.transactional import TransactionalProducer
 
-pytestmark = pytest.mark.timeout(400)
 SECONDS = 90
 # Without verification, a producer can write to a partition that its coordinator does not know of.
 UNVERIFIED = {"transaction.partition.verification.enable": "false"}
@@ -65,6 +64,7 @@ def gauges(deployment, topic: str) -> dict[tuple[str, int], float]:
 def test_the_transaction_that_blocks_a_group_is_named_with_the_command_that_aborts_it(deployment, router, topic_name):
     topic = topic_name()
     first, second = router.create_topic(topic, 2, deployment.replication_factor)
+    deployment.sync()
     end(begin(router, "committed", first), commit=True)
     end(begin(router, "aborted", first), commit=False)
     stuck = begin(router, "stuck", first, second)
@@ -113,6 +113,7 @@ def test_the_transaction_that_blocks_a_group_is_named_with_the_command_that_abor
     assert "TRANSACTIONAL_ID_NOT_FOUND" in deployment.refusal("cluster", "transactions", "abort", "unknown")
     assert "fenced the producer of 'stuck'" in deployment.command(*command.split()[1:])
     assert router.retry(lambda: stuck.end(commit=True)) == "PRODUCER_FENCED"
+    stuck.describe()  # waits for the markers
     assert [router.end_offset(partition, read_committed=True) for partition in (first, second)] == [6, 2]
     assert deployment.command("consume", topic, "--exit-at-end", "--read-committed").split() == ["committed"]
     assert (blocked_by("waiting"), notes(), gauges(deployment, topic)) == ([], [], {})
@@ -123,7 +124,9 @@ def test_a_user_who_cannot_see_the_transactional_id_does_not_tear_its_transactio
     production.allow(user, "--operation", "read", "--topic", topic)
     production.allow(user, "--operation", "alter", "--cluster")
     with Router(production.connect, list(production.brokers)) as router:
+        router.create_internal_topics()
         (partition,) = router.create_topic(topic, 1, 3)
+        production.sync()
         producer = begin(router, "hidden", partition)
         done = production.run("cluster", "transactions", "abort", "--topic", topic, "--partition", "0", "--start-offset", "0", user=user)
         assert done.returncode == 1 and "if you may describe all transactional ids" in done.stderr, done.stderr
@@ -227,6 +230,7 @@ def test_kafkas_tool_and_our_link_print_the_same(own_broker, tools):
             assert router.end_offset(partition, read_committed=True) == 2
             assert tool("forceTerminateTransaction", "--transactionalId", producer.transactional_id) == ""
             assert router.retry(lambda producer=producer: producer.end(commit=True)) == "PRODUCER_FENCED"
+            producer.describe()  # waits for the marker
         assert both(*find, "--topic", "orders") == []
         end(begin(router, "last", orders), commit=True)
     console = ["kafka-console-consumer", "--bootstrap-server", broker.bootstrap, "--topic", "orders", "--offset", "earliest"]

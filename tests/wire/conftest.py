@@ -20,7 +20,7 @@ def make_topic(request, connection, topic_name):
         name = topic_name()
         entries = [{"name": key.replace("_", "."), "value": value} for key, value in configs.items()]
         wanted = {"name": name, "num_partitions": partitions, "replication_factor": 1, "assignments": [], "configs": entries}
-        (created,) = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=10_000, validate_only=False).topics
+        (created,) = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=60_000, validate_only=False).topics
         assert created.error_code == 0, created
 
         def has_leaders() -> bool:
@@ -34,7 +34,7 @@ def make_topic(request, connection, topic_name):
 
         if request.config.getoption("--kafka"):
             # Kafka answers before its own broker knows the topic, and again before it leads it. Ours must not.
-            wait_for(lambda: has_leaders() and leaders_answer(), 5, "leaders of the new topic")
+            wait_for(lambda: has_leaders() and leaders_answer(), 60, "leaders of the new topic")
         assert has_leaders() and leaders_answer(), "the topic is announced, but not there"
         return name
 

@@ -10,6 +10,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, To
 from lib.delaying_proxy import DelayingProxy
 from lib.router import SECONDS, Partition, Router
 from lib.transactional import TransactionalProducer
+from lib.workload import NO_REBOOTSTRAP
 
 PRODUCE, END_TXN = 0, 26
 LAST_EPOCH = 32_766
@@ -95,7 +96,7 @@ def test_a_delayed_request_of_librdkafka_leaves_the_next_transaction_whole(reque
         broker.start()
         router.create_internal_topics()
         (partition,) = router.create_topic("events", 1)
-        client = Producer({"bootstrap.servers": proxy.address, "transactional.id": "delayed", "log_level": 0})
+        client = Producer({"bootstrap.servers": proxy.address, "transactional.id": "delayed", "log_level": 0, **NO_REBOOTSTRAP})
         client.list_topics("events", SECONDS)
         client.init_transactions(SECONDS)
 

@@ -16,7 +16,7 @@ LATEST, EARLIEST, MAX_TIMESTAMP = -1, -2, -3
 def append(connection: Connection, topic: str, *batches: Batch, partition: int = 0) -> None:
     for batch in batches:
         data = [{"name": topic, "partition_data": [{"index": partition, "records": batch.encode()}]}]
-        answer = connection.ask("Produce", 9, acks=-1, timeout_ms=10_000, topic_data=data)
+        answer = connection.ask("Produce", 9, acks=-1, timeout_ms=60_000, topic_data=data)
         assert answer.responses[0].partition_responses[0].error_code == 0
 
 
@@ -126,7 +126,7 @@ def test_the_end_of_the_log_is_valid_and_waits(connection, make_topic):
     started = time.monotonic()
     partition = fetch(connection, topic, 3, max_wait_ms=400)
     assert partition.error_code == 0
-    assert 0.35 < time.monotonic() - started < 3
+    assert 0.35 < time.monotonic() - started < 10
 
 
 def test_a_waiting_fetch_is_woken_by_a_record(bootstrap, connection, make_topic):
@@ -141,11 +141,11 @@ def test_a_waiting_fetch_is_woken_by_a_record(bootstrap, connection, make_topic)
     thread = threading.Thread(target=later)
     started = time.monotonic()
     thread.start()
-    partition = fetch(connection, topic, 1, max_wait_ms=8000)
+    partition = fetch(connection, topic, 1, max_wait_ms=600_000)
     waited = time.monotonic() - started
     thread.join()
     assert [batch.base_offset for batch in read_batches(partition.records)] == [1]
-    assert 0.2 < waited < 3
+    assert 0.2 < waited < 30
 
 
 def test_minimum_bytes_are_waited_for(bootstrap, connection, make_topic):

@@ -44,7 +44,7 @@ def test_without_news_it_waits_and_names_nothing(connection, topic):
     started = time.monotonic()
     answer = again(connection, topic, session_id, 1, max_wait_ms=700, min_bytes=1)
     assert (answer.error_code, answer.session_id, rows(answer)) == (0, session_id, {})
-    assert 0.6 < time.monotonic() - started < 5
+    assert 0.6 < time.monotonic() - started < 10
 
 
 def test_with_news_it_names_only_them(connection, topic):

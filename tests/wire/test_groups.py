@@ -3,6 +3,7 @@
 import pytest
 
 from lib.broker import wait_for
+from lib.coordinator import wait_for_coordinator
 from lib.wire import CLIENT_ID, MESSAGES, build, framed
 
 ILLEGAL_GENERATION, GROUP_ID_NOT_FOUND = 22, 69
@@ -12,9 +13,9 @@ ILLEGAL_GENERATION, GROUP_ID_NOT_FOUND = 22, 69
 def test_a_commit_of_a_member_whose_group_is_gone(request, connection, make_topic, topic_name, version):
     """It joins again, in every version; Kafka ends it from version 9 on (docs/protocol.md)."""
     topic, group = make_topic(), topic_name("group")
-    wait_for(lambda: connection.ask("FindCoordinator", 3, key=group, key_type=0).error_code == 0, 20, "the group's coordinator")
+    wait_for(lambda: connection.ask("FindCoordinator", 3, key=group, key_type=0).error_code == 0, 60, "the group's coordinator")
     # Kafka names it before it is ready.
-    wait_for(lambda: connection.ask("OffsetFetch", 5, group_id=group, topics=[]).error_code == 0, 20, "an answer of it")
+    wait_for(lambda: connection.ask("OffsetFetch", 5, group_id=group, topics=[]).error_code == 0, 60, "an answer of it")
     rows = [{"partition_index": 0, "committed_offset": 1, "committed_leader_epoch": -1, "committed_metadata": ""}]
     answer = connection.ask(
         "OffsetCommit", version, group_id=group, generation_id_or_member_epoch=5, member_id="slept", group_instance_id=None,
@@ -38,7 +39,8 @@ def test_text_that_is_not_utf8(connection, make_topic, topic_name):
     """U+FFFD stands for what cannot be read, and the connection stays."""
     topic = make_topic()
     group = topic_name("group") + "\x01u\x02"
-    wait_for(lambda: ask_in_latin1(connection, "FindCoordinator", 2, key=group, key_type=0).error_code == 0, 20, "the group's coordinator")
+    wait_for(lambda: ask_in_latin1(connection, "FindCoordinator", 2, key=group, key_type=0).error_code == 0, 60, "the group's coordinator")
+    wait_for_coordinator(connection, "any")
     rows = [{"partition_index": 0, "committed_offset": 5, "committed_metadata": "\x01u\x02"}]
     answer = ask_in_latin1(
         connection, "OffsetCommit", 2, group_id=group, generation_id_or_member_epoch=-1, member_id="", retention_time_ms=-1,

@@ -12,7 +12,7 @@ MIB = 1024 * 1024
 
 
 def assert_serves(bootstrap: str) -> None:
-    with Connection(bootstrap, timeout=5) as connection:
+    with Connection(bootstrap) as connection:
         assert connection.ask("ApiVersions", 0).error_code == 0
         assert len(connection.ask("Metadata", 9, topics=[]).brokers) == 1
 

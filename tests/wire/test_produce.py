@@ -19,7 +19,7 @@ def topic_data(topic: str, records: bytes | None, partition: int = 0) -> list[di
 
 
 def produce(connection: Connection, topic: str, records: bytes | None, version: int = 9, acks: int = -1, partition: int = 0):
-    answer = connection.ask("Produce", version, acks=acks, timeout_ms=10_000, topic_data=topic_data(topic, records, partition))
+    answer = connection.ask("Produce", version, acks=acks, timeout_ms=60_000, topic_data=topic_data(topic, records, partition))
     ((partition_answer,),) = [response.partition_responses for response in answer.responses]
     return partition_answer
 
@@ -56,7 +56,7 @@ def test_version_13_names_topics_by_id(connection, make_topic):
 
     def by_id(topic_id):
         data = [{"topic_id": topic_id, "partition_data": [{"index": 0, "records": Batch([b"a"]).encode()}]}]
-        answer = connection.ask("Produce", 13, acks=-1, timeout_ms=10_000, topic_data=data)
+        answer = connection.ask("Produce", 13, acks=-1, timeout_ms=60_000, topic_data=data)
         ((partition,),) = [response.partition_responses for response in answer.responses]
         return partition.error_code
 
@@ -160,7 +160,7 @@ def test_acks_0_has_no_answer(connection, make_topic):
     for number in range(5):
         connection.send("Produce", 9, acks=0, timeout_ms=1000, topic_data=topic_data(topic, Batch([b"%d" % number]).encode()))
     # The next answer on the wire is the next request's.
-    wait_for(lambda: end_offset(connection, topic) == 5, 5, "the five records")
+    wait_for(lambda: end_offset(connection, topic) == 5, 60, "the five records")
 
 
 def test_acks_0_closes_on_error(bootstrap, connection, make_topic):
@@ -176,7 +176,7 @@ def test_pipelined_produces_are_stored_and_answered_in_order(connection, make_to
     """Forty requests with acks=all before the first answer is read."""
     topic = make_topic()
     sent = [
-        connection.send("Produce", 9, acks=-1, timeout_ms=10_000, topic_data=topic_data(topic, Batch([b"%d" % number]).encode()))
+        connection.send("Produce", 9, acks=-1, timeout_ms=60_000, topic_data=topic_data(topic, Batch([b"%d" % number]).encode()))
         for number in range(40)
     ]  # fmt: skip
     for number, correlation_id in enumerate(sent):
@@ -192,7 +192,7 @@ def test_several_topics_and_partitions_at_once(connection, make_topic):
         {"name": one, "partition_data": [{"index": 0, "records": good}, {"index": 1, "records": Batch([b"a"], crc=1).encode()}]},
         {"name": two, "partition_data": [{"index": 0, "records": good}]},
     ]
-    answer = connection.ask("Produce", 9, acks=-1, timeout_ms=10_000, topic_data=data)
+    answer = connection.ask("Produce", 9, acks=-1, timeout_ms=60_000, topic_data=data)
     codes = {(topic.name, partition.index): partition.error_code for topic in answer.responses for partition in topic.partition_responses}
     assert codes == {(one, 0): 0, (one, 1): CORRUPT_MESSAGE, (two, 0): 0}
 

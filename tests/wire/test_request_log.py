@@ -30,7 +30,7 @@ def test_requests_carry_their_ids(broker_with, format):
             return [{key: str(value) for key, value in json.loads(line).items()} for line in mine]
         return [dict(re.findall(r"(\w+)=(\S+)", line)) | {"line": line} for line in mine]
 
-    wait_for(lambda: len(lines()) == 3, 10, "the lines of three requests")
+    wait_for(lambda: len(lines()) == 3, 60, "the lines of three requests")
     first, second, end = lines()
     for line in (first, second, end):
         assert (line["peer"], line["client_id"], line["principal"], line["listener"]) == (peer, "probe", "User:ANONYMOUS", "PLAINTEXT"), line

@@ -65,7 +65,8 @@ fn readers_go_on_while_segments_are_replaced() {
             let (reader, stop, expected) = (Arc::clone(&reader), Arc::clone(&stop), expected.clone());
             std::thread::spawn(move || {
                 let mut rounds = 0;
-                while !stop.load(std::sync::atomic::Ordering::Relaxed) {
+                // On a busy machine a reader may start only after the last compaction.
+                while rounds == 0 || !stop.load(std::sync::atomic::Ordering::Relaxed) {
                     let found = latest(&reader);
                     expected.iter().for_each(|(key, last)| assert_eq!(found.get(key), Some(last)));
                     rounds += 1;

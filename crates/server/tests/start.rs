@@ -9,7 +9,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-const START_MAX: Duration = Duration::from_secs(20);
+const START_MAX: Duration = Duration::from_secs(60);
 
 /// A directory that goes with the value.
 struct Scratch(PathBuf);
@@ -100,12 +100,12 @@ fn command(data: &Path, kafka: u16, setting: &str) -> Command {
 }
 
 /// A port that nobody listens on, below those that the system gives to outgoing connections: one of those could be
-/// taken before the server binds it.
+/// taken before the server binds it. It is above those of the Python suites, which run at the same time.
 fn free_port() -> u16 {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     loop {
         let step = NEXT.fetch_add(1, Ordering::Relaxed) + std::process::id() * 16;
-        let port = 17_000 + u16::try_from(step % 15_000).unwrap();
+        let port = 30_000 + u16::try_from(step % 2_700).unwrap();
         if TcpListener::bind(("127.0.0.1", port)).is_ok() {
             return port;
         }
