@@ -23,6 +23,7 @@ LISTENERS = {"CLIENTS": "SASL_PLAINTEXT"}
 SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
     "sasl.enabled.mechanisms": "SCRAM-SHA-512", "listener.name.clients.scram-sha-512.sasl.jaas.config": f"{SCRAM};",
+    "controller.quota.window.num": "340",
 }  # fmt: skip
 NOTHING = "topics: {}\ngroups: {}\ncredentials: []\nacls: []\nquotas: []\n"
 PASSWORD = "correct-horse-battery"
@@ -176,11 +177,13 @@ def test_who_is_killed_in_the_middle_goes_on(cluster):
     names = [f"orders_{number}" for number in range(150)]
     text = "topics:\n" + "".join(f"  {name}: {{partitions: 2, retention: 3d}}\n" for name in names)
     command = [release_binary(), "apply", cluster.write(text)]
-    # The quota lets the first topics through at once, and holds up the rest.
+    # The quota's burst of 340 partitions covers the validation of all topics and the creation of twenty. The rest are held up.
     cluster.run("configs", "alter", "--client", "hanzo-stream", "--set", "controller_mutation_rate=1")
     process = subprocess.Popen(command, cwd=cluster.folder, env=cluster.environment, stdout=subprocess.DEVNULL)
-    wait_for(lambda: len(cluster.names()) > 3, 60, "a topic", 0.01)
-    process.send_signal(signal.SIGKILL)
+    try:
+        wait_for(lambda: len(cluster.names()) > 3, 60, "a topic", 0.01)
+    finally:
+        process.send_signal(signal.SIGKILL)
     assert process.wait(10) == -signal.SIGKILL
     cluster.run("configs", "alter", "--client", "hanzo-stream", "--delete", "controller_mutation_rate")
     created = int(re.search(r"done: (\d+) created", cluster.apply(text))[1])
