@@ -1,5 +1,6 @@
 //! `consume`: prints the records of a topic.
 
+mod decoder;
 mod filter;
 pub(crate) mod record_format;
 mod start;
@@ -24,7 +25,7 @@ use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::progress;
 use crate::topics::names::{self, Named};
-use filter::is_wanted;
+use filter::Filter;
 use record_format::{Style, write_record};
 pub(crate) use start::offsets;
 use start::{Partition, Start, parse_start, starts};
@@ -32,23 +33,25 @@ use start::{Partition, Start, parse_start, starts};
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream consume orders
-      what comes from now on
+      new records
   hanzo-stream consume orders --from-beginning --exit-at-end --format json
   hanzo-stream consume orders --group billing -n 100
   hanzo-stream consume orders --partition 3 --offset 1500 -n 1
   hanzo-stream consume orders --at 15m
   hanzo-stream consume orders --tail 5
-      the last 5 records, and what comes
+      the last 5 records, then new ones
   hanzo-stream consume 'orders*' payments --show topic
   hanzo-stream consume orders --from-beginning --exit-at-end \\
       --where team_id=7 --pretty --show timestamp,headers
-      only records whose value is JSON with that in it, indented";
+      only records whose value has this field, indented
+  hanzo-stream consume usage -e --decode --where \"data.model == 'zen-7b'\"
+      Avro or Protobuf values as JSON, decoded with the schema registry";
 
 /// Arguments of `consume`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ConsumeArguments {
-    /// The topics; '*' stands for anything in a name
+    /// The topics; '*' matches any characters
     #[arg(value_name = "TOPIC", required = true, value_parser = Named::parse, add = ArgValueCandidates::new(completions::topics))]
     topics: Vec<Named>,
     /// Start with the first record of each partition; with --group, only where the group has committed nothing
@@ -72,18 +75,21 @@ pub struct ConsumeArguments {
     /// Print only records with this key
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
-    /// Print only records whose value is JSON that has this path, or this value at the path (also !=, <, <=, >, >=); may be repeated
+    /// Print only records whose value (JSON, Avro or Protobuf) has this path, or this value at the path (also !=, <, <=, >, >=); may be repeated
     #[arg(long = "where", value_name = "JSONPATH[=VALUE]")]
     wheres: Vec<Where>,
     /// Stop after this many printed records
     #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     max_records: Option<u64>,
-    /// Stop where the topic ended when the command began
+    /// Stop at the end offsets that the partitions had at the start
     #[arg(short = 'e', long)]
     exit_at_end: bool,
     /// What is printed: the value of each record, or the whole record as JSON
     #[arg(long, value_enum, default_value_t = RecordFormat::Text)]
     format: RecordFormat,
+    /// Print Avro, Protobuf and JSON Schema keys and values as JSON, decoded with the schema registry
+    #[arg(long)]
+    decode: bool,
     /// Indent values that are JSON
     #[arg(long)]
     pretty: bool,
@@ -96,6 +102,10 @@ pub struct ConsumeArguments {
     /// Skip records of transactions that are open or were aborted
     #[arg(long)]
     read_committed: bool,
+    /// The schema registry for --where and --decode [default: schema.registry.url of --command-config or --profile, then
+    /// $HANZO_STREAM_REGISTRY, then the cluster's own, or http://localhost:8081 if it has none]
+    #[arg(long, value_name = "URL", value_hint = clap::ValueHint::Url, help_heading = "Connection")]
+    registry: Option<String>,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
@@ -103,9 +113,9 @@ pub struct ConsumeArguments {
 /// How records are printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub(crate) enum RecordFormat {
-    /// Values, a line each
+    /// One value per line
     Text,
-    /// JSON, a line each
+    /// One JSON object per line
     Json,
 }
 
@@ -114,7 +124,7 @@ pub(crate) enum RecordFormat {
 pub(crate) enum Shown {
     /// Its topic
     Topic,
-    /// When the record was made, or appended
+    /// Its timestamp
     Timestamp,
     /// Its partition
     Partition,
@@ -129,6 +139,7 @@ pub(crate) enum Shown {
 /// Prints records, and knows where it stopped.
 struct Printer<'a> {
     arguments: &'a ConsumeArguments,
+    filter: Filter<'a>,
     out: io::StdoutLock<'static>,
     line: Vec<u8>,
     printed: u64,
@@ -142,7 +153,7 @@ impl Printer<'_> {
         self.arguments.max_records.is_some_and(|max| self.printed >= max)
     }
 
-    fn print(&mut self, fetched: &FetchedBatch) -> Result<(), CliError> {
+    async fn print(&mut self, fetched: &FetchedBatch) -> Result<(), CliError> {
         for record in records(fetched)? {
             let record = record?;
             let offset = fetched.batch.offset_of(&record).0;
@@ -153,9 +164,11 @@ impl Printer<'_> {
                 self.stopped_at = Some(((fetched.topic.clone(), fetched.partition), offset));
                 break;
             }
-            if !self.arguments.wants(&record) {
-                continue;
-            }
+            let record = match self.filter.apply(fetched, record).await {
+                Ok(Some(record)) => record,
+                Ok(None) => continue,
+                Err(error) => return self.write().and(Err(error)),
+            };
             write_record(&mut self.line, fetched, &record, &self.arguments.style());
             self.printed += 1;
         }
@@ -191,10 +204,6 @@ impl ConsumeArguments {
 
     fn end(&self) -> OffsetSpec {
         OffsetSpec::end(self.read_committed)
-    }
-
-    fn wants(&self, record: &RecordView) -> bool {
-        is_wanted(self.key.as_deref(), &self.wheres, record)
     }
 }
 
@@ -252,6 +261,7 @@ pub(crate) async fn run(arguments: ConsumeArguments) -> Result<(), CliError> {
     let bar = total.map_or_else(indicatif::ProgressBar::hidden, |total| progress::records(Some(total)));
     let mut printer = Printer {
         arguments: &arguments,
+        filter: Filter::new(&client, &arguments),
         out: io::stdout().lock(),
         line: Vec::new(),
         printed: 0,
@@ -270,6 +280,7 @@ pub(crate) async fn run(arguments: ConsumeArguments) -> Result<(), CliError> {
         None => alone(&client, &topics, &mut printer, stop).await,
     };
     bar.finish_and_clear();
+    printer.filter.report(printer.printed);
     result
 }
 
@@ -326,7 +337,7 @@ async fn alone(
         // Batches may end in records that nobody sees: the end is looked for again after a while.
         let pause = tokio::time::sleep(Duration::from_millis(100));
         tokio::select! {
-            batch = consumer.next() => printer.print(&batch.tried(tried)?)?,
+            batch = consumer.next() => printer.print(&batch.tried(tried)?).await?,
             () = &mut stop => return Ok(()),
             () = pause, if ends.is_some() => {}
             () = tokio::time::sleep_until(silent_until), if !silence.is_over => silence.explain(printer.printed),
@@ -353,7 +364,7 @@ async fn as_member(
         while !printer.is_done() {
             tokio::select! {
                 event = member.next() => match event.tried(tried)? {
-                    GroupEvent::Batch(batch) => printer.print(&batch)?,
+                    GroupEvent::Batch(batch) => printer.print(&batch).await?,
                     GroupEvent::Assigned(_) => {}
                 },
                 () = &mut stop => break,

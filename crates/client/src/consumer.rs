@@ -345,7 +345,7 @@ impl Consumer {
     }
 }
 
-fn batches(records: Bytes) -> impl Iterator<Item = Result<Batch, String>> {
+pub(crate) fn batches(records: Bytes) -> impl Iterator<Item = Result<Batch, String>> {
     BatchIter::new(records).map(|batch| {
         let batch = batch.map_err(|error| error.to_string())?;
         Batch::parse_checked(batch.bytes()).map_err(|error| format!("offset {}: {error}", batch.header().base_offset))

@@ -22,6 +22,7 @@ mod partitioner;
 pub mod placeholders;
 mod producer;
 pub mod properties;
+mod read_batches;
 mod registry;
 mod retry;
 mod security;
@@ -58,8 +59,9 @@ pub use group::{GroupConsumer, GroupEvent, GroupLock, GroupOptions};
 pub use metadata::{Broker, Partition, Topic};
 pub use partitioner::{murmur2, partition_for_key};
 pub use producer::{Acks, Delivery, Producer, ProducerOptions, ProducerRecord};
+pub use read_batches::{PartitionRead, ReadBatch, Uncommitted};
 pub use registry::{
-    Compatibility, NewSchema, Registry, RegistryError, SchemaReference, SchemaType, SchemaVersion, SubjectSettings,
-    VersionChoice,
+    Compatibility, NewSchema, Registry, RegistryError, SchemaId, SchemaReference, SchemaType, SchemaVersion,
+    SubjectSettings, VersionChoice,
 };
 pub use security::{Link, Security, SecurityError, TLS_KEYS};

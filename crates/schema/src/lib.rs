@@ -26,7 +26,7 @@ mod varint;
 pub mod registry;
 
 pub use compatibility::{Incompatibility, Policy};
-pub use condition::Where;
+pub use condition::{FieldPath, MissHint, Where};
 pub use error::SchemaError;
 pub use frame::{Named, VALUE_SCHEMA_HEADER, unframe};
 pub use indent::indented;

@@ -17,7 +17,7 @@ const LISTENER_KEY: &str = "hanzo.registry.listener";
 const BROKERS_MAX: usize = 3;
 
 /// The registry that the user names, else the cluster's own, else the default one. With `needs_own`, another cluster's is refused.
-pub(super) async fn find(
+pub(crate) async fn find(
     client: &Client,
     named: Option<&str>,
     connection: &ConnectionArguments,

@@ -1,44 +1,115 @@
-//! Which records are printed: by key, and by a JSON path into the value.
+//! Selects the records that are printed, by key and by filters on the value, and decodes them for `--decode`.
 
-use serde_json::Value;
+use stream_client::{Client, FetchedBatch};
 use stream_codec::batch::RecordView;
-use stream_schema::{Where, parse_json};
+use stream_schema::{MissHint, VALUE_SCHEMA_HEADER, parse_json};
 
-/// Whether a record is one that is looked for: it has the key, and every path is found.
-pub(super) fn is_wanted(key: Option<&str>, wheres: &[Where], record: &RecordView) -> bool {
-    if key.is_some_and(|key| record.key.as_deref() != Some(key.as_bytes())) {
-        return false;
-    }
-    if wheres.is_empty() {
-        return true;
-    }
-    let value: Option<Value> = record.value.as_deref().and_then(parse_json);
-    value.is_some_and(|value| wheres.iter().all(|wanted| wanted.finds(&value)))
+use super::ConsumeArguments;
+use super::decoder::{Decoded, Decoder};
+use crate::error::CliError;
+use crate::output::escaped;
+
+/// Undecodable values that get a warning of their own.
+const WARNINGS_MAX: u64 = 5;
+
+pub(super) struct Filter<'a> {
+    arguments: &'a ConsumeArguments,
+    decoder: Decoder<'a>,
+    hint: MissHint,
+    undecodable: u64,
+    not_json: u64,
 }
 
-#[cfg(test)]
-mod tests {
-    use std::str::FromStr;
+impl<'a> Filter<'a> {
+    pub(super) fn new(client: &'a Client, arguments: &'a ConsumeArguments) -> Filter<'a> {
+        let decoder = Decoder::new(client, &arguments.connection, arguments.registry.as_deref());
+        Filter { arguments, decoder, hint: MissHint::default(), undecodable: 0, not_json: 0 }
+    }
 
-    use stream_codec::batch::{Batch, BatchBuilder};
-
-    use super::*;
-
-    #[test]
-    fn records_need_the_key_and_a_value_that_is_json() {
-        let mut builder = BatchBuilder::new();
-        builder.push(0, Some(b"a"), Some(br#"{"team_id": 7}"#), &[]);
-        builder.push(0, None, Some(b"no json"), &[]);
-        let batch = Batch::parse(&builder.build().expect("builds")).expect("parses");
-        let records: Vec<RecordView> =
-            batch.records(4096).expect("opens").map(|record| record.expect("valid")).collect();
-        let team = [Where::from_str("team_id=7").expect("a condition")];
-        let wanted = |key, wheres: &[Where]| -> Vec<bool> {
-            records.iter().map(|record| is_wanted(key, wheres, record)).collect()
+    /// The record as it is printed; none if it does not match.
+    pub(super) async fn apply(
+        &mut self,
+        fetched: &FetchedBatch,
+        mut record: RecordView,
+    ) -> Result<Option<RecordView>, CliError> {
+        let ConsumeArguments { key, wheres, decode, .. } = self.arguments;
+        let is_key = |record: &RecordView| key.as_ref().is_none_or(|key| record.key.as_deref() == Some(key.as_bytes()));
+        let is_raw_key = is_key(&record);
+        if let Some(raw) = record.key.as_ref().filter(|_| *decode)
+            && let Decoded::Json(json) = self.decoder.decode(raw, None).await?
+        {
+            record.key = Some(json);
+        }
+        if !is_raw_key && !is_key(&record) {
+            return Ok(None);
+        }
+        let Some(raw) = record.value.as_ref().filter(|_| *decode || !wheres.is_empty()) else {
+            return Ok(wheres.is_empty().then_some(record));
         };
-        assert_eq!(wanted(None, &[]), [true, true]);
-        assert_eq!(wanted(Some("a"), &[]), [true, false]);
-        assert_eq!(wanted(Some("b"), &team), [false, false]);
-        assert_eq!(wanted(None, &team), [true, false]);
+        let header = record.headers.iter().find(|header| header.key == VALUE_SCHEMA_HEADER);
+        let text = match self.decoder.decode(raw, header.and_then(|header| header.value.as_deref())).await? {
+            Decoded::Unframed => raw.clone(),
+            Decoded::Json(json) => json,
+            Decoded::Failed(reason) => {
+                self.warn_undecodable(fetched, &record, &reason);
+                return Ok(wheres.is_empty().then_some(record));
+            }
+        };
+        if !wheres.is_empty() && !self.matches(&text) {
+            return Ok(None);
+        }
+        if *decode {
+            record.value = Some(text);
+        }
+        Ok(Some(record))
+    }
+
+    /// Resets the counts before the same records are read again.
+    pub(super) fn restart(&mut self) {
+        (self.hint, self.undecodable, self.not_json) = (MissHint::default(), 0, 0);
+    }
+
+    /// Reports on stderr what the output lacks, and why it is empty.
+    pub(super) fn report(&self, printed: u64) {
+        let wheres = &self.arguments.wheres;
+        if self.undecodable > 0 {
+            let result = if wheres.is_empty() { "printed as they are stored" } else { "skipped by --where" };
+            eprintln!(
+                "hanzo-stream: warning: values that could not be decoded and were {result}: {}",
+                self.undecodable
+            );
+        }
+        if printed > 0 {
+            return;
+        }
+        if self.not_json > 0 {
+            eprintln!(
+                "hanzo-stream: no record matched; values that are not JSON and name no schema: {}",
+                self.not_json
+            );
+        }
+        if let Some(hint) = self.hint.text(wheres) {
+            eprintln!("hanzo-stream: no record matched; {}", escaped(&hint));
+        }
+    }
+
+    fn matches(&mut self, text: &[u8]) -> bool {
+        let Some(value) = parse_json(text) else {
+            self.not_json += 1;
+            return false;
+        };
+        let is_match = self.arguments.wheres.iter().all(|filter| filter.finds(&value));
+        if !is_match {
+            self.hint.observe(&self.arguments.wheres, &value);
+        }
+        is_match
+    }
+
+    fn warn_undecodable(&mut self, fetched: &FetchedBatch, record: &RecordView, reason: &str) {
+        self.undecodable += 1;
+        if self.undecodable <= WARNINGS_MAX {
+            let (FetchedBatch { topic, partition, .. }, offset) = (fetched, fetched.batch.offset_of(record));
+            eprintln!("hanzo-stream: warning: cannot decode {topic}-{partition} offset {offset}: {}", escaped(reason));
+        }
     }
 }

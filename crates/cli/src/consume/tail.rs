@@ -51,10 +51,11 @@ async fn last(
     starts: &[(String, i32, StartAt)],
     ends: &BTreeMap<Partition, i64>,
     count: usize,
-    printer: &Printer<'_>,
+    printer: &mut Printer<'_>,
 ) -> Result<BTreeMap<Place, Vec<u8>>, CliError> {
-    let tried = || "looking for the last records".to_owned();
+    let tried = || "reading the last records".to_owned();
     let mut lines = BTreeMap::new();
+    printer.filter.restart();
     consumer.assign(starts).await.tried(tried)?;
     while consumer.positions().iter().any(|(partition, at)| ends.get(partition).is_some_and(|end| at < end)) {
         // Behind the last batch there may be nothing that is handed over.
@@ -65,9 +66,10 @@ async fn last(
         for record in records(&fetched)? {
             let record = record?;
             let offset = fetched.batch.offset_of(&record).0;
-            if !(fetched.from_offset..end).contains(&offset) || !printer.arguments.wants(&record) {
+            if !(fetched.from_offset..end).contains(&offset) {
                 continue;
             }
+            let Some(record) = printer.filter.apply(&fetched, record).await? else { continue };
             let mut line = Vec::new();
             write_record(&mut line, &fetched, &record, &printer.arguments.style());
             lines.insert((fetched.batch.timestamp_of(&record), partition.clone(), offset), line);

@@ -2,12 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use stream_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse};
+use stream_types::ErrorCode;
+use stream_wire::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics, OffsetFetchResponse,
+};
 
 use super::find_coordinator::group_name;
 use crate::client::Client;
 use crate::error::ClientError;
 
+/// The first version with `require_stable` (KIP-447).
+const REQUIRE_STABLE: i16 = 7;
 /// The first version that asks for several groups.
 const SEVERAL_GROUPS: i16 = 8;
 /// The last version that names topics.
@@ -46,6 +51,41 @@ impl Client {
         };
         let response = self.call_coordinator(group, BY_NAME, request, |response| check(group, response)).await?;
         Ok(offsets(response))
+    }
+
+    /// The committed offsets of these partitions; none while an open transaction has offsets for one of them.
+    pub(crate) async fn stable_offsets(
+        &self,
+        group: &str,
+        partitions: &[(String, i32)],
+    ) -> Result<Option<BTreeMap<(String, i32), CommittedOffset>>, ClientError> {
+        let request = |version: i16| {
+            let mut request = OffsetFetchRequest { require_stable: version >= REQUIRE_STABLE, ..Default::default() };
+            let topics = partitions.chunk_by(|left, right| left.0 == right.0).map(|same| {
+                (same.first().map_or("", |(name, _)| name).into(), same.iter().map(|(_, index)| *index).collect())
+            });
+            if version >= SEVERAL_GROUPS {
+                let topic = |(name, partition_indexes)| OffsetFetchRequestTopics {
+                    name,
+                    partition_indexes,
+                    ..Default::default()
+                };
+                let topics = Some(topics.map(topic).collect());
+                request.groups = vec![OffsetFetchRequestGroup { group_id: group.into(), topics, ..Default::default() }];
+            } else {
+                let topic = |(name, partition_indexes)| OffsetFetchRequestTopic { name, partition_indexes };
+                request.group_id = group.into();
+                request.topics = Some(topics.map(topic).collect());
+            }
+            request
+        };
+        let check_stable = |response: &OffsetFetchResponse| match check(group, response) {
+            Err(error) if error.code() == Some(ErrorCode::UnstableOffsetCommit) => Ok(false),
+            result => result.map(|()| true),
+        };
+        let response =
+            self.call_coordinator(group, BY_NAME, request, |response| check_stable(response).map(drop)).await?;
+        Ok(check_stable(&response)?.then(|| offsets(response)))
     }
 }
 

@@ -1,6 +1,7 @@
 //! JoinGroup and SyncGroup: from a request to a list of partitions.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use stream_codec::stored::consumer_protocol::{
@@ -14,6 +15,7 @@ use stream_wire::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, Sync
 use super::assignor::{Member, Partitions, range};
 use super::{GroupConsumer, rejoins};
 use crate::admin::find_coordinator::group_name;
+use crate::admin::offset_fetch::CommittedOffset;
 use crate::consumer::StartAt;
 use crate::error::ClientError;
 
@@ -21,6 +23,7 @@ const PROTOCOL_TYPE: &str = "consumer";
 pub(super) const ASSIGNOR: &str = "range";
 /// The version of subscriptions and assignments that every client reads.
 const PROTOCOL_VERSION: i16 = 1;
+const UNSTABLE_OFFSETS_BACKOFF: Duration = Duration::from_millis(250);
 
 impl GroupConsumer {
     /// Joins, and starts to read what the leader assigns.
@@ -32,8 +35,12 @@ impl GroupConsumer {
                 true => self.assign(&joined).await?,
                 false => Vec::new(),
             };
-            match self.sync_group(assignments).await {
-                Ok(assignment) => return self.start_reading(assignment).await,
+            let started = match self.sync_group(assignments).await {
+                Ok(assignment) => self.start_reading(assignment).await,
+                Err(error) => Err(error),
+            };
+            match started {
+                Ok(partitions) => return Ok(partitions),
                 Err(error) if rejoins(&error) => {
                     if error.code() == Some(ErrorCode::UnknownMemberId) {
                         self.member_id.clear();
@@ -154,7 +161,10 @@ impl GroupConsumer {
             .into_iter()
             .flat_map(|topic| topic.partitions.into_iter().map(move |index| (topic.topic.to_string(), index)))
             .collect();
-        let committed = self.client.committed_offsets(&self.options.group).await?;
+        let committed = match self.options.consumer.read_committed {
+            true => self.wait_for_stable_offsets(&partitions).await?,
+            false => self.client.committed_offsets(&self.options.group).await?,
+        };
         let start = |(topic, partition): &(String, i32)| {
             let offset = committed.get(&(topic.clone(), *partition)).map(|committed| committed.offset);
             (topic.clone(), *partition, offset.map_or(self.options.start, StartAt::Offset))
@@ -163,6 +173,20 @@ impl GroupConsumer {
         self.committed = committed.into_iter().map(|(partition, committed)| (partition, committed.offset)).collect();
         self.consumer.assign(&starts).await?;
         Ok(partitions)
+    }
+
+    /// A transaction may stay open for longer than the session timeout, so the member heartbeats while it waits.
+    async fn wait_for_stable_offsets(
+        &self,
+        partitions: &[(String, i32)],
+    ) -> Result<BTreeMap<(String, i32), CommittedOffset>, ClientError> {
+        loop {
+            if let Some(committed) = self.client.stable_offsets(&self.options.group, partitions).await? {
+                return Ok(committed);
+            }
+            self.heartbeat().await?;
+            tokio::time::sleep(UNSTABLE_OFFSETS_BACKOFF).await;
+        }
     }
 }
 

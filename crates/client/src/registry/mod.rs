@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use ask::{Connections, part};
 pub use catalog::SubjectSettings;
 pub use error::RegistryError;
-pub use schema::{NewSchema, SchemaReference, SchemaType, SchemaVersion, VersionChoice};
+pub use schema::{NewSchema, SchemaId, SchemaReference, SchemaType, SchemaVersion, VersionChoice};
 use settings::Settings;
 
 /// Schemas in one answer of a list.
@@ -129,6 +129,18 @@ impl Registry {
     /// There is none, nobody answers, or the registry refuses.
     pub async fn schema_of_id(&self, id: i32) -> Result<Value, RegistryError> {
         self.get(&format!("/schemas/ids/{id}")).await
+    }
+
+    /// The schema that a record names, if the registry has it. Its subject is empty, and its version and id are 0.
+    ///
+    /// # Errors
+    /// The registry cannot be reached, or denies the request.
+    pub async fn writer_schema(&self, id: SchemaId) -> Result<Option<SchemaVersion>, RegistryError> {
+        let kind = if matches!(id, SchemaId::Id(_)) { "ids" } else { "guids" };
+        let Some(response) = unless_missing(self.get(&format!("/schemas/{kind}/{id}")).await)? else { return Ok(None) };
+        let Value::Object(mut fields) = response else { return Err(self.unreadable()) };
+        fields.extend([("subject".into(), json!("")), ("version".into(), json!(0)), ("id".into(), json!(0))]);
+        SchemaVersion::read(&fields.into()).map(Some).ok_or_else(|| self.unreadable())
     }
 
     /// The version of a subject that has this schema.

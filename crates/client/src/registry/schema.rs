@@ -129,6 +129,27 @@ impl SchemaVersion {
     }
 }
 
+/// How a record names its schema.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum SchemaId {
+    /// The id in front of the payload.
+    Id(i32),
+    /// The GUID in front of the payload or in a header.
+    Guid([u8; 16]),
+}
+
+impl fmt::Display for SchemaId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            SchemaId::Id(id) => write!(f, "{id}"),
+            SchemaId::Guid(guid) => {
+                let hex = format!("{:032x}", u128::from_be_bytes(*guid));
+                f.write_str(&[&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-"))
+            }
+        }
+    }
+}
+
 /// Which version of a subject.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum VersionChoice {

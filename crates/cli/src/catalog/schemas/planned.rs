@@ -38,10 +38,7 @@ pub(in crate::catalog) async fn parse(
     Ok(schema.schema_type.name().parse::<SchemaType>().and_then(|of| Schema::parse(of, &schema.text, &dependencies)))
 }
 
-pub(in crate::catalog) async fn parse_version(
-    registry: &Registry,
-    version: &SchemaVersion,
-) -> Result<Parsed, CliError> {
+pub(crate) async fn parse_version(registry: &Registry, version: &SchemaVersion) -> Result<Parsed, CliError> {
     let dependencies = dependencies(registry, &[], &version.subject, &version.references).await?;
     Ok(version.schema_type.parse::<SchemaType>().and_then(|of| Schema::parse_stored(of, &version.text, &dependencies)))
 }

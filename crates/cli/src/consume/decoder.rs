@@ -1,0 +1,82 @@
+//! Turns Avro, Protobuf and framed JSON into JSON text, with the schemas of the registry.
+//!
+//! The registry is first contacted for a payload that needs it. If it cannot be reached or denies the request, the command fails: its
+//! output would be wrong. An unknown schema or an invalid payload concerns only that record.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use stream_client::{Client, Registry, SchemaId};
+use stream_schema::{Named, Validator, parse_json, unframe};
+
+use crate::catalog::{find_registry, parse_version};
+use crate::connection::ConnectionArguments;
+use crate::error::{CliError, Tried};
+
+/// Schemas that are cached. Binary values that only look framed can name any number of them.
+const SCHEMAS_MAX: usize = 1000;
+
+/// The result for one key or value.
+pub(super) enum Decoded {
+    /// It names no schema.
+    Unframed,
+    Json(Bytes),
+    /// Why it cannot be decoded.
+    Failed(String),
+}
+
+pub(super) struct Decoder<'a> {
+    client: &'a Client,
+    connection: &'a ConnectionArguments,
+    /// `--registry`.
+    url: Option<&'a str>,
+    registry: Option<Registry>,
+    schemas: HashMap<SchemaId, Result<Validator, String>>,
+}
+
+impl<'a> Decoder<'a> {
+    pub(super) fn new(client: &'a Client, connection: &'a ConnectionArguments, url: Option<&'a str>) -> Decoder<'a> {
+        Decoder { client, connection, url, registry: None, schemas: HashMap::new() }
+    }
+
+    /// `header` is the record's schema header, for a value.
+    pub(super) async fn decode(&mut self, bytes: &Bytes, header: Option<&[u8]>) -> Result<Decoded, CliError> {
+        let (id, payload) = match unframe(bytes, header) {
+            (Named::Id(id), payload) if id > 0 => (SchemaId::Id(id), payload),
+            (Named::Guid(guid), payload) => (SchemaId::Guid(guid), payload),
+            // Big-endian numbers begin with zeros too.
+            (Named::Id(_) | Named::No, _) => return Ok(Decoded::Unframed),
+        };
+        if payload.starts_with(b"{") && parse_json(payload).is_some() {
+            return Ok(Decoded::Json(bytes.slice_ref(payload)));
+        }
+        if !self.schemas.contains_key(&id) {
+            let validator = Box::pin(self.load(id)).await?;
+            if self.schemas.len() == SCHEMAS_MAX {
+                self.schemas.clear();
+            }
+            self.schemas.insert(id, validator);
+        }
+        Ok(match &self.schemas[&id] {
+            Ok(validator) => match validator.json(&validator.with_message_indexes(payload, header)) {
+                Ok(json) => Decoded::Json(json.into()),
+                Err(violation) => Decoded::Failed(format!("it does not match schema {id}: {}", violation.message)),
+            },
+            Err(reason) => Decoded::Failed(reason.clone()),
+        })
+    }
+
+    async fn load(&mut self, id: SchemaId) -> Result<Result<Validator, String>, CliError> {
+        let registry = match self.registry.take() {
+            Some(registry) => registry,
+            None => find_registry(self.client, self.url, self.connection, false).await?,
+        };
+        let registry = self.registry.insert(registry);
+        let tried = || format!("reading schema {id} from {} to decode records", registry.address());
+        let Some(version) = registry.writer_schema(id).await.tried(tried)? else {
+            return Ok(Err(format!("the registry {} has no schema {id}", registry.address())));
+        };
+        let validator = parse_version(registry, &version).await?.and_then(|schema| schema.validator());
+        Ok(validator.map_err(|error| format!("schema {id} cannot be used: {error}")))
+    }
+}

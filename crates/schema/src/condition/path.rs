@@ -1,0 +1,115 @@
+//! Paths into JSON values: RFC 9535, and the shorter spellings of JavaScript, jq and JSON Pointer.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde_json::Value;
+use serde_json_path::JsonPath;
+
+use super::{FILTER_BYTES_MAX, syntax};
+
+/// `$.a.b`, `a.b`, `a.$b`, `a."b c"`, `items[0].price`, `items.0.price`, `items[].price` or `/items/0/price`.
+#[derive(Clone, Debug)]
+pub struct FieldPath {
+    path: JsonPath,
+    /// As it was typed.
+    text: String,
+    /// How often the path may walk through the whole value for each part of it.
+    inner_walks: u32,
+}
+
+impl FromStr for FieldPath {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<FieldPath, String> {
+        if text.len() > FILTER_BYTES_MAX {
+            return Err(format!("a path may be at most {FILTER_BYTES_MAX} bytes long"));
+        }
+        let text = text.trim();
+        let strict = if text.starts_with('$') { text.to_owned() } else { format!("$.{text}") };
+        let parse = |standard: String| Some((JsonPath::parse(&standard).ok()?, standard));
+        let Some((path, standard)) = parse(strict).or_else(|| parse(standardize(text)?)) else {
+            return Err(format!("'{}' is not a JSON path", crate::text::shortened(text.to_owned(), 80)));
+        };
+        // The first `..` is one walk, and so is the first `$`.
+        let bare: String = syntax::unquoted(&standard).map(|(_, c, _)| c).collect();
+        let walks = bare.matches("..").count().saturating_sub(1) + bare.matches('$').count().saturating_sub(1);
+        Ok(FieldPath { path, text: text.to_owned(), inner_walks: u32::try_from(walks).unwrap_or(u32::MAX) })
+    }
+}
+
+impl fmt::Display for FieldPath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl FieldPath {
+    /// The fields of a value at this path.
+    #[must_use]
+    pub fn select<'a>(&self, value: &'a Value) -> Vec<&'a Value> {
+        self.path.query(value).all()
+    }
+
+    /// An upper bound of the steps for a value of this size.
+    #[must_use]
+    pub fn steps(&self, bytes: usize) -> usize {
+        bytes.saturating_pow(self.inner_walks.saturating_add(1))
+    }
+
+    /// The paths of a list with commas between them.
+    #[must_use]
+    pub fn split_list(list: &str) -> Vec<&str> {
+        syntax::split(list, [","]).into_iter().map(str::trim).filter(|path| !path.is_empty()).collect()
+    }
+}
+
+/// Rewrites a short spelling in RFC 9535.
+fn standardize(text: &str) -> Option<String> {
+    if let Some(pointer) = text.strip_prefix('/').filter(|pointer| !pointer.contains(char::is_whitespace)) {
+        let members = pointer.split('/').map(|name| member(&name.replace("~1", "/").replace("~0", "~")));
+        return Some(format!("${}", members.collect::<String>()));
+    }
+    let mut rest = text.strip_prefix(['$', '@']).filter(|rest| rest.starts_with(['.', '['])).unwrap_or(text);
+    let mut standard = "$".to_owned();
+    loop {
+        if let Some(descendants) = rest.strip_prefix("..") {
+            standard.push_str("..");
+            rest = descendants;
+        } else {
+            rest = rest.strip_prefix('.').unwrap_or(rest);
+        }
+        let (selector, after) = segment(rest)?;
+        standard.push_str(&selector);
+        match after.chars().next() {
+            None => return Some(standard),
+            Some('.' | '[') => rest = after,
+            Some(_) => return None,
+        }
+    }
+}
+
+/// The first segment as a selector in brackets, and what follows it.
+fn segment(text: &str) -> Option<(String, &str)> {
+    if let Some(rest) = text.strip_prefix("[]").or_else(|| text.strip_prefix('*')) {
+        return Some(("[*]".to_owned(), rest));
+    }
+    if text.starts_with('[') {
+        let (end, ..) = syntax::unquoted(text).find(|(_, c, depth)| *c == ']' && *depth == 0)?;
+        return Some((text[..=end].to_owned(), &text[end + 1..]));
+    }
+    if let Some((name, rest)) = syntax::quoted(text) {
+        return Some((member(&name), rest));
+    }
+    let is_in_name = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-' | '$' | '@' | '#');
+    let (name, rest) = text.split_at(text.find(|c| !is_in_name(c)).unwrap_or(text.len()));
+    (!name.is_empty()).then(|| (member(name), rest))
+}
+
+/// A number selects both the member of that name and the element of an array.
+fn member(name: &str) -> String {
+    match name.parse::<u32>() {
+        Ok(index) => format!("[{},{index}]", Value::from(name)),
+        Err(_) => format!("[{}]", Value::from(name)),
+    }
+}
