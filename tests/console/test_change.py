@@ -199,7 +199,7 @@ def test_dead_letters_go_back(browser, shared_broker):
     browser.click("text=Send them back")
     assert "Replayed 2 of 2 dead letters" in browser.text(), browser.text()
     found = browser.open("/topics/judged/messages")
-    assert found.count("partition 0 offset") == 3, found
+    assert browser.content().count('<tr class="record"') == 3, found
     status, answer = ask("/api/v1/dead-letters/judged.dlq/replay", {"execute": True})
     assert status == 400 and "sent back before" in answer["error"], answer
 

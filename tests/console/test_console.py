@@ -107,11 +107,14 @@ def test_times_are_in_the_zone_of_the_reader(browser):
 
 def test_a_record_has_an_address(browser):
     browser.open("/topics/events/messages?partition=0")
-    browser.click("text=partition 0 offset 1")
+    browser.click("[aria-label='partition 0 offset 1']")
+    browser.waitForURL("**limit=1")
     text = browser.text()
     assert MARKUP in text and "first" not in text, text
     assert "limit=1" in browser.url()
-    assert "the beginning of 5.0 MB" in browser.open("/topics/large/messages")
+    browser.open("/topics/large/messages")
+    browser.click(".record summary")
+    assert "the beginning of 5.0 MB" in browser.text()
     browser.click("text=Show all")
     browser.waitForLoadState()
     assert LARGE in browser.text()

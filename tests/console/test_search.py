@@ -163,9 +163,9 @@ def test_every_record_of_several_partitions_can_be_reached(filled):
 
 def test_the_page_searches_on_by_itself_and_says_how_far_it_is(browser):
     text = browser.open("/topics/many/messages?text=needle&limit=10")
-    wait_for(lambda: "That is all" in browser.text(), 30, browser.text)
+    wait_for(lambda: "Search complete" in browser.text(), 30, browser.text)
     text = browser.text()
-    assert "1 found." in text and "150,001 records were looked at" in text and "a needle" in text, text
+    assert "1 found." in text and "150,001 records scanned" in text and "a needle" in text, text
     assert not browser.isVisible("#stop")
     browser.fill("input[name=text]", "no such thing")
     browser.key("Enter")
@@ -295,7 +295,7 @@ def test_it_works_without_the_script(filled):
     address = first.split('id="go-on" href="')[1].split('"')[0].replace("&amp;", "&")
     path, _, query = address.partition("?")
     second = get(filled, path, **dict(urllib.parse.parse_qsl(query)))[2]
-    assert "20 found so far" in second and second.count("<article") == 10
+    assert "20 found so far" in second and second.count('<tr class="record"') == 10
 
 
 @pytest.mark.parametrize("page", ["orders/messages?where=%24%5B", "readings/messages?as=json", "orders/messages?partition=0&from=0&limit=1", "empty/messages"])

@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use stream_http::console::{
     self, Authenticator, Change, Client, ClientAddress, Clients, Cluster, Console, DeadLetters, Effect, Group,
-    GroupRow, History, Later, LetterTopic, Letters, Messages, Mode, Overview, Past, PastOf, Question, Refusal, Refused,
-    Right, Rights, Schema, Subject, Topic, TopicRow, TurnedAway, Visit, Visitor, Wanted,
+    GroupRow, History, Later, LetterTopic, Letters, MessageQuery, Messages, Mode, Overview, Past, PastOf, Question,
+    Refusal, Refused, Right, Rights, Schema, Subject, Topic, TopicRow, TurnedAway, Visit, Visitor,
 };
 use stream_http::{Access, Backend, BodyCharge, Caller, Credentials, Readiness, Resource, Site, Sockets, serve};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -185,7 +185,7 @@ impl Console for Shown {
         Some(Topic { row, ..Topic::default() })
     }
 
-    fn messages(&self, topic: &str, _: &Wanted) -> Option<Messages> {
+    fn messages(&self, topic: &str, _: &MessageQuery) -> Option<Messages> {
         self.topic(topic).map(|topic| Messages { topic: topic.row.name, ..Messages::default() })
     }
 

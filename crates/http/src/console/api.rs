@@ -107,7 +107,7 @@ const ROUTES: &[Route] = &[
     Route {
         method: "get",
         path: "/topics/{topic}/messages",
-        does: "Records, the newest first.",
+        does: "Records of a topic: a page, a piece of a search, or a download.",
         takes: super::messages::PARAMETERS,
         gives: of::<Messages>,
     },

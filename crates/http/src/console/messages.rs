@@ -1,185 +1,186 @@
-//! `/topics/T/messages`: records, the newest first, and the search for them. Each request looks at one piece of the topic; the address
-//! of the next piece is on the page, and the script goes there by itself.
+//! `/topics/T/messages`: the message browser. Each request scans one piece of the topic. The page links to the next piece, and the
+//! script follows that link during a search.
 
-mod asked_for;
 mod cursor;
-mod file;
+mod download;
 mod form;
-mod one;
+mod highlight;
 mod progress;
+mod query;
+mod table;
 
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
 
+use super::actions::{Action, Actions};
 use super::address::{Address, path};
 use super::frame::Page;
 use super::model;
 use super::parts::command::{command, shown};
+use super::parts::missing::banner;
 use super::parts::text::inert;
-use super::record::{FileFormat, Messages, Wanted};
+use super::record::{MessageQuery, Messages, Order};
 use super::{Asked, json_answer};
 
-pub use cursor::Cursor;
-pub(crate) use file::FILES_MAX;
+pub use cursor::{Cursor, CursorPosition};
+pub(crate) use download::FILES_MAX;
 
-/// Searches that are under way at the same time. Others wait for them, and other pages never do.
+/// Concurrent searches. Further searches wait for them; other pages never do.
 pub(crate) const SCANS_MAX: usize = 2;
 
-/// What can be asked for, for the JSON API.
+/// The parameters, for the JSON API.
 pub(super) const PARAMETERS: &[(&str, &str, &str)] = &[
-    ("partition", "integer", "Only this one."),
-    ("from", "integer", "The newest offset."),
+    ("partition", "integer", "Only this partition."),
+    ("order", "string", "`newest` (the default) or `oldest` first."),
+    ("from", "integer", "The offset to start at: the newest, or with `order=oldest` the oldest."),
     ("since", "string", "The earliest time: 2026-01-31T09:00:00Z, milliseconds since 1970, or 2h for two hours ago."),
-    ("until", "string", "The latest time, written likewise."),
+    ("until", "string", "The latest time, in the same formats."),
     ("key", "string", "The whole key."),
     ("header", "string", "A header's name, or `name=value`."),
-    ("text", "string", "What the value contains."),
+    ("text", "string", "Text that the value contains."),
     (
         "where",
         "string",
-        "A JSON path into the value, or `path=value`. It may be given several times: all have to be there.",
+        "A JSON path into the value, or a comparison such as `path=value`. If repeated, all must match.",
     ),
-    ("limit", "integer", "How many at most: 50 without it, and up to 500; of a file, up to 1000000."),
-    (
-        "cursor",
-        "string",
-        "Where the search goes on: the `cursor` of the answer before. An answer may have no records and still have one.",
-    ),
-    ("after", "string", "Only what came later than the answer whose `after` this is."),
+    ("columns", "string", "JSON paths, separated by commas, whose values are returned as `fields` of each record."),
+    ("limit", "integer", "The most records: 50 by default, up to 500. A download has no limit by default."),
+    ("cursor", "string", "The `cursor` of the previous response. A response may have a cursor but no records."),
+    ("after", "string", "Only records appended since the response that had this `after`."),
     (
         "as",
         "string",
-        "`json` indents values, `text` and `hex` show their bytes; without it they are read by their schema.",
+        "`json` indents values, `text` and `hex` show their bytes. By default they are decoded by schema.",
     ),
-    ("file", "string", "`jsonl` or `csv`: everything that is found as a file instead."),
+    ("file", "string", "`jsonl` or `csv`: download all matching records."),
+    ("partial", "boolean", "Download even if partitions are unavailable, or the filter cannot read some values."),
 ];
 
-/// What values can be shown as: the parameter `as`, and its name.
-const VIEWS: &[(&str, &str)] = &[("", "as they are"), ("json", "indented"), ("text", "text"), ("hex", "hex")];
+/// The values of the parameter `as`, and their labels.
+const VIEWS: &[(&str, &str)] = &[("", "Compact"), ("json", "Expanded"), ("text", "Text"), ("hex", "Hex")];
 
-/// Whether an address asks for more than the newest records.
+/// Whether a request is a search or a download.
 pub(crate) fn is_scan(address: &Address) -> bool {
     let parts = address.parts();
     let is_here = matches!(parts.as_slice(), [.., topics, _, messages] if topics == "topics" && messages == "messages");
     let is_more = || {
-        let (wanted, _) = asked_for::wanted(address);
-        !wanted.search.is_empty() || wanted.file.is_some()
+        let (query, _) = query::parse(address);
+        !query.search.is_empty() || query.file.is_some()
     };
     is_here && is_more()
 }
 
 pub(crate) fn answer(asked: &Asked, topic: &str) -> Response {
     let (address, console) = (&asked.address, &asked.visit.console);
-    let (wanted, faults) = asked_for::wanted(address);
-    let Some(mut found) = console.messages(topic, &wanted) else { return asked.missing("topic") };
+    let (query, faults) = query::parse(address);
+    let Some(mut found) = console.messages(topic, &query) else { return asked.missing("topic") };
     found.faults.extend(faults);
-    match wanted.file {
-        Some(format) if found.faults.is_empty() => file::answer(asked, topic, wanted, format, found),
+    match query.file {
+        Some(format) if found.faults.is_empty() => download::respond(asked, query, format, found),
+        // An HTML page must not be saved as the file.
+        Some(_) if !asked.is_json() => {
+            asked.page(StatusCode::BAD_REQUEST, &page(address, &console.address(), asked.actions(), &query, &found))
+        }
         _ if asked.is_json() && !found.faults.is_empty() => json_answer(StatusCode::BAD_REQUEST, &found),
-        _ => asked.show(&found, |found| page(address, &console.address(), &wanted, found)),
+        _ => asked.show(&found, |found| page(address, &console.address(), asked.actions(), &query, found)),
     }
 }
 
-pub(crate) fn page(address: &Address, clients: &model::Address, wanted: &Wanted, found: &Messages) -> Page {
-    let title = format!("{} messages", found.topic);
-    // The script asks for the records alone.
-    if address.text("part").is_some() {
-        return Page { title, live: records(address, wanted, found), still: Markup::default() };
-    }
+fn page(
+    address: &Address,
+    clients: &model::Address,
+    actions: Actions<'_>,
+    query: &MessageQuery,
+    found: &Messages,
+) -> Page {
     let topic = &found.topic;
-    let is_one = wanted.is_one();
+    let title = format!("{topic} messages");
+    let may_produce = actions.may(Action::Produce(topic));
+    let results = html! {
+        div.notes {
+            (banner(&found.missing))
+            @for note in &found.notes { p.warning role="status" { (inert(note)) } }
+        }
+        (table::table(address, query, found, may_produce))
+        (progress::progress(address, query, found))
+    };
+    // The script requests the results alone.
+    if address.text("part").is_some() {
+        return Page { title, live: results, still: Markup::default() };
+    }
+    let is_one = query.is_one();
+    let is_complete = found.faults.is_empty() && found.missing.is_empty() && found.cursor.is_none();
     let still = html! {
         p.trail {
             a href="/topics" { "Topics" } " / " a href=(path(&["topics", topic])) { (topic) }
             @if is_one { " / " a href=(path(&["topics", topic, "messages"])) { "Messages" } }
         }
-        h1 { @if is_one { "Message" } @else { "Messages" } }
-        @if !is_one { (form::form(address, wanted, found)) }
+        div.tools { h1 { @if is_one { "Message" } @else { "Messages" } } (actions.button(Action::Produce(topic), "Produce a record")) }
+        @if !is_one { (form::form(address, query, found)) }
         div.tools {
             (views(address, is_one))
-            @if !is_one { (files(address)) (follow(wanted)) }
+            span.note #zone { "Times are in UTC." }
+            @if !is_one { (downloads(address, found)) (follow(query)) }
         }
-        @if let (true, Some(from), Some(record)) = (is_one, wanted.from, found.records.first()) {
-            @if record.offset != from { p.warning role="status" { "There is no record at offset " (from) ". This is the one before it." } }
+        @if !is_one { (table::suggested_columns(address, query, found)) }
+        @if let (true, Some(from), Some(record)) = (is_one, query.from, found.records.first()) {
+            @if record.offset != from { p.warning role="status" { "There is no record at offset " (from) ". Showing offset " (record.offset) "." } }
         }
-        @if found.records.is_empty() && wanted.search.is_empty() && found.faults.is_empty() && found.cursor.is_none() {
-            (empty(clients, wanted, topic))
-        }
-        div #found { (records(address, wanted, found)) }
+        @if found.records.is_empty() && query.search.is_empty() && is_complete { (empty(clients, query, topic)) }
+        div #found { (results) }
         div #searching { span role="status" {} button #stop type="button" hidden { "Stop" } }
     };
     Page { title, live: Markup::default(), still }
 }
 
-/// What was found, and how to go on.
-fn records(address: &Address, wanted: &Wanted, found: &Messages) -> Markup {
-    html! {
-        div.notes { @for note in &found.notes { p.warning role="status" { (inert(note)) } } }
-        ol.records { @for record in &found.records { li { (one::message(address, &found.topic, record, wanted)) } } }
-        (progress::progress(address, wanted, found))
-    }
-}
-
 fn views(address: &Address, is_one: bool) -> Markup {
-    // One record is indented where nothing else is asked for.
+    // A single record is always expanded.
     let views = VIEWS.get(usize::from(is_one)..).unwrap_or_default();
-    let now = address.text("as").unwrap_or_default();
-    let now = views.iter().position(|(view, _)| *view == now).unwrap_or_default();
+    let current = address.text("as").unwrap_or_default();
+    let current = views.iter().position(|(view, _)| *view == current).unwrap_or_default();
     html! {
-        nav.views aria-label="How values are shown" {
-            span.note { "Values " kbd title="The key v shows them otherwise" { "v" } }
-            @for (place, (view, name)) in views.iter().enumerate() {
-                a href=(address.with(&[("as", view)])) aria-current=[(place == now).then_some("true")] { (name) }
+        nav.views aria-label="Value format" {
+            span.note { "Values " kbd title="The key v switches the format" { "v" } }
+            @for (index, (view, label)) in views.iter().enumerate() {
+                a href=(address.with(&[("as", view)])) aria-current=[(index == current).then_some("true")] { (label) }
             }
         }
     }
 }
 
-fn files(address: &Address) -> Markup {
-    let to = |file| address.with(&[("file", file), ("limit", ""), ("cursor", "")]);
-    let most = super::parts::figure::count(file::RECORDS_MAX);
+fn downloads(address: &Address, found: &Messages) -> Markup {
+    let partial = if found.is_partial() { "true" } else { "" };
+    let link = |file| address.with(&[("file", file), ("limit", ""), ("cursor", ""), ("partial", partial)]);
     html! {
-        nav.views aria-label="Download what is found" {
-            span.note title=(format!("The newest {most} at most")) { "Download" }
-            a href=(to("jsonl")) { "JSON lines" }
-            a href=(to("csv")) { "CSV" }
+        nav.views aria-label="Download all matching records" {
+            span.note { "Download" @if found.is_partial() { " (partial)" } }
+            a href=(link("jsonl")) { "JSON lines" }
+            a href=(link("csv")) { "CSV" }
         }
     }
 }
 
-/// Only the script can; what came later would not be seen where an end is set.
-fn follow(wanted: &Wanted) -> Markup {
-    let is_at_end = wanted.from.is_none() && wanted.cursor.is_none() && wanted.search.until.is_empty();
+/// Needs the script, and a page that begins at the end of the log.
+fn follow(query: &MessageQuery) -> Markup {
+    let is_at_end = query.from.is_none() && query.cursor.is_none() && query.search.until.is_empty();
     html! {
-        @if is_at_end {
+        @if is_at_end && query.order == Order::NewestFirst {
             div.follow {
                 span #followed.note role="status" {}
-                button #follow type="button" aria-pressed="false" aria-keyshortcuts="f" title="Shows new records as they arrive (key f)" { "Follow" }
+                button #follow type="button" aria-pressed="false" aria-keyshortcuts="f" title="Show new records as they arrive (key f)" { "Follow" }
             }
         }
     }
 }
 
-fn empty(clients: &model::Address, wanted: &Wanted, topic: &str) -> Markup {
+fn empty(clients: &model::Address, query: &MessageQuery, topic: &str) -> Markup {
+    let side = if query.order == Order::NewestFirst { "before" } else { "after" };
     html! {
         section.empty {
-            @if wanted.from.is_some() { p { "Nothing is left at this offset or before it." } }
-            @else { p { "There are no records yet. Send one:" } (shown(&format!("echo hello | {}", command(clients, "produce", Some(topic))))) }
-        }
-    }
-}
-
-impl FileFormat {
-    /// As the parameter `file` names it, which is how the file's name ends too.
-    fn of(name: &str) -> Option<FileFormat> {
-        [FileFormat::JsonLines, FileFormat::Csv].into_iter().find(|format| format.ending() == name)
-    }
-
-    fn ending(self) -> &'static str {
-        match self {
-            FileFormat::JsonLines => "jsonl",
-            FileFormat::Csv => "csv",
+            @if query.cursor.is_some() { p { "There are no more records." } }
+            @else if query.from.is_some() { p { "There are no records at or " (side) " this offset." } }
+            @else { p { "There are no records yet. Produce one:" } (shown(&format!("echo hello | {}", command(clients, "produce", Some(topic))))) }
         }
     }
 }

@@ -71,14 +71,14 @@ pub use change::{Change, Effect, Moved, Place, Refused};
 pub use clients::{ApiUse, Client, Clients, RefusalKind, TurnedAway};
 pub use dead_letters::{DeadLetters, LetterTopic, Letters, Reason};
 pub use history::{History, Past, PastOf, Track};
-pub use messages::Cursor;
+pub use messages::{Cursor, CursorPosition};
 pub use model::{
     Address as ClientAddress, BrokerRow, Cause, Certificate, Cluster, DirState, Group, GroupRow, InvalidRecord,
     InvalidTopic, Log, LogDir, Member, OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember,
     Reader, Setting, Symptoms, Topic, TopicRow, Transaction,
 };
 pub use parts::missing::{Missing, Partial};
-pub use record::{Fault, FileFormat, Form, Message, Messages, Payload, Search, Shown, Wanted};
+pub use record::{Fault, FileFormat, Message, MessageQuery, Messages, Order, Payload, Rendering, SearchFilter, View};
 pub use schemas::{Schema, Subject};
 
 /// Pages that are made at the same time.
@@ -134,8 +134,8 @@ pub trait Console: Clients + DeadLetters + History + Send + Sync + 'static {
     /// One topic.
     fn topic(&self, name: &str) -> Option<Topic>;
 
-    /// Committed records of a topic, the newest first.
-    fn messages(&self, topic: &str, wanted: &Wanted) -> Option<Messages>;
+    /// One piece of a topic's records, below the high watermarks. None if there is no such topic.
+    fn messages(&self, topic: &str, query: &MessageQuery) -> Option<Messages>;
 
     /// Every group, by name.
     fn groups(&self) -> Partial<GroupRow>;

@@ -1,40 +1,57 @@
-//! Records as people read them: as their own text where they are text, as hex where not.
+//! The model of the message browser: queries, records, and payloads as text or hex.
 
 use schemars::JsonSchema;
 use serde::Serialize;
 use stream_schema::indented;
 
 use super::messages::Cursor;
+use super::parts::missing::Missing;
 
 /// Bytes of hex that are shown of what is no text.
 const HEX_BYTES_MAX: usize = 4096;
 /// What is longer with its indents stays as it was written (bytes).
 const INDENTED_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// Which records.
+/// A request for records.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Wanted {
-    /// The partition; none for all that the broker holds.
+pub struct MessageQuery {
+    /// The partition; none for all.
     pub partition: Option<i32>,
-    /// The newest offset; none for the end.
+    /// The order of the result.
+    pub order: Order,
+    /// The first offset in that order; none for the end or the start of the log.
     pub from: Option<i64>,
-    /// How many at most.
+    /// The most records.
     pub limit: usize,
-    /// What they have in common.
-    pub search: Search,
-    /// Where an earlier look ended: this one goes on there.
+    /// What they have to match.
+    pub search: SearchFilter,
+    /// JSON paths whose values become [`Message::fields`].
+    pub columns: Vec<String>,
+    /// Where the previous piece ended.
     pub cursor: Option<Cursor>,
-    /// The offsets at which it ends; none for the beginning of the log.
+    /// Only records from these offsets on.
     pub after: Option<Cursor>,
     /// How keys and values are shown.
-    pub shown: Shown,
+    pub rendering: Rendering,
     /// Lines of a file instead of records for a page.
     pub file: Option<FileFormat>,
+    /// Whether a download may lack what cannot be read.
+    pub allows_partial: bool,
 }
 
-/// What records have in common, as somebody typed it; empty where nothing is asked for.
+/// By offset within a partition, and by timestamp between partitions.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Order {
+    /// From the end of the log.
+    #[default]
+    NewestFirst,
+    /// From its start.
+    OldestFirst,
+}
+
+/// The fields of a search as they were typed; an empty one matches everything.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Search {
+pub struct SearchFilter {
     /// The earliest time: a moment, or `15m` for 15 minutes ago.
     pub since: String,
     /// The latest time.
@@ -43,89 +60,105 @@ pub struct Search {
     pub key: String,
     /// A header's name, or `name=value`.
     pub header: String,
-    /// What the value contains.
+    /// Text that the value contains.
     pub text: String,
-    /// JSON paths into the value, as `consume --where` reads them.
+    /// Filters in the language of `consume --where`.
     pub wheres: Vec<String>,
 }
 
-impl Search {
-    /// Whether every record is wanted.
+impl SearchFilter {
+    /// Whether every record matches.
     pub fn is_empty(&self) -> bool {
-        *self == Search::default()
+        *self == SearchFilter::default()
     }
 }
 
-/// How much of keys and values is shown, and how.
+/// How keys and values are shown.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Shown {
-    /// How much of each (bytes).
+pub struct Rendering {
+    /// The most bytes of each.
     pub bytes_max: usize,
-    /// What they are shown as.
-    pub form: Form,
-    /// Whether JSON stands on several lines.
+    /// Their format.
+    pub view: View,
+    /// Whether JSON is indented.
     pub is_indented: bool,
 }
 
-/// What bytes are shown as.
+/// The format in which bytes are shown.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Form {
-    /// What they are: JSON by their schema, else text, else hex.
+pub enum View {
+    /// JSON by their schema, else text, else hex.
     #[default]
-    Own,
-    /// Text, whatever they are.
+    Decoded,
+    /// Always text.
     Text,
-    /// Two digits for each.
+    /// Two digits for each byte.
     Hex,
 }
 
-/// What a file of records consists of.
+/// The format of a download.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FileFormat {
-    /// JSON, a line each, as `consume --format json` prints them.
+    /// One JSON object per line, as `consume --format json` prints them.
     JsonLines,
     /// A table for spreadsheets.
     Csv,
 }
 
-/// Records, the newest first.
+/// Records in the requested order.
 #[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
 pub struct Messages {
     /// The topic.
     pub topic: String,
     /// Its partitions.
     pub partitions: Vec<i32>,
-    /// What was found.
+    /// The matching records.
     pub records: Vec<Message>,
-    /// Why there may be more that is not shown, or what cannot be read.
+    /// Why partitions could not be read, in this piece of the search or an earlier one.
+    pub missing: Vec<Missing>,
+    /// Those partitions.
+    pub missing_partitions: Vec<i32>,
+    /// Values that `where` could not be applied to, including those before the cursor.
+    pub skipped: u64,
+    /// Why values were skipped.
     pub notes: Vec<String>,
-    /// What of the search cannot be understood. Then nothing was looked at.
+    /// A likely reason why `where` matched nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hint: Option<String>,
+    /// Invalid parameters. If there are any, nothing was scanned.
     pub faults: Vec<Fault>,
-    /// How many were found, with those before the cursor.
+    /// Matching records, including those before the cursor.
     pub found: u64,
-    /// Records that were looked at, with those before the cursor.
+    /// Offsets that were scanned, including those before the cursor.
     pub looked: u64,
-    /// Records that are left to look at.
+    /// Offsets that are left to scan.
     pub left: u64,
-    /// Everything newer was looked at, in milliseconds since 1970; none where nothing is left.
+    /// The timestamp that the scan has reached, in milliseconds since 1970; none if nothing is left.
     pub back_to: Option<i64>,
-    /// The parameter `cursor` to go on with; none where nothing is left.
+    /// The parameter `cursor` for the next piece; none if nothing is left.
     #[schemars(with = "Option<String>")]
     pub cursor: Option<Cursor>,
-    /// The parameter `after` to ask for what comes later.
+    /// The parameter `after` for the records that are appended later.
     #[schemars(with = "String")]
     pub after: Cursor,
-    /// What was found as a piece of a file.
+    /// The matching records as a piece of a file.
     #[serde(skip)]
     pub file: Vec<u8>,
 }
 
-/// What is wrong with a field of the search.
+impl Messages {
+    /// Whether matching records may be missing.
+    pub(super) fn is_partial(&self) -> bool {
+        !self.missing.is_empty() || self.skipped > 0
+    }
+}
+
+/// An invalid parameter.
 #[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
 pub struct Fault {
     /// The parameter.
     pub field: &'static str,
-    /// What is wrong, and what would be right.
+    /// What is wrong, and how to fix it.
     pub reason: String,
 }
 
@@ -140,70 +173,80 @@ pub struct Message {
     pub timestamp: i64,
     /// Its key, if it has one.
     pub key: Option<Payload>,
-    /// Its value; none of a tombstone.
+    /// Its value; none for a tombstone.
     pub value: Option<Payload>,
     /// In their order; a name may repeat.
     pub headers: Vec<(String, Option<Payload>)>,
     /// Headers that are not shown.
     pub headers_left_out: usize,
+    /// The value's field for each path of `columns`: a string as it is, anything else as JSON, at most 200 characters.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub fields: Vec<Option<String>>,
     /// Why `read_committed` consumers do not get this record of a transaction: `aborted`, or `unstable` while its own or an earlier
     /// transaction is open.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transaction: Option<&'static str>,
 }
 
-/// Bytes that a client wrote.
+/// A key, a value or a header value.
 #[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
 pub struct Payload {
-    /// How many they are.
+    /// Its size.
     pub bytes: usize,
-    /// The schema that they name before the text.
+    /// The schema id in front of it.
     pub schema_id: Option<u32>,
-    /// What they are written in, where the text was made with that schema: `Avro`, `Protobuf` or `JSON`.
+    /// Its stored format, if the text was decoded with that schema: `Avro`, `Protobuf` or `JSON`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub written_in: Option<&'static str>,
-    /// The text, if they are one.
+    /// Its text, if it is text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
     /// Else two digits for each byte.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hex: Option<String>,
-    /// Whether there is more than is shown.
+    /// Whether it is truncated.
     pub is_cut: bool,
-    /// Why they could not be read by the schema that they name.
+    /// Why it could not be decoded with its schema.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
 }
 
 impl Payload {
-    /// Takes over what is shown of these bytes.
-    pub fn of(bytes: &[u8], shown: Shown) -> Payload {
+    /// Copies the part of these bytes that is shown.
+    pub fn of(bytes: &[u8], rendering: Rendering) -> Payload {
         let payload = Payload { bytes: bytes.len(), ..Payload::default() };
-        if shown.form == Form::Hex {
-            return payload.with_hex(bytes, shown);
+        if rendering.view == View::Hex {
+            return payload.with_hex(bytes, rendering);
         }
         // Serializers put a zero and the schema's id before the text.
         if let [0, a, b, c, d, rest @ ..] = bytes
-            && is_text(rest, shown.bytes_max)
+            && is_text(rest, rendering.bytes_max)
         {
             let schema_id = Some(u32::from_be_bytes([*a, *b, *c, *d]));
-            return Payload { schema_id, ..payload }.with_text(rest, shown);
+            return Payload { schema_id, ..payload }.with_text(rest, rendering);
         }
-        match shown.form {
-            Form::Own if !is_text(bytes, shown.bytes_max) => payload.with_hex(bytes, shown),
-            _ => payload.with_text(bytes, shown),
+        match rendering.view {
+            View::Decoded if !is_text(bytes, rendering.bytes_max) => payload.with_hex(bytes, rendering),
+            _ => payload.with_text(bytes, rendering),
         }
     }
 
-    /// The same of bytes that were written in another format and have become JSON.
-    pub fn of_json(json: &str, bytes: usize, schema_id: Option<u32>, format: &'static str, shown: Shown) -> Payload {
-        Payload { bytes, schema_id, written_in: Some(format), ..Payload::default() }.with_text(json.as_bytes(), shown)
+    /// The same for bytes that were decoded into JSON.
+    pub fn of_json(
+        json: &str,
+        bytes: usize,
+        schema_id: Option<u32>,
+        format: &'static str,
+        rendering: Rendering,
+    ) -> Payload {
+        Payload { bytes, schema_id, written_in: Some(format), ..Payload::default() }
+            .with_text(json.as_bytes(), rendering)
     }
 
-    fn with_text(self, text: &[u8], shown: Shown) -> Payload {
-        let indented = if shown.is_indented { indented(text, INDENTED_BYTES_MAX) } else { None };
+    fn with_text(self, text: &[u8], rendering: Rendering) -> Payload {
+        let indented = if rendering.is_indented { indented(text, INDENTED_BYTES_MAX) } else { None };
         let text = indented.as_deref().unwrap_or(text);
-        let beginning = &text[..text.len().min(shown.bytes_max)];
+        let beginning = &text[..text.len().min(rendering.bytes_max)];
         let is_cut = beginning.len() < text.len();
         let beginning = match std::str::from_utf8(beginning) {
             // The cut may go through a character.
@@ -213,8 +256,8 @@ impl Payload {
         Payload { text: Some(String::from_utf8_lossy(beginning).into_owned()), is_cut, ..self }
     }
 
-    fn with_hex(self, bytes: &[u8], shown: Shown) -> Payload {
-        let beginning = &bytes[..bytes.len().min(shown.bytes_max).min(HEX_BYTES_MAX)];
+    fn with_hex(self, bytes: &[u8], rendering: Rendering) -> Payload {
+        let beginning = &bytes[..bytes.len().min(rendering.bytes_max).min(HEX_BYTES_MAX)];
         let digits = b"0123456789abcdef";
         let digit = |nibble: u8| char::from(digits[usize::from(nibble & 0x0f)]);
         let hex = beginning.iter().flat_map(|byte| [digit(byte >> 4), digit(*byte)]).collect();
@@ -239,12 +282,12 @@ fn is_text(bytes: &[u8], shown_max: usize) -> bool {
 mod tests {
     use super::*;
 
-    fn shown(bytes_max: usize, form: Form) -> Shown {
-        Shown { bytes_max, form, is_indented: false }
+    fn rendering(bytes_max: usize, view: View) -> Rendering {
+        Rendering { bytes_max, view, is_indented: false }
     }
 
     fn text(bytes: &[u8], max: usize) -> (Option<u32>, Option<String>, bool) {
-        let payload = Payload::of(bytes, shown(max, Form::Own));
+        let payload = Payload::of(bytes, rendering(max, View::Decoded));
         (payload.schema_id, payload.text, payload.is_cut)
     }
 
@@ -266,22 +309,22 @@ mod tests {
 
     #[test]
     fn what_is_no_text_is_hex() {
-        let payload = Payload::of(&[0xff, 0x00, 0x1b], shown(2, Form::Own));
+        let payload = Payload::of(&[0xff, 0x00, 0x1b], rendering(2, View::Decoded));
         assert_eq!((payload.hex.as_deref(), payload.bytes, payload.is_cut), (Some("ff00"), 3, true));
         assert_eq!(text(b"\x1b[31m", 100).1, None);
-        let long = Payload::of(&vec![0xff; 10_000], shown(1 << 20, Form::Own));
+        let long = Payload::of(&vec![0xff; 10_000], rendering(1 << 20, View::Decoded));
         assert_eq!(long.hex.map(|hex| hex.len()), Some(2 * HEX_BYTES_MAX));
     }
 
     #[test]
     fn everything_can_be_text_or_hex() {
-        assert_eq!(Payload::of(b"a\xffb", shown(100, Form::Text)).text.as_deref(), Some("a\u{fffd}b"));
-        assert_eq!(Payload::of(b"ab", shown(100, Form::Hex)).hex.as_deref(), Some("6162"));
+        assert_eq!(Payload::of(b"a\xffb", rendering(100, View::Text)).text.as_deref(), Some("a\u{fffd}b"));
+        assert_eq!(Payload::of(b"ab", rendering(100, View::Hex)).hex.as_deref(), Some("6162"));
     }
 
     #[test]
     fn json_is_indented_before_it_is_cut() {
-        let json = Shown { is_indented: true, ..shown(9, Form::Own) };
+        let json = Rendering { is_indented: true, ..rendering(9, View::Decoded) };
         let payload = Payload::of(b"{\"a\":1,\"b\":2}", json);
         assert_eq!((payload.text.as_deref(), payload.is_cut), (Some("{\n  \"a\": "), true));
         assert_eq!(Payload::of(b"{no", json).text.as_deref(), Some("{no"));

@@ -1,140 +1,153 @@
-//! Records of a topic, the newest first, read below the high watermark: for a page, or as lines of a file. Each request looks at one piece,
-//! within the budget of `scan`, and says where the next one begins.
+//! Reads a topic's records for a page or a download, from the partition leaders and with the user's permissions.
+//!
+//! Each request scans one piece within the budget of `scan`, and returns a cursor for the next. The cursor also carries what earlier
+//! pieces could not read, so the last piece of a search never claims to be complete when it is not.
 
 mod bounds;
-mod conditions;
+pub(super) mod decoder;
+mod filter;
+mod lane;
 mod lines;
-mod pick;
-mod reading;
 mod scan;
+mod select;
+mod source;
+mod window;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use stream_http::console::{Cursor, Fault, Messages, Wanted};
-use stream_log::LogReader;
-use stream_metadata::TopicImage;
-use stream_types::PartitionIndex;
+use stream_http::console::{Cursor, Fault, MessageQuery, Messages, Missing};
 
-use crate::broker::Broker;
-use bounds::bounds;
-use conditions::Conditions;
-use pick::{Kept, Picker};
-use reading::Reading;
-use scan::{Lane, Scan};
+use super::Pages;
+use decoder::Decoder;
+use filter::Filter;
+use lane::Lane;
+use select::{Selected, Selector};
+use source::Source;
 
-/// Partitions that are looked at together.
-const PARTITIONS_MAX: usize = 256;
+/// Partitions of one page: its cursor has a position for each, and has to fit into a URL. Downloads have no such limit.
+const PAGE_PARTITIONS_MAX: i32 = 1000;
 
-/// None where there is no such topic.
-pub(super) fn find(broker: &Broker, name: &str, wanted: &Wanted) -> Option<Messages> {
+/// None if the topic does not exist.
+pub(super) fn find(pages: &Pages, name: &str, query: &MessageQuery) -> Option<Messages> {
+    let broker = &pages.broker;
     let image = broker.image();
     let topic = image.topic(name)?;
     let now = broker.clock.wall().0;
-    let before = wanted.cursor.clone().unwrap_or(Cursor { began: now, ..Cursor::default() });
-    let mut found = Messages {
+    let before = query.cursor.clone().unwrap_or(Cursor { began: now, ..Cursor::default() });
+    let mut result = Messages {
         topic: name.to_owned(),
         partitions: topic.partitions.keys().map(|index| index.get()).collect(),
-        after: Cursor { began: now, ..Cursor::default() },
+        after: Cursor { began: now, ..query.after.clone().unwrap_or_default() },
         ..Messages::default()
     };
-    if let Some(partition) = wanted.partition.filter(|partition| !found.partitions.contains(partition)) {
-        let reason = format!("there is no partition {partition}; the topic has {}", found.partitions.len());
-        found.faults.push(Fault { field: "partition", reason });
+    if let Some(partition) = query.partition.filter(|partition| !result.partitions.contains(partition)) {
+        let reason = format!("there is no partition {partition}; the topic has {}", result.partitions.len());
+        result.faults.push(Fault { field: "partition", reason });
     }
-    let conditions = match Conditions::parse(&wanted.search, before.began) {
-        Ok(conditions) if found.faults.is_empty() && wanted.limit > 0 => conditions,
-        refused => {
-            found.faults.extend(refused.err().unwrap_or_default());
-            return Some(found);
+    let decoder = Decoder::new(&broker.schemas, name);
+    let filter = match Filter::parse(query, before.began, decoder.has_binary_schema()) {
+        Ok(filter) if result.faults.is_empty() && query.limit > 0 => filter,
+        rejected => {
+            result.faults.extend(rejected.err().unwrap_or_default());
+            return Some(result);
         }
     };
-    let readers = readers(broker, topic, wanted, &mut found.notes);
-    let reading = Reading::new(&broker.schemas, name);
-    let picker = Picker { topic: name, wanted, conditions, reading };
-    look(broker, &readers, picker, &before, &mut found);
-    Some(found)
-}
-
-/// The logs that this broker has of what is asked for.
-fn readers(
-    broker: &Broker,
-    topic: &TopicImage,
-    wanted: &Wanted,
-    notes: &mut Vec<String>,
-) -> BTreeMap<i32, Arc<LogReader>> {
-    let asked: Vec<PartitionIndex> = match wanted.partition {
-        Some(partition) => vec![PartitionIndex(partition)],
-        None => topic.partitions.keys().copied().collect(),
-    };
-    let held: Vec<_> = asked.iter().filter_map(|index| broker.partitions.get(topic.id, *index)).collect();
-    if held.len() < asked.len() {
-        notes.push(format!("{} partitions are on other brokers, whose consoles show them.", asked.len() - held.len()));
-    }
-    if held.len() > PARTITIONS_MAX {
-        notes.push(format!("These are from the first {PARTITIONS_MAX} partitions: choose one to see the others."));
-    }
-    let mut readers = BTreeMap::new();
-    for partition in held.iter().take(PARTITIONS_MAX) {
-        let index = partition.id.partition.get();
-        match partition.online_reader() {
-            Ok(reader) => {
-                readers.insert(index, Arc::clone(reader));
-            }
-            Err(_) => notes.push(format!("Partition {index} cannot be read now: its log is not open.")),
+    let mut source = Source::new(pages.client(), name, broker.clock);
+    let (mut partitions, mut too_many) = (Vec::new(), Vec::new());
+    let is_given_up = |index: &i32| before.missing.contains(index) && !before.positions.contains_key(index);
+    for (index, partition) in &topic.partitions {
+        let index = index.get();
+        if query.partition.is_some_and(|chosen| chosen != index) || is_given_up(&index) {
+            continue;
+        }
+        if query.file.is_none() && query.partition.is_none() && index >= PAGE_PARTITIONS_MAX {
+            too_many.push(index);
+        } else if partition.leader.is_none() {
+            source.fail(index, "no leader".to_owned());
+        } else {
+            partitions.push(index);
         }
     }
-    readers
+    let mut lanes = bounds::lanes(&mut source, &partitions, query, filter.times, &mut result.after);
+    let mut selector = Selector { topic: name, query, filter, decoder };
+    let offsets: i64 = lanes.iter().map(Lane::left).sum();
+    let selected = scan::run(&mut lanes, &mut source, &mut selector);
+    add_records(&mut result, selected, query, &before);
+    add_gaps(&mut result, source.into_failures(), &selector.filter, &lanes, query);
+    add_progress(&mut result, &lanes, offsets, &before);
+    if !too_many.is_empty() {
+        let reason = format!("a page reads {PAGE_PARTITIONS_MAX} partitions; choose one, or download the topic");
+        result.missing.push(Missing::partitions(name, &too_many, &reason));
+        result.missing_partitions.extend(too_many);
+    }
+    result.hint = selector.filter.hint().filter(|_| result.found == 0);
+    Some(result)
 }
 
-/// Adds what is found, and how far the look has come.
-fn look(
-    broker: &Broker,
-    readers: &BTreeMap<i32, Arc<LogReader>>,
-    picker: Picker<'_>,
-    before: &Cursor,
-    found: &mut Messages,
+fn add_records(result: &mut Messages, selected: Vec<Selected>, query: &MessageQuery, before: &Cursor) {
+    if let (Some(format), None) = (query.file, &query.cursor) {
+        result.file.extend(lines::beginning(format).bytes());
+    }
+    result.found = before.found.saturating_add(selected.len() as u64);
+    for record in selected {
+        match record {
+            Selected::Message(message) => result.records.push(*message),
+            Selected::Line(line) => result.file.extend_from_slice(&line),
+        }
+    }
+}
+
+/// Reports the partitions and values that this piece or an earlier one could not read.
+fn add_gaps(
+    result: &mut Messages,
+    mut failures: BTreeMap<i32, String>,
+    filter: &Filter,
+    lanes: &[Lane],
+    query: &MessageQuery,
 ) {
-    let began = broker.clock.monotonic();
-    let elapsed = || broker.clock.monotonic().since(began);
-    let wanted = picker.wanted;
-    let (mut lanes, mut total) = (Vec::new(), 0);
-    for (partition, reader) in readers {
-        found.after.places.insert(*partition, reader.high_watermark().get());
-        match bounds(*partition, reader, wanted, picker.conditions.times) {
-            Ok((low, end)) => {
-                total += end - low;
-                lanes.push(Lane::new(*partition, reader, (low, end), wanted));
-            }
-            Err(error) => found.notes.push(format!("Partition {partition} cannot be read: {error}")),
+    if let Some(cursor) = &query.cursor {
+        // The others have been read to their end.
+        failures.retain(|partition, _| cursor.positions.contains_key(partition));
+        let earlier = cursor.missing.iter().filter(|partition| result.partitions.binary_search(partition).is_ok());
+        for partition in earlier {
+            failures.entry(*partition).or_insert_with(|| "reading failed earlier in this search".to_owned());
         }
+        result.skipped = cursor.skipped;
     }
-    let mut scan = Scan { lanes, picker, elapsed: &elapsed };
-    for kept in scan.run() {
-        found.found += 1;
-        match kept {
-            Kept::Message(message) => found.records.push(*message),
-            Kept::Line(line) => found.file.extend_from_slice(&line),
-        }
+    let mut by_reason: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+    for (partition, reason) in &failures {
+        by_reason.entry(reason).or_default().push(*partition);
     }
-    found.found = found.found.saturating_add(before.found);
-    if let (Some(format), None) = (wanted.file, &wanted.cursor) {
-        found.file.splice(..0, lines::beginning(format).bytes());
+    let missing = by_reason.iter().map(|(reason, partitions)| Missing::partitions(&result.topic, partitions, reason));
+    result.missing = missing.collect();
+    result.missing_partitions = failures.keys().copied().collect();
+    // The next piece meets the others again.
+    let passed =
+        lanes.iter().map(|lane| filter.skipped.iter_in(lane.partition).filter(|at| !lane.has_left(*at)).count());
+    result.skipped = result.skipped.saturating_add(passed.sum::<usize>() as u64);
+    if result.skipped > 0 {
+        let reason = filter.skipped.reason.as_deref().unwrap_or("it is too large or cannot be decoded");
+        let count = result.skipped;
+        result.notes.push(format!("Values that the filter could not be applied to: {count}. For example, {reason}."));
     }
-    let Scan { lanes, picker, .. } = scan;
-    for lane in &lanes {
-        found.notes.extend(lane.failure.as_ref().map(|failure| format!("{lane} cannot be read: {failure}")));
-    }
-    if picker.conditions.unjudged > 0 {
-        let count = picker.conditions.unjudged;
-        found.notes.push(format!("{count} values were passed over: they are too large for this JSON path."));
-    }
+}
+
+/// `offsets` were left before this piece.
+fn add_progress(result: &mut Messages, lanes: &[Lane], offsets: i64, before: &Cursor) {
     let left: i64 = lanes.iter().map(Lane::left).sum();
-    found.left = u64::try_from(left).unwrap_or(0);
-    found.looked = before.looked.saturating_add(u64::try_from(total - left).unwrap_or(0));
+    let abandoned: i64 = lanes.iter().map(|lane| lane.abandoned).sum();
+    result.left = u64::try_from(left).unwrap_or(0);
+    result.looked = before.looked.saturating_add(u64::try_from(offsets - left - abandoned).unwrap_or(0));
     if left > 0 {
-        found.back_to = lanes.iter().filter(|lane| lane.left() > 0).map(Lane::newest).max();
-        let places = lanes.iter().filter_map(Lane::resume).collect();
-        found.cursor = Some(Cursor { began: before.began, looked: found.looked, found: found.found, places });
+        result.back_to =
+            lanes.iter().filter(|lane| lane.left() > 0).max_by_key(|lane| lane.rank()).and_then(Lane::time);
+        result.cursor = Some(Cursor {
+            began: before.began,
+            looked: result.looked,
+            found: result.found,
+            skipped: result.skipped,
+            positions: lanes.iter().filter_map(|lane| Some((lane.partition, lane.position()?))).collect(),
+            missing: result.missing_partitions.iter().copied().collect(),
+        });
     }
 }

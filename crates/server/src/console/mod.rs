@@ -22,8 +22,8 @@ mod transactions;
 use std::sync::Arc;
 
 use stream_http::console::{
-    Access, Change, ClientAddress, Cluster, Console, Effect, Group, GroupRow, Messages, Overview, Partial, Question,
-    Refused, Right, Rights, Schema, Subject, Topic, TopicRow, Transaction, Wanted,
+    Access, Change, ClientAddress, Cluster, Console, Effect, Group, GroupRow, MessageQuery, Messages, Overview,
+    Partial, Question, Refused, Right, Rights, Schema, Subject, Topic, TopicRow, Transaction,
 };
 use stream_security::acl::{Operation, ResourceType};
 
@@ -99,8 +99,8 @@ impl Console for Pages {
         topics::one(self, name)
     }
 
-    fn messages(&self, topic: &str, wanted: &Wanted) -> Option<Messages> {
-        messages::find(&self.broker, topic, wanted)
+    fn messages(&self, topic: &str, query: &MessageQuery) -> Option<Messages> {
+        messages::find(self, topic, query)
     }
 
     fn groups(&self) -> Partial<GroupRow> {

@@ -125,8 +125,8 @@ document.addEventListener("click", async (event) => {
 });
 
 function walk(step) {
-  const links = [...document.querySelectorAll("tbody tr, .records > li")].map((row) => row.querySelector("a")).filter(Boolean);
-  const at = links.findIndex((link) => link.closest("tr, li").contains(document.activeElement));
+  const links = [...document.querySelectorAll("tbody tr")].map((row) => row.querySelector("summary") ?? row.querySelector("a")).filter(Boolean);
+  const at = links.findIndex((link) => link.closest("tr").contains(document.activeElement));
   links[at < 0 ? 0 : Math.min(Math.max(at + step, 0), links.length - 1)]?.focus();
 }
 

@@ -1,17 +1,17 @@
-// Messages: a search goes on by itself, new records arrive, values are copied. `parse` is from above.
+// The message browser: continues a search, follows new records, copies values. `parse` and `apiUrl` are in console.js.
 {
   const FOLLOW_MS = 2000;
   // The broker has other things to do between two pieces of a search.
   const PAUSE_MS = 100;
   const RECORDS_MAX = 2000;
   const REFUSALS = {
-    401: "Your login has ended. Load the page again to log in.",
-    403: "You may not read this topic any more.",
-    404: "This topic is not here any more.",
+    401: "Your session has expired. Reload the page to log in.",
+    403: "You are no longer authorized to read this topic.",
+    404: "This topic no longer exists.",
   };
   const found = document.getElementById("found");
   const progress = () => document.getElementById("progress");
-  const records = (body) => [...body.querySelectorAll(".records > li")];
+  const records = (body) => [...body.querySelectorAll(".records > tr")];
 
   // What an address finds, without the page around it.
   async function ask(address, signal) {
@@ -19,7 +19,7 @@
     url.searchParams.set("part", "found");
     const answer = await fetch(url, { signal }).catch(() => ({}));
     const text = answer.ok ? await answer.text().catch(() => null) : null;
-    if (text === null) throw new Error(REFUSALS[answer.status] ?? "The broker does not answer.");
+    if (text === null) throw new Error(REFUSALS[answer.status] ?? "The broker does not respond.");
     return parse(text);
   }
 
@@ -41,7 +41,7 @@
         if (piece.querySelector(".notes").childElementCount) notes.replaceWith(piece.querySelector(".notes"));
         progress().replaceWith(piece.querySelector("#progress"));
         const next = document.getElementById("go-on");
-        address = "goesOn" in progress().dataset && count < limit && next ? next.href : null;
+        address = "continues" in progress().dataset && count < limit && next ? next.href : null;
         if (address) await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
         if (mine.signal.aborted) break;
       }
@@ -72,6 +72,7 @@
       list.prepend(...more);
       if (!search) [...list.children].slice(RECORDS_MAX).forEach((record) => record.remove());
       after = piece.querySelector("#progress").dataset.after;
+      if (piece.querySelector(".notes").childElementCount) found.querySelector(".notes").replaceWith(piece.querySelector(".notes"));
       arrived += more.length;
       if (more.length) document.querySelector("main > .empty")?.remove();
       const isTooMuch = piece.querySelector("#go-on");
@@ -94,12 +95,12 @@
     if (on) arrive();
   }
 
-  // What cannot be copied as it stands on the page is asked for: a value that was cut, or has invisible characters.
-  async function valueOf(record, button) {
-    const shown = record.querySelector(".value > .payload");
-    if (!("cut" in button.dataset) && !shown?.querySelector(".hidden")) return shown?.textContent ?? "";
-    const link = record.querySelector("header a");
-    const answer = await (await fetch(`/api/v1${link.pathname}${link.search}`)).json();
+  // The preview is the value as it was written, unless it is truncated or has invisible characters.
+  async function valueOf(record) {
+    const shown = record.querySelector("summary > .preview");
+    if (!shown || ("whole" in shown.dataset && !shown.querySelector(".hidden"))) return shown?.textContent ?? "";
+    const link = record.querySelector(".permalink");
+    const answer = await (await fetch(apiUrl(link))).json();
     const { text, hex } = answer.records[0].value;
     return text ?? hex;
   }
@@ -114,7 +115,7 @@
     const button = event.target.closest(".copy-value");
     if (!button) return;
     try {
-      await navigator.clipboard.writeText(await valueOf(button.closest(".record"), button));
+      await navigator.clipboard.writeText(await valueOf(button.closest(".record")));
       button.textContent = "Copied";
     } catch {
       button.textContent = "Not copied";
@@ -143,6 +144,6 @@
     if (follow && new URLSearchParams(location.search).has("follow")) setFollowing(true);
     document.addEventListener("visibilitychange", arrive);
     const next = document.getElementById("go-on");
-    if (next && "goesOn" in progress().dataset) searchOn(next.href, records(found).length);
+    if (next && "continues" in progress().dataset) searchOn(next.href, records(found).length);
   }
 }

@@ -1,61 +1,65 @@
-//! What can be looked for, and beside each field what is wrong with it.
+//! The search form, with each error beside its field.
 
 use maud::{Markup, html};
 
-use super::asked_for::LIMIT;
+use super::query::LIMIT;
 use crate::console::address::Address;
 use crate::console::parts::text::inert;
-use crate::console::record::{Messages, Wanted};
+use crate::console::record::{MessageQuery, Messages, Order};
 
-/// With more partitions somebody types a number.
+/// With more partitions the list becomes a text field.
 const LISTED_PARTITIONS_MAX: usize = 200;
 const LIMITS: &[usize] = &[10, 50, 200, 500];
 
-pub(super) fn form(address: &Address, wanted: &Wanted, found: &Messages) -> Markup {
-    let search = &wanted.search;
-    let is_asked = !search.is_empty() || wanted.partition.is_some() || wanted.from.is_some() || wanted.cursor.is_some();
+pub(super) fn form(address: &Address, query: &MessageQuery, found: &Messages) -> Markup {
+    let search = &query.search;
+    let is_asked = !search.is_empty() || query.partition.is_some() || query.from.is_some() || query.cursor.is_some();
     let wheres = if search.wheres.is_empty() { &[String::new()][..] } else { &search.wheres };
     let chosen = address.number("limit").filter(|limit| LIMITS.contains(limit)).unwrap_or(LIMIT);
-    let clean = address.with(&address.others(&["as"]).map(|(name, _)| (name, "")).collect::<Vec<_>>());
+    let clean =
+        address.with(&address.others(&["as", "columns", "order"]).map(|(name, _)| (name, "")).collect::<Vec<_>>());
     html! {
         form.search role="search" aria-label="Search these messages" {
             @if let Some(view) = address.text("as") { input type="hidden" name="as" value=(view); }
             div.conditions {
-                (text(found, "text", "Value contains", &search.text, "exactly this text"))
-                @for path in wheres { (text(found, "where", "JSON path", path, "team_id=7")) }
-                (text(found, "key", "Key", &search.key, "the whole key"))
+                @for filter in wheres { (text(found, "where", "JSON filter", filter, "data.model == 'zen-7b'")) }
+                (text(found, "text", "Value contains", &search.text, "exact text"))
+                (text(found, "key", "Key", &search.key, "whole key"))
                 (text(found, "header", "Header", &search.header, "name or name=value"))
-                (text(found, "since", "Since", &search.since, "15m or 2026-03-01"))
-                (text(found, "until", "Until", &search.until, "2h or 2026-03-01"))
-                (partition(address, wanted, found))
-                (text(found, "from", "From offset", address.text("from").unwrap_or_default(), "the newest"))
-                (field(found, "limit", "Show", &html! {
+                (text(found, "since", "Since", &search.since, "15m, 2026-03-01"))
+                (text(found, "until", "Until", &search.until, "2h, 2026-03-01"))
+                (text(found, "columns", "Columns", address.text("columns").unwrap_or_default(), "data.model, team_id"))
+                (partition(address, query, found))
+                (text(found, "from", "From offset", address.text("from").unwrap_or_default(), "any"))
+                (field(found, "order", "Order", &html! {
+                    select name="order" { option value="" { "Newest first" } option value="oldest" selected[query.order == Order::OldestFirst] { "Oldest first" } }
+                }))
+                (field(found, "limit", "Rows", &html! {
                     select name="limit" { @for limit in LIMITS { option value=(limit) selected[*limit == chosen] { (limit) } } }
                 }))
+                div.buttons {
+                    button type="submit" { "Search" }
+                    @if is_asked { a href=(clean) { "Clear" } }
+                }
             }
-            div.buttons {
-                button type="submit" { "Search" }
-                @if is_asked { a href=(clean) { "Clear" } }
-                span.note #zone { "Times are in UTC, unless you write a zone." }
-            }
-            @for fault in found.faults.iter().filter(|fault| matches!(fault.field, "cursor" | "after" | "file")) {
+            @for fault in found.faults.iter().filter(|fault| matches!(fault.field, "cursor" | "after" | "file" | "partial")) {
                 p.fault role="alert" { (inert(&fault.reason)) }
             }
         }
     }
 }
 
-fn partition(address: &Address, wanted: &Wanted, found: &Messages) -> Markup {
+fn partition(address: &Address, query: &MessageQuery, found: &Messages) -> Markup {
     let typed = address.text("partition").unwrap_or_default();
-    let is_listed = wanted.partition.is_some_and(|partition| found.partitions.contains(&partition));
+    let is_listed = query.partition.is_some_and(|partition| found.partitions.contains(&partition));
     if found.partitions.len() > LISTED_PARTITIONS_MAX || !(typed.is_empty() || is_listed) {
         return text(found, "partition", "Partition", typed, "all");
     }
     let select = html! {
         select name="partition" {
-            option value="" selected[wanted.partition.is_none()] { "all" }
+            option value="" selected[query.partition.is_none()] { "all" }
             @for partition in &found.partitions {
-                option value=(partition) selected[wanted.partition == Some(*partition)] { (partition) }
+                option value=(partition) selected[query.partition == Some(*partition)] { (partition) }
             }
         }
     };
@@ -72,7 +76,7 @@ fn text(found: &Messages, name: &'static str, label: &str, value: &str, example:
     field(found, name, label, &input)
 }
 
-/// A field with its name above it and what is wrong below.
+/// A field with its label above it and its errors below.
 fn field(found: &Messages, name: &'static str, label: &str, input: &Markup) -> Markup {
     html! {
         div.field data-field=(name) {

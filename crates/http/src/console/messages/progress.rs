@@ -1,38 +1,45 @@
-//! How far a search has come, in words, and the way on.
+//! The progress of a search, and the link to its next piece.
 
 use maud::{Markup, html};
 
 use crate::console::address::Address;
 use crate::console::parts::figure::{count, many};
+use crate::console::parts::text::inert;
 use crate::console::parts::time::time;
-use crate::console::record::{Messages, Wanted};
+use crate::console::record::{MessageQuery, Messages, Order};
 
-/// The script reads the attributes: what comes later, and whether the search has ended before it found enough.
-pub(super) fn progress(address: &Address, wanted: &Wanted, found: &Messages) -> Markup {
+/// The script reads the attributes: where new records begin, and whether the piece ended before it had enough.
+pub(super) fn progress(address: &Address, query: &MessageQuery, found: &Messages) -> Markup {
     let next = found.cursor.as_ref().map(|cursor| address.with(&[("cursor", &cursor.to_string()), ("after", "")]));
-    let is_search = !wanted.search.is_empty();
-    let goes_on = is_search && next.is_some() && found.records.len() < wanted.limit;
+    let is_search = !query.search.is_empty();
+    let continues = is_search && next.is_some() && found.records.len() < query.limit;
+    let label = match query.order {
+        _ if is_search => "Continue search →",
+        Order::NewestFirst => "Older →",
+        Order::OldestFirst => "Newer →",
+    };
     html! {
-        div #progress data-after=(found.after) data-limit=(wanted.limit) data-goes-on[goes_on] {
-            @if is_search && found.faults.is_empty() { p { (words(found)) } }
-            @if let (Some(next), false) = (next, wanted.is_one()) {
-                nav.pages aria-label="More messages" {
-                    a #go-on href=(next) rel="next" data-here[is_search] { @if is_search { "Search on →" } @else { "Older →" } }
-                }
+        div #progress data-after=(found.after) data-limit=(query.limit) data-continues[continues] {
+            @if is_search && found.faults.is_empty() { p { (summary(query.order, found)) } }
+            @if let Some(hint) = &found.hint { p.note { "Hint: " (inert(hint)) "." } }
+            @if let (Some(next), false) = (next, query.is_one()) {
+                nav.pages aria-label="More messages" { a #go-on href=(next) rel="next" data-here[is_search] { (label) } }
             }
         }
     }
 }
 
-fn words(found: &Messages) -> Markup {
-    let records = |number: u64| many(usize::try_from(number).unwrap_or(usize::MAX), "record", "records");
+fn summary(order: Order, found: &Messages) -> Markup {
+    let scanned = many(usize::try_from(found.looked).unwrap_or(usize::MAX), "record", "records");
+    let reached = if order == Order::NewestFirst { ", back to " } else { ", up to " };
     html! {
         @match (found.cursor.is_some(), found.found) {
-            (false, 0) => { strong { "Nothing found." } " All " (records(found.looked)) " that could have it were looked at." }
-            (false, number) => { strong { (count(number)) " found." } " That is all: " (records(found.looked)) " were looked at." }
+            (false, number) if found.is_partial() => { strong { (count(number)) " found, but the search is incomplete." } " Scanned " (scanned) "; see above for what is missing." }
+            (false, 0) => { strong { "Nothing found." } " Search complete: " (scanned) " scanned." }
+            (false, number) => { strong { (count(number)) " found." } " Search complete: " (scanned) " scanned." }
             (true, number) => {
                 strong { @if number == 0 { "Nothing found yet" } @else { (count(number)) " found so far" } }
-                " in " (records(found.looked)) @if let Some(back_to) = found.back_to { ", back to " (time(back_to)) }
+                " in " (scanned) @if let Some(back_to) = found.back_to { (reached) (time(back_to)) }
                 ". " (count(found.left)) " are left."
             }
         }

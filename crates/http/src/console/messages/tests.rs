@@ -1,19 +1,20 @@
 use super::*;
+use crate::console::parts::missing::Missing;
 use crate::console::record::{Fault, Message, Payload};
 
 fn shown_with(query: &str, value: &[u8], change: impl FnOnce(&mut Messages)) -> String {
     let address = Address::parse("/topics/orders/messages", query);
-    let (wanted, faults) = asked_for::wanted(&address);
+    let (query, faults) = query::parse(&address);
     let record = Message {
         offset: 7,
-        value: Some(Payload::of(value, wanted.shown)),
+        value: Some(Payload::of(value, query.rendering)),
         headers: vec![("<i>".into(), None)],
         ..Message::default()
     };
     let mut found =
         Messages { topic: "orders".into(), partitions: vec![0], records: vec![record], faults, ..Messages::default() };
     change(&mut found);
-    let page = page(&address, &model::Address::default(), &wanted, &found);
+    let page = page(&address, &model::Address::default(), Actions::ALL, &query, &found);
     page.still.into_string() + &page.live.into_string()
 }
 
@@ -29,10 +30,10 @@ fn what_clients_wrote_is_text() {
 }
 
 #[test]
-fn aborted_records_are_labelled() {
-    assert!(
-        shown_with("", b"x", |found| found.records[0].transaction = Some("aborted")).contains("aborted transaction")
-    );
+fn uncommitted_records_are_labelled() {
+    for (state, label) in [("aborted", "aborted transaction"), ("unstable", "open transaction")] {
+        assert!(shown_with("", b"x", |found| found.records[0].transaction = Some(state)).contains(label));
+    }
     assert!(!shown("", b"x").contains("transaction"));
 }
 
@@ -49,9 +50,11 @@ fn long_values_are_whole_where_they_are_alone() {
 fn values_are_shown_as_somebody_asks() {
     assert!(shown("", &[0xff, 0, 1, 2, 3]).contains("ff000102 03"));
     assert!(shown("as=hex", b"ab").contains(">6162</pre>"));
-    assert!(shown("", b"{\"a\":1}").contains(">{&quot;a&quot;:1}</pre>"));
-    for query in ["as=json", "partition=0&from=7&limit=1"] {
-        assert!(shown(query, b"{\"a\":1}").contains(">{\n  &quot;a&quot;: 1\n}</pre>"), "{query}");
+    assert!(shown("", b"{\"a\":1}").contains(">{&quot;a&quot;:1}</code>"));
+    for (query, is_open) in [("", false), ("as=json", true), ("partition=0&from=7&limit=1", true)] {
+        let page = shown(query, b"{\"a\":1}");
+        assert!(page.contains(">{\n  <span class=\"json-key\">&quot;a&quot;</span>: "), "{page}");
+        assert_eq!(page.contains("<details open>"), is_open, "{query}");
     }
 }
 
@@ -64,12 +67,13 @@ fn nothing_that_was_typed_is_lost_and_faults_stand_beside_it() {
         assert!(page.contains(typed), "{typed}: {page}");
     }
     assert!(page.contains("id=\"fault-since\" role=\"alert\">'now!' is not a time"), "{page}");
-    assert!(page.contains("'x' cannot be read") && page.contains("'y' cannot be read"), "{page}");
+    assert!(page.contains("'x' is invalid") && page.contains("'y' is invalid"), "{page}");
 }
 
 #[test]
 fn a_search_says_how_far_it_is_and_how_to_go_on() {
-    let cursor = Cursor { began: 1, looked: 1200, found: 1, places: [(0, 5)].into() };
+    let positions = [(0, CursorPosition { offset: 5, ..CursorPosition::default() })].into();
+    let cursor = Cursor { began: 1, looked: 1200, found: 1, positions, ..Cursor::default() };
     let going = shown_with("text=a", b"", |found| {
         (found.found, found.looked, found.left, found.back_to) = (1, 1200, 5, Some(0));
         found.cursor = Some(cursor);
@@ -79,11 +83,32 @@ fn a_search_says_how_far_it_is_and_how_to_go_on() {
         "{going}"
     );
     assert!(
-        going.contains("data-goes-on")
+        going.contains("data-continues")
             && going.contains("href=\"/topics/orders/messages?text=a&amp;cursor=1.1200.1.0-5\"")
     );
     let over = shown_with("text=a", b"", |found| (found.looked, found.records) = (9, Vec::new()));
-    assert!(over.contains("Nothing found.") && !over.contains("Search on") && !over.contains("data-goes-on"), "{over}");
+    assert!(
+        over.contains("Nothing found.") && !over.contains("Continue search") && !over.contains("data-continues"),
+        "{over}"
+    );
+}
+
+#[test]
+fn an_incomplete_search_never_says_nothing_found() {
+    for query in ["text=a", ""] {
+        let page = shown_with(query, b"", |found| {
+            (found.records, found.missing) = (Vec::new(), vec![Missing::partitions("orders", &[0], "no leader")]);
+        });
+        assert!(page.contains("Partition 0 of orders is missing") && page.contains("partial=true"), "{page}");
+        assert!(!page.contains("Nothing found") && !page.contains("no records"), "{page}");
+    }
+}
+
+#[test]
+fn suggested_columns_are_valid_paths() {
+    let page = shown("columns=n", br#"{"n": 1, "a": {"$b": 2, "c,<d>": 3}, "list": []}"#);
+    assert!(page.contains("columns=n%2Ca.%24b\"") && page.contains("a[&quot;c,&lt;d&gt;&quot;]"), "{page}");
+    assert!(!page.contains("columns=n%2Cn") && !page.contains("%2Clist"), "{page}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use stream_cli::{format_moment, record_as_json};
 use stream_codec::batch::RecordView;
 use stream_http::console::FileFormat;
 
-use super::pick::Place;
+use super::select::Location;
 
 /// What a table begins with. The first character says to spreadsheets that this is UTF-8. What is no text stands in base64, in a column of
 /// its own.
@@ -25,11 +25,11 @@ pub(super) fn beginning(format: FileFormat) -> &'static str {
 pub(super) fn line(
     format: FileFormat,
     topic: &str,
-    place: Place,
+    location: Location,
     record: &RecordView,
     json: Option<String>,
 ) -> Vec<u8> {
-    let Place { partition, offset, timestamp } = place;
+    let Location { partition, offset, timestamp } = location;
     let object = match json {
         Some(json) => {
             let value = Some(Bytes::from(json));
@@ -81,10 +81,10 @@ mod tests {
             value: Some(Bytes::from_static(&[0xff, 0])),
             headers: Vec::new(),
         };
-        let place = Place { partition: 3, offset: 7, timestamp: 1000 };
-        let row = line(FileFormat::Csv, "t", place, &record, None);
+        let location = Location { partition: 3, offset: 7, timestamp: 1000 };
+        let row = line(FileFormat::Csv, "t", location, &record, None);
         assert_eq!(String::from_utf8_lossy(&row), "\"t\",3,7,1970-01-01T00:00:01.000Z,,,,\"/wA=\",\"[]\"\r\n");
-        let row = line(FileFormat::JsonLines, "t", place, &record, Some("{}".to_owned()));
+        let row = line(FileFormat::JsonLines, "t", location, &record, Some("{}".to_owned()));
         assert!(String::from_utf8_lossy(&row).ends_with("\"topic\":\"t\",\"value\":\"{}\"}\n"));
     }
 }

@@ -1,0 +1,111 @@
+//! Parses the URL's parameters. If one is invalid, nothing is scanned.
+
+use std::str::FromStr;
+
+use stream_schema::FieldPath;
+
+use super::download::PIECE_RECORDS_MAX;
+use crate::console::address::Address;
+use crate::console::record::{Fault, FileFormat, MessageQuery, Order, Rendering, SearchFilter, View};
+
+pub(super) const LIMIT: usize = 50;
+const LIMIT_MAX: usize = 500;
+/// Shown of each key and value in a list, and of a single record (bytes).
+const LISTED_BYTES_MAX: usize = 2 * 1024;
+const SINGLE_BYTES_MAX: usize = 8 * 1024 * 1024;
+const WHERES_MAX: usize = 10;
+pub(super) const COLUMNS_MAX: usize = 10;
+
+pub(super) fn parse(address: &Address) -> (MessageQuery, Vec<Fault>) {
+    let text = |name| address.text(name).unwrap_or_default().to_owned();
+    let mut faults = Vec::new();
+    let partition = parsed(address, "partition", "enter a partition number", &mut faults);
+    let from = parsed(address, "from", "enter an offset", &mut faults);
+    let [cursor, after] = ["cursor", "after"].map(|name| parsed(address, name, "start the search again", &mut faults));
+    let file = parsed(address, "file", "the formats are jsonl and csv", &mut faults);
+    let order = parsed(address, "order", "the orders are newest and oldest", &mut faults).unwrap_or_default();
+    let allows_partial = parsed(address, "partial", "write true or false", &mut faults).unwrap_or(false);
+    let wheres = address.others(&[]).filter(|(name, value)| *name == "where" && !value.trim().is_empty());
+    let wheres: Vec<String> = wheres.map(|(_, value)| value.to_owned()).collect();
+    let columns: Vec<String> = FieldPath::split_list(&text("columns")).into_iter().map(str::to_owned).collect();
+    for (field, count, max) in [("where", wheres.len(), WHERES_MAX), ("columns", columns.len(), COLUMNS_MAX)] {
+        if count > max {
+            faults.push(Fault { field, reason: format!("at most {max} paths are allowed") });
+        }
+    }
+    let limit = address.number("limit").unwrap_or(LIMIT).clamp(1, LIMIT_MAX);
+    let view = match address.text("as") {
+        Some("text") => View::Text,
+        Some("hex") => View::Hex,
+        _ => View::Decoded,
+    };
+    let is_page = address.parts().first().is_none_or(|part| part != "api");
+    let rendering = Rendering {
+        bytes_max: if limit == 1 { SINGLE_BYTES_MAX } else { LISTED_BYTES_MAX },
+        view,
+        // A page indents while it highlights.
+        is_indented: address.text("as") == Some("json") && !is_page,
+    };
+    let search = SearchFilter {
+        since: text("since"),
+        until: text("until"),
+        key: text("key"),
+        header: text("header"),
+        text: text("text"),
+        wheres,
+    };
+    let limit = match file {
+        _ if !faults.is_empty() => 0,
+        Some(_) => address.number("limit").unwrap_or(PIECE_RECORDS_MAX).clamp(1, PIECE_RECORDS_MAX),
+        None => limit,
+    };
+    let query =
+        MessageQuery { partition, order, from, limit, search, columns, cursor, after, rendering, file, allows_partial };
+    (query, faults)
+}
+
+fn parsed<T: FromStr>(address: &Address, name: &'static str, advice: &str, faults: &mut Vec<Fault>) -> Option<T> {
+    let text = address.text(name)?;
+    let value = text.trim().parse().ok();
+    if value.is_none() {
+        let shown: String = text.chars().take(40).collect();
+        faults.push(Fault { field: name, reason: format!("'{shown}' is invalid: {advice}") });
+    }
+    value
+}
+
+impl MessageQuery {
+    /// Whether it asks for exactly one record.
+    pub(super) fn is_one(&self) -> bool {
+        self.limit == 1 && self.partition.is_some() && self.from.is_some() && self.search.is_empty()
+    }
+}
+
+impl FromStr for Order {
+    type Err = ();
+
+    fn from_str(name: &str) -> Result<Order, ()> {
+        match name {
+            "newest" => Ok(Order::NewestFirst),
+            "oldest" => Ok(Order::OldestFirst),
+            _ => Err(()),
+        }
+    }
+}
+
+impl FromStr for FileFormat {
+    type Err = ();
+
+    fn from_str(name: &str) -> Result<FileFormat, ()> {
+        [FileFormat::JsonLines, FileFormat::Csv].into_iter().find(|format| format.extension() == name).ok_or(())
+    }
+}
+
+impl FileFormat {
+    pub(super) fn extension(self) -> &'static str {
+        match self {
+            FileFormat::JsonLines => "jsonl",
+            FileFormat::Csv => "csv",
+        }
+    }
+}

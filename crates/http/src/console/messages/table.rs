@@ -1,0 +1,203 @@
+//! The table of records. A row expands with a `details` element, so it needs no script.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use maud::{Markup, html};
+use serde_json::Value;
+use stream_schema::parse_json;
+
+use super::highlight::{highlight, is_json};
+use super::query::COLUMNS_MAX;
+use crate::console::address::{Address, path};
+use crate::console::parts::figure::{many, size};
+use crate::console::parts::text::{foreign, inert};
+use crate::console::parts::time::time;
+use crate::console::record::{Message, MessageQuery, Messages, Order, Payload, View};
+
+/// Characters of a value in a collapsed row, and of a key.
+const PREVIEW_CHARS_MAX: usize = 240;
+const KEY_CHARS_MAX: usize = 40;
+/// Columns that are suggested, and the records that they are taken from.
+const SUGGESTIONS_MAX: usize = 12;
+const SAMPLES_MAX: usize = 5;
+
+pub(super) fn table(address: &Address, query: &MessageQuery, found: &Messages, may_produce: bool) -> Markup {
+    let (sort, arrow, reverse) = match query.order {
+        Order::NewestFirst => ("descending", " ↓", "oldest"),
+        Order::OldestFirst => ("ascending", " ↑", ""),
+    };
+    let reversed = address.with(&[("order", reverse), ("cursor", ""), ("follow", "")]);
+    html! {
+        div.scroll.messages tabindex="0" role="region" aria-label="Records" {
+            table {
+                thead { tr {
+                    @if query.is_one() { th scope="col" { "Time" } }
+                    @else { th scope="col" aria-sort=(sort) { a href=(reversed) title="Reverse the order" { "Time" span aria-hidden="true" { (arrow) } } } }
+                    th.number scope="col" { "Partition" }
+                    th.number scope="col" { "Offset" }
+                    th scope="col" { "Key" }
+                    @for column in &query.columns { th scope="col" { (foreign(column)) " " (remove_column(address, query, column)) } }
+                    th scope="col" { "Value" }
+                    th scope="col" { span.offscreen { "Actions" } }
+                } }
+                tbody.records { @for record in &found.records { (row(address, &found.topic, query, record, may_produce)) } }
+            }
+        }
+    }
+}
+
+/// Links that add fields of the first records as columns.
+pub(super) fn suggested_columns(address: &Address, query: &MessageQuery, found: &Messages) -> Markup {
+    let texts = found.records.iter().filter_map(|record| record.value.as_ref()?.text.as_deref());
+    let values: Vec<Value> = texts.filter_map(|text| parse_json(text.as_bytes())).take(SAMPLES_MAX).collect();
+    let mut seen: BTreeSet<String> = query.columns.iter().cloned().collect();
+    let paths = values.iter().flat_map(scalar_paths).filter(|path| seen.insert(path.clone()));
+    let paths: Vec<String> = paths.take(SUGGESTIONS_MAX).collect();
+    let with = |path: &String| [query.columns.as_slice(), std::slice::from_ref(path)].concat().join(",");
+    html! {
+        @if !paths.is_empty() && query.columns.len() < COLUMNS_MAX {
+            nav.views.suggestions aria-label="Add a column" {
+                span.note { "Add column" }
+                @for path in &paths { a href=(address.with(&[("columns", &with(path))])) { (foreign(path)) } }
+            }
+        }
+    }
+}
+
+/// The paths of the fields that are neither objects nor arrays, outer ones first.
+fn scalar_paths(value: &Value) -> Vec<String> {
+    let (mut paths, mut objects) = (Vec::new(), VecDeque::from([(String::new(), value)]));
+    while let Some((parent, object)) = objects.pop_front() {
+        for (name, field) in object.as_object().into_iter().flatten() {
+            let is_plain = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-$".contains(c));
+            let path = match (is_plain && name != "$", parent.is_empty()) {
+                (true, true) => name.clone(),
+                (true, false) => format!("{parent}.{name}"),
+                (false, _) => format!("{parent}[{}]", Value::from(name.as_str())),
+            };
+            match field {
+                Value::Object(_) => objects.push_back((path, field)),
+                Value::Array(_) => {}
+                _ => paths.push(path),
+            }
+        }
+    }
+    paths
+}
+
+fn remove_column(address: &Address, query: &MessageQuery, column: &str) -> Markup {
+    let others: Vec<&str> = query.columns.iter().map(String::as_str).filter(|other| *other != column).collect();
+    html! { a.remove href=(address.with(&[("columns", &others.join(","))])) aria-label="Remove this column" { "×" } }
+}
+
+fn row(address: &Address, topic: &str, query: &MessageQuery, record: &Message, may_produce: bool) -> Markup {
+    let Message { partition, offset, key, value, .. } = record;
+    let view = address.text("as").filter(|view| super::VIEWS.iter().any(|(known, _)| known == view));
+    let view = view.map(|view| format!("&as={view}")).unwrap_or_default();
+    let link = format!("{}?partition={partition}&from={offset}&limit=1{view}", path(&["topics", topic, "messages"]));
+    let resend = format!("{}?source={partition}:{offset}", path(&["topics", topic, "send"]));
+    let is_expanded = query.is_one() || address.text("as") == Some("json");
+    html! {
+        tr.record {
+            td.time { (time(record.timestamp)) }
+            td.number { (partition) }
+            th.number scope="row" { a.permalink href=(link) aria-label=(format!("partition {partition} offset {offset}")) { (offset) } }
+            td { @if let Some(key) = key { (preview(key, KEY_CHARS_MAX)) } @else { span.note { "null" } } }
+            @for field in &record.fields { td { @if let Some(field) = field { code.preview { (inert(field)) } } } }
+            td.value {
+                details open[is_expanded] {
+                    summary {
+                        (labels(record))
+                        @if let Some(value) = value { (preview(value, PREVIEW_CHARS_MAX)) } @else { span.note { "null (tombstone)" } }
+                    }
+                    (expanded(query, record, &link))
+                }
+            }
+            td.row-actions {
+                @if value.is_some() { button.copy-value type="button" { "Copy" } }
+                @if may_produce { a href=(resend) { "Edit and resend" } }
+            }
+        }
+    }
+}
+
+fn labels(record: &Message) -> Markup {
+    let value = record.value.as_ref();
+    html! {
+        @match record.transaction {
+            Some("aborted") => span.label.aborted { "aborted transaction" },
+            Some(_) => span.label.unstable { "open transaction" },
+            None => {},
+        }
+        @if let Some(format) = value.and_then(|value| value.written_in).filter(|format| *format != "JSON") { span.label { (format) } }
+        @if value.is_some_and(|value| value.hex.is_some()) { span.label { "hex" } }
+    }
+}
+
+/// The start of a payload on one line. `data-whole` tells the script that it can be copied from the page.
+fn preview(payload: &Payload, chars_max: usize) -> Markup {
+    let text = payload.text.as_deref().or(payload.hex.as_deref()).unwrap_or_default();
+    let start = text.char_indices().nth(chars_max).map_or(text, |(end, _)| &text[..end]);
+    let is_whole = start.len() == text.len() && !payload.is_cut;
+    html! {
+        @if text.is_empty() { span.note { "empty" } }
+        @else { code.preview dir="ltr" data-whole[is_whole] { (inert(start)) @if !is_whole { "…" } } }
+    }
+}
+
+fn expanded(query: &MessageQuery, record: &Message, link: &str) -> Markup {
+    let Message { key, value, headers, .. } = record;
+    html! {
+        @match record.transaction {
+            Some("aborted") => p.note { "The transaction was aborted: read_committed consumers never get this record." },
+            Some(_) => p.note { "This transaction or an earlier one in the partition is open: read_committed consumers do not get this record yet." },
+            None => {},
+        }
+        @if let Some(value) = value {
+            div.whole { (payload(value, query.rendering.view == View::Decoded)) }
+            @if value.is_cut && !query.is_one() { a.note href=(link) { "Show all" } }
+        }
+        @if key.is_some() || !headers.is_empty() {
+            dl {
+                @if let Some(key) = key { dt { "Key" } dd { (payload(key, false)) } }
+                @for (name, value) in headers {
+                    dt { "Header " code { (foreign(name)) } }
+                    dd { @if let Some(value) = value { (payload(value, false)) } @else { span.note { "null" } } }
+                }
+                @if record.headers_left_out > 0 { dt { "…" } dd.note { (many(record.headers_left_out, "more header", "more headers")) } }
+            }
+        }
+    }
+}
+
+fn payload(payload: &Payload, highlights: bool) -> Markup {
+    let facts = [
+        payload.hex.as_ref().map(|_| "as hex".to_owned()),
+        payload.written_in.map(str::to_owned),
+        payload.schema_id.map(|id| format!("schema {id}")),
+        payload.problem.clone(),
+        payload.is_cut.then(|| format!("the beginning of {}", size(payload.bytes as u64))),
+    ];
+    let facts = facts.into_iter().flatten().collect::<Vec<_>>().join(", ");
+    html! {
+        @if let Some(text) = &payload.text {
+            @if text.is_empty() { span.note { "empty" } }
+            @else if highlights && is_json(text, payload.is_cut) { pre.payload dir="ltr" { (highlight(text)) } }
+            @else { pre.payload dir="ltr" { (inert(text)) } }
+        }
+        @if let Some(hex) = &payload.hex { pre.payload.hex { (spaced(hex)) } }
+        @if !facts.is_empty() { span.note { (inert(&facts)) } }
+    }
+}
+
+/// Two digits for each byte, and a space after four bytes.
+fn spaced(hex: &str) -> String {
+    let mut spaced = String::with_capacity(hex.len() * 9 / 8);
+    for (index, digit) in hex.chars().enumerate() {
+        if index > 0 && index.is_multiple_of(8) {
+            spaced.push(' ');
+        }
+        spaced.push(digit);
+    }
+    spaced
+}

@@ -1,0 +1,114 @@
+//! Turns a matching record into a message for a page, or a line of a download.
+
+use bytes::Bytes;
+use stream_codec::batch::RecordView;
+use stream_http::console::{Message, MessageQuery, Payload, Rendering, View};
+
+use super::decoder::{Decoded, Decoder};
+use super::filter::Filter;
+use super::lines::line;
+
+/// Headers shown of each record in a list, and the bytes of each. A single record gets `SINGLE_FACTOR` times as much.
+const HEADERS_MAX: usize = 20;
+const HEADER_BYTES_MAX: usize = 200;
+const SINGLE_FACTOR: usize = 50;
+/// Memory of a message besides its texts (bytes).
+const MESSAGE_BYTES: usize = 500;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Location {
+    pub(super) partition: i32,
+    pub(super) offset: i64,
+    pub(super) timestamp: i64,
+}
+
+#[derive(Debug)]
+pub(super) enum Selected {
+    Message(Box<Message>),
+    Line(Vec<u8>),
+}
+
+#[derive(Debug)]
+pub(super) struct Selector<'a> {
+    pub(super) topic: &'a str,
+    pub(super) query: &'a MessageQuery,
+    pub(super) filter: Filter,
+    pub(super) decoder: Decoder<'a>,
+}
+
+impl Selector<'_> {
+    /// The result for a matching record, and its memory (bytes).
+    pub(super) fn select(
+        &mut self,
+        location: Location,
+        record: &RecordView,
+        transaction: Option<&'static str>,
+    ) -> Option<(Selected, usize)> {
+        if !self.filter.matches(location, record, &mut self.decoder) {
+            return None;
+        }
+        if let Some(format) = self.query.file {
+            let decoded =
+                if self.query.rendering.view == View::Decoded { self.decoder.value(record) } else { Ok(None) };
+            let line = line(format, self.topic, location, record, decoded.ok().flatten().map(|decoded| decoded.json));
+            let bytes = line.len();
+            return Some((Selected::Line(line), bytes));
+        }
+        let message = Message { transaction, ..self.message(location, record) };
+        let headers = message.headers.iter().map(|(name, value)| name.len() + weight(value.as_ref()));
+        let texts = headers.chain(message.fields.iter().flatten().map(String::len)).sum::<usize>();
+        let bytes = weight(message.key.as_ref()) + weight(message.value.as_ref()) + texts;
+        Some((Selected::Message(Box::new(message)), bytes + MESSAGE_BYTES))
+    }
+
+    fn message(&mut self, Location { partition, offset, timestamp }: Location, record: &RecordView) -> Message {
+        let rendering = self.query.rendering;
+        let factor = if self.query.limit == 1 { SINGLE_FACTOR } else { 1 };
+        let (headers_max, header_bytes_max) = (HEADERS_MAX * factor, HEADER_BYTES_MAX * factor);
+        let in_header = Rendering { bytes_max: header_bytes_max, is_indented: false, ..rendering };
+        let headers = record.headers.iter().take(headers_max).map(|header| {
+            let value = header.value.as_ref().map(|value| Payload::of(value, in_header));
+            (String::from_utf8_lossy(&header.key).chars().take(header_bytes_max).collect(), value)
+        });
+        let decodes = rendering.view == View::Decoded;
+        let key = record.key.as_ref().map(|key| {
+            let decoded = if decodes { self.decoder.key(key) } else { Ok(None) };
+            payload(key, decoded, Rendering { is_indented: false, ..rendering })
+        });
+        let value = record.value.as_ref().map(|value| {
+            let decoded = if decodes { self.decoder.value(record) } else { Ok(None) };
+            payload(value, decoded, rendering)
+        });
+        Message {
+            partition,
+            offset,
+            timestamp,
+            key,
+            value,
+            headers: headers.collect(),
+            headers_left_out: record.headers.len().saturating_sub(headers_max),
+            fields: self.filter.cells(record, &mut self.decoder),
+            transaction: None,
+        }
+    }
+}
+
+/// The stored bytes if they name no schema, or cannot be decoded with it.
+fn payload(bytes: &Bytes, decoded: Result<Option<Decoded>, String>, rendering: Rendering) -> Payload {
+    match decoded {
+        Ok(Some(Decoded { schema_id, format, json })) => {
+            Payload::of_json(&json, bytes.len(), schema_id, format, rendering)
+        }
+        Ok(None) => Payload::of(bytes, rendering),
+        Err(problem) => {
+            let payload = Payload::of(bytes, rendering);
+            // Text is readable without its schema.
+            let problem = Some(problem).filter(|_| payload.text.is_none());
+            Payload { problem, ..payload }
+        }
+    }
+}
+
+fn weight(payload: Option<&Payload>) -> usize {
+    payload.map_or(0, |payload| payload.text.as_ref().or(payload.hex.as_ref()).map_or(0, String::len))
+}
