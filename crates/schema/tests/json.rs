@@ -257,7 +257,7 @@ fn old_drafts_ignore_rules_beside_a_reference() {
 #[test]
 fn patterns_that_backtrack_are_refused_only_for_validation() {
     for (text, expected) in [
-        (r#"{"properties": {"a": {"pattern": "^(?=a)"}}}"#, "/properties/a/pattern: \"^(?=a)\" looks around"),
+        (r#"{"properties": {"a": {"pattern": "^(?=a)"}}}"#, "/properties/a/pattern: \"^(?=a)\" uses look-around"),
         (r#"{"patternProperties": {"(?<!a)b": {}}}"#, "uses look-around, which takes more than linear time"),
         (r#"{"pattern": "(a)\\1"}"#, "has backreferences"),
     ] {

@@ -54,7 +54,7 @@ mod tests {
                 "team_id: the record's key and this field have to be equal",
             ),
             ("/a", "byte 17: the value ends too early", "/a: the value ends too early"),
-            ("/a", r#"{"very": "long..."#, "/a: it does not fit"),
+            ("/a", r#"{"very": "long..."#, "/a: validation failed"),
             (
                 "",
                 "Additional properties are not allowed ('x' was unexpected)",

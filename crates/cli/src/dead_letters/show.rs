@@ -181,7 +181,7 @@ usage-2  1970-01-01T00:00:00.002Z
   sender  User:ada, client gate\\u{7}way
   key     -
   value   \\u{0}{\"n\"...
-  letter  partition 0 of dead_letter, offset 4, replayed once before
+  stored  partition 0 of dead_letter, offset 4, replayed once before
 ";
         // Short enough for the value, long enough for the rest.
         let whole = as_text(&letter, "dead_letter", 500);

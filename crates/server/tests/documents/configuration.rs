@@ -80,7 +80,7 @@ fn listed<'a>(keys: impl IntoIterator<Item = &'a ConfigKey>) -> String {
     table
 }
 
-/// The names of keys without effect, then the notes of those that have one.
+/// The names of keys without effect, then the descriptions of those that have a note.
 fn names(keys: Vec<&'static ConfigKey>) -> String {
     let names: Vec<String> = keys.iter().map(|key| format!("`{}`", key.name)).collect();
     let mut text = wrap("", &format!("{}.", names.join(", ")));
@@ -89,7 +89,7 @@ fn names(keys: Vec<&'static ConfigKey>) -> String {
         text.push('\n');
     }
     for key in noted {
-        let _ = writeln!(text, "- `{}`: {}", key.name, key.note);
+        let _ = writeln!(text, "- `{}`: {}", key.name, meaning(key));
     }
     text
 }
