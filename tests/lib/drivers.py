@@ -76,10 +76,10 @@ CLIENTS = (
 # `TEST_CLIENTS=java,sarama` runs the suite `clients` with these only.
 _wanted = os.environ.get("TEST_CLIENTS")
 CHOSEN = [client for client in CLIENTS if not _wanted or client.name in _wanted.split(",")]
-# Broker settings with which a KIP-848 group rebalances as fast as the drivers' classic groups.
+# Broker settings for quick rebalances of KIP-848 groups. Not quicker: librdkafka times a heartbeat out after one interval.
 FAST_REBALANCES = {
-    "group.consumer.min.heartbeat.interval.ms": "200",
-    "group.consumer.heartbeat.interval.ms": "200",
+    "group.consumer.min.heartbeat.interval.ms": "1000",
+    "group.consumer.heartbeat.interval.ms": "1000",
     "group.consumer.assignment.interval.ms": "0",
 }
 

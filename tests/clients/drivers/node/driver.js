@@ -44,7 +44,8 @@ function secure() {
 }
 
 const connect = bootstrap => new Kafka({
-  clientId: 'driver', brokers: [bootstrap], logLevel: logLevel.NOTHING, retry: { initialRetryTime: 100 }, ...secure(),
+  clientId: 'driver', brokers: [bootstrap], logLevel: logLevel.NOTHING, connectionTimeout: 30000, retry: { initialRetryTime: 100 },
+  ...secure(),
 })
 const say = line => process.stdout.write(JSON.stringify(line) + '\n')
 const encode = data => (data === null || data === undefined ? null : Buffer.from(data).toString('base64'))
