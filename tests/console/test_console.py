@@ -215,7 +215,7 @@ def test_it_is_closed_where_others_could_look(own_broker, address):
     broker.start()
     for path in ["/", "/topics", "/login"]:
         status, page = get(broker, path, Host="broker.example")
-        assert status == 403 and "has no users" in page and "hanzo-stream topics list" in page, page
+        assert status == 403 and "No listener has SASL enabled" in page and "hanzo-stream topics list" in page, page
     assert get(broker, "/api/v1/overview", Host="broker.example")[0] == 403
     assert get(broker, "/metrics")[0] == get(broker, "/readyz")[0] == 200
 

@@ -93,7 +93,7 @@ def ask(broker, path: str, user=None):
 
 def test_a_login_leads_to_the_page_that_was_asked_for(browser):
     log_in(browser, (ALICE[0], "wrong-secret-2041"), "/topics/orders")
-    assert "not a name and a password" in browser.text()
+    assert "Wrong user name or password." in browser.text()
     browser.fill("#user", ALICE[0])
     browser.fill("#password", ALICE[1])
     browser.click("main button")

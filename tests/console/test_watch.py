@@ -127,7 +127,7 @@ def test_clients_are_known_by_what_they_say_and_do(browser, watched, api):
     wait_for(lambda: any(row["connections"] for row in api.get("/clients?q=guest")["rows"]), 10, browser.text)
     browser.open("/clients?q=guest")
     guest.close()
-    wait_for(lambda: "has left" in browser.text("tbody"), 10, browser.text)
+    wait_for(lambda: "disconnected" in browser.text("tbody"), 10, browser.text)
 
 
 def test_what_is_wrong_is_said_with_a_command_that_works(browser, watched, api, tmp_path):
@@ -157,11 +157,12 @@ def test_the_last_hours_are_drawn(browser, api):
     lag, age = api.get("/history?group=slow&hours=6")["tracks"]
     assert lag["values"][-1] > 0 and 3600 <= age["values"][-1] < 3800, age
     text = browser.open("/")
-    assert "1,000 records now, at most 1,000 records at" in text and "A restart forgets what was before" in text, text
+    assert "1,000 records now, peak 1,000 records at" in text and "since the broker started at" in text, text
+    assert browser.text(".plot:has-text('Consumer lag') .value-axis").split() == ["1,000", "500", "0"]
     browser.click("text=6 hours")
     assert browser.url().endswith("/?hours=6")
     assert "1,000 records now" in browser.open("/groups/slow?hours=24")
-    assert "Nothing is noted of this topic" in browser.open("/history?topic=nothing")
+    assert "No data for this topic" in browser.open("/history?topic=nothing")
 
 
 @pytest.mark.parametrize("page", PAGES)

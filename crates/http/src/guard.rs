@@ -34,7 +34,7 @@ pub(crate) async fn guard(
         Access::Refused(line) => (StatusCode::FORBIDDEN, format!("{line}\n")).into_response(),
         Access::Unknown { bearer } => {
             let mut response =
-                (StatusCode::UNAUTHORIZED, "log in as a user of this broker who has Describe on the cluster\n")
+                (StatusCode::UNAUTHORIZED, "authentication required: use a Kafka user with Describe on the cluster\n")
                     .into_response();
             challenge(response.headers_mut(), bearer);
             response

@@ -39,12 +39,23 @@ impl Route {
             _ => Route::Remote,
         }
     }
+
+    /// For a request from a trusted proxy, which the browser sent to `host`. The Host header must be safe too: a rebound page can
+    /// set `X-Forwarded-Host`, and a proxy may pass that on.
+    pub(crate) fn through_proxy(headers: &HeaderMap, host: Option<&str>, hosts: &[String]) -> Route {
+        let is_safe = host_name(headers).is_none_or(|name| cannot_be_rebound(name) || is_listed(name, hosts));
+        if is_safe && host.is_some_and(|host| is_listed(without_port(host), hosts)) {
+            Route::ListedHost
+        } else {
+            Route::Remote
+        }
+    }
 }
 
 /// Refuses requests to a loopback listener that were meant for another host.
 pub(crate) async fn only_loopback(State(hosts): State<Arc<[String]>>, request: Request, next: Next) -> Response {
     if host_name(request.headers()).is_some_and(|name| !cannot_be_rebound(name) && !is_listed(name, &hosts)) {
-        let text = "this listener is on loopback and accepts only localhost or an IP address as Host\n";
+        let text = "this loopback listener serves only localhost, IP addresses and the names in hanzo.console.hosts\n";
         return (StatusCode::MISDIRECTED_REQUEST, text).into_response();
     }
     next.run(request).await
@@ -55,7 +66,7 @@ fn host_name(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// The name in `name`, `name:port` or `[IPv6 address]:port`.
-fn without_port(host: &str) -> &str {
+pub(crate) fn without_port(host: &str) -> &str {
     let name = match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next(),
         None => host.split(':').next(),

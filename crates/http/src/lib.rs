@@ -12,11 +12,13 @@ mod host;
 mod listen;
 mod metrics;
 mod places;
+mod proxy;
 mod registry;
 mod serve;
 
 pub use backend::{Access, Backend, Caller, Credentials, Readiness, Resource, Tls};
 pub use body::BodyCharge;
 pub use listen::{BindError, Sockets, is_not_there_yet, listen, unresolved};
+pub use proxy::Network;
 pub use registry::{Arrival, RegistryRefusal, RegistrySession, SchemaRegistry};
 pub use serve::{Site, serve};

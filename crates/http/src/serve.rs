@@ -56,7 +56,8 @@ pub async fn serve(
         Site::Broker(backend, authenticator) => (router(Arc::clone(&backend)), Some((authenticator, backend))),
         Site::Registry(registry) => (registry::router(registry), None),
     };
-    let hosts: Arc<[String]> = pages.iter().flat_map(|(authenticator, _)| authenticator.hosts()).cloned().collect();
+    let hosts: Arc<[String]> =
+        pages.iter().flat_map(|(authenticator, _)| &authenticator.settings().hosts).cloned().collect();
     let (stop, stopped) = watch::channel(());
     let places = Arc::new(Places::default());
     let mut servers = JoinSet::new();

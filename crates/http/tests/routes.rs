@@ -68,21 +68,26 @@ impl Backend for Fake {
 }
 
 impl Authenticator for Fake {
-    fn mode(&self) -> Mode {
-        Mode::On
+    fn settings(&self) -> &console::Settings {
+        static SETTINGS: console::Settings = console::Settings {
+            node_id: 1,
+            mode: Mode::On,
+            hosts: Vec::new(),
+            path_prefix: String::new(),
+            trusted_proxies: Vec::new(),
+            cookie_name: String::new(),
+        };
+        &SETTINGS
     }
 
-    fn address(&self) -> ClientAddress {
-        Shown.address()
-    }
-
-    fn enter(&self, _: Visitor) -> Later<'_, Result<Visit, Refusal>> {
+    fn authenticate(&self, _: Visitor) -> Later<'_, Result<Visit, Refusal>> {
         let visit = Visit {
             console: Arc::new(Shown),
             permissions: Arc::new(Shown),
             user: None,
             can_log_in: false,
             form_key: "key".to_owned(),
+            notice: None,
         };
         let answer = if self.closed { Err(Refusal::Closed("clients log in".to_owned())) } else { Ok(visit) };
         Box::pin(async { answer })
@@ -92,7 +97,9 @@ impl Authenticator for Fake {
         Box::pin(async { Err(Refusal::Login { bearer: false }) })
     }
 
-    fn log_out(&self, _: &str) {}
+    fn log_out(&self, _: Caller, _: &str) -> Later<'_, bool> {
+        Box::pin(async { true })
+    }
 }
 
 /// As many topics as a large cluster has, and one group whose name would like to be markup. Nobody may see the cluster.

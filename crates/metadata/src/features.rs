@@ -39,6 +39,11 @@ pub fn is_recovery_enabled(image: &MetadataImage) -> bool {
     image.features().get(HANZO_VERSION).is_some_and(|level| *level >= RECOVERY_LEVEL)
 }
 
+/// Whether every node can store console sessions. They came with the same level as safe recovery.
+pub fn are_console_sessions_enabled(image: &MetadataImage) -> bool {
+    is_recovery_enabled(image)
+}
+
 /// Whether every node can lead and follow transactional data.
 pub fn are_transactions_enabled(image: &MetadataImage) -> bool {
     image.features().get(TRANSACTION_VERSION).is_some_and(|level| *level >= 1)

@@ -11,11 +11,12 @@ use stream_codec::{DecodeError, Decoder, EncodeError, Encoder, Message};
 use crate::error::MetadataError;
 use stream_codec::stored::metadata::{
     AbortTransactionRecord, AccessControlEntryRecord, BeginTransactionRecord, BrokerRegistrationChangeRecord,
-    ClearElrRecord, ClientQuotaRecord, ConfigRecord, DeclaredAclsRecord, DelegationTokenRecord, EndTransactionRecord,
-    FeatureLevelRecord, FenceBrokerRecord, NoOpRecord, PartitionChangeRecord, PartitionRecord, PartitionRecoveryRecord,
-    ProducerIdsRecord, RegisterBrokerRecord, RegisterControllerRecord, RemoveAccessControlEntryRecord,
-    RemoveDelegationTokenRecord, RemoveTopicRecord, RemoveUserScramCredentialRecord, TopicRecord, UnfenceBrokerRecord,
-    UnregisterBrokerRecord, UnregisterControllerRecord, UserScramCredentialRecord, ZkMigrationStateRecord,
+    ClearElrRecord, ClientQuotaRecord, ConfigRecord, ConsoleSessionRecord, DeclaredAclsRecord, DelegationTokenRecord,
+    EndTransactionRecord, FeatureLevelRecord, FenceBrokerRecord, NoOpRecord, PartitionChangeRecord, PartitionRecord,
+    PartitionRecoveryRecord, ProducerIdsRecord, RegisterBrokerRecord, RegisterControllerRecord,
+    RemoveAccessControlEntryRecord, RemoveConsoleSessionRecord, RemoveDelegationTokenRecord, RemoveTopicRecord,
+    RemoveUserScramCredentialRecord, TopicRecord, UnfenceBrokerRecord, UnregisterBrokerRecord,
+    UnregisterControllerRecord, UserScramCredentialRecord, ZkMigrationStateRecord,
 };
 
 macro_rules! metadata_records {
@@ -102,6 +103,8 @@ metadata_records! {
     29 UnregisterController(UnregisterControllerRecord)
     10000 DeclaredAcls(DeclaredAclsRecord)
     10200 PartitionRecovery(PartitionRecoveryRecord)
+    10300 ConsoleSession(ConsoleSessionRecord)
+    10301 RemoveConsoleSession(RemoveConsoleSessionRecord)
 }
 
 /// The bytes of one Raft entry: the records of one decision in their order.

@@ -12,9 +12,11 @@ pub mod quota;
 pub mod sasl;
 mod secret;
 mod secret_keys;
+mod session_token;
 pub mod tokens;
 
 pub use distinguished_name::{CertificateFacts, certificate_facts};
 pub use principal::Principal;
 pub use secret::{Secret, same_secret};
 pub use secret_keys::is_secret_key;
+pub use session_token::SessionToken;

@@ -242,6 +242,20 @@ messages! {
         ids: Vec<Uuid>;
     }
 
+    /// Ours: a console session, which replaces one with the same id.
+    ConsoleSessionRecord, versions 0..=0, flexible 0 {
+        id: Str;
+        principal: Str;
+        credential_digest: Str;
+        idle_expiry: i64;
+        max_expiry: i64;
+    }
+
+    /// Ours: a console session has ended.
+    RemoveConsoleSessionRecord, versions 0..=0, flexible 0 {
+        id: Str;
+    }
+
     /// Ours: the recovery state of a partition, which replaces the previous one. An offset of -1 means none.
     PartitionRecoveryRecord, versions 0..=0, flexible 0 {
         topic_id: Uuid;
@@ -296,4 +310,6 @@ metadata_records! {
     29 UnregisterControllerRecord;
     10000 DeclaredAclsRecord;
     10200 PartitionRecoveryRecord;
+    10300 ConsoleSessionRecord;
+    10301 RemoveConsoleSessionRecord;
 }

@@ -1,4 +1,4 @@
-//! `/access`: who there is, and what each of them may do and why. `/access/PRINCIPAL` is one of them.
+//! `/access`: users and quotas. `/access/PRINCIPAL`: one principal's ACLs, and an authorization check.
 
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -15,126 +15,126 @@ use super::parts::figure::many;
 use super::parts::table::{Column, Rows, choose, plain, table};
 use super::parts::text::{foreign, inert};
 
-/// Users and what they may do.
+/// Users and quotas.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, JsonSchema)]
 pub struct Access {
-    /// Whether there are ACLs; everybody may do everything otherwise.
+    /// Whether an authorizer is configured; without one, every operation is allowed.
     pub is_on: bool,
-    /// Everybody who can log in, or whom an ACL or a quota names.
+    /// Principals that have credentials or ACLs, or are super users.
     pub users: Vec<User>,
-    /// Limits of users and clients.
+    /// Client quotas.
     pub quotas: Vec<Quota>,
 }
 
-/// Somebody.
+/// A principal.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, JsonSchema)]
 pub struct User {
     /// `User:alice`
     pub principal: String,
-    /// How they can log in.
+    /// The SASL mechanisms for which it has credentials.
     pub logs_in_by: Vec<String>,
-    /// Whether they may do everything.
+    /// Whether it is in `super.users`.
     pub is_super: bool,
-    /// ACLs that name them.
+    /// The number of its ACLs.
     pub acls: usize,
 }
 
-/// A limit.
+/// A client quota.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, JsonSchema)]
 pub struct Quota {
-    /// Of whom, such as `user alice, client-id importer`.
+    /// The entity, such as `user alice, client-id importer`.
     pub entity: String,
-    /// Which, such as `producer_byte_rate`.
+    /// The quota key, such as `producer_byte_rate`.
     pub key: String,
-    /// How much.
+    /// The limit.
     pub value: f64,
 }
 
 /// An ACL.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, JsonSchema)]
 pub struct Acl {
-    /// Of which type, such as `TOPIC`.
+    /// The resource type, such as `TOPIC`.
     pub resource_type: String,
-    /// The name, or how it begins.
+    /// The resource name or prefix.
     pub name: String,
-    /// Whether every name that begins so is meant.
+    /// Whether the pattern type is PREFIXED.
     pub is_prefix: bool,
-    /// What they may or may not do.
+    /// The operation, such as `READ`.
     pub operation: String,
-    /// Whether they may; nobody may what is denied.
+    /// True for ALLOW, false for DENY.
     pub is_allowed: bool,
-    /// For whom.
+    /// The principal.
     pub principal: String,
-    /// From where, `*` for anywhere.
+    /// The client address; `*` for any.
     pub host: String,
 }
 
-/// What one of them may do.
+/// The permissions of one principal.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, JsonSchema)]
 pub struct Rights {
-    /// Who.
+    /// The principal.
     pub principal: String,
-    /// Whether they may do everything.
+    /// Whether it is in `super.users`.
     pub is_super: bool,
-    /// What ACLs say of them, or of everybody.
+    /// Its ACLs, and those of `User:*`.
     pub acls: Vec<Acl>,
-    /// The answer to a question.
+    /// The result of the authorization check, if one was requested.
     pub verdict: Option<Verdict>,
 }
 
-/// Whether somebody may do something.
+/// The result of an authorization check.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, JsonSchema)]
 pub struct Verdict {
-    /// Whether they may.
+    /// Whether the operation is allowed.
     pub may: bool,
-    /// Why, in a sentence.
+    /// The reason.
     pub why: String,
     /// The ACLs that decide it.
     pub acls: Vec<Acl>,
 }
 
-/// May somebody do that?
+/// An authorization check.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Question {
     /// Such as `read`.
     pub operation: String,
     /// `topic`, `group`, `cluster` and so on.
     pub resource_type: String,
-    /// Which.
+    /// The resource name.
     pub name: String,
 }
 
 const USERS: &[Column<User>] = &[
     Column {
         key: "name",
-        title: "Who",
+        title: "Principal",
         is_number: false,
         order: |a, b| a.principal.cmp(&b.principal),
         cell: |row| html! { a href=(path(&["access", &row.principal])) { (foreign(&row.principal)) } },
     },
     Column {
         key: "login",
-        title: "Logs in by",
+        title: "Credentials",
         is_number: false,
         order: |a, b| a.logs_in_by.cmp(&b.logs_in_by),
-        cell: |row| html! { @if row.logs_in_by.is_empty() { span.note { "no password here" } } @else { (row.logs_in_by.join(", ")) } },
+        cell: |row| html! { @if row.logs_in_by.is_empty() { span.note { "none stored" } } @else { (row.logs_in_by.join(", ")) } },
     },
     Column {
         key: "acls",
-        title: "May do",
+        title: "Permissions",
         is_number: false,
         order: |a, b| (a.is_super, a.acls).cmp(&(b.is_super, b.acls)),
-        cell: |row| html! { @if row.is_super { "everything" } @else { (many(row.acls, "ACL", "ACLs")) } },
+        cell: |row| html! { @if row.is_super { "super user" } @else { (many(row.acls, "ACL", "ACLs")) } },
     },
 ];
 
 const ACLS: &[Column<Acl>] = &[
     Column {
         key: "may",
-        title: "",
+        title: "Permission",
         is_number: false,
         order: |a, b| a.is_allowed.cmp(&b.is_allowed),
-        cell: |row| html! { @if row.is_allowed { span.state.well { "may" } } @else { span.state.outage { "may not" } } },
+        cell: |row| html! { @if row.is_allowed { span.state.well { "Allow" } } @else { span.state.outage { "Deny" } } },
     },
     Column {
         key: "operation",
@@ -143,10 +143,10 @@ const ACLS: &[Column<Acl>] = &[
         order: |a, b| a.operation.cmp(&b.operation),
         cell: |row| html! { (row.operation) },
     },
-    Column { key: "on", title: "On", is_number: false, order: Ord::cmp, cell: resource },
+    Column { key: "on", title: "Resource", is_number: false, order: Ord::cmp, cell: resource },
     Column {
         key: "who",
-        title: "Who",
+        title: "Principal",
         is_number: false,
         order: |a, b| a.principal.cmp(&b.principal),
         cell: |row| html! { (foreign(&row.principal)) @if row.host != "*" { " from " (foreign(&row.host)) } },
@@ -156,21 +156,21 @@ const ACLS: &[Column<Acl>] = &[
 const QUOTAS: &[Column<Quota>] = &[
     Column {
         key: "entity",
-        title: "Of",
+        title: "Entity",
         is_number: false,
         order: |a, b| a.entity.cmp(&b.entity),
         cell: |row| foreign(&row.entity),
     },
     Column {
         key: "key",
-        title: "Limit",
+        title: "Quota",
         is_number: false,
         order: |a, b| a.key.cmp(&b.key),
         cell: |row| html! { code { (row.key) } },
     },
     Column {
         key: "value",
-        title: "At most",
+        title: "Limit",
         is_number: true,
         order: |a, b| a.value.total_cmp(&b.value),
         cell: |row| html! { (row.value) },
@@ -183,7 +183,7 @@ fn resource(row: &Acl) -> Markup {
         @match (row.name.as_str(), row.is_prefix, kind.as_str()) {
             (_, _, "cluster") => "the cluster",
             ("*", false, _) => { "every " (kind) }
-            (name, true, _) => { "every " (kind) " that begins with " (foreign(name)) }
+            (name, true, _) => { "every " (kind) " with the prefix " (foreign(name)) }
             (name, false, _) => { (kind) " " (foreign(name)) }
         }
     }
@@ -208,7 +208,7 @@ pub(super) fn one(asked: &Asked, principal: &str) -> Response {
     let shown = |rights: &Rights, why| rights_page(&console.address(), question.as_ref(), rights, why);
     match console.rights(principal, question.as_ref()) {
         Ok(rights) => asked.show(&rights, |rights| shown(rights, None)),
-        // The question stays there to be mended.
+        // The form keeps its values, so that they can be corrected.
         Err(why) => match console.rights(principal, None) {
             Ok(rights) if !asked.is_json() => asked.page(StatusCode::BAD_REQUEST, &shown(&rights, Some(&why))),
             _ => asked.told(StatusCode::BAD_REQUEST, &why),
@@ -221,16 +221,16 @@ fn page(address: &Address, clients: &model::Address, access: &Access) -> Page {
     let live = html! {
         h1 { "Access" }
         @if !access.is_on {
-            p.warning { "Everybody may do everything: the broker has no " code { "authorizer.class.name" } "." }
+            p.warning { "ACLs are not enforced: " code { "authorizer.class.name" } " is not set." }
         }
         @if access.users.is_empty() {
             section.empty {
-                p { "There are no users yet. Make one:" }
+                p { "There are no users yet. Create one:" }
                 (shown(&command(clients, "users create", Some("billing"))))
             }
         } @else { (table(address, "Users", USERS, &users)) }
         h2 { "Quotas" }
-        @if access.quotas.is_empty() { p.empty { "Nobody is limited." } } @else { (plain("Quotas", QUOTAS, &access.quotas)) }
+        @if access.quotas.is_empty() { p.empty { "No quotas are set." } } @else { (plain("Quotas", QUOTAS, &access.quotas)) }
     };
     Page { title: "Access".to_owned(), live, still: Markup::default() }
 }
@@ -245,27 +245,27 @@ fn rights_page(clients: &model::Address, question: Option<&Question>, rights: &R
         p.trail { a href="/access" { "Access" } }
         h1 { (foreign(&rights.principal)) }
         form.filter {
-            label { "May they "
+            label { "Operation "
                 select name="operation" { @for operation in OPERATIONS { (option(operation, &asked.operation)) } }
             }
-            label { "the "
+            label { "Resource "
                 select name="type" { @for kind in ["topic", "group", "cluster"] { (option(kind, &asked.resource_type)) } }
             }
             input name="name" aria-label="Name" placeholder="name" value=(asked.name) autocomplete="off" spellcheck="false";
-            button type="submit" { "?" span.note { " Ask" } }
+            button type="submit" { "Check access" }
         }
         @if let Some(why) = why { p.warning role="alert" { (inert(why)) } }
         @if let Some(verdict) = &rights.verdict {
             section.verdict-of-acls role="status" {
-                p { strong.state.(if verdict.may { "well" } else { "outage" }) { @if verdict.may { "Yes. " } @else { "No. " } } (verdict.why) }
-                @if !verdict.acls.is_empty() { (plain("ACLs that decide it", ACLS, &verdict.acls)) }
+                p { strong.state.(if verdict.may { "well" } else { "outage" }) { @if verdict.may { "Allowed. " } @else { "Denied. " } } (verdict.why) }
+                @if !verdict.acls.is_empty() { (plain("Matching ACLs", ACLS, &verdict.acls)) }
             }
         }
-        h2 { "What they may do" }
-        @if rights.is_super { p { "Everything: " code { "super.users" } " names them." } }
-        @else if rights.acls.is_empty() { p.empty { "No ACL is about them." } }
+        h2 { "ACLs" }
+        @if rights.is_super { p { "Every operation is allowed: the principal is in " code { "super.users" } "." } }
+        @else if rights.acls.is_empty() { p.empty { "This principal has no ACLs." } }
         @else { (plain("ACLs", ACLS, &rights.acls)) }
-        p { "To let them consume a topic:" }
+        p { "To allow consuming a topic:" }
         (shown(&format!("{} --consumer --topic orders --group my-service", command(clients, "acls add --principal", Some(&rights.principal)))))
     };
     Page { title: rights.principal.clone(), live: Markup::default(), still }
@@ -285,7 +285,7 @@ mod tests {
         };
         let text = |acl: Acl| resource(&acl).into_string();
         assert_eq!(text(acl("*", false, "TOPIC")), "every topic");
-        assert_eq!(text(acl("<a", true, "TOPIC")), "every topic that begins with <bdi>&lt;a</bdi>");
+        assert_eq!(text(acl("<a", true, "TOPIC")), "every topic with the prefix <bdi>&lt;a</bdi>");
         assert_eq!(text(acl("kafka-cluster", false, "CLUSTER")), "the cluster");
     }
 }

@@ -282,7 +282,7 @@ fn route(method: &str, parts: &[&str]) -> Option<&'static Route> {
 }
 
 /// The OpenAPI document.
-pub(super) fn document() -> Value {
+pub(super) fn document(path_prefix: &str) -> Value {
     let settings = SchemaSettings::draft2020_12().with(|settings| {
         settings.definitions_path = "/components/schemas".into();
         settings.meta_schema = None;
@@ -303,7 +303,7 @@ pub(super) fn document() -> Value {
             "version": env!("CARGO_PKG_VERSION"),
             "description": "What the web console shows and changes. Users see and do what they may as clients of the broker.",
         },
-        "servers": [{"url": "/api/v1"}],
+        "servers": [{"url": format!("{path_prefix}/api/v1")}],
         "security": [{}, {"password": []}, {"token": []}],
         "paths": paths,
         "components": {
@@ -355,7 +355,7 @@ mod tests {
 
     #[test]
     fn every_reference_of_the_document_leads_somewhere() {
-        let document = document();
+        let document = document("");
         let text = document.to_string();
         let references: Vec<&str> =
             text.split("\"$ref\":\"#").skip(1).filter_map(|rest| rest.split('"').next()).collect();

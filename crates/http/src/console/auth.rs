@@ -1,4 +1,4 @@
-//! Who comes in, and what they then see.
+//! How the console learns who a request is from.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -6,87 +6,100 @@ use std::sync::Arc;
 
 use zeroize::Zeroizing;
 
-use super::{ClientAddress, Console, Permissions};
-use crate::Caller;
+use super::{Console, Permissions};
 use crate::host::Route;
+use crate::{Caller, Network};
 
-/// What takes its time.
+/// A boxed future.
 pub type Later<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// What the console is for.
+/// `hanzo.console`
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mode {
-    /// To look and to change.
+    /// Users can view and change.
     On,
-    /// To look.
+    /// Users can view.
     ReadOnly,
-    /// Nothing is shown.
+    /// Every request is refused.
     Off,
 }
 
-/// A request for a page.
+/// How the console is served.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Settings {
+    /// The id of the broker that serves it.
+    pub node_id: i32,
+    /// `hanzo.console`
+    pub mode: Mode,
+    /// `hanzo.console.hosts`
+    pub hosts: Vec<String>,
+    /// `hanzo.console.path.prefix`: empty, or with a slash at its start and none at its end.
+    pub path_prefix: String,
+    /// `hanzo.console.trusted.proxies`
+    pub trusted_proxies: Vec<Network>,
+    /// The name of the session cookie, the same on every broker of a cluster.
+    pub cookie_name: String,
+}
+
+/// A request to authenticate.
 #[derive(Debug)]
 pub struct Visitor {
-    /// Who sends it, by what the request shows.
+    /// Its address and credentials; behind a trusted proxy, those of the proxy's client.
     pub caller: Caller,
-    /// The session that it names.
+    /// The value of its session cookie.
     pub session: Option<Zeroizing<String>>,
     /// How it arrived, which decides whether it may be anonymous.
     pub route: Route,
+    /// The host name in the browser's address bar, without the port.
+    pub host: Option<String>,
 }
 
-/// Somebody who came in.
+/// An admitted request.
 #[allow(missing_debug_implementations)]
 pub struct Visit {
-    /// What they see, and may do.
+    /// The cluster, as this user may see and change it.
     pub console: Arc<dyn Console>,
-    /// The actions that pages offer them.
+    /// The actions that pages offer.
     pub permissions: Arc<dyn Permissions>,
-    /// Who they are; none for anybody.
+    /// The principal; none for an anonymous visitor.
     pub user: Option<String>,
-    /// Whether they could be somebody else.
+    /// Whether an anonymous visitor could log in.
     pub can_log_in: bool,
-    /// What forms have to carry: pages of other sites cannot read it.
+    /// The CSRF token that forms carry.
     pub form_key: String,
+    /// A limitation of the session, shown above every page.
+    pub notice: Option<String>,
 }
 
-/// Why somebody does not come in.
+/// Why a request is not admitted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Refusal {
-    /// They have to say who they are, or did not prove it.
+    /// Credentials are missing or wrong.
     Login {
-        /// Whether a token would do.
+        /// Whether a bearer token would do.
         bearer: bool,
     },
-    /// Nobody may come in like this: why, in one line.
+    /// No credentials would help, for this reason.
     Closed(String),
 }
 
-/// The way into the console.
+/// Authenticates requests and keeps sessions.
 pub trait Authenticator: Send + Sync + 'static {
-    /// What it is for.
-    fn mode(&self) -> Mode;
+    /// They do not change while the server runs.
+    fn settings(&self) -> &Settings;
 
-    /// The host names that it is served under, beside those of loopback.
-    fn hosts(&self) -> &[String] {
-        &[]
-    }
-
-    /// How clients reach the broker.
-    fn address(&self) -> ClientAddress;
-
-    /// Lets somebody in, in the name of whom they are.
+    /// Admits a request by its session, by its credentials, or anonymously.
     ///
     /// # Errors
-    /// Why not.
-    fn enter(&self, visitor: Visitor) -> Later<'_, Result<Visit, Refusal>>;
+    /// Why it is refused.
+    fn authenticate(&self, visitor: Visitor) -> Later<'_, Result<Visit, Refusal>>;
 
-    /// Checks what the caller shows; the session that their browser is to name from now on.
+    /// Checks the caller's credentials, and returns the cookie value of a new session.
     ///
     /// # Errors
-    /// Why there is none.
+    /// Why there is no session.
     fn log_in(&self, caller: Caller) -> Later<'_, Result<Zeroizing<String>, Refusal>>;
 
-    /// Ends a session.
-    fn log_out(&self, session: &str);
+    /// Ends a session on this broker, and returns whether it has ended on all others too.
+    fn log_out(&self, caller: Caller, session: &str) -> Later<'_, bool>;
 }

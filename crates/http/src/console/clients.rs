@@ -33,42 +33,42 @@ pub trait Clients {
 /// The connections of one program from one address.
 #[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
 pub struct Client {
-    /// What it calls itself.
+    /// Its `client.id`.
     pub client_id: String,
-    /// The library that it is made with; empty if it does not say.
+    /// The client library; empty if the client does not report it.
     pub software: String,
-    /// The version of that.
+    /// The library's version.
     pub version: String,
     /// Its address.
     pub address: String,
     /// Its principal.
     pub user: String,
-    /// Where it came in.
+    /// The listener that it is connected to.
     pub listener: String,
-    /// When its first connection came (milliseconds since 1970).
+    /// When it first connected (milliseconds since 1970).
     pub since: i64,
-    /// How many it has; none once it has left.
+    /// Its open connections.
     pub connections: usize,
-    /// What it asked for, the most frequent first.
+    /// Its requests by API, most frequent first.
     pub apis: Vec<ApiUse>,
-    /// What it may not do and tried.
+    /// Its authorization failures.
     pub refused: u64,
-    /// How long it had to pause because of quotas (milliseconds).
+    /// How long quotas throttled it (milliseconds).
     pub paused_ms: u64,
 }
 
-/// What a client asked of one API.
+/// A client's use of one API.
 #[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
 pub struct ApiUse {
-    /// Kafka's name.
+    /// The API's name.
     pub name: &'static str,
-    /// Requests that were answered.
+    /// Completed requests.
     pub requests: u64,
-    /// Errors in their answers, of each partition one.
+    /// Errors in their responses, counted per partition.
     pub errors: u64,
 }
 
-/// Somebody was refused.
+/// A rejected connection, login or request.
 #[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
 pub struct TurnedAway {
     /// The last time (milliseconds since 1970).
@@ -79,9 +79,9 @@ pub struct TurnedAway {
     pub address: String,
     /// The listener.
     pub listener: String,
-    /// Of what kind it is.
+    /// What was rejected.
     pub kind: RefusalKind,
-    /// Why, in words.
+    /// The reason.
     pub why: String,
 }
 
@@ -94,13 +94,13 @@ pub enum RefusalKind {
     Connection,
     /// A login.
     Login,
-    /// An operation, for want of a right.
+    /// An operation that ACLs deny.
     Right {
-        /// Who wanted it.
+        /// The client's principal.
         principal: String,
-        /// What, in Kafka's word.
+        /// The operation.
         operation: String,
-        /// Of what kind the resource is, in Kafka's word.
+        /// The resource type.
         resource: String,
         /// Its name.
         name: String,
@@ -124,7 +124,7 @@ impl Client {
 const COLUMNS: &[Column<Client>] = &[
     Column {
         key: "client",
-        title: "Client",
+        title: "Client id",
         is_number: false,
         order: |a, b| a.client_id.cmp(&b.client_id),
         cell: name,
@@ -155,7 +155,7 @@ const COLUMNS: &[Column<Client>] = &[
         title: "Connections",
         is_number: true,
         order: |a, b| a.connections.cmp(&b.connections),
-        cell: |row| html! { @if row.connections == 0 { span.note { "has left" } } @else { (row.connections) } },
+        cell: |row| html! { @if row.connections == 0 { span.note { "disconnected" } } @else { (row.connections) } },
     },
     Column {
         key: "requests",
@@ -173,7 +173,7 @@ const COLUMNS: &[Column<Client>] = &[
     },
     Column {
         key: "refused",
-        title: "Refused",
+        title: "Denied",
         is_number: true,
         order: |a, b| a.refused.cmp(&b.refused),
         cell: |row| bad(row.refused),
@@ -190,38 +190,38 @@ const COLUMNS: &[Column<Client>] = &[
 const REFUSALS: &[Column<TurnedAway>] = &[
     Column {
         key: "why",
-        title: "Why",
+        title: "Reason",
         is_number: false,
         order: |a, b| a.why.cmp(&b.why),
         cell: |row| foreign(&row.why),
     },
     Column {
         key: "address",
-        title: "From",
+        title: "Address",
         is_number: false,
         order: |a, b| a.address.cmp(&b.address),
         cell: |row| html! { (row.address) " " span.note { (row.listener) } },
     },
     Column {
         key: "count",
-        title: "Times",
+        title: "Count",
         is_number: true,
         order: |a, b| a.count.cmp(&b.count),
         cell: |row| html! { (count(row.count)) },
     },
-    Column { key: "at", title: "Last", is_number: false, order: |a, b| a.at.cmp(&b.at), cell: |row| time(row.at) },
+    Column { key: "at", title: "Last seen", is_number: false, order: |a, b| a.at.cmp(&b.at), cell: |row| time(row.at) },
 ];
 
 fn name(row: &Client) -> Markup {
     html! {
-        @if row.client_id.is_empty() { span.note { "no name" } } @else { (foreign(&row.client_id)) }
+        @if row.client_id.is_empty() { span.note { "no client id" } } @else { (foreign(&row.client_id)) }
         div.note { "since " (time(row.since)) }
     }
 }
 
 fn software(row: &Client) -> Markup {
     html! {
-        @if row.software.is_empty() { span.note { "does not say" } }
+        @if row.software.is_empty() { span.note { "not reported" } }
         @else { div.software { (foreign(&row.software)) div.note { (foreign(&row.version)) } } }
     }
 }
@@ -264,15 +264,15 @@ fn page(address: &Address, guests: &Guests) -> Page {
     let live = html! {
         h1 { "Clients" }
         @if guests.rows.total == 0 {
-            p.empty { "Nobody is connected. The " a href="/" { "front page" } " says how clients connect." }
+            p.empty { "No client is connected. The " a href="/" { "overview" } " shows how to connect one." }
         } @else { (table(address, "Clients", COLUMNS, &guests.rows)) }
         @if guests.unlisted_connections > 0 {
             p.note { (many(guests.unlisted_connections, "more connection is", "more connections are")) " not listed: there are too many clients." }
         }
-        p.note { "Connections of one program from one address are one client. Who has left is shown for ten minutes." }
-        h2 #refused { "Refused" }
-        @if guests.refusals.is_empty() { p.empty { "Nobody was refused since the broker's start." } }
-        @else { (plain("Refused", REFUSALS, &guests.refusals)) }
+        p.note { "Connections with the same client id, software, user and address count as one client. Disconnected clients stay listed for ten minutes." }
+        h2 #refused { "Rejected connections and requests" }
+        @if guests.refusals.is_empty() { p.empty { "None since the broker started." } }
+        @else { (plain("Rejections", REFUSALS, &guests.refusals)) }
     };
     Page { title: "Clients".to_owned(), live, still: Markup::default() }
 }

@@ -1,4 +1,4 @@
-//! What is answered where the console may not be looked at: why, and what to use meanwhile.
+//! The response where no login would help: the reason, and what to use instead.
 
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -18,16 +18,16 @@ pub(super) fn answer(address: &Address, why: &str) -> Response {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
-            (head("The console is closed"))
+            (head("Console unavailable"))
             body {
                 main #main {
-                    h1 { "The console is closed" }
+                    h1 { "Console unavailable" }
                     p { (why) }
-                    p { "Meanwhile the command line shows the same, with your login in " code { "client.properties" } ":" }
+                    p { "The command line shows the same, with your credentials in " code { "client.properties" } ":" }
                     (shown("hanzo-stream cluster status --bootstrap-server HOST:PORT --command-config client.properties"))
                     (shown("hanzo-stream topics list --bootstrap-server HOST:PORT --command-config client.properties"))
                     (shown("hanzo-stream groups list --bootstrap-server HOST:PORT --command-config client.properties"))
-                    p { "Metrics are at " a href="/metrics" { "/metrics" } ", health at " a href="/readyz" { "/readyz" } "." }
+                    p { "The broker's HTTP listener serves metrics at " code { "/metrics" } " and readiness at " code { "/readyz" } "." }
                 }
             }
         }

@@ -16,8 +16,11 @@ pub(crate) fn connect(address: &Address, is_known: bool) -> Markup {
     html! {
         section.connect {
             h2 { "Connect a client" }
-            p { "The address is " code { (address.bootstrap) } "." @if address.tls { " It speaks TLS: " code { "ca.pem" } " is the authority that signed its certificate; a public one need not be named." }
-                @match &address.mechanism { Some(mechanism) => { " Clients log in by " (mechanism) "." }, None => { " Nobody has to log in." } }
+            p { "Bootstrap server: " code { (address.bootstrap) } "."
+                @if address.tls { " The listener uses TLS; " code { "ca.pem" } " is the certificate of the CA that signed the broker's." }
+                @if address.client_certificate { " Clients need a certificate (mTLS); " code { "client.pem" } " holds it and its private key." }
+                @if let Some(mechanism) = &address.mechanism { " Clients authenticate with SASL " (mechanism) "." }
+                @else if !address.client_certificate { " It needs no authentication." }
                 @if let Some(registry) = &address.registry { " The schema registry is at " code { (registry) } "." } }
             @for (index, client) in clients(address).iter().enumerate() {
                 details name="client" open[index == 0 && !is_known] {
@@ -34,14 +37,15 @@ struct Security<'a> {
     /// None where that is Kafka's default.
     protocol: Option<&'static str>,
     tls: bool,
+    client_certificate: bool,
     mechanism: Option<&'a str>,
 }
 
 impl Security<'_> {
-    /// A part for the protocol, one for the authority behind TLS and one for the login, where there are any.
-    fn parts(&self, protocol: impl Fn(&str) -> String, ca: &str, login: impl Fn(&str) -> String) -> String {
-        let ca = if self.tls { ca } else { "" };
-        self.protocol.map(protocol).unwrap_or_default() + ca + &self.mechanism.map(login).unwrap_or_default()
+    /// The settings for the protocol, for TLS and for SASL, where they apply. `tls` has those without and with a client certificate.
+    fn parts(&self, protocol: impl Fn(&str) -> String, tls: [&str; 2], login: impl Fn(&str) -> String) -> String {
+        let tls = if self.tls { tls[usize::from(self.client_certificate)] } else { "" };
+        self.protocol.map(protocol).unwrap_or_default() + tls + &self.mechanism.map(login).unwrap_or_default()
     }
 }
 
@@ -52,12 +56,22 @@ fn clients(address: &Address) -> Vec<Client> {
         (false, Some(_)) => Some("SASL_PLAINTEXT"),
         (true, Some(_)) => Some("SASL_SSL"),
     };
-    let security = Security { protocol, tls: address.tls, mechanism: address.mechanism.as_deref() };
+    let security = Security {
+        protocol,
+        tls: address.tls,
+        client_certificate: address.client_certificate,
+        mechanism: address.mechanism.as_deref(),
+    };
     let bootstrap = &address.bootstrap;
     let produce = command(address, "produce", Some("orders"));
     let consume = command(address, "consume", Some("orders"));
+    let file = if protocol.is_some() {
+        format!("cat > client.properties <<'END'\n{}END\n", properties(&security))
+    } else {
+        String::new()
+    };
     vec![
-        Client { name: "Command line", text: format!("echo hello | {produce}\n{consume} --from-beginning") },
+        Client { name: "Command line", text: format!("{file}echo hello | {produce}\n{consume} --from-beginning") },
         Client { name: "Python", text: python(bootstrap, &security) },
         Client { name: "Node.js", text: node(bootstrap, &security) },
         Client { name: "Go", text: go(bootstrap, &security) },
@@ -69,7 +83,10 @@ fn clients(address: &Address) -> Vec<Client> {
 fn python(bootstrap: &str, security: &Security<'_>) -> String {
     let parts = security.parts(
         |protocol| format!("    \"security.protocol\": \"{protocol}\",\n"),
-        "    \"ssl.ca.location\": \"ca.pem\",\n",
+        [
+            "    \"ssl.ca.location\": \"ca.pem\",\n",
+            "    \"ssl.ca.location\": \"ca.pem\",\n    \"ssl.certificate.location\": \"client.pem\",\n    \"ssl.key.location\": \"client.pem\",\n",
+        ],
         |mechanism| {
             format!(
                 "    \"sasl.mechanism\": \"{mechanism}\",\n    \"sasl.username\": \"me\",\n    \"sasl.password\": \"secret\",\n"
@@ -82,10 +99,13 @@ fn python(bootstrap: &str, security: &Security<'_>) -> String {
 }
 
 fn node(bootstrap: &str, security: &Security<'_>) -> String {
-    let ca = ", ssl: { ca: require(\"fs\").readFileSync(\"ca.pem\") }";
+    let tls = [
+        ", ssl: { ca: require(\"fs\").readFileSync(\"ca.pem\") }",
+        ", ssl: { ca: require(\"fs\").readFileSync(\"ca.pem\"), cert: require(\"fs\").readFileSync(\"client.pem\"), key: require(\"fs\").readFileSync(\"client.pem\") }",
+    ];
     let parts = security.parts(
         |_| String::new(),
-        ca,
+        tls,
         |mechanism| {
             let mechanism = mechanism.to_lowercase();
             format!(", sasl: {{ mechanism: \"{mechanism}\", username: \"me\", password: \"secret\" }}")
@@ -97,24 +117,39 @@ fn node(bootstrap: &str, security: &Security<'_>) -> String {
 }
 
 fn go(bootstrap: &str, security: &Security<'_>) -> String {
-    let parts = security.parts(|_| String::new(), "\tkgo.DialTLS(),\n", go_login);
+    let tls = [
+        "\tkgo.DialTLS(), // run with SSL_CERT_FILE=ca.pem\n",
+        "\t// certificate, err := tls.LoadX509KeyPair(\"client.pem\", \"client.pem\"); run with SSL_CERT_FILE=ca.pem\n\tkgo.DialTLSConfig(&tls.Config{Certificates: []tls.Certificate{certificate}}),\n",
+    ];
+    let parts = security.parts(|_| String::new(), tls, go_login);
     format!(
         "// go get github.com/twmb/franz-go\nclient, err := kgo.NewClient(\n\tkgo.SeedBrokers(\"{bootstrap}\"),\n{parts}\tkgo.ConsumerGroup(\"my-service\"),\n\tkgo.ConsumeTopics(\"orders\"),\n)"
     )
 }
 
+/// For Java clients and the command line.
+fn properties(security: &Security<'_>) -> String {
+    let tls = [
+        "ssl.truststore.type=PEM\nssl.truststore.location=ca.pem\n",
+        "ssl.truststore.type=PEM\nssl.truststore.location=ca.pem\nssl.keystore.type=PEM\nssl.keystore.location=client.pem\n",
+    ];
+    security.parts(|protocol| format!("security.protocol={protocol}\n"), tls, java_login)
+}
+
 fn java(bootstrap: &str, security: &Security<'_>) -> String {
-    let ca = "ssl.truststore.type=PEM\nssl.truststore.location=ca.pem\n";
-    let parts = security.parts(|protocol| format!("security.protocol={protocol}\n"), ca, java_login);
+    let parts = properties(security);
     format!(
-        "bootstrap.servers={bootstrap}\n{parts}group.id=my-service\nauto.offset.reset=earliest\n\n# Spring Boot takes the same keys with spring.kafka.properties. before them"
+        "bootstrap.servers={bootstrap}\n{parts}group.id=my-service\nauto.offset.reset=earliest\n\n# Spring Boot takes the same keys with the prefix spring.kafka.properties."
     )
 }
 
 fn kcat(bootstrap: &str, security: &Security<'_>) -> String {
     let parts = security.parts(
         |protocol| format!("-X security.protocol={protocol} "),
-        "-X ssl.ca.location=ca.pem ",
+        [
+            "-X ssl.ca.location=ca.pem ",
+            "-X ssl.ca.location=ca.pem -X ssl.certificate.location=client.pem -X ssl.key.location=client.pem ",
+        ],
         |mechanism| format!("-X sasl.mechanism={mechanism} -X sasl.username=me -X sasl.password=secret "),
     );
     format!("kcat -b {} {parts}-t orders -C", quoted(bootstrap))
@@ -153,16 +188,12 @@ mod tests {
             bootstrap: "10.0.0.7:9095".into(),
             tls: true,
             mechanism: Some("SCRAM-SHA-512".into()),
+            client_certificate: true,
             registry: None,
         };
         for Client { name, text } in clients(&address) {
             assert!(text.contains("10.0.0.7:9095"), "{name}: {text}");
-            assert!(
-                ["SSL", "ssl", "TLS", "client.properties"].iter().any(|word| text.contains(word)),
-                "{name}: {text}"
-            );
-            let logs_in = ["512", "client.properties"].iter().any(|word| text.contains(word));
-            assert!(logs_in, "{name}: {text}");
+            assert!(["ca.pem", "client.pem", "512"].iter().all(|word| text.contains(word)), "{name}: {text}");
         }
     }
 }

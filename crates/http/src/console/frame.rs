@@ -2,9 +2,10 @@
 
 use maud::{DOCTYPE, Markup, html};
 
+use super::actions::Action;
 use super::address::Address;
 use super::api;
-use super::auth::{Mode, Visit};
+use super::auth::{Mode, Settings, Visit};
 use super::parts::text::foreign;
 
 /// Where a page belongs, in the order of the menu: its path, its name, and the letter after `g`.
@@ -20,6 +21,9 @@ const MENU: &[(&str, &str, &str)] = &[
     ("/cluster", "Cluster", "c"),
     ("/access", "Access", "a"),
 ];
+
+/// Pages that need Describe on the cluster.
+const CLUSTER_PAGES: &[&str] = &["/clients", "/history", "/cluster", "/access"];
 
 const KEYS: &[(&str, &str)] = &[
     ("/", "find a topic or a group"),
@@ -37,7 +41,7 @@ const KEYS: &[(&str, &str)] = &[
     ("v", "show values in another way"),
     ("j k", "next and previous row"),
     ("Enter", "open the row"),
-    ("?", "these keys"),
+    ("?", "this list"),
 ];
 
 /// A page without what is around it.
@@ -65,36 +69,40 @@ pub(crate) fn head(title: &str) -> Markup {
 }
 
 /// The whole document.
-pub(crate) fn frame(address: &Address, page: &Page, visit: &Visit, mode: Mode) -> Markup {
+pub(crate) fn frame(address: &Address, page: &Page, visit: &Visit, settings: &Settings) -> Markup {
     let parts = address.parts();
     let names: Vec<&str> = parts.iter().map(String::as_str).collect();
     let here = parts.first().map_or_else(|| "/".to_owned(), |part| format!("/{part}"));
+    let sees_cluster = visit.permissions.allows(Action::DescribeCluster);
+    let menu = MENU.iter().filter(|(path, ..)| sees_cluster || !CLUSTER_PAGES.contains(path));
     html! {
         (DOCTYPE)
         html lang="en" {
             (head(&page.title))
             body {
-                a.skip href="#main" { "Skip to the page" }
+                a.skip href="#main" { "Skip to content" }
                 header {
                     a.brand href="/" { img src="/assets/icon.svg" alt="" width="24" height="24"; "hanzo-stream" }
                     nav aria-label="Pages" {
-                        @for (path, name, key) in MENU {
+                        @for (path, name, key) in menu {
                             a href=(path) data-key=(key) aria-current=[(*path == here).then_some("page")] { (name) }
                         }
                     }
-                    form.find action="/find" role="search" aria-label="Find a name" {
-                        input #find type="search" name="q" placeholder="Find a name" aria-label="Find a topic or a group" aria-keyshortcuts="/" autocomplete="off" spellcheck="false";
+                    form.find action="/find" role="search" aria-label="Search" {
+                        input #find type="search" name="q" placeholder="Find a topic or group" aria-label="Find a topic or a group" aria-keyshortcuts="/" autocomplete="off" spellcheck="false";
                     }
                     (who(visit))
                 }
-                main #main.only-shows[mode == Mode::ReadOnly] {
-                    p #stale role="alert" hidden { "The broker does not answer. What is shown may be old." }
+                main #main.only-shows[settings.mode == Mode::ReadOnly] {
+                    p #stale role="alert" hidden { "The broker is not responding. This page may be out of date." }
+                    @if let Some(notice) = &visit.notice { p.warning role="status" { (notice) } }
                     @if !page.live.0.is_empty() { div #live data-live=(address.with(&[("part", "live")])) { (page.live) } }
                     (page.still)
                 }
                 footer {
                     @if names.is_empty() || api::knows("get", &names) { a href=(address.as_json()) { "This page as JSON" } }
-                    button #keys-open type="button" { "Keys" }
+                    button #keys-open type="button" { "Keyboard shortcuts" }
+                    span.note { "Served by broker " (settings.node_id) }
                 }
                 (keys())
             }
@@ -108,7 +116,7 @@ fn who(visit: &Visit) -> Markup {
         @if let Some(user) = &visit.user {
             form.who method="post" action="/logout" {
                 input type="hidden" name="form_key" value=(visit.form_key);
-                span title="You see and do what this user may" { (foreign(user)) }
+                span title="This user's ACLs apply" { (foreign(user)) }
                 button type="submit" { "Log out" }
             }
         } @else if visit.can_log_in { a.who href="/login" { "Log in" } }
@@ -119,7 +127,7 @@ fn keys() -> Markup {
     html! {
         dialog #keys aria-labelledby="keys-title" {
             form method="dialog" {
-                h2 #keys-title { "Keys" }
+                h2 #keys-title { "Keyboard shortcuts" }
                 dl { @for (key, what) in KEYS { dt { @for key in key.split(' ') { kbd { (key) } " " } } dd { (what) } } }
                 button { "Close" }
             }

@@ -1,4 +1,4 @@
-//! What the broker did over the last hours: plots for the pages, and `/history` with all of them. How many hours is in the address.
+//! Charts of the last hours, for `/history` and for other pages. The parameter `hours` selects the range.
 
 use axum::response::Response;
 use maud::{Markup, html};
@@ -7,9 +7,8 @@ use serde::Serialize;
 
 use super::address::Address;
 use super::frame::Page;
-use super::parts::figure::{count, duration, per_second, rate, size};
 use super::parts::missing::{Missing, banner};
-use super::parts::plot::{Line, Plot, plot};
+use super::parts::plot::{Line, Plot, Unit, plot};
 use super::parts::text::foreign;
 use super::parts::time::time;
 use super::{Asked, Right};
@@ -37,13 +36,13 @@ pub enum PastOf<'a> {
 /// Values over the same time.
 #[derive(Clone, PartialEq, Debug, Default, JsonSchema, Serialize)]
 pub struct Past {
-    /// From one value to the next; each is the mean of that time.
+    /// The interval between values; each is the mean over its interval.
     pub step_seconds: u32,
-    /// When the last ones were taken (milliseconds since 1970).
+    /// The time of the last values (milliseconds since 1970).
     pub end: i64,
-    /// When the broker began with it, at its start.
+    /// When the broker started recording (milliseconds since 1970).
     pub since: i64,
-    /// None where nothing is kept of the subject.
+    /// Empty if there is no data.
     pub tracks: Vec<Track>,
     /// What this result lacks; empty if it is complete.
     pub missing: Vec<Missing>,
@@ -52,43 +51,39 @@ pub struct Past {
 /// One quantity.
 #[derive(Clone, PartialEq, Debug, Default, JsonSchema, Serialize)]
 pub struct Track {
-    /// What it is, with its unit.
+    /// The quantity and its unit.
     pub name: &'static str,
-    /// The oldest first; none where it is not known.
+    /// Oldest first; null where unknown.
     pub values: Vec<Option<f32>>,
 }
 
-/// A plot: its title, how its values are written, and its lines by the names of their tracks.
+/// A chart, with the label and the track of each line.
 struct Drawing {
     title: &'static str,
-    text: fn(f64) -> String,
+    unit: Unit,
     lines: &'static [(&'static str, &'static str)],
 }
 
 const DRAWINGS: &[Drawing] = &[
+    Drawing { title: "Records in", unit: Unit::RecordsPerSecond, lines: &[("", "records_in_per_second")] },
     Drawing {
-        title: "Records in",
-        text: |value| format!("{}/s", per_second(value)),
-        lines: &[("", "records_in_per_second")],
-    },
-    Drawing { title: "Bytes", text: rate, lines: &[("in", "bytes_in_per_second"), ("out", "bytes_out_per_second")] },
-    Drawing {
-        title: "Answers to producers",
-        text: duration,
-        lines: &[("median", "produce_median_seconds"), ("99th percentile", "produce_p99_seconds")],
+        title: "Throughput",
+        unit: Unit::BytesPerSecond,
+        lines: &[("In", "bytes_in_per_second"), ("Out", "bytes_out_per_second")],
     },
     Drawing {
-        title: "Answers to consumers",
-        text: duration,
-        lines: &[("median", "fetch_median_seconds"), ("99th percentile", "fetch_p99_seconds")],
+        title: "Produce latency",
+        unit: Unit::Seconds,
+        lines: &[("p50", "produce_median_seconds"), ("p99", "produce_p99_seconds")],
     },
     Drawing {
-        title: "Lag",
-        text: |value| format!("{} records", count(value.round() as u64)),
-        lines: &[("", "lag_records")],
+        title: "Fetch latency",
+        unit: Unit::Seconds,
+        lines: &[("p50", "fetch_median_seconds"), ("p99", "fetch_p99_seconds")],
     },
-    Drawing { title: "Behind", text: duration, lines: &[("", "lag_seconds")] },
-    Drawing { title: "Free disk", text: |value| size(value as u64), lines: &[("", "disk_free_bytes")] },
+    Drawing { title: "Consumer lag", unit: Unit::Records, lines: &[("", "lag_records")] },
+    Drawing { title: "Time lag", unit: Unit::Seconds, lines: &[("", "lag_seconds")] },
+    Drawing { title: "Free disk", unit: Unit::Bytes, lines: &[("", "disk_free_bytes")] },
 ];
 
 /// What the address asks for.
@@ -114,12 +109,12 @@ pub(crate) fn answer(asked: &Asked) -> Response {
     let subject = subject(&asked.address);
     asked.show(&past(asked, subject), |past| {
         let title = match subject {
-            PastOf::Broker => html! { "Broker" },
-            PastOf::Topic(name) => html! { "Topic " (foreign(name)) },
-            PastOf::Group(name) => html! { "Group " (foreign(name)) },
+            PastOf::Broker => html! { "broker " (asked.node_id()) },
+            PastOf::Topic(name) => html! { "topic " (foreign(name)) },
+            PastOf::Group(name) => html! { "group " (foreign(name)) },
         };
-        let live = html! { h1 { (title) } (section(asked, subject, past)) };
-        Page { title: "What happened".to_owned(), live, still: Markup::default() }
+        let live = html! { h1 { "History of " (title) } (shown(&asked.address, subject, past)) };
+        Page { title: "History".to_owned(), live, still: Markup::default() }
     })
 }
 
@@ -136,7 +131,8 @@ pub(crate) fn group(asked: &Asked, name: &str) -> Markup {
 }
 
 fn section(asked: &Asked, subject: PastOf<'_>, past: &Past) -> Markup {
-    html! { h2 { "What happened" } (shown(&asked.address, subject, past)) }
+    let scope = if subject == PastOf::Broker { format!(" of broker {}", asked.node_id()) } else { String::new() };
+    html! { h2 { "History" (scope) } (shown(&asked.address, subject, past)) }
 }
 
 fn past(asked: &Asked, subject: PastOf<'_>) -> Past {
@@ -155,7 +151,7 @@ fn shown(address: &Address, subject: PastOf<'_>, past: &Past) -> Markup {
     html! {
         (banner(&past.missing))
         p.ranges {
-            "The last"
+            "Last"
             @for range in RANGES_HOURS {
                 a href=(address.with(&[("hours", &range.to_string())])) aria-current=[(range == hours).then_some("true")] {
                     @if range == 1 { "hour" } @else { (range) " hours" }
@@ -168,7 +164,7 @@ fn shown(address: &Address, subject: PastOf<'_>, past: &Past) -> Markup {
             div.plots { @for drawing in DRAWINGS { (drawn(drawing, past)) } }
         }
         @if past.since > begin {
-            p.note { "The broker began to note this when it started, at " (time(past.since)) ". A restart forgets what was before." }
+            p.note { "History is kept in memory, since the broker started at " (time(past.since)) "." }
         }
     }
 }
@@ -176,13 +172,11 @@ fn shown(address: &Address, subject: PastOf<'_>, past: &Past) -> Markup {
 /// Why there is no plot.
 fn nothing(subject: PastOf<'_>) -> &'static str {
     match subject {
-        PastOf::Broker => "Nothing is noted yet. The first values are there some seconds after the broker's start.",
+        PastOf::Broker => "No data yet. The first values appear a few seconds after the broker starts.",
         PastOf::Topic(_) => {
-            "Nothing is noted of this topic: it had no new records lately, or many other topics have more."
+            "No data for this topic: it had no new records recently, or is not among the busiest topics."
         }
-        PastOf::Group(_) => {
-            "Nothing is noted of this group: it had nothing left to read lately, or many other groups have more."
-        }
+        PastOf::Group(_) => "No data for this group: it had no lag recently, or is not among the groups with the most.",
     }
 }
 
@@ -190,8 +184,8 @@ fn drawn(drawing: &Drawing, past: &Past) -> Markup {
     let track = |name: &str| past.tracks.iter().find(|track| track.name == name);
     let lines = drawing.lines.iter().filter_map(|(name, of)| Some(Line { name, values: &track(of)?.values }));
     let lines: Vec<Line<'_>> = lines.collect();
-    let Drawing { title, text, .. } = *drawing;
-    html! { @if !lines.is_empty() { (plot(&Plot { title, lines: &lines, text, step_seconds: past.step_seconds, end: past.end })) } }
+    let Drawing { title, unit, .. } = *drawing;
+    html! { @if !lines.is_empty() { (plot(&Plot { title, lines: &lines, unit, step_seconds: past.step_seconds, end: past.end })) } }
 }
 
 #[cfg(test)]
@@ -209,22 +203,19 @@ mod tests {
         let mut past = Past { step_seconds: 10, end, since: end - 60_000, tracks: vec![track], ..Past::default() };
         let young = page("hours=6&q=x", &past);
         assert!(
-            young.contains("3 records now, at most 1,200 records at 03:59") && !young.contains("Free disk"),
+            young.contains("3 records now, peak 1,200 records at 03:59") && !young.contains("Free disk"),
             "{young}"
         );
-        assert!(young.contains("Z</time>. A restart forgets"), "{young}");
+        assert!(young.contains("since the broker started at <time"), "{young}");
         assert!(young.contains("href=\"/groups/a?q=x&amp;hours=24\">24 hours</a>"), "{young}");
         assert!(young.contains("aria-current=\"true\">6 hours</a>"), "{young}");
         past.since = 0;
-        assert!(!page("", &past).contains("A restart forgets"));
+        assert!(!page("", &past).contains("since the broker started"));
     }
 
     #[test]
     fn where_nothing_is_known_it_is_said() {
         let page = page("hours=7", &Past::default());
-        assert!(
-            page.contains("it had nothing left to read lately") && page.contains("aria-current=\"true\">hour</a>"),
-            "{page}"
-        );
+        assert!(page.contains("it had no lag recently") && page.contains("aria-current=\"true\">hour</a>"), "{page}");
     }
 }

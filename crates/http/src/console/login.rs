@@ -1,61 +1,61 @@
-//! Logging in: the page for it, and the cookie that browsers then show.
+//! The login page and the session cookie.
 //!
-//! The page is answered in place of the one that was asked for, so that people go on where they were; what they had typed into a form comes
-//! with it.
+//! The page is served in place of the requested one, so that users continue where they were, with what they had typed into a form.
 
-use std::sync::Arc;
-
-use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use maud::{DOCTYPE, Markup, html};
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use super::address::Address;
-use super::auth::{Authenticator, Refusal};
+use super::auth::{Authenticator, Refusal, Settings};
 use super::fields::Fields;
 use super::frame::head;
-use super::json_answer;
-use crate::accept::Peer;
+use super::inbound::Inbound;
+use super::{closed, json_answer};
+use crate::Credentials;
 use crate::guard::challenge;
-use crate::{Caller, Credentials};
 
-/// The name of the cookie. Browsers send it to every port of a host, where each broker has its own.
-fn cookie_name(port: u16) -> String {
-    format!("hanzo-console-{port}")
-}
+const LOGOUT_PENDING: &str = "You are logged out of this broker, but the cluster has no active controller to record it. Other brokers \
+                              accept the session until this broker reaches one, or until the session expires.";
 
-/// The session that a request names.
-pub(super) fn session_of(headers: &HeaderMap, port: u16) -> Option<Zeroizing<String>> {
-    let name = cookie_name(port);
+/// The value of the session cookie.
+pub(super) fn session_of(headers: &HeaderMap, name: &str) -> Option<Zeroizing<String>> {
     let texts = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
     let mut pairs = texts.flat_map(|text| text.split(';')).filter_map(|pair| pair.trim().split_once('='));
     pairs.find(|(known, _)| *known == name).map(|(_, value)| Zeroizing::new(value.to_owned()))
 }
 
-fn cookie(port: u16, session: &str, encrypted: bool) -> Option<HeaderValue> {
+/// Sets the session cookie; an empty `session` deletes it.
+fn with_cookie(mut response: Response, settings: &Settings, session: &str, encrypted: bool) -> Response {
+    let Settings { cookie_name, path_prefix, .. } = settings;
+    let path = if path_prefix.is_empty() { "/" } else { path_prefix };
     let secure = if encrypted { "; Secure" } else { "" };
-    let ends = if session.is_empty() { "; Max-Age=0" } else { "" };
-    let text = format!("{}={session}; Path=/; HttpOnly; SameSite=Strict{secure}{ends}", cookie_name(port));
-    let mut value = HeaderValue::from_str(&text).ok()?;
-    value.set_sensitive(true);
-    Some(value)
+    let expiry = if session.is_empty() { "; Max-Age=0" } else { "" };
+    let text = format!("{cookie_name}={session}; Path={path}; HttpOnly; SameSite=Strict{secure}{expiry}");
+    if let Ok(mut value) = HeaderValue::from_str(&text) {
+        value.set_sensitive(true);
+        response.headers_mut().append(header::SET_COOKIE, value);
+    }
+    response
 }
 
-/// What somebody gets who has to log in first.
-pub(super) fn needed(address: &Address, head: &Parts, typed: &str, refusal: Refusal) -> Response {
+/// The response to a refused request. `typed` is the form that it carried.
+pub(super) fn needed(request: &Inbound, typed: &str, refusal: Refusal) -> Response {
+    let address = &request.address;
     let is_json = address.parts().first().is_some_and(|part| part == "api");
     match refusal {
-        Refusal::Closed(why) => super::closed::answer(address, &why),
+        Refusal::Closed(why) => closed::answer(address, &why),
         Refusal::Login { bearer } if is_json => {
-            let mut answer =
-                json_answer(StatusCode::UNAUTHORIZED, &json!({"error": "Log in as a user of this broker."}));
+            let mut answer = json_answer(
+                StatusCode::UNAUTHORIZED,
+                &json!({"error": "Authentication required: send the credentials of a Kafka user."}),
+            );
             challenge(answer.headers_mut(), bearer);
             answer
         }
-        // Browsers keep the cookie back where another site has the link; they send it when the page asks for itself again.
-        Refusal::Login { .. } if head.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") => {
+        // Browsers withhold the cookie from a link on another site, and send it when the page reloads itself.
+        Refusal::Login { .. } if request.header("sec-fetch-site") == Some("cross-site") => {
             let page = html! { (DOCTYPE) html lang="en" { head { meta charset="utf-8"; meta http-equiv="refresh" content="0"; title { "hanzo-stream" } } body {} } };
             html_answer(StatusCode::OK, page)
         }
@@ -66,7 +66,7 @@ pub(super) fn needed(address: &Address, head: &Parts, typed: &str, refusal: Refu
     }
 }
 
-/// The page for it.
+/// The login page.
 pub(super) fn empty(bearer: bool) -> Response {
     html_answer(StatusCode::OK, page(bearer, "/", "", None))
 }
@@ -83,8 +83,8 @@ fn page(bearer: bool, to: &str, typed: &str, why: Option<&str>) -> Markup {
             body {
                 main #main.login {
                     h1 { "Log in" }
-                    p { "As a user of this broker: with the name and the password that its clients use." }
-                    @if !typed.is_empty() { p.warning role="status" { "Your login has ended. What you typed is kept." } }
+                    p { "Use the credentials of a Kafka user of this cluster." }
+                    @if !typed.is_empty() { p.warning role="status" { "Your session has expired. What you typed is kept." } }
                     @if let Some(why) = why { p.warning role="alert" { (why) } }
                     form.fields method="post" action="/login" {
                         input type="hidden" name="to" value=(to);
@@ -95,7 +95,7 @@ fn page(bearer: bool, to: &str, typed: &str, why: Option<&str>) -> Markup {
                         input #password name="password" type="password" autocomplete="current-password";
                         @if bearer {
                             details {
-                                summary { "With a token of your identity provider" }
+                                summary { "Log in with an OAuth token" }
                                 label for="token" { "Token" }
                                 input #token name="token" type="password" autocomplete="off";
                             }
@@ -108,7 +108,7 @@ fn page(bearer: bool, to: &str, typed: &str, why: Option<&str>) -> Markup {
     }
 }
 
-/// Where to go on afterwards: a page of this console, or its first.
+/// Where to go after the login: never to another site.
 fn own_page(to: Option<&str>) -> &str {
     let is_own = |to: &&str| {
         let mut characters = to.chars();
@@ -119,20 +119,20 @@ fn own_page(to: Option<&str>) -> &str {
     to.filter(is_own).unwrap_or("/")
 }
 
-/// What somebody typed before their login had ended: the path with the fields.
-pub(super) struct Typed {
+/// A form that was sent after its session had expired.
+pub(super) struct PendingForm {
     pub(super) path: String,
     pub(super) fields: String,
+    /// The new session.
     pub(super) session: Zeroizing<String>,
 }
 
-/// Answers the form; with what was typed before, if anything was, to be shown again.
+/// Responds to the login form, and returns the form to show again, if there is one.
 pub(super) async fn log_in(
-    authenticator: &Arc<dyn Authenticator>,
-    peer: &Peer,
-    port: u16,
+    authenticator: &dyn Authenticator,
+    request: &Inbound,
     fields: &Fields,
-) -> (Response, Option<Typed>) {
+) -> (Response, Option<PendingForm>) {
     let (user, token) = (fields.text("user").unwrap_or_default().trim(), fields.text("token"));
     let credentials = match token {
         Some(token) => Credentials::Bearer(Zeroizing::new(token.trim().to_owned())),
@@ -141,41 +141,39 @@ pub(super) async fn log_in(
             Credentials::Basic { user: user.to_owned(), password }
         }
     };
-    let Peer { address, encrypted, certificate, .. } = peer.clone();
-    let caller = Caller { peer: address, encrypted, certificate, credentials: Some(credentials) };
     let (to, typed) = (own_page(fields.text("to")), fields.text("typed").unwrap_or_default());
-    match authenticator.log_in(caller).await {
+    match authenticator.log_in(request.caller(Some(credentials))).await {
         Ok(session) => {
-            let mut answer = Redirect::to(to).into_response();
-            if let Some(cookie) = cookie(port, &session, encrypted) {
-                answer.headers_mut().append(header::SET_COOKIE, cookie);
-            }
-            let typed = (!typed.is_empty()).then(|| Typed { path: to.to_owned(), fields: typed.to_owned(), session });
-            (answer, typed)
+            let response = Redirect::to(to).into_response();
+            let response = with_cookie(response, authenticator.settings(), &session, request.peer.encrypted);
+            let pending = PendingForm { path: to.to_owned(), fields: typed.to_owned(), session };
+            (response, (!typed.is_empty()).then_some(pending))
         }
-        Err(Refusal::Closed(why)) => (super::closed::answer(&Address::parse("/", ""), &why), None),
+        Err(Refusal::Closed(why)) => (closed::answer(&request.address, &why), None),
         Err(Refusal::Login { bearer }) => {
-            let why = "These are not a name and a password of this broker.";
+            let why =
+                if token.is_some() { "The token is invalid or has expired." } else { "Wrong user name or password." };
             (html_answer(StatusCode::UNAUTHORIZED, page(bearer, to, typed, Some(why))), None)
         }
     }
 }
 
-/// Ends the session that a request names.
-pub(super) fn log_out(
-    authenticator: &Arc<dyn Authenticator>,
-    headers: &HeaderMap,
-    port: u16,
-    encrypted: bool,
-) -> Response {
-    if let Some(session) = session_of(headers, port) {
-        authenticator.log_out(&session);
-    }
-    let mut answer = Redirect::to("/").into_response();
-    if let Some(cookie) = cookie(port, "", encrypted) {
-        answer.headers_mut().append(header::SET_COOKIE, cookie);
-    }
-    answer
+/// Ends the request's session.
+pub(super) async fn log_out(authenticator: &dyn Authenticator, request: &Inbound) -> Response {
+    let settings = authenticator.settings();
+    let has_ended = match session_of(&request.headers, &settings.cookie_name) {
+        Some(session) => authenticator.log_out(request.caller(None), &session).await,
+        None => true,
+    };
+    let response = if has_ended {
+        Redirect::to("/").into_response()
+    } else {
+        let text = html! { h1 { "Logout incomplete" } p.warning role="alert" { (LOGOUT_PENDING) } p { a href="/login" { "Log in" } } };
+        let page =
+            html! { (DOCTYPE) html lang="en" { (head("Logout incomplete")) body { main #main.login { (text) } } } };
+        html_answer(StatusCode::SERVICE_UNAVAILABLE, page)
+    };
+    with_cookie(response, settings, "", request.peer.encrypted)
 }
 
 #[cfg(test)]
@@ -183,13 +181,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_session_is_in_a_cookie_of_this_port() {
+    fn the_session_is_in_the_cookie_of_this_cluster() {
         let mut headers = HeaderMap::new();
-        headers.append(header::COOKIE, HeaderValue::from_static("a=b; hanzo-console-8080=x; hanzo-console-80=y"));
-        assert_eq!(session_of(&headers, 80).as_deref().map(String::as_str), Some("y"));
-        assert_eq!(session_of(&headers, 8081), None);
-        let cookie = cookie(80, "y", true).expect("a header");
-        assert_eq!(cookie.to_str().expect("text"), "hanzo-console-80=y; Path=/; HttpOnly; SameSite=Strict; Secure");
+        headers.append(header::COOKIE, HeaderValue::from_static("a=b; hanzo-console-ab=x; hanzo-console-a=y"));
+        assert_eq!(session_of(&headers, "hanzo-console-a").as_deref().map(String::as_str), Some("y"));
+        assert_eq!(session_of(&headers, "hanzo-console-b"), None);
     }
 
     #[test]

@@ -15,6 +15,8 @@ pub struct Address {
     pub tls: bool,
     /// How clients log in, such as `SCRAM-SHA-512`; none where nobody has to.
     pub mechanism: Option<String>,
+    /// Whether clients must present a TLS certificate (mTLS).
+    pub client_certificate: bool,
     /// Where the schema registry is, if there is one.
     pub registry: Option<String>,
 }

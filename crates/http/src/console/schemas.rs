@@ -33,17 +33,17 @@ pub struct Schema {
     /// With the version that is shown.
     #[serde(flatten)]
     pub subject: Subject,
-    /// The topic whose records it is for.
+    /// The subject's topic.
     pub topic: String,
-    /// How new versions have to fit old ones.
+    /// The compatibility level.
     pub compatibility: String,
     /// Every version.
     pub versions: Vec<i64>,
     /// The text.
     pub text: String,
-    /// Other schemas that it uses: `SUBJECT version N`.
+    /// Its references: `SUBJECT version N`.
     pub uses: Vec<String>,
-    /// Ids of schemas that use it.
+    /// The ids of schemas that reference it.
     pub used_by: Vec<i64>,
     /// The text of the version that it is compared with.
     pub before: Option<(i64, String)>,
@@ -98,7 +98,7 @@ fn page(asked: &Asked, rows: &Rows<Subject>) -> Page {
         h1 { "Schemas" }
         p.actions { (asked.button(Action::RegisterSchema(None), "Register a schema")) }
         @if rows.total == 0 {
-            section.empty { p { "No schema is registered. Clients with a serializer do it with their first record, and so does " code { "hanzo-stream schemas register" } "." } }
+            section.empty { p { "No schemas yet. Serializers register one with their first record, or use " code { "hanzo-stream schemas register" } "." } }
         } @else { (table(&asked.address, "Subjects", COLUMNS, rows)) }
     };
     Page { title: "Schemas".to_owned(), live, still: Markup::default() }
@@ -110,21 +110,21 @@ fn schema_page(asked: &Asked, schema: &Schema) -> Page {
     let still = html! {
         p.trail { a href="/schemas" { "Schemas" } }
         h1 { (foreign(subject)) }
-        p { (kind) ", version " (version) ", id " (id) ", for the records of " a href=(path(&["topics", &schema.topic])) { (foreign(&schema.topic)) } ". New versions have to fit: " (schema.compatibility) "." }
+        p { (kind) ", version " (version) ", id " (id) ", for the topic " a href=(path(&["topics", &schema.topic])) { (foreign(&schema.topic)) } ". Compatibility: " (schema.compatibility) "." }
         p.actions { (asked.button(Action::RegisterSchema(Some(subject)), "Register a new version")) }
         form.filter {
             label { "Version " (choice("version", &schema.versions, Some(*version), None)) }
             label { "compared with " (choice("with", &schema.versions, schema.before.as_ref().map(|(with, _)| *with), Some("none"))) }
             button type="submit" { "Show" }
-            @if address.text("with").is_some() { a href=(address.with(&[("with", "")])) { "The whole text" } }
+            @if address.text("with").is_some() { a href=(address.with(&[("with", "")])) { "Show the full schema" } }
         }
         @match &schema.before {
             Some((with, before)) => { h2 { "From version " (with) " to " (version) } (compared(before, &schema.text)) }
             None => pre.schema tabindex="0" { (inert(&schema.text)) },
         }
-        @if !schema.uses.is_empty() { h2 { "It uses" } ul.names { @for uses in &schema.uses { li { (foreign(uses)) } } } }
+        @if !schema.uses.is_empty() { h2 { "References" } ul.names { @for uses in &schema.uses { li { (foreign(uses)) } } } }
         @if !schema.used_by.is_empty() {
-            h2 { "It is used by the schemas" }
+            h2 { "Referenced by schema ids" }
             p { (schema.used_by.iter().map(i64::to_string).collect::<Vec<_>>().join(", ")) }
         }
     };
@@ -143,10 +143,10 @@ fn choice(name: &str, versions: &[i64], chosen: Option<i64>, none: Option<&str>)
 /// Line by line; what is said by colour is said by a sign, too.
 fn compared(before: &str, after: &str) -> Markup {
     if before == after {
-        return html! { p.empty { "Their text is the same." } };
+        return html! { p.empty { "Both versions are the same." } };
     }
     let Some(lines) = difference(before, after) else {
-        return html! { p { "They differ too much to be compared line by line." } pre.schema { (inert(before)) } pre.schema { (inert(after)) } };
+        return html! { p { "The versions differ too much for a line-by-line comparison." } pre.schema { (inert(before)) } pre.schema { (inert(after)) } };
     };
     html! {
         pre.schema.difference tabindex="0" {

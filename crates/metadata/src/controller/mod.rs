@@ -13,6 +13,7 @@ mod alter_configs;
 mod alter_partition;
 mod alter_partition_reassignments;
 mod alter_user_scram_credentials;
+mod console_sessions;
 mod create_acls;
 mod create_partitions;
 mod create_topics;
@@ -59,6 +60,7 @@ pub use alter_partition_reassignments::{
     AlterPartitionReassignments, AlterPartitionReassignmentsReply, PartitionReassignment,
 };
 pub use alter_user_scram_credentials::{AlterUserScramCredentials, AlterUserScramCredentialsReply, ScramUpsertion};
+pub use console_sessions::{AlterConsoleSession, CONSOLE_SESSIONS_MAX, ConsoleSession};
 pub use create_acls::{CreateAcls, CreateAclsReply};
 pub use create_partitions::{CreatePartitions, CreatePartitionsReply, NewPartitions};
 pub use create_topics::{CreateTopics, CreateTopicsReply, CreatedTopic, NewTopic};
@@ -147,6 +149,7 @@ pub enum Command {
     AlterUserScramCredentials(AlterUserScramCredentials),
     UpdateFeatures(UpdateFeatures),
     GrowInternalTopics(GrowInternalTopics),
+    AlterConsoleSession(AlterConsoleSession),
 }
 
 /// The controller's answer to the command of the same name.
@@ -185,6 +188,7 @@ pub enum Reply {
     AlterUserScramCredentials(AlterUserScramCredentialsReply),
     UpdateFeatures(UpdateFeaturesReply),
     GrowInternalTopics(usize),
+    AlterConsoleSession(Result<(), ApiError>),
 }
 
 /// Records to append together, and the reply to give once they are committed.
@@ -263,6 +267,7 @@ impl Controller {
             Command::RemoveExpiredTokens => self.remove_expired_tokens(now).map(Reply::RemoveExpiredTokens),
             Command::AlterClientQuotas(c) => self.alter_client_quotas(c).map(Reply::AlterClientQuotas),
             Command::GrowInternalTopics(c) => self.grow_internal_topics(c).map(Reply::GrowInternalTopics),
+            Command::AlterConsoleSession(c) => self.alter_console_session(now, c).map(Reply::AlterConsoleSession),
             Command::UpdateFeatures(c) => self.update_features(c).map(Reply::UpdateFeatures),
         }
     }

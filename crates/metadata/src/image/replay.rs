@@ -11,6 +11,7 @@ use super::{
     BrokerRegistration, ConfigResource, ConfigResourceType, ControllerRegistration, Endpoint, LeaderRecoveryState,
     MetadataImage, PartitionImage, PartitionRecovery, SecurityProtocol, SupportedVersions, TopicImage,
 };
+use crate::controller::ConsoleSession;
 use crate::error::MetadataError;
 use crate::record::{MetadataRecord, decode_entry};
 use stream_codec::stored::metadata::{
@@ -70,6 +71,8 @@ impl MetadataImage {
             | MetadataRecord::UserScramCredential(_)
             | MetadataRecord::RemoveUserScramCredential(_)
             | MetadataRecord::ClientQuota(_)
+            | MetadataRecord::ConsoleSession(_)
+            | MetadataRecord::RemoveConsoleSession(_)
             | MetadataRecord::DelegationToken(_)
             | MetadataRecord::RemoveDelegationToken(_) => self.replay_security(record),
             // Adoption resolves Kafka's transactions before it replays; ours are one entry each.
@@ -304,6 +307,12 @@ impl MetadataImage {
                 security.scram.remove(&(removed.name.to_string(), removed.mechanism));
             }
             MetadataRecord::ClientQuota(quota) => replay_quota(&mut security.quotas, quota),
+            MetadataRecord::ConsoleSession(session) => {
+                security.console_sessions.insert(session.id.to_string(), ConsoleSession::of(session));
+            }
+            MetadataRecord::RemoveConsoleSession(removed) => {
+                security.console_sessions.remove(removed.id.as_str());
+            }
             MetadataRecord::DelegationToken(token) => {
                 security.tokens.insert(token.token_id.to_string(), token.clone());
             }

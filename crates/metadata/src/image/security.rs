@@ -1,9 +1,10 @@
-//! ACLs, SCRAM credentials, client quotas and delegation tokens, kept as their records.
+//! ACLs, SCRAM credentials, client quotas, delegation tokens and console sessions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use stream_types::Uuid;
 
+use crate::controller::ConsoleSession;
 use stream_codec::stored::metadata::{
     AccessControlEntryRecord, ClientQuotaRecord, DelegationTokenRecord, UserScramCredentialRecord,
 };
@@ -24,6 +25,8 @@ pub struct SecurityImage {
     pub quotas: BTreeMap<(QuotaEntity, String), f64>,
     /// Delegation tokens by token id.
     pub tokens: BTreeMap<String, DelegationTokenRecord>,
+    /// Console sessions by id.
+    pub console_sessions: BTreeMap<String, ConsoleSession>,
 }
 
 /// The entity of a quota record, in one order whatever order the record has.

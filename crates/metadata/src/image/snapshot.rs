@@ -78,6 +78,7 @@ impl MetadataImage {
             records.push(ClientQuotaRecord { entity, key: key.into(), value: *value, remove: false }.into());
         }
         records.extend(self.security.tokens.values().cloned().map(MetadataRecord::from));
+        records.extend(self.security.console_sessions.iter().map(|(id, session)| session.to_record(id)));
         records.extend(self.security.acls.values().cloned().map(MetadataRecord::from));
         if !self.security.declared_acls.is_empty() {
             records.push(DeclaredAclsRecord { ids: self.security.declared_acls.iter().copied().collect() }.into());

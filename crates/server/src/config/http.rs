@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use stream_http::Network;
+use stream_http::console::parse_path_prefix;
 use stream_metadata::SecurityProtocol;
 
 use super::error::ConfigError;
@@ -19,6 +21,8 @@ const HEALTH: &str = "hanzo.http.health.auth";
 
 const CONSOLE: &str = "hanzo.console";
 const CONSOLE_HOSTS: &str = "hanzo.console.hosts";
+const CONSOLE_PATH_PREFIX: &str = "hanzo.console.path.prefix";
+const CONSOLE_TRUSTED_PROXIES: &str = "hanzo.console.trusted.proxies";
 
 /// `hanzo.console`
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -57,6 +61,10 @@ pub struct HttpListener {
     pub health_closed: bool,
     /// `hanzo.console.hosts`, without brackets and final dots.
     pub console_hosts: Vec<String>,
+    /// `hanzo.console.path.prefix`, without a final slash.
+    pub console_path_prefix: String,
+    /// `hanzo.console.trusted.proxies`
+    pub console_trusted_proxies: Vec<Network>,
 }
 
 impl HttpListener {
@@ -105,8 +113,21 @@ pub(super) fn resolve(
         metrics_users,
         health_closed,
         console_hosts,
+        console_path_prefix: parse_path_prefix(reader.text_or_default(CONSOLE_PATH_PREFIX))
+            .map_err(|problem| reader.invalid(CONSOLE_PATH_PREFIX, problem))?,
+        console_trusted_proxies: trusted_proxies(reader)?,
     };
     Ok(Some((listener, own_tls)))
+}
+
+fn trusted_proxies(reader: Reader<'_>) -> Result<Vec<Network>, ConfigError> {
+    let mut networks = Vec::new();
+    for entry in list(reader.text_or_default(CONSOLE_TRUSTED_PROXIES)) {
+        let invalid =
+            |problem| reader.invalid(CONSOLE_TRUSTED_PROXIES, format!("'{}' {problem}", entry.escape_debug()));
+        networks.push(entry.parse::<Network>().map_err(invalid)?);
+    }
+    Ok(networks)
 }
 
 fn console_hosts(reader: Reader<'_>) -> Result<Vec<String>, ConfigError> {

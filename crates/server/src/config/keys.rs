@@ -41,6 +41,8 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.cluster.id",
     "hanzo.console",
     "hanzo.console.hosts",
+    "hanzo.console.path.prefix",
+    "hanzo.console.trusted.proxies",
     "hanzo.disk.reserve.bytes",
     "hanzo.disk.timeout.ms",
     "hanzo.drained.brokers",

@@ -1,4 +1,4 @@
-//! Users, their ACLs, and why somebody may do something or not.
+//! Users, their ACLs, and the reason for an authorization decision.
 
 use std::collections::BTreeMap;
 
@@ -52,7 +52,7 @@ pub(super) fn describe(broker: &Broker) -> Access {
 fn part((kind, name): &(String, Option<String>)) -> String {
     match name {
         Some(name) => format!("{kind} {name}"),
-        None => format!("every {kind} without its own"),
+        None => format!("default {kind}"),
     }
 }
 
@@ -69,7 +69,8 @@ fn is_super(broker: &Broker, principal: &str) -> bool {
 /// # Errors
 /// What is wrong with the question.
 pub(super) fn rights(pages: &Pages, name: &str, question: Option<&Question>) -> Result<Rights, String> {
-    let principal = Principal::parse(name).ok_or_else(|| format!("{name} is nobody: write User:alice."))?;
+    let principal =
+        Principal::parse(name).ok_or_else(|| format!("{name} is not a principal; write it as User:alice."))?;
     let (broker, image) = (&pages.broker, pages.broker.image());
     let verdict = question.map(|question| verdict(pages, &image, &principal, question)).transpose()?;
     let own = image.security().acls.values().map(AclBinding::from);
@@ -83,14 +84,14 @@ fn verdict(pages: &Pages, image: &MetadataImage, principal: &Principal, asked: &
     let noun = |text: &str| text.trim().to_uppercase().replace([' ', '-'], "_");
     let (operation, kind) = (noun(&asked.operation), noun(&asked.resource_type));
     let operation = Operation::ALL.iter().copied().find(|known| known.name() == operation);
-    let operation =
-        operation.ok_or_else(|| format!("{} is no operation: read, write, describe and so on.", asked.operation))?;
+    let operation = operation
+        .ok_or_else(|| format!("{} is not an operation, such as read, write or describe.", asked.operation))?;
     let kind = ResourceType::ALL.iter().copied().find(|known| known.name() == kind);
-    let kind =
-        kind.ok_or_else(|| format!("{} is nothing that has ACLs: topic, group or cluster.", asked.resource_type))?;
+    let kind = kind
+        .ok_or_else(|| format!("{} is not a resource type, such as topic, group or cluster.", asked.resource_type))?;
     let name = if kind == ResourceType::Cluster { ResourceType::CLUSTER_NAME } else { &asked.name };
     if name.is_empty() {
-        return Err("Give a name as well: which topic or group is meant?".to_owned());
+        return Err("Enter the name of the topic or group.".to_owned());
     }
     let broker = &pages.broker;
     let session = crate::net::Session { principal: principal.clone(), ..pages.session.clone() };
@@ -115,15 +116,19 @@ fn verdict(pages: &Pages, image: &MetadataImage, principal: &Principal, asked: &
     };
     let deciding: Vec<Acl> = all.iter().filter(decides).copied().map(written).collect();
     let why = if !broker.authorization.is_on() {
-        "The broker has no authorizer: everybody may do everything."
+        "No authorizer is configured, so every operation is allowed."
     } else if is_super(broker, &who) {
-        "They are among super.users, who may do everything."
+        "The principal is in super.users."
     } else if !deciding.is_empty() {
-        if may { "An ACL allows it." } else { "An ACL denies it, which counts more than any that allows it." }
+        if may { "An ACL allows it." } else { "An ACL denies it, and DENY overrides ALLOW." }
     } else if all.is_empty() {
-        if may { "No ACL is about it, and allow.everyone.if.no.acl.found is true." } else { "No ACL is about it." }
+        if may {
+            "The resource has no ACLs, and allow.everyone.if.no.acl.found is true."
+        } else {
+            "The resource has no ACLs."
+        }
     } else {
-        "ACLs are about it, and none of them allows this to them."
+        "None of the resource's ACLs allows this operation to this principal."
     };
     Ok(Verdict { may, why: why.to_owned(), acls: deciding })
 }

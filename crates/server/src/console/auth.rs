@@ -1,51 +1,40 @@
-//! Who comes into the console: where clients need no login, anonymous visitors on this machine or under `hanzo.console.hosts`; else the
-//! users of the broker, with what they may do as its clients.
+//! Authenticates console requests. Where clients need no login, visitors on this machine or under `hanzo.console.hosts` are anonymous;
+//! otherwise they are the broker's users, with the permissions that they have as its clients.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use stream_http::Caller;
-use stream_http::console::{Authenticator, ClientAddress, Console, Later, Mode, Refusal, Route, Visit, Visitor};
-use stream_metadata::SecurityProtocol;
-use stream_security::Secret;
-use stream_types::WallMillis;
+use stream_http::console::{Authenticator, Console, Later, Mode, Refusal, Route, Settings, Visit, Visitor};
+use stream_metadata::controller::ConsoleSession;
+use stream_metadata::features::are_console_sessions_enabled;
+use stream_security::{Principal, SessionToken, same_secret};
 use zeroize::Zeroizing;
 
 use super::Pages;
+use super::client_listener::client_address;
+use super::sessions::{IDLE_MAX_MS, Scope, SessionStore};
 use crate::broker::Broker;
 use crate::clock;
 use crate::config::{ConsoleMode, HTTP_LISTENER, ServerConfig};
 use crate::http_access::{self, HttpAccess};
 use crate::net::{ListenerTls, Session};
 
-/// Somebody who has looked at nothing for so long logs in anew, and everybody after the longer time.
-const SESSION_IDLE_MAX_MS: i64 = 2 * 60 * 60 * 1000;
+/// A session expires this long after its login, however much it is used.
 const SESSION_MAX_MS: i64 = 12 * 60 * 60 * 1000;
-/// With more, those go that were used longest ago.
-const SESSIONS_MAX: usize = 1_000;
+/// Hexadecimal digits that tell the cookies of clusters on one host apart.
+const COOKIE_SUFFIX_LEN: usize = 8;
 
-/// The way into the console.
+/// Decides who a console request is from.
 #[derive(Debug)]
 pub(crate) struct ConsoleAuthenticator {
     broker: Arc<Broker>,
     access: HttpAccess,
-    /// Where the schema registry is, if it has its port.
+    settings: Settings,
+    /// The URL of the schema registry, if it has its port.
     registry: Option<String>,
-    /// In forms of those without a session.
+    /// For visitors without a session. A load balancer may send their form to another broker, so it depends on the cluster alone.
     form_key: String,
-    sessions: Mutex<HashMap<String, Login>>,
-}
-
-/// A session that a browser names.
-#[derive(Debug)]
-struct Login {
-    session: Session,
-    form_key: String,
-    ends: i64,
-    used: i64,
-    /// What the user could log in with then.
-    secrets: Vec<Option<Secret>>,
+    sessions: Arc<SessionStore>,
 }
 
 /// Whether a visitor needs no login: neither Kafka clients that come this way nor metrics do.
@@ -61,113 +50,164 @@ fn admits_anonymous(config: &ServerConfig, route: Route) -> bool {
 }
 
 /// 256 random bits.
-fn random_name() -> String {
+fn random_cookie() -> Zeroizing<String> {
     let mut bytes = [0; 32];
     clock::fill_random(&mut bytes);
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    Zeroizing::new(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+}
+
+/// Whether nobody on the network could read the caller's password or cookie.
+fn is_private(caller: &Caller) -> bool {
+    caller.encrypted || caller.peer.ip().is_loopback()
 }
 
 impl ConsoleAuthenticator {
-    /// Computes nothing until somebody looks.
     pub(crate) fn new(
         broker: &Arc<Broker>,
         tls: Option<Arc<ListenerTls>>,
         registry: Option<String>,
     ) -> ConsoleAuthenticator {
-        let access = HttpAccess::new(broker, HTTP_LISTENER, tls);
+        let (http, cluster) = (broker.config.http_listener.as_ref(), SessionToken::new(broker.image().cluster_id()));
+        let settings = Settings {
+            node_id: broker.node_id().get(),
+            mode: match broker.config.console {
+                ConsoleMode::On => Mode::On,
+                ConsoleMode::ReadOnly => Mode::ReadOnly,
+                ConsoleMode::Off => Mode::Off,
+            },
+            hosts: http.map(|http| http.console_hosts.clone()).unwrap_or_default(),
+            path_prefix: http.map(|http| http.console_path_prefix.clone()).unwrap_or_default(),
+            trusted_proxies: http.map(|http| http.console_trusted_proxies.clone()).unwrap_or_default(),
+            cookie_name: format!("hanzo-console-{}", &cluster.id()[..COOKIE_SUFFIX_LEN]),
+        };
         ConsoleAuthenticator {
             broker: Arc::clone(broker),
-            access,
+            access: HttpAccess::new(broker, HTTP_LISTENER, tls),
+            settings,
             registry,
-            form_key: random_name(),
-            sessions: Mutex::default(),
+            form_key: cluster.form_key(),
+            sessions: SessionStore::new(broker),
         }
     }
 
-    fn visit(&self, session: Session, form_key: String, is_user: bool) -> Visit {
+    fn visit(&self, session: Session, host: Option<&str>, is_user: bool) -> Visit {
         let user = is_user.then(|| session.principal.to_string());
-        let can_log_in = !is_user && self.access.has_users();
-        let pages = Arc::new(Pages { broker: Arc::clone(&self.broker), address: self.address(), session });
-        Visit { console: Arc::clone(&pages) as Arc<dyn Console>, permissions: pages, user, can_log_in, form_key }
+        let address = client_address(&self.broker.config, self.registry.as_deref(), host, is_user);
+        let pages = Arc::new(Pages { broker: Arc::clone(&self.broker), address, session });
+        Visit {
+            console: Arc::clone(&pages) as Arc<dyn Console>,
+            permissions: pages,
+            user,
+            can_log_in: !is_user && self.access.has_users(),
+            form_key: self.form_key.clone(),
+            notice: None,
+        }
     }
 
-    /// The session of this name, if it has not ended.
-    fn known(&self, name: &str, caller: &Caller) -> Option<Visit> {
-        let now = self.broker.clock.wall().0;
-        let mut sessions = self.sessions.lock();
-        let login = sessions.get_mut(name)?;
-        let user = login.session.principal.name();
-        if now >= login.ends
-            || now - login.used > SESSION_IDLE_MAX_MS
-            || login.secrets != self.access.secrets(&self.broker, user)
-        {
-            sessions.remove(name);
+    /// The visit of the cookie's session, unless that has ended or the user's credentials have changed.
+    fn resume(&self, cookie: &str, caller: &Caller, host: Option<&str>) -> Option<Visit> {
+        let token = SessionToken::new(cookie);
+        let id = token.id();
+        let (stored, scope) = self.sessions.get(&id)?;
+        let principal = Principal::parse(&stored.principal)?;
+        let digest = token.credential_digest(&self.access.secrets(&self.broker, principal.name()));
+        if !same_secret(stored.credential_digest.as_bytes(), digest.as_bytes()) {
             return None;
         }
-        login.used = now;
-        // ACLs may ask where somebody comes from.
-        let session = Session { peer: caller.peer, ..login.session.clone() };
-        let form_key = login.form_key.clone();
-        drop(sessions);
-        Some(self.visit(session, form_key, true))
+        self.sessions.renew(&id, &stored);
+        // ACLs apply to the address of this request, not to that of the login.
+        let visit = self.visit(self.access.session_of(caller.peer, principal), host, true);
+        let notice = (scope == Scope::Local && !self.broker.controller.is_alone()).then(|| self.local_notice());
+        Some(Visit { form_key: token.form_key(), notice, ..visit })
     }
 
-    fn is_safe(caller: &Caller) -> bool {
-        caller.encrypted || caller.peer.ip().is_loopback()
-    }
-
-    /// Why nobody from elsewhere comes in.
-    fn closed_elsewhere(&self) -> Refusal {
-        let why = if self.access.has_users() {
-            "Passwords are not taken here from other machines without TLS: hanzo.http.listener=https://HOST:PORT."
-        } else if self.broker.config.authenticates_clients() {
-            "The broker has no users with passwords: connect with a client certificate, over hanzo.http.listener=https://HOST:PORT."
+    fn local_notice(&self) -> String {
+        let remedy = if are_console_sessions_enabled(&self.broker.image()) {
+            "Log in again while the cluster has an active controller"
         } else {
-            "The broker has no users who could log in. Open the console as localhost on its machine or through a port-forward, or list this host name in hanzo.console.hosts."
+            "Finish the upgrade with `hanzo-stream cluster upgrade` and log in again"
+        };
+        format!("This session is valid on broker {} only. {remedy} to get one for all brokers.", self.broker.node_id())
+    }
+
+    /// Why a visitor from another machine cannot log in.
+    fn closed_to_remote(&self) -> Refusal {
+        let why = if self.access.has_users() {
+            "Logins from other machines need TLS: set hanzo.http.listener=https://HOST:PORT, or list your TLS proxy in hanzo.console.trusted.proxies."
+        } else if self.broker.config.authenticates_clients() {
+            "No listener has SASL enabled: connect with a client certificate, over hanzo.http.listener=https://HOST:PORT."
+        } else {
+            "No listener has SASL enabled, so there are no logins. Open the console as localhost on its machine or through a port-forward, or list this host name in hanzo.console.hosts."
         };
         Refusal::Closed(why.to_owned())
     }
 
-    async fn let_in(&self, visitor: Visitor) -> Result<Visit, Refusal> {
-        let Visitor { caller, session, route } = visitor;
-        if self.mode() == Mode::Off {
-            return Err(Refusal::Closed("It is turned off: hanzo.console is off.".to_owned()));
+    fn check_enabled(&self) -> Result<(), Refusal> {
+        match self.settings.mode {
+            Mode::Off => Err(Refusal::Closed("The console is disabled: hanzo.console is off.".to_owned())),
+            Mode::On | Mode::ReadOnly => Ok(()),
         }
-        if let Some(visit) = session.and_then(|name| self.known(&name, &caller)) {
+    }
+
+    async fn identify(&self, visitor: Visitor) -> Result<Visit, Refusal> {
+        let Visitor { caller, session, route, host } = visitor;
+        let host = host.as_deref();
+        self.check_enabled()?;
+        if self.access.has_users() && (session.is_some() || caller.credentials.is_some()) {
+            self.sessions.catch_up().await;
+        }
+        if let Some(visit) = session.and_then(|cookie| self.resume(&cookie, &caller, host)) {
             return Ok(visit);
         }
-        let shows_something = caller.credentials.is_some() || caller.certificate.is_some();
-        if !shows_something && admits_anonymous(&self.broker.config, route) {
-            return Ok(self.visit(self.access.anybody(caller.peer), self.form_key.clone(), false));
+        let has_credentials = caller.credentials.is_some() || caller.certificate.is_some();
+        if !has_credentials && admits_anonymous(&self.broker.config, route) {
+            return Ok(self.visit(self.access.anybody(caller.peer), host, false));
         }
-        if !ConsoleAuthenticator::is_safe(&caller) || (!self.access.has_users() && !shows_something) {
-            return Err(self.closed_elsewhere());
+        if !is_private(&caller) || (!self.access.has_users() && !has_credentials) {
+            return Err(self.closed_to_remote());
         }
-        if !shows_something {
+        if !has_credentials {
             return Err(Refusal::Login { bearer: self.access.takes_tokens() });
         }
         let (session, _) = self.access.user(&self.broker, caller).await.map_err(refusal)?;
-        Ok(self.visit(session, self.form_key.clone(), true))
+        Ok(self.visit(session, host, true))
     }
 
-    async fn begin(&self, caller: Caller) -> Result<Zeroizing<String>, Refusal> {
-        if !ConsoleAuthenticator::is_safe(&caller) {
-            return Err(self.closed_elsewhere());
+    async fn create_session(&self, caller: Caller) -> Result<Zeroizing<String>, Refusal> {
+        self.check_enabled()?;
+        if !is_private(&caller) {
+            return Err(self.closed_to_remote());
         }
-        let (session, token_ends) = self.access.user(&self.broker, caller).await.map_err(refusal)?;
-        let now = self.broker.clock.wall();
-        let ends = token_ends.unwrap_or(WallMillis(i64::MAX)).0.min(now.0 + SESSION_MAX_MS);
-        let secrets = self.access.secrets(&self.broker, session.principal.name());
+        self.sessions.catch_up().await;
+        let (session, token_expiry) = self.access.user(&self.broker, caller).await.map_err(refusal)?;
+        let now = self.broker.clock.wall().0;
+        let credentials = self.access.secrets(&self.broker, session.principal.name());
+        let new_session = || {
+            let cookie = random_cookie();
+            let token = SessionToken::new(&cookie);
+            let stored = ConsoleSession {
+                principal: session.principal.to_string(),
+                credential_digest: token.credential_digest(&credentials),
+                idle_expiry: now + IDLE_MAX_MS,
+                max_expiry: token_expiry.map_or(i64::MAX, |expiry| expiry.0).min(now + SESSION_MAX_MS),
+            };
+            (cookie, token.id(), stored)
+        };
         self.broker.audit.changed(&session, "LogIn", "console");
-        let login = Login { session, form_key: random_name(), ends, used: now.0, secrets };
-        let name = random_name();
-        let mut sessions = self.sessions.lock();
-        if sessions.len() >= SESSIONS_MAX {
-            let oldest = sessions.iter().min_by_key(|(_, login)| login.used).map(|(name, _)| name.clone());
-            oldest.and_then(|name| sessions.remove(&name));
+        let (cookie, id, stored) = new_session();
+        if self.sessions.create_shared(id, stored).await {
+            return Ok(cookie);
         }
-        sessions.insert(name.clone(), login);
-        Ok(Zeroizing::new(name))
+        let (cookie, id, stored) = new_session();
+        self.sessions.create_local(id, stored);
+        Ok(cookie)
+    }
+
+    async fn end_session(&self, caller: Caller, id: String) -> bool {
+        if let Some(principal) = self.sessions.get(&id).and_then(|(stored, _)| Principal::parse(&stored.principal)) {
+            self.broker.audit.changed(&self.access.session_of(caller.peer, principal), "LogOut", "console");
+        }
+        self.sessions.end(id).await
     }
 }
 
@@ -179,40 +219,19 @@ fn refusal(refusal: http_access::Refusal) -> Refusal {
 }
 
 impl Authenticator for ConsoleAuthenticator {
-    fn mode(&self) -> Mode {
-        match self.broker.config.console {
-            ConsoleMode::On => Mode::On,
-            ConsoleMode::ReadOnly => Mode::ReadOnly,
-            ConsoleMode::Off => Mode::Off,
-        }
+    fn settings(&self) -> &Settings {
+        &self.settings
     }
 
-    fn hosts(&self) -> &[String] {
-        self.broker.config.http_listener.as_ref().map(|http| http.console_hosts.as_slice()).unwrap_or_default()
-    }
-
-    fn address(&self) -> ClientAddress {
-        let listeners = &self.broker.config.advertised_listeners;
-        let plain = listeners.iter().find(|listener| listener.protocol == SecurityProtocol::Plaintext);
-        let Some(listener) = plain.or(listeners.first()) else { return ClientAddress::default() };
-        let sasl = self.broker.config.sasl.listeners.get(&listener.name);
-        ClientAddress {
-            bootstrap: listener.endpoint.to_string(),
-            tls: matches!(listener.protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl),
-            mechanism: sasl.and_then(|sasl| Some(sasl.mechanisms.last()?.mechanism.to_string())),
-            registry: self.registry.clone(),
-        }
-    }
-
-    fn enter(&self, visitor: Visitor) -> Later<'_, Result<Visit, Refusal>> {
-        Box::pin(self.let_in(visitor))
+    fn authenticate(&self, visitor: Visitor) -> Later<'_, Result<Visit, Refusal>> {
+        Box::pin(self.identify(visitor))
     }
 
     fn log_in(&self, caller: Caller) -> Later<'_, Result<Zeroizing<String>, Refusal>> {
-        Box::pin(self.begin(caller))
+        Box::pin(self.create_session(caller))
     }
 
-    fn log_out(&self, session: &str) {
-        self.sessions.lock().remove(session);
+    fn log_out(&self, caller: Caller, session: &str) -> Later<'_, bool> {
+        Box::pin(self.end_session(caller, SessionToken::new(session).id()))
     }
 }

@@ -4,6 +4,7 @@
 mod access;
 mod auth;
 mod change;
+mod client_listener;
 mod clients;
 mod cluster;
 mod dead_letters;
@@ -16,6 +17,7 @@ mod overview;
 mod permissions;
 mod remote;
 mod schemas;
+mod sessions;
 mod topics;
 mod transactions;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -100,6 +100,8 @@ pub(crate) struct ControllerHandle {
     pub(super) peers: Arc<Peers>,
     /// The newest entry of the metadata log that this broker works with.
     pub(super) applied: Arc<watch::Sender<i64>>,
+    /// The newest entry that was handed to the publisher; `applied` follows it.
+    pub(super) published_index: Arc<AtomicI64>,
     is_stopped: Arc<AtomicBool>,
     thread: Arc<Mutex<Option<JoinHandle<()>>>>,
     /// The configuration lists nobody else, and the metadata log named nobody else when it was opened.
@@ -262,6 +264,7 @@ struct Driver {
     controller: QuorumController<ReplyTo>,
     clock: Clock,
     published: mpsc::Sender<Published>,
+    published_index: Arc<AtomicI64>,
     status: QuorumView,
     leaderless_since: Arc<Mutex<Option<Monotonic>>>,
     /// Whether it is worth a line when nobody leads the quorum.
@@ -282,6 +285,7 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
     let started_alone = !lists_others && !node.knows_others();
     let status: QuorumView = Arc::new(ArcSwap::from_pointee(node.status()));
     let leaderless_since = Arc::new(Mutex::new(Some(start.clock.monotonic())));
+    let published_index = Arc::new(AtomicI64::new(-1));
     let mailbox = Arc::new(Mailbox::default());
     let peers = Arc::new(Peers::new(start.peers, Arc::clone(&mailbox) as Arc<dyn Witness>));
     let controller = QuorumController::new(node, start.image, start.static_config, SNAPSHOT_ENTRIES);
@@ -289,6 +293,7 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
         controller: controller.with_session_timeout(start.session_timeout),
         clock: start.clock,
         published: start.published,
+        published_index: Arc::clone(&published_index),
         status: Arc::clone(&status),
         leaderless_since: Arc::clone(&leaderless_since),
         will_miss_leader: false,
@@ -308,6 +313,7 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
         clock: start.clock,
         peers,
         applied: Arc::new(watch::Sender::new(-1)),
+        published_index,
         is_stopped: Arc::default(),
         thread: Arc::new(Mutex::new(Some(thread))),
         started_alone,
@@ -444,6 +450,7 @@ impl Driver {
         }
         if has_image || !turn.replies.is_empty() {
             let (image, offset) = (Arc::clone(self.controller.committed()), self.controller.committed_index() as i64);
+            self.published_index.store(offset, Ordering::Release);
             let published = Published { image, offset, replies: turn.replies };
             // The publisher ends only with the broker.
             let _ = self.published.blocking_send(published);

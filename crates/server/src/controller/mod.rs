@@ -5,6 +5,7 @@
 //! works with the image that holds it.
 
 mod ask;
+mod catch_up;
 mod complaints;
 mod discovery;
 mod driver;

@@ -87,7 +87,7 @@ async function refresh() {
     if (answer.ok || answer.status === 404 || answer.status === 403) {
       children(live, parse(text));
       stale.hidden = true;
-    } else tell(answer.status === 401 ? "Your login has ended. Load the page again to log in." : silent);
+    } else tell(answer.status === 401 ? "Your session has expired. Reload the page to log in." : silent);
   } catch {
     if (mine === asking) tell(silent);
   } finally {

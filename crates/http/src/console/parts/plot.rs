@@ -1,18 +1,62 @@
-//! Plots: from numbers to SVG, without a clock or an address. What a plot says is also there as text: the newest and the largest value of
-//! each line. Lines differ by their dashes, colours come from the style sheet.
+//! Charts as SVG, with a value axis from zero and a time axis. The legend repeats the latest and the peak value of each line as text.
+//! Lines differ by their dashes; colours come from the style sheet.
 
 use std::fmt::Write;
 
 use maud::{Markup, html};
 
+use super::figure::{count, duration, per_second, rate, size};
 use super::time::iso;
 
 /// The height of the drawing, in its own units; its width is one unit for each step. The browser stretches both.
 const HEIGHT: f64 = 100.0;
 /// Lines that look different.
 const STYLES: [&str; 4] = ["one", "two", "three", "four"];
-/// What the top of a plot may be, times a power of ten.
-const TOPS: [f64; 9] = [1.0, 1.5, 2.0, 3.0, 4.0, 5.0, 6.0, 8.0, 10.0];
+/// Where a value axis may end, times a power of ten. Each has a round half, for the tick in the middle.
+const TOPS: [f64; 6] = [1.0, 2.0, 4.0, 6.0, 8.0, 10.0];
+/// The same for durations between a minute and two days.
+const TOPS_MINUTES: [f64; 12] = [2.0, 4.0, 10.0, 20.0, 40.0, 60.0, 120.0, 240.0, 480.0, 720.0, 1440.0, 2880.0];
+const SECONDS_PER_DAY: f64 = 86_400.0;
+
+/// What the values of a chart measure.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Unit {
+    Records,
+    RecordsPerSecond,
+    Bytes,
+    BytesPerSecond,
+    Seconds,
+}
+
+impl Unit {
+    /// A value on the axis.
+    fn tick(self, value: f64) -> String {
+        match self {
+            Unit::Records => count(value.round() as u64),
+            Unit::RecordsPerSecond => format!("{}/s", per_second(value)),
+            Unit::Bytes => size(value as u64),
+            Unit::BytesPerSecond => rate(value),
+            Unit::Seconds => duration(value),
+        }
+    }
+
+    /// A value in the legend.
+    fn text(self, value: f64) -> String {
+        self.tick(value) + if self == Unit::Records { " records" } else { "" }
+    }
+
+    /// The end of an axis that holds `largest`, and whose ticks are exact.
+    fn top(self, largest: f64) -> f64 {
+        match self {
+            Unit::Seconds if largest > 60.0 => {
+                let round = TOPS_MINUTES.into_iter().map(|minutes| minutes * 60.0).find(|top| *top >= largest);
+                round.unwrap_or_else(|| top(largest / SECONDS_PER_DAY) * SECONDS_PER_DAY)
+            }
+            Unit::Seconds => top(largest.max(0.001)),
+            Unit::Records | Unit::RecordsPerSecond | Unit::Bytes | Unit::BytesPerSecond => top(largest.max(2.0)),
+        }
+    }
+}
 
 /// A line, with a value for each step; none where nothing is known.
 pub(crate) struct Line<'a> {
@@ -24,8 +68,7 @@ pub(crate) struct Line<'a> {
 pub(crate) struct Plot<'a> {
     pub(crate) title: &'a str,
     pub(crate) lines: &'a [Line<'a>],
-    /// Writes a value with its unit.
-    pub(crate) text: fn(f64) -> String,
+    pub(crate) unit: Unit,
     /// From one value to the next.
     pub(crate) step_seconds: u32,
     /// When the last value was taken (milliseconds since 1970).
@@ -36,18 +79,24 @@ pub(crate) struct Plot<'a> {
 pub(crate) fn plot(plot: &Plot<'_>) -> Markup {
     let steps = plot.lines.iter().map(|line| line.values.len()).max().unwrap_or(0).max(2);
     let largest = plot.lines.iter().filter_map(|line| largest(line.values)).map(|(_, value)| value);
-    let top = top(largest.fold(0.0, f64::max));
+    let top = plot.unit.top(largest.fold(0.0, f64::max));
+    let start = at(plot, steps - 1);
     let words: Vec<Words> = plot.lines.iter().map(|line| words(plot, line)).collect();
     let told: Vec<String> = words.iter().map(Words::told).collect();
     html! {
         figure.plot {
-            figcaption { strong { (plot.title) } span.note { "up to " ((plot.text)(top)) } }
+            figcaption { strong { (plot.title) } }
+            div.value-axis aria-hidden="true" { @for value in [top, top / 2.0, 0.0] { span { (plot.unit.tick(value)) } } }
             svg role="img" viewBox=(format!("0 0 {} {HEIGHT}", steps - 1)) preserveAspectRatio="none" {
                 title { (plot.title) ": " (told.join("; ")) }
-                path.grid d=(format!("M0 0H{0}M0 {1}H{0}M0 {HEIGHT}H{0}", steps - 1, HEIGHT / 2.0)) {}
+                path.grid d=(format!("M0 0H{0}M0 {1}H{0}M0 {HEIGHT}H{0}M{2} 0V{HEIGHT}", steps - 1, HEIGHT / 2.0, (steps - 1) as f64 / 2.0)) {}
                 @for (line, style) in plot.lines.iter().zip(STYLES) { path.line.(style) d=(path(line.values, steps, top)) {} }
             }
-            div.span aria-hidden="true" { span { (clock(at(plot, steps - 1))) } span { (clock(at(plot, 0))) span.utc { " UTC" } } }
+            div.time-axis aria-hidden="true" {
+                span { (clock(start)) }
+                span { (clock(start.midpoint(plot.end))) }
+                span { (clock(plot.end)) span.utc { " UTC" } }
+            }
             ul {
                 @for (words, style) in words.iter().zip(STYLES) {
                     li { @if plot.lines.len() > 1 { (sample(style)) } (words.text) @if let Some(at) = words.at { " at " (clock(at)) } }
@@ -76,12 +125,13 @@ impl Words {
 }
 
 fn words(plot: &Plot<'_>, line: &Line<'_>) -> Words {
-    let name = if line.name.is_empty() { String::new() } else { format!("{} ", line.name) };
+    let name = if line.name.is_empty() { String::new() } else { format!("{}: ", line.name) };
     let Some((index, largest)) = largest(line.values) else {
-        return Words { text: format!("{name}nothing is known yet"), at: None };
+        return Words { text: format!("{name}no data yet"), at: None };
     };
-    let now = line.values.last().copied().flatten().map_or_else(|| "unknown".to_owned(), |now| (plot.text)(now.into()));
-    let text = format!("{name}{now} now, at most {}", (plot.text)(largest));
+    let now =
+        line.values.last().copied().flatten().map_or_else(|| "unknown".to_owned(), |now| plot.unit.text(now.into()));
+    let text = format!("{name}{now} now, peak {}", plot.unit.text(largest));
     Words { text, at: Some(at(plot, line.values.len() - 1 - index)) }
 }
 
@@ -157,7 +207,11 @@ mod tests {
 
     #[test]
     fn the_top_is_round_and_holds_everything() {
-        assert_eq!([0.0, 0.7, 1.0, 1.2, 99.0, 4100.0].map(top), [1.0, 0.8, 1.0, 1.5, 100.0, 5000.0]);
+        assert_eq!([0.0, 0.7, 1.0, 1.2, 99.0, 4100.0].map(top), [1.0, 0.8, 1.0, 2.0, 100.0, 6000.0]);
+        assert_eq!(
+            [0.0, 50.0, 3700.0, 200_000.0].map(|value| Unit::Seconds.top(value)),
+            [0.001, 60.0, 7200.0, 345_600.0]
+        );
         assert_eq!([f64::NAN, f64::INFINITY, -1.0].map(top), [1.0; 3]);
     }
 
@@ -165,14 +219,15 @@ mod tests {
     fn what_it_shows_is_said() {
         let (first, second) = (known(&[1.0, 9.0, 3.0]), vec![None; 3]);
         let lines = [Line { name: "in", values: &first }, Line { name: "out", values: &second }];
-        let text = |value: f64| format!("{value} B/s");
-        let shown = plot(&Plot { title: "Bytes", lines: &lines, text, step_seconds: 60, end: 3_600_000 }).into_string();
+        let unit = Unit::BytesPerSecond;
+        let shown = plot(&Plot { title: "Bytes", lines: &lines, unit, step_seconds: 60, end: 3_600_000 }).into_string();
         assert!(
-            shown.contains("<title>Bytes: in 3 B/s now, at most 9 B/s at 00:59 UTC; out nothing is known yet</title>"),
+            shown.contains("<title>Bytes: in: 3 B/s now, peak 9 B/s at 00:59 UTC; out: no data yet</title>"),
             "{shown}"
         );
         assert!(
-            shown.contains("up to 10 B/s")
+            shown.contains("<span>10 B/s</span><span>5 B/s</span><span>0 B/s</span>")
+                && shown.contains("00:59</time></span><span>")
                 && shown.contains("00:58</time></span><span>")
                 && shown.contains(">01:00</time>"),
             "{shown}"

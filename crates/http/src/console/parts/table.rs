@@ -73,7 +73,7 @@ pub(crate) fn table<T>(address: &Address, what: &str, columns: &[Column<T>], row
     html! {
         @if rows.has_names { (filter(address, what, rows)) }
         @if rows.rows.is_empty() {
-            p.empty { "No name here contains “" (super::text::foreign(address.text("q").unwrap_or_default())) "”. " a href=(address.with(&[("q", ""), ("page", "")])) { "Show all" } }
+            p.empty { "No name contains “" (super::text::foreign(address.text("q").unwrap_or_default())) "”. " a href=(address.with(&[("q", ""), ("page", "")])) { "Show all" } }
         } @else {
             div.scroll tabindex="0" role="region" aria-label=(what) {
                 table {

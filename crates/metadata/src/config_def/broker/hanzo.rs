@@ -42,6 +42,14 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("Host names under which the console is served through a proxy or a published container port.")
         .note("Visitors are anonymous only if no client listener requires a login, and ACLs apply (docs/console.md)."),
+    string("hanzo.console.path.prefix", "")
+        .honoured()
+        .doc("The path under which a proxy serves the console, such as /kafka.")
+        .note("The proxy may strip it or pass it on. Metrics and health probes keep their paths (docs/console.md)."),
+    list("hanzo.console.trusted.proxies", "")
+        .honoured()
+        .doc("IP addresses and CIDR blocks of proxies whose X-Forwarded-For, -Proto and -Host headers the console accepts.")
+        .note("ACLs and the audit log then see the address of the proxy's client (docs/console.md)."),
     long("hanzo.disk.reserve.bytes", "67108864")
         .from(0)
         .honoured()

@@ -103,6 +103,7 @@ pub(crate) fn reply(reply: &Reply) -> String {
         | Reply::ReportLogs(r)
         | Reply::StepAside(r) => outcome(r.as_ref().map(|epoch| format!("epoch {epoch}"))),
         Reply::UnregisterController(reply) => outcome(reply.as_ref().map(|()| "forgotten".to_owned())),
+        Reply::AlterConsoleSession(reply) => outcome(reply.as_ref().map(|()| "altered".to_owned())),
         Reply::GrowInternalTopics(grown) => format!("= {grown} grown\n"),
         Reply::UpdateFeatures(reply) => outcome(reply.as_ref().map(|()| "updated".to_owned())),
         Reply::AlterPartition(reply) => {

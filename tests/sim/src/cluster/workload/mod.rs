@@ -95,6 +95,7 @@ pub fn outcome(reply: &Reply) -> &'static str {
         | Reply::AlterClientQuotas(_)
         | Reply::StepAside(_)
         | Reply::GrowInternalTopics(_)
+        | Reply::AlterConsoleSession(_)
         | Reply::UnregisterController(_)
         | Reply::UpdateFeatures(_) => "not aimed for",
     }

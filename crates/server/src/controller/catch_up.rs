@@ -1,0 +1,36 @@
+//! Reading metadata that is at least as new as every change acknowledged so far, by any broker. Neither function has a timeout.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use stream_types::ErrorCode;
+
+use super::driver::ControllerHandle;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+impl ControllerHandle {
+    /// Waits until this broker's image holds everything that the active controller reports as committed.
+    ///
+    /// # Errors
+    /// When no active controller responds.
+    pub(crate) async fn catch_up(&self) -> Result<(), ErrorCode> {
+        let committed = self.status_of_leader().await?.high_watermark;
+        while self.status().high_watermark < committed {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        // Entries without records are committed but never published.
+        let published = self.published_index.load(Ordering::Acquire);
+        let mut applied = self.follow_applied();
+        applied.wait_for(|applied| *applied >= published).await.map(drop).map_err(|_| ErrorCode::NotController)
+    }
+
+    /// Waits until [`ControllerHandle::catch_up`] on any broker covers what this one has applied: a controller sends its replies a
+    /// moment before it updates its status.
+    pub(crate) async fn wait_until_reported(&self) {
+        let applied = *self.applied.borrow();
+        while self.status_of_leader().await.is_ok_and(|status| status.high_watermark.0 < applied) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
