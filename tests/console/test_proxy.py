@@ -87,7 +87,8 @@ def test_every_link_and_the_cookie_have_the_prefix(production, identity, trust, 
         assert login.headers["Set-Cookie"].split("; ")[1:] == [f"Path={PREFIX}", "HttpOnly", "SameSite=Strict", "Secure"]
         menu = re.findall(rf'href="{PREFIX}(/[\w-]*)" data-key', visitor.request(f"{proxy.url}/").text)
         assert "/dead-letters" in menu, menu
-        for page in [*menu, f"/topics/{topic}", f"/topics/{topic}/messages", f"/topics/{topic}/send", f"/groups/{topic}", "/topics?part=live"]:
+        pages = [f"/topics/{topic}{rest}" for rest in ("", "/messages", "/send")]
+        for page in [*menu, *pages, f"/groups/{topic}", "/topics?part=live"]:
             reply = visitor.request(proxy.url + page)
             links = re.findall(r'(?<!value)(?<!keyshortcuts)="(/[^"]*)"', reply.text)
             assert reply.status == 200 and links, (page, reply)

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use stream_http::console::{
     self, Authenticator, Change, Client, ClientAddress, Clients, Cluster, Console, DeadLetters, Effect, Group,
     GroupRow, History, Later, LetterTopic, Letters, MessageQuery, Messages, Mode, Overview, Past, PastOf, Question,
-    Refusal, Refused, Right, Rights, Schema, Subject, Topic, TopicRow, TurnedAway, Visit, Visitor,
+    Refusal, Refused, Right, Rights, Schema, Subject, Topic, TopicRow, Visit, Visitor,
 };
 use stream_http::{Access, Backend, BodyCharge, Caller, Credentials, Readiness, Resource, Site, Sockets, serve};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -112,16 +112,9 @@ impl console::Permissions for Shown {
 }
 
 impl Clients for Shown {
-    fn clients(&self) -> Vec<Client> {
-        vec![Client { client_id: "secret".to_owned(), ..Client::default() }]
-    }
-
-    fn unlisted(&self) -> usize {
-        0
-    }
-
-    fn refusals(&self) -> Vec<TurnedAway> {
-        Vec::new()
+    fn clients(&self) -> (Vec<console::ClientList>, Vec<console::Missing>) {
+        let clients = vec![Client { client_id: "secret".to_owned(), ..Client::default() }];
+        (vec![console::ClientList { clients, ..console::ClientList::default() }], Vec::new())
     }
 }
 

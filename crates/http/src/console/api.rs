@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::access::{Access, Rights};
 use super::change::Effect;
-use super::clients::Guests;
+use super::clients::ClientsPage;
 use super::dead_letters::{LetterTopic, Letters};
 use super::find::Found;
 use super::history::Past;
@@ -151,9 +151,9 @@ const ROUTES: &[Route] = &[
     Route {
         method: "get",
         path: "/clients",
-        does: "Who uses this broker, and who was refused.",
+        does: "The clients of all brokers, and rejected connections and requests.",
         takes: TABLE,
-        gives: of::<Guests>,
+        gives: of::<ClientsPage>,
     },
     Route {
         method: "get",

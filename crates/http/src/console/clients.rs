@@ -1,6 +1,8 @@
-//! `/clients`: who uses this broker, and who is refused.
+//! `/clients`: the clients of all brokers, and what was rejected.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use axum::response::Response;
 use maud::{Markup, html};
@@ -11,27 +13,35 @@ use super::Asked;
 use super::address::Address;
 use super::frame::Page;
 use super::parts::figure::{count, duration, many};
+use super::parts::missing::{Missing, banner};
 use super::parts::table::{Column, Rows, choose, plain, table};
 use super::parts::text::foreign;
 use super::parts::time::time;
 
 /// APIs that are named in the list; JSON has all.
 const APIS_SHOWN: usize = 3;
+/// Rejections of the whole cluster that are listed.
+const REFUSALS_MAX: usize = 100;
 
-/// Who uses the broker.
+/// The cluster's clients.
 pub trait Clients {
-    /// All that are here, and those that left lately.
-    fn clients(&self) -> Vec<Client>;
+    /// The list of each broker that responded, and what is missing.
+    fn clients(&self) -> (Vec<ClientList>, Vec<Missing>);
+}
 
-    /// Connections whose clients are not in that list, because there are too many.
-    fn unlisted(&self) -> usize;
-
-    /// The last refusals, the newest first.
-    fn refusals(&self) -> Vec<TurnedAway>;
+/// The clients of one broker.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct ClientList {
+    /// Those that are connected, or were recently.
+    pub clients: Vec<Client>,
+    /// Connections whose clients exceed the limit of that list.
+    pub unlisted: usize,
+    /// The last rejections.
+    pub refusals: Vec<TurnedAway>,
 }
 
 /// The connections of one program from one address.
-#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
 pub struct Client {
     /// Its `client.id`.
     pub client_id: String,
@@ -45,6 +55,8 @@ pub struct Client {
     pub user: String,
     /// The listener that it is connected to.
     pub listener: String,
+    /// The brokers that it uses.
+    pub brokers: Vec<i32>,
     /// When it first connected (milliseconds since 1970).
     pub since: i64,
     /// Its open connections.
@@ -58,10 +70,10 @@ pub struct Client {
 }
 
 /// A client's use of one API.
-#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
 pub struct ApiUse {
     /// The API's name.
-    pub name: &'static str,
+    pub name: String,
     /// Completed requests.
     pub requests: u64,
     /// Errors in their responses, counted per partition.
@@ -108,6 +120,23 @@ pub enum RefusalKind {
 }
 
 impl Client {
+    /// Adds what another broker knows of the same client.
+    fn add(&mut self, other: Client) {
+        self.brokers.extend(other.brokers);
+        self.since = self.since.min(other.since);
+        self.connections += other.connections;
+        self.refused += other.refused;
+        self.paused_ms += other.paused_ms;
+        for api in other.apis {
+            if let Some(known) = self.apis.iter_mut().find(|known| known.name == api.name) {
+                known.requests += api.requests;
+                known.errors += api.errors;
+            } else {
+                self.apis.push(api);
+            }
+        }
+    }
+
     fn requests(&self) -> u64 {
         self.apis.iter().map(|api| api.requests).sum()
     }
@@ -155,7 +184,7 @@ const COLUMNS: &[Column<Client>] = &[
         title: "Connections",
         is_number: true,
         order: |a, b| a.connections.cmp(&b.connections),
-        cell: |row| html! { @if row.connections == 0 { span.note { "disconnected" } } @else { (row.connections) } },
+        cell: connections,
     },
     Column {
         key: "requests",
@@ -226,6 +255,16 @@ fn software(row: &Client) -> Markup {
     }
 }
 
+fn connections(row: &Client) -> Markup {
+    let brokers: Vec<String> = row.brokers.iter().map(i32::to_string).collect();
+    html! {
+        @if row.connections == 0 { span.note { "disconnected" } } @else {
+            (row.connections)
+            div.note { @if brokers.len() == 1 { "broker " } @else { "brokers " } (brokers.join(", ")) }
+        }
+    }
+}
+
 fn bad(number: u64) -> Markup {
     html! { @if number > 0 { span.state.warning { (count(number)) } } @else { "0" } }
 }
@@ -240,39 +279,61 @@ fn requests(row: &Client) -> Markup {
 
 /// What the page and its JSON have.
 #[derive(JsonSchema, Serialize)]
-pub(super) struct Guests {
+pub(super) struct ClientsPage {
     #[serde(flatten)]
     rows: Rows<Client>,
     unlisted_connections: usize,
     refusals: Vec<TurnedAway>,
+    /// What this result lacks; empty if it is complete.
+    missing: Vec<Missing>,
 }
 
 pub(crate) fn answer(asked: &Asked) -> Response {
-    let console = &asked.visit.console;
-    let mut clients = console.clients();
-    for client in &mut clients {
-        client.apis.sort_by_key(|api| Reverse(api.requests));
-    }
-    // The busiest come first where nothing else is asked for.
-    clients.sort_by_cached_key(|client| (Reverse(client.requests()), client.client_id.clone()));
+    let (lists, missing) = asked.visit.console.clients();
+    let ClientList { clients, unlisted, refusals } = merge(lists);
     let rows = choose(&asked.address, COLUMNS, clients, Some(|client| &client.client_id));
-    let guests = Guests { rows, unlisted_connections: console.unlisted(), refusals: console.refusals() };
-    asked.show(&guests, |guests| page(&asked.address, guests))
+    let model = ClientsPage { rows, unlisted_connections: unlisted, refusals, missing };
+    asked.show(&model, |model| page(&asked.address, model))
 }
 
-fn page(address: &Address, guests: &Guests) -> Page {
+/// One row for each client, the busiest first, and the newest rejections first.
+fn merge(lists: Vec<ClientList>) -> ClientList {
+    let (mut merged, mut clients) = (ClientList::default(), BTreeMap::new());
+    for list in lists {
+        merged.unlisted += list.unlisted;
+        merged.refusals.extend(list.refusals);
+        for client in list.clients {
+            let Client { client_id, software, version, address, user, listener, .. } = &client;
+            match clients.entry([client_id, software, version, address, user, listener].map(String::clone)) {
+                Entry::Vacant(entry) => _ = entry.insert(client),
+                Entry::Occupied(entry) => entry.into_mut().add(client),
+            }
+        }
+    }
+    merged.clients = clients.into_values().collect();
+    for client in &mut merged.clients {
+        client.apis.sort_by_key(|api| Reverse(api.requests));
+    }
+    merged.clients.sort_by_cached_key(|client| Reverse(client.requests()));
+    merged.refusals.sort_by_key(|refusal| Reverse(refusal.at));
+    merged.refusals.truncate(REFUSALS_MAX);
+    merged
+}
+
+fn page(address: &Address, model: &ClientsPage) -> Page {
     let live = html! {
         h1 { "Clients" }
-        @if guests.rows.total == 0 {
+        (banner(&model.missing))
+        @if model.rows.total == 0 {
             p.empty { "No client is connected. The " a href="/" { "overview" } " shows how to connect one." }
-        } @else { (table(address, "Clients", COLUMNS, &guests.rows)) }
-        @if guests.unlisted_connections > 0 {
-            p.note { (many(guests.unlisted_connections, "more connection is", "more connections are")) " not listed: there are too many clients." }
+        } @else { (table(address, "Clients", COLUMNS, &model.rows)) }
+        @if model.unlisted_connections > 0 {
+            p.note { (many(model.unlisted_connections, "more connection is", "more connections are")) " not listed: there are too many clients." }
         }
         p.note { "Connections with the same client id, software, user and address count as one client. Disconnected clients stay listed for ten minutes." }
         h2 #refused { "Rejected connections and requests" }
-        @if guests.refusals.is_empty() { p.empty { "None since the broker started." } }
-        @else { (plain("Rejections", REFUSALS, &guests.refusals)) }
+        @if model.refusals.is_empty() { p.empty { "None since the brokers started." } }
+        @else { (plain("Rejections", REFUSALS, &model.refusals)) }
     };
     Page { title: "Clients".to_owned(), live, still: Markup::default() }
 }
@@ -283,7 +344,7 @@ mod tests {
 
     #[test]
     fn what_clients_say_of_themselves_is_text() {
-        let api = |name, requests, errors| ApiUse { name, requests, errors };
+        let api = |name: &str, requests, errors| ApiUse { name: name.to_owned(), requests, errors };
         let client = Client {
             client_id: "<b>\u{202e}".into(),
             software: "librdkafka".into(),
@@ -296,8 +357,12 @@ mod tests {
         let address = Address::parse("/clients", "");
         let rows = choose(&address, COLUMNS, vec![client], Some(|client| &client.client_id));
         let refusal = TurnedAway { why: "<i>".into(), count: 1000, ..TurnedAway::default() };
-        let page =
-            page(&address, &Guests { rows, unlisted_connections: 3, refusals: vec![refusal] }).live.into_string();
+        let page = page(
+            &address,
+            &ClientsPage { rows, unlisted_connections: 3, refusals: vec![refusal], missing: Vec::new() },
+        )
+        .live
+        .into_string();
         for text in [
             "U+202E",
             "librdkafka</bdi>",

@@ -24,15 +24,15 @@ mod forms;
 mod frame;
 mod groups;
 mod history;
-mod lag_trend;
 mod inbound;
+mod lag_trend;
 mod login;
 mod messages;
 mod model;
 mod overview;
 mod parts;
-mod problems;
 mod prefix;
+mod problems;
 mod record;
 mod schemas;
 mod site;
@@ -41,7 +41,7 @@ mod topics;
 mod transactions;
 
 use axum::http::{StatusCode, header};
-use axum::response::{IntoResponse, Redirect, Response};
+use axum::response::{IntoResponse, Response};
 use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::json;
@@ -58,7 +58,7 @@ pub use access::{Access, Acl, Question, Quota, Rights, User, Verdict};
 pub use actions::{Action, Permissions};
 pub use auth::{Authenticator, Later, Mode, Refusal, Settings, Visit, Visitor};
 pub use change::{Change, Effect, Moved, Place, Refused};
-pub use clients::{ApiUse, Client, Clients, RefusalKind, TurnedAway};
+pub use clients::{ApiUse, Client, ClientList, Clients, RefusalKind, TurnedAway};
 pub use dead_letters::{DeadLetters, LetterTopic, Letters, Reason};
 pub use history::{History, Past, PastOf, Track};
 pub use messages::{Cursor, CursorPosition};
@@ -68,8 +68,8 @@ pub use model::{
     Reader, Setting, Symptoms, Topic, TopicRow, Transaction,
 };
 pub use parts::missing::{Missing, Partial};
-pub use record::{Fault, FileFormat, Message, MessageQuery, Messages, Order, Payload, Rendering, SearchFilter, View};
 pub use prefix::parse_path_prefix;
+pub use record::{Fault, FileFormat, Message, MessageQuery, Messages, Order, Payload, Rendering, SearchFilter, View};
 pub use schemas::{Schema, Subject};
 pub(crate) use site::router;
 

@@ -114,7 +114,11 @@ impl Site {
         }
         match self.authenticator.authenticate(request.visitor(self.settings())).await {
             Ok(visit) => {
-                let turns = if messages::is_scan(address) || dead_letters::is_scan(address) { &self.scans } else { &self.pages };
+                let turns = if messages::is_scan(address) || dead_letters::is_scan(address) {
+                    &self.scans
+                } else {
+                    &self.pages
+                };
                 render(self.asked(request, visit), turns, Asked::answer).await
             }
             Err(refusal) => login::needed(request, "", refusal),

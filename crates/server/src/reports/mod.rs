@@ -4,6 +4,7 @@
 //! - A report has only what the user may see: the reporting broker authorizes the user's principal and address.
 //! - Queries and reports travel between brokers as JSON, so every new field needs a default.
 
+mod clients;
 mod groups;
 mod status;
 mod topics;
@@ -13,7 +14,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use stream_http::console::Transaction;
+use stream_http::console::{ClientList, Transaction};
 use stream_security::acl::{Operation, ResourceType};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
@@ -24,7 +25,7 @@ use crate::history::Range;
 use crate::net::Session;
 
 pub(crate) use groups::GroupReport;
-pub(crate) use status::{Status, refusals};
+pub(crate) use status::Status;
 pub(crate) use topics::{InvalidRecords, LedPartition, Rates};
 
 /// The kind of NodeMessage. Its content is an envelope (`forwarding`) with a [`Query`].
@@ -43,6 +44,7 @@ pub(crate) struct Query {
     /// What `cluster status` gets from this broker.
     pub(crate) findings: bool,
     pub(crate) transactions: bool,
+    pub(crate) clients: bool,
     /// With the number of hours.
     pub(crate) history: Option<(HistoryOf, u32)>,
 }
@@ -90,6 +92,7 @@ pub(crate) struct Report {
     /// Transactions as partition leaders see them, one for each partition.
     pub(crate) blocking_transactions: Vec<Transaction>,
     pub(crate) status: Status,
+    pub(crate) clients: ClientList,
     /// As `Finding::encode_all` writes them.
     pub(crate) findings: String,
     /// Values by the name of their track, the oldest first.
@@ -126,6 +129,9 @@ pub(crate) fn report(broker: &Broker, session: &Session, query: &Query) -> Repor
     if broker.would_let_on_cluster(session, Operation::Describe) {
         if query.status {
             report.status = status::status(broker);
+        }
+        if query.clients {
+            report.clients = clients::clients(broker);
         }
         if query.findings {
             report.findings = status::findings(broker);

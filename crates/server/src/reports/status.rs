@@ -43,7 +43,7 @@ pub(super) fn findings(broker: &Broker) -> String {
 }
 
 /// The connections, logins and operations that this broker rejected last, the newest first.
-pub(crate) fn refusals(broker: &Broker) -> Vec<TurnedAway> {
+pub(super) fn refusals(broker: &Broker) -> Vec<TurnedAway> {
     broker.audit.refusals().into_iter().map(refusal).collect()
 }
 
