@@ -47,8 +47,9 @@ def test_the_commands_start_a_secured_cluster_that_stores_a_record(tmp_path):
     environment["PATH"] = f"{tmp_path}/bin:{os.environ['PATH']}"
     output = tmp_path / "output"
     with output.open("w") as file:
+        bash = ["bash", "-c", script]
         shell = subprocess.Popen(
-            ["bash", "-c", script], cwd=tmp_path, env=environment, stdin=subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True
+            bash, cwd=tmp_path, env=environment, stdin=subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True
         )
     try:
         status = shell.wait(timeout=240)
