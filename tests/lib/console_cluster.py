@@ -16,11 +16,7 @@ STRANDED = "stranded"
 
 def api(cluster: Deployment, broker: int, user: str = ADMIN) -> Rest:
     """`/api/v1` of one broker."""
-    return Rest(
-        f"{cluster.http_url(broker)}/api/v1",
-        cluster.http_headers(user) | {"Content-Type": "application/json"},
-        cluster.tls,
-    )
+    return Rest(f"{cluster.http_url(broker)}/api/v1", cluster.http_headers(user) | {"Content-Type": "application/json"}, cluster.tls)
 
 
 def logged_in(cluster: Deployment, broker: int, user: str = ADMIN) -> Browser:
@@ -34,44 +30,24 @@ def logged_in(cluster: Deployment, broker: int, user: str = ADMIN) -> Browser:
     return browser
 
 
-def place(
-    cluster: Deployment,
-    topic: str,
-    replicas: list[list[int]],
-    config: dict[str, str] | None = None,
-) -> str:
+def place(cluster: Deployment, topic: str, replicas: list[list[int]], config: dict[str, str] | None = None) -> str:
     """Creates a topic whose partition N is on the brokers `replicas[N]`, and led by the first of them."""
-    assignments = [
-        {"partition_index": index, "broker_ids": row}
-        for index, row in enumerate(replicas)
-    ]
+    assignments = [{"partition_index": index, "broker_ids": row} for index, row in enumerate(replicas)]
     configs = [{"name": key, "value": value} for key, value in (config or {}).items()]
-    wanted = {
-        "name": topic,
-        "num_partitions": -1,
-        "replication_factor": -1,
-        "assignments": assignments,
-        "configs": configs,
-    }
+    wanted = {"name": topic, "num_partitions": -1, "replication_factor": -1, "assignments": assignments, "configs": configs}
     with cluster.connect() as connection:
-        [result] = connection.ask(
-            "CreateTopics", 7, topics=[wanted], timeout_ms=SECONDS * 1000
-        ).topics
+        [result] = connection.ask("CreateTopics", 7, topics=[wanted], timeout_ms=SECONDS * 1000).topics
     assert result.error_code == 0, result
     cluster.sync()
     return topic
 
 
-def append(
-    cluster: Deployment, topic: str, partition: int, values: list[bytes | None]
-) -> None:
+def append(cluster: Deployment, topic: str, partition: int, values: list[bytes | None]) -> None:
     """Produces one batch with acks=all, and waits for a leader that accepts it."""
 
     def is_accepted() -> bool:
         with cluster.connect(cluster.leader_of(topic, partition)) as connection:
-            error = produce(
-                connection, topic, Batch(values).encode(), partition=partition
-            ).error_code
+            error = produce(connection, topic, Batch(values).encode(), partition=partition).error_code
         # Only errors that append nothing: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS.
         assert error in (0, 3, 6, 19), error
         return error == 0
@@ -79,18 +55,9 @@ def append(
     wait_for(is_accepted, SECONDS, f"{topic}-{partition} accepts records")
 
 
-def commit(
-    cluster: Deployment, group: str, topic: str, offsets: dict[int, int]
-) -> None:
+def commit(cluster: Deployment, group: str, topic: str, offsets: dict[int, int]) -> None:
     """Commits offsets, by partition, for a group without members."""
-    partitions = [
-        {
-            "partition_index": index,
-            "committed_offset": offset,
-            "committed_leader_epoch": -1,
-        }
-        for index, offset in offsets.items()
-    ]
+    partitions = [{"partition_index": index, "committed_offset": offset, "committed_leader_epoch": -1} for index, offset in offsets.items()]
 
     def is_committed() -> bool:
         with cluster.connect(cluster.coordinator(group)) as connection:
@@ -113,16 +80,9 @@ def take_down(cluster: Deployment, broker: int) -> None:
 
     def is_listed(number: int) -> bool:
         with cluster.connect(number) as connection:
-            return broker in [
-                listed.node_id
-                for listed in connection.ask("Metadata", 12, topics=[]).brokers
-            ]
+            return broker in [listed.node_id for listed in connection.ask("Metadata", 12, topics=[]).brokers]
 
-    wait_for(
-        lambda: not any(map(is_listed, cluster.running())),
-        SECONDS,
-        f"broker {broker} is fenced",
-    )
+    wait_for(lambda: not any(map(is_listed, cluster.running())), SECONDS, f"broker {broker} is fenced")
 
 
 def degrade(cluster: ProductionCluster) -> None:
@@ -131,11 +91,6 @@ def degrade(cluster: ProductionCluster) -> None:
     cluster.coordinator("any-group")
     place(cluster, STRANDED, [[1], [2], [3], [4]])
     for partition in range(4):
-        append(
-            cluster,
-            STRANDED,
-            partition,
-            [f"{partition}-{offset}".encode() for offset in range(10)],
-        )
+        append(cluster, STRANDED, partition, [f"{partition}-{offset}".encode() for offset in range(10)])
     take_down(cluster, DOWN)
     cluster.sync()
