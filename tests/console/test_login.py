@@ -159,7 +159,7 @@ def test_who_is_refused_is_told_with_the_right_that_is_missing(browser, secured)
     assert writer["user"] == "User:bob" and writer["refused"] == 1, writer
     assert [use["errors"] for use in writer["apis"] if use["name"] == "Produce"] == [1], writer
     text = browser.open("/")
-    assert "lacks a right: User:bob may not write the topic orders." in text, text
+    assert "Authorization denied for a client at 127.0.0.1 on broker 1: User:bob may not write the topic orders" in text, text
     assert "acls add --dry-run --principal=User:bob --operation=write --topic=orders" in text, text
     assert "User:bob may not write" in browser.open("/clients")
 
