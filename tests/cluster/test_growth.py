@@ -70,9 +70,9 @@ def test_one_broker_becomes_three_under_load(own_cluster, topic_name, seed):
     assert set().union(*replicas(cluster).values()) == {3}
     # The producer learns of the new brokers when they lead.
     cluster.command("cluster", "elect-leaders", "--topic", topic)
-    ledger.wait_for_progress(2_500, seconds=60)
+    ledger.wait_for_every_partition(seconds=60)
     first.kill()
-    ledger.wait_for_progress(200, seconds=60)
+    ledger.wait_for_every_partition(seconds=60)
     group = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "before-it-grew"})
     assert [partition.offset for partition in group.committed(committed, timeout=60)] == [7]
     group.close()

@@ -64,7 +64,7 @@ def test_roles_apart(cluster, topic_name, seed):
 
     # Nobody waits for the session of a broker whose process is gone.
     cluster.kill(5)
-    ledger.wait_for_progress(5_000, seconds=90)
+    ledger.wait_for_every_partition(seconds=60)
     cluster.brokers[5].start()
     cluster.command("cluster", "status", "--wait", "60s", broker=4)
     ledger.stop(seconds=120)

@@ -85,28 +85,43 @@ def test_killed_while_a_topic_is_deleted(request, own_broker, topic_name):
         assert [counts_of(connection, topic, partition) for partition in range(PARTITIONS)] == [[5]] * PARTITIONS
 
 
+def restarted_into_compaction(broker, topic: str, batch: bytes) -> bool:
+    """Fills a segment while the cleaner sleeps, and restarts the broker: whether the cleaner is reading that log now."""
+
+    def compactions() -> int:
+        return sum(f"partition={topic}-0" in line and "compacted" in line for line in broker.log_lines())
+
+    broker.settings["log.cleaner.backoff.ms"] = "3600000"
+    broker.restart()
+    with Connection(broker.bootstrap, 60) as connection:
+        for _ in range(60):
+            assert produce(connection, topic, batch).error_code == 0
+    before = compactions()
+    broker.settings["log.cleaner.backoff.ms"] = "100"
+    broker.restart()  # closes every file
+    # The cleaner reads the keys of the whole segment before it writes anything.
+    segment = broker.data / f"{topic}-0" / f"{0:020}.log"
+    wait_for(lambda: is_open(broker, segment) or compactions() > before, 60, "a compaction", every=0)
+    return compactions() == before
+
+
 @pytest.mark.timeout(300)
 def test_deleted_while_it_is_compacted(request, own_broker, topic_name):
     """What the cleaner writes ends in the directory that it reads, and not in that of the next topic of the name."""
     if request.config.getoption("--kafka"):
         pytest.skip("looks at the files that the cleaner writes")
     topic = topic_name()
-    # Nothing is compacted before the restart.
-    broker = own_broker({"log.cleaner.backoff.ms": "3600000"})
+    broker = own_broker()
     broker.start()
     compacted = {"cleanup_policy": "compact", "segment_bytes": str(50 << 20), "min_cleanable_dirty_ratio": "0"}
     with Connection(broker.bootstrap, 60) as connection:
         create(connection, topic, 1, **compacted)
-        keys = [b"key-%d" % number for number in range(20_000)]
-        batch = Batch([b"old" * 10] * len(keys), keys=keys).encode()
-        for _ in range(60):
-            assert produce(connection, topic, batch).error_code == 0
-    broker.settings["log.cleaner.backoff.ms"] = "100"
-    broker.restart()  # closes every file
+    keys = [b"key-%d" % number for number in range(20_000)]
+    batch = Batch([b"old" * 10] * len(keys), keys=keys).encode()
+    while not restarted_into_compaction(broker, topic, batch):
+        print("the cleaner finished before the test saw it")
     directory = broker.data / f"{topic}-0"
     with Connection(broker.bootstrap, 60) as connection:
-        # The cleaner reads the keys of the whole segment before it writes anything.
-        wait_for(lambda: is_open(broker, directory / "00000000000000000000.log"), 60, "a compaction", every=0)
         deleted = connection.receive("DeleteTopics", 6, send_delete(connection, topic)).responses
         assert [answer.error_code for answer in deleted] == [0]
         create(connection, topic, 1, **compacted)

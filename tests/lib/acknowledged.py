@@ -10,6 +10,7 @@ from collections import defaultdict
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
+from lib.broker import wait_for
 from lib.events import Generator
 from lib.workload import CLIENT
 
@@ -69,6 +70,11 @@ class Ledger:
         while len(self.acknowledged) < goal:
             assert time.monotonic() < deadline, f"no progress within {seconds} s at {len(self.acknowledged)} records"
             time.sleep(0.01)
+
+    def wait_for_every_partition(self, seconds: float) -> None:
+        """Until each partition has acknowledged a record that is sent after this call."""
+        numbers = range(self.sent + 1, self.sent + 1 + self.partitions)
+        wait_for(lambda: all(number in self.acknowledged for number in numbers), seconds, f"records {numbers} are acknowledged")
 
     def check(self) -> dict[str, int]:
         """Reads the whole log; asserts the promises; returns counts."""
