@@ -11,6 +11,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
+from lib.broker import wait_for
 from lib.browser import Browser
 
 
@@ -59,8 +60,8 @@ def send(browser, topic: str, value: str, key: str = "") -> None:
     browser.fill("#value", value)
     browser.fill("#key", key)
     browser.click("main button")
-    assert "Consumers will see it" in browser.text()
-    browser.click("text=Send the record")
+    assert "One record for partition" in browser.text()
+    browser.click("text=Produce the record")
 
 
 def test_a_topic_is_created_and_its_first_record_seen(browser, shared_broker):
@@ -75,7 +76,7 @@ def test_a_topic_is_created_and_its_first_record_seen(browser, shared_broker):
     browser.fill("#name", "first")
     browser.fill("#configuration", "retention.ms=7d")
     browser.click("main button")
-    assert "Partitions: 3, replicas of each: 1." in browser.text() and "604800000 (7d)" in browser.text()
+    assert "Partitions: 3, replication factor: 1." in browser.text() and "604800000 (7d)" in browser.text()
     assert "first" not in AdminClient({"bootstrap.servers": shared_broker.bootstrap}).list_topics(timeout=10).topics
     browser.click("text=Create the topic")
     assert "retention.ms" in browser.text()
@@ -90,9 +91,9 @@ def test_a_configuration_shows_what_it_deletes(browser):
     browser.fill("#configuration", "retention.ms=0")
     browser.click("main button")
     text = browser.text()
-    assert "retention.ms is 0; it was" in text and "up to 1 records are older than that, and will be deleted." in text, text
+    assert "retention.ms: 604800000 (7d) → 0" in text and "The new retention deletes up to 1 record " in text, text
     browser.click("text=Change the configuration")
-    assert "Nothing was done" not in browser.text(), "the browser asks for the name"
+    assert "Nothing was changed" not in browser.text(), "the browser asks for the name"
     browser.fill("#confirm", "short")
     browser.click("text=Change the configuration")
     assert browser.url().endswith("/topics/short")
@@ -108,11 +109,11 @@ def test_a_configuration_shows_what_it_deletes(browser):
 def test_deleting_asks_for_the_name(browser):
     create(browser, "gone")
     browser.click("text=Delete")
-    browser.click("text=Show what is lost")
-    assert "the topic gone is deleted with everything in it: 0 records, partitions: 1." in browser.text()
+    browser.click("main button")
+    assert "Deleting topic gone deletes 0 records." in browser.text()
     browser.fill("#confirm", "other")
     browser.click("text=Delete the topic")
-    assert "Nothing was done" in browser.text()
+    assert "Nothing was changed" in browser.text()
     browser.fill("#confirm", "gone")
     browser.click("text=Delete the topic")
     assert browser.url().endswith("/topics") and "gone" not in browser.text()
@@ -130,17 +131,17 @@ def test_a_group_is_moved_and_moved_back(browser, shared_broker):
     browser.check("[value=by]")
     browser.fill("[name=by]", "-3")
     browser.click("main button")
-    assert "3 are read again" in browser.text(), browser.text()
+    assert "3 consumed again" in browser.text(), browser.text()
 
     def committed() -> int:
         (position,) = consumer.committed([TopicPartition("read", 0)], 10)
         return position.offset
 
     assert committed() == 4
-    browser.click("text=Move the group")
+    browser.click("button:text('Reset offsets')")
     assert committed() == 1
-    browser.click("text=Move it back")
-    browser.click("text=Move the group")
+    browser.click("text=Undo")
+    browser.click("button:text('Reset offsets')")
     assert committed() == 4
     consumer.subscribe(["read"])
     consumer.poll(5)
@@ -157,11 +158,11 @@ def test_what_was_typed_can_be_changed(browser):
     browser.fill("#key", "first")
     browser.fill("#value", " two\nlines ")
     browser.click("main button")
-    browser.waitForSelector("text=Send the record")
+    browser.waitForSelector("text=Produce the record")
     browser.goBack()
     assert browser.inputValue("#key") == "first"
     browser.click("main button")
-    browser.click("text=Change what I typed")
+    browser.click("text=Back to the form")
     assert (browser.inputValue("#key"), browser.inputValue("#value")) == ("first", " two\nlines ")
 
 
@@ -176,8 +177,10 @@ def test_a_record_that_does_not_fit_is_not_said_to_be_there(browser):
     browser.open("/topics/strict/send")
     browser.fill("#value", "{}")
     browser.click("main button")
-    browser.click("text=Send the record")
-    assert "does not fit the topic's schema, and is a dead letter now" in browser.text(), browser.text()
+    assert "does not match schema" in browser.text() and '"id" is a required property' in browser.text(), browser.text()
+    browser.selectOption("#format", "text")
+    browser.click("main button")
+    assert "does not match schema" in browser.text() and browser.inputValue("#format") == "text", browser.text()
 
 
 def test_dead_letters_go_back(browser, shared_broker):
@@ -196,12 +199,13 @@ def test_dead_letters_go_back(browser, shared_broker):
     browser.click(".actions >> text=Replay")
     browser.click("main button")
     assert "2 dead letters will be replayed" in browser.text(), browser.text()
-    browser.click("text=Send them back")
+    browser.click("button:text('Replay dead letters')")
     assert "Replayed 2 of 2 dead letters" in browser.text(), browser.text()
+    wait_for(lambda: any("replay of topic judged.dlq records=2" in line for line in shared_broker.log_lines()), 30, "the replay is audited")
     found = browser.open("/topics/judged/messages")
     assert browser.content().count('<tr class="record"') == 3, found
     status, answer = ask("/api/v1/dead-letters/judged.dlq/replay", {"execute": True})
-    assert status == 400 and "sent back before" in answer["error"], answer
+    assert status == 400 and "already replayed" in answer["error"], answer
 
 
 def test_json_changes_what_the_pages_change(shared_broker):

@@ -21,7 +21,7 @@ MARKUP = "</pre><script>document.title='owned'</script><img src=x onerror=alert(
 TURNED = "admin\u202egnp.exe"
 LARGE = "x" * 5_000_000
 PAGES = ["/", "/topics", "/topics/events", "/topics/events/messages", "/groups", f"/groups/{'a%3Cb%3E%20%E2%80%AE'}", "/cluster", "/find?q=e"]
-PAGES += ["/create-topic", "/schemas", "/register-schema", "/access", "/access/User%3Aalice", "/topics/events/configuration", "/topics/events/send"]
+PAGES += ["/create-topic", "/schemas", "/register-schema", "/access", "/access/User%3Aalice", "/topics/events/configuration", "/topics/events/send", "/topics/events/purge"]
 GROUP = "a<b> \u202e"
 
 

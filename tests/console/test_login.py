@@ -126,13 +126,8 @@ def test_somebody_with_few_rights_sees_and_does_little(browser, secured):
     ]:
         assert "User:bob may not" in browser.open(page, 403), page
     assert "salaries" not in browser.open("/find?q=s")
-    browser.open("/create-topic")
-    browser.fill("#name", "mine")
-    browser.click("main button")
-    assert "You may not create the topic mine." in browser.text() and browser.inputValue("#name") == "mine"
-    browser.open("/topics/orders/delete")
-    browser.click("main button")
-    assert "You may not delete the topic orders." in browser.text()
+    for form in ["/create-topic", "/topics/orders/delete"]:
+        assert "Authorization denied" in browser.open(form, 403), form
 
 
 def test_what_was_typed_outlives_a_login(browser):

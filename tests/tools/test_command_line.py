@@ -103,6 +103,7 @@ COMMANDS = [
     "perf consume usage --records 100",
     "perf latency usage --records 20",
     "groups delete billing",
+    "topics purge usage",
     "topics delete usage",
 ]
 

@@ -66,7 +66,8 @@ impl Loss {
     /// `up to 1,200 records (41 MB); group billing has not read 12 of them`
     pub fn text(&self) -> String {
         let size = self.bytes.map(|size| format!(" ({})", bytes(size))).unwrap_or_default();
-        let mut text = format!("up to {} records{size}", grouped(self.records));
+        let plural = if self.records == 1 { "" } else { "s" };
+        let mut text = format!("up to {} record{plural}{size}", grouped(self.records));
         for (group, records) in &self.unread {
             text.push_str(&format!("; group {} has not read {} of them", escaped(group), grouped(*records)));
         }

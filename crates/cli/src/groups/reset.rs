@@ -13,7 +13,7 @@ use crate::error::short_reason;
 pub enum IfOffline {
     /// Wait for it until the timeout, then fail.
     Fail,
-    /// Leave it out, and name it in the plan. Only for previews.
+    /// Leave it out, and name it in the plan, which then cannot be committed.
     Report,
 }
 
@@ -102,7 +102,7 @@ impl OffsetReset<'_> {
         Ok(result)
     }
 
-    /// Commits a plan that was made with [`IfOffline::Fail`].
+    /// Commits a plan without offline partitions.
     ///
     /// # Errors
     /// Kafka's error for the first partition that has one.

@@ -1,142 +1,151 @@
-//! What people can change here, and what they are told of it.
+//! The changes that the console makes, their previews, and how a form or a JSON body names one.
+
+use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::Missing;
 use super::fields::Fields;
+use super::new_record::{NewRecord, StoredRecord};
 
-/// A change, in the words of whoever asks for it.
+/// A requested change.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Change {
-    /// A new topic.
+    /// Creates a topic.
     CreateTopic {
         /// Its name.
         topic: String,
-        /// How many; none for what the broker makes.
+        /// None for the broker's default.
         partitions: Option<i32>,
-        /// Of each partition; none for what the broker makes.
+        /// The replication factor; none for the broker's default.
         replicas: Option<i16>,
         /// `KEY=VALUE`
         configuration: Vec<String>,
     },
-    /// Keys of a topic: `KEY=VALUE`, and `KEY=` for its default.
+    /// Changes a topic's configuration.
     Configure {
-        /// Whose.
+        /// The topic.
         topic: String,
-        /// Those that change.
+        /// `KEY=VALUE`, or `KEY=` for the default.
         configuration: Vec<String>,
     },
-    /// More partitions.
+    /// Adds partitions.
     AddPartitions {
-        /// Of which.
+        /// The topic.
         topic: String,
-        /// How many there are to be.
+        /// The new total.
         partitions: i32,
     },
-    /// A topic goes, with its records.
-    DeleteTopic {
-        /// Which.
+    /// Deletes all records and keeps the topic.
+    Purge {
+        /// The topic.
         topic: String,
-    },
-    /// A new record.
-    Send {
-        /// Where to.
-        topic: String,
-        /// None for the one that the key belongs to.
+        /// None for all partitions.
         partition: Option<i32>,
-        /// None for a record without one.
-        key: Option<String>,
-        /// None for a tombstone.
-        value: Option<String>,
-        /// `NAME=VALUE`
-        headers: Vec<String>,
     },
-    /// A group goes on reading elsewhere.
+    /// Deletes a topic with its records.
+    DeleteTopic {
+        /// The topic.
+        topic: String,
+    },
+    /// Produces a record.
+    Produce {
+        /// The topic.
+        topic: String,
+        /// The record.
+        record: NewRecord,
+    },
+    /// Resets a group's offsets.
     ResetOffsets {
-        /// Which.
+        /// The group.
         group: String,
-        /// None for all that it has read.
+        /// None for every partition with a committed offset.
         topic: Option<String>,
-        /// Where.
-        to: Place,
+        /// None for all partitions of `topic`.
+        partition: Option<i32>,
+        /// The new offsets.
+        to: ResetTarget,
     },
-    /// A group is forgotten, with its offsets.
+    /// Deletes a group with its offsets.
     DeleteGroup {
-        /// Which.
+        /// The group.
         group: String,
     },
-    /// A new schema, or a new version of one.
+    /// Registers a schema, or a new version of one.
     RegisterSchema {
-        /// Under which name.
+        /// The subject.
         subject: String,
         /// `JSON`, `AVRO` or `PROTOBUF`.
         kind: String,
         /// Its text.
         schema: String,
-        /// Other schemas that it uses: `NAME=SUBJECT:VERSION`.
+        /// References: `NAME=SUBJECT:VERSION`.
         uses: Vec<String>,
     },
-    /// Dead letters go back to their topics.
+    /// Replays dead letters.
     Replay {
-        /// The topic that holds them.
+        /// The dead-letter topic.
         letters: String,
-        /// Only those of this topic.
+        /// Only those of this source topic.
         topic: Option<String>,
-        /// Only those with this in their reason.
+        /// Only those whose reason contains this.
         reason: Option<String>,
-        /// Also those that went back before.
+        /// Also those that were replayed before.
         again: bool,
     },
 }
 
-/// Where a group goes on reading.
+/// Where offsets are reset to.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Place {
-    /// At the first record that is left.
+pub enum ResetTarget {
+    /// The log start offset.
     Earliest,
-    /// Behind the last one.
+    /// The high watermark.
     Latest,
-    /// At the first record of this time or later, as people write times.
+    /// The first record at or after a time, as typed.
     Time(String),
-    /// So many records further on; back if negative.
-    By(i64),
-    /// At an offset.
+    /// The committed offset plus this; negative rewinds.
+    Shift(i64),
+    /// One offset for all partitions.
     Offset(i64),
-    /// `TOPIC:PARTITION=OFFSET`, each by itself.
-    Each(Vec<String>),
+    /// An offset for each topic and partition.
+    Each(BTreeMap<(String, i32), i64>),
 }
 
 /// What a change does, or did.
 #[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
 pub struct Effect {
-    /// In sentences, the most important first.
+    /// A description, the most important line first.
     pub says: Vec<String>,
-    /// What is lost by it, if anything is.
+    /// What is lost, or may go wrong.
     pub warnings: Vec<String>,
-    /// Where the group reads.
+    /// Of an offset reset: the offset of each partition.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub offsets: Vec<Moved>,
-    /// Whether it was done; it is only what would happen otherwise.
+    /// What a preview could not take into account.
+    pub missing: Vec<Missing>,
+    /// False for a preview.
     pub is_done: bool,
 }
 
-/// A partition in which a group goes on elsewhere.
+/// The offset reset of one partition.
 #[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
 pub struct Moved {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// Where it was.
+    /// The committed offset; without one, the log start offset.
     pub before: i64,
-    /// Where it goes on.
+    /// The new offset.
     pub after: i64,
 }
 
-/// Why something is not done.
+/// Why a change was refused or failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refused {
-    /// Whether who asks may not.
+    /// Whether authorization was denied.
     pub is_forbidden: bool,
     /// In one or two sentences.
     pub why: String,
@@ -149,11 +158,11 @@ impl From<String> for Refused {
 }
 
 impl Change {
-    /// The change that is asked for at this path.
+    /// The change that is requested at this path. `source` is the record that a produce form names.
     ///
     /// # Errors
-    /// What is missing or cannot be read; the outer `None` is a path where nothing can be changed.
-    pub(super) fn of(path: &[&str], fields: &Fields) -> Option<Result<Change, String>> {
+    /// What is missing or invalid; the outer `None` is a path where nothing can be changed.
+    pub(super) fn of(path: &[&str], fields: &Fields, source: &StoredRecord) -> Option<Result<Change, String>> {
         let text = |name: &str| (*name).to_owned();
         Some(match path {
             ["topics"] => create(fields),
@@ -163,16 +172,18 @@ impl Change {
             ["topics", topic, "partitions"] => {
                 fields.needed("partitions").map(|partitions| Change::AddPartitions { topic: text(topic), partitions })
             }
+            ["topics", topic, "purge"] => {
+                fields.number("partition").map(|partition| Change::Purge { topic: text(topic), partition })
+            }
             ["topics", topic, "delete"] => Ok(Change::DeleteTopic { topic: text(topic) }),
-            ["topics", topic, "send"] => send(text(topic), fields),
-            ["groups", group, "offsets"] => place(fields).map(|to| {
-                let topic = fields.text("topic").map(str::to_owned);
-                Change::ResetOffsets { group: text(group), topic, to }
-            }),
+            ["topics", topic, "send"] => {
+                NewRecord::parse(fields, source).map(|record| Change::Produce { topic: text(topic), record })
+            }
+            ["groups", group, "offsets"] => reset(text(group), fields),
             ["groups", group, "delete"] => Ok(Change::DeleteGroup { group: text(group) }),
             ["schemas"] => match fields.text("subject") {
                 Some(subject) => register(subject, fields),
-                None => Err("Give the subject, such as orders-value.".to_owned()),
+                None => Err("Enter the subject, such as orders-value.".to_owned()),
             },
             ["schemas", subject, "register"] => register(subject, fields),
             ["dead-letters", letters, "replay"] => Ok(Change::Replay {
@@ -185,35 +196,22 @@ impl Change {
         })
     }
 
-    /// The name that somebody has to type before it is done, if there is no way back.
-    pub(super) fn name(&self) -> Option<&str> {
+    /// The name that the user has to type first, if the change cannot be undone. `warns` is whether its preview has a warning.
+    pub(super) fn confirmation(&self, warns: bool) -> Option<&str> {
         match self {
-            Change::DeleteTopic { topic } | Change::AddPartitions { topic, .. } | Change::Configure { topic, .. } => {
+            Change::DeleteTopic { topic } | Change::Purge { topic, .. } | Change::AddPartitions { topic, .. } => {
                 Some(topic)
             }
+            Change::Configure { topic, .. } if warns => Some(topic),
             Change::DeleteGroup { group } => Some(group),
             _ => None,
         }
     }
-
-    /// Whether there is no way back, whatever it does.
-    pub(super) fn is_final(&self) -> bool {
-        matches!(self, Change::DeleteTopic { .. } | Change::AddPartitions { .. } | Change::DeleteGroup { .. })
-    }
-
-    /// Whether a configuration deletes records.
-    pub(super) fn loses(&self, effect: &Effect) -> bool {
-        matches!(self, Change::Configure { .. }) && !effect.warnings.is_empty()
-    }
 }
 
 fn create(fields: &Fields) -> Result<Change, String> {
-    let topic = fields.text("name").map(str::trim).unwrap_or_default().to_owned();
-    if topic.is_empty() {
-        return Err("Give the topic a name.".to_owned());
-    }
     Ok(Change::CreateTopic {
-        topic,
+        topic: fields.text("name").ok_or("Enter a name for the topic.")?.trim().to_owned(),
         partitions: fields.number("partitions")?,
         replicas: fields.number("replicas")?,
         configuration: fields.lines("configuration"),
@@ -221,7 +219,7 @@ fn create(fields: &Fields) -> Result<Change, String> {
 }
 
 fn register(subject: &str, fields: &Fields) -> Result<Change, String> {
-    let schema = fields.text("schema").ok_or("Give the text of the schema.")?;
+    let schema = fields.text("schema").ok_or("Enter the text of the schema.")?;
     Ok(Change::RegisterSchema {
         subject: subject.trim().to_owned(),
         kind: fields.text("type").unwrap_or("JSON").to_owned(),
@@ -230,21 +228,24 @@ fn register(subject: &str, fields: &Fields) -> Result<Change, String> {
     })
 }
 
-fn send(topic: String, fields: &Fields) -> Result<Change, String> {
-    let value = if fields.is_set("tombstone") { None } else { Some(fields.whole("value").unwrap_or_default()) };
-    Ok(Change::Send {
-        topic,
-        partition: fields.number("partition")?,
-        key: fields.whole("key").filter(|key| !key.is_empty()),
-        value,
-        headers: fields.lines("headers"),
-    })
+fn reset(group: String, fields: &Fields) -> Result<Change, String> {
+    let (topic, partition) = (fields.text("topic").map(|topic| topic.trim().to_owned()), fields.number("partition")?);
+    if partition.is_some() && topic.is_none() {
+        return Err("Enter the topic of the partition.".to_owned());
+    }
+    Ok(Change::ResetOffsets { group, topic, partition, to: reset_target(fields)? })
 }
 
-fn place(fields: &Fields) -> Result<Place, String> {
+fn reset_target(fields: &Fields) -> Result<ResetTarget, String> {
     let each = fields.lines("offsets");
     if !each.is_empty() {
-        return Ok(Place::Each(each));
+        let offset = |line: &String| {
+            let (place, offset) = line.rsplit_once('=')?;
+            let (topic, partition) = place.rsplit_once(':')?;
+            Some(((topic.to_owned(), partition.parse().ok()?), offset.trim().parse().ok()?))
+        };
+        let offsets: Option<_> = each.iter().map(offset).collect();
+        return Ok(ResetTarget::Each(offsets.ok_or("Write one offset per line: TOPIC:PARTITION=OFFSET.")?));
     }
     let typed = ["time", "by", "offset"].into_iter().filter(|name| fields.text(name).is_some());
     let typed: Vec<&str> = typed.collect();
@@ -254,20 +255,20 @@ fn place(fields: &Fields) -> Result<Place, String> {
         (Some(to), typed) if typed == [to] => to,
         (to, typed) if !typed.is_empty() => {
             let to = to.unwrap_or("nothing");
-            return Err(format!("Something is typed for {}, and {to} is chosen. Choose one.", typed.join(" and ")));
+            return Err(format!("There is a value for {}, but {to} is selected. Choose one.", typed.join(" and ")));
         }
         _ => "",
     };
     match to {
-        "earliest" => Ok(Place::Earliest),
-        "latest" => Ok(Place::Latest),
+        "earliest" => Ok(ResetTarget::Earliest),
+        "latest" => Ok(ResetTarget::Latest),
         "time" => match fields.text("time") {
-            Some(time) => Ok(Place::Time(time.to_owned())),
-            None => Err("Give a time, such as 2026-01-31T09:00:00Z, or 2h for two hours ago.".to_owned()),
+            Some(time) => Ok(ResetTarget::Time(time.to_owned())),
+            None => Err("Enter a time, such as 2026-01-31T09:00:00Z, or 2h for two hours ago.".to_owned()),
         },
-        "by" => fields.needed("by").map(Place::By),
-        "offset" => fields.needed("offset").map(Place::Offset),
-        _ => Err("Say where to go on: earliest, latest, time, offset or by.".to_owned()),
+        "by" => fields.needed("by").map(ResetTarget::Shift),
+        "offset" => fields.needed("offset").map(ResetTarget::Offset),
+        _ => Err("Choose where to reset to: earliest, latest, time, offset or by.".to_owned()),
     }
 }
 
@@ -276,7 +277,7 @@ mod tests {
     use super::*;
 
     fn change(path: &[&str], form: &str) -> Result<Change, String> {
-        Change::of(path, &Fields::of_form(form)).expect("something can be changed there")
+        Change::of(path, &Fields::of_form(form), &StoredRecord::default()).expect("something can be changed there")
     }
 
     #[test]
@@ -285,29 +286,21 @@ mod tests {
         let configuration = vec!["retention.ms=7d".to_owned(), "a=b".to_owned()];
         let topic = "orders".to_owned();
         assert_eq!(created, Ok(Change::CreateTopic { topic, partitions: None, replicas: None, configuration }));
-        let to = Place::By(-5);
-        let reset = change(&["groups", "g", "offsets"], "to=by&by=-5&topic=");
-        assert_eq!(reset, Ok(Change::ResetOffsets { group: "g".into(), topic: None, to }));
+        let to = ResetTarget::Shift(-5);
+        let reset = change(&["groups", "g", "offsets"], "to=by&by=-5&topic=&partition=");
+        assert_eq!(reset, Ok(Change::ResetOffsets { group: "g".into(), topic: None, partition: None, to }));
     }
 
     #[test]
     fn what_is_missing_is_said() {
+        let reset = |form| change(&["groups", "g", "offsets"], form);
         assert!(change(&["topics"], "name=").is_err_and(|why| why.contains("name")));
         assert!(change(&["topics"], "name=a&partitions=x").is_err_and(|why| why.contains("partitions")));
-        assert!(change(&["groups", "g", "offsets"], "").is_err_and(|why| why.contains("earliest")));
-        assert!(
-            change(&["groups", "g", "offsets"], "to=earliest&offset=7").is_err_and(|why| why.contains("Choose one"))
-        );
-        assert!(change(&["groups", "g", "offsets"], "offset=7").is_ok());
-        assert!(Change::of(&["cluster"], &Fields::default()).is_none());
-    }
-
-    #[test]
-    fn a_value_stays_as_it_was_typed() {
-        let sent = change(&["topics", "t", "send"], "key=&value=+a%3Db%0A&headers=x%3D1");
-        let Ok(Change::Send { key, value, headers, .. }) = sent else { panic!("{sent:?}") };
-        assert_eq!((key, value.as_deref(), headers), (None, Some(" a=b\n"), vec!["x=1".to_owned()]));
-        let sent = change(&["topics", "t", "send"], "value=x&tombstone=yes");
-        assert!(matches!(sent, Ok(Change::Send { value: None, .. })));
+        assert!(reset("").is_err_and(|why| why.contains("earliest")));
+        assert!(reset("to=earliest&offset=7").is_err_and(|why| why.contains("Choose one")));
+        assert!(reset("to=earliest&partition=1").is_err_and(|why| why.contains("topic")));
+        assert!(reset("offsets=orders=1").is_err_and(|why| why.contains("TOPIC:PARTITION=OFFSET")));
+        assert!(reset("offset=7").is_ok());
+        assert!(Change::of(&["cluster"], &Fields::default(), &StoredRecord::default()).is_none());
     }
 }

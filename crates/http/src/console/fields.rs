@@ -1,8 +1,10 @@
-//! What a form or a JSON object says, by name.
+//! The fields of a form or a JSON object, by name.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use super::address::Address;
 
@@ -18,20 +20,35 @@ impl Fields {
         Fields { pairs: address.clone().into_pairs() }
     }
 
-    /// As browsers send forms.
+    /// As browsers send forms, with `\r\n` for every line end.
     pub(crate) fn of_form(text: &str) -> Fields {
-        Fields { pairs: Address::parse("", text).into_pairs() }
+        let pairs = Address::parse("", text).into_pairs().into_iter();
+        Fields { pairs: pairs.map(|(name, value)| (name, value.replace("\r\n", "\n"))).collect() }
     }
 
-    /// Of an object; lists and objects in it become lines, the latter `NAME=VALUE`.
+    /// Of an object; lists and objects in it become lines, the latter `NAME=VALUE`. A record's key and value stay JSON.
     ///
     /// # Errors
     /// What is wrong with it.
     pub(crate) fn of_json(text: &[u8]) -> Result<Fields, String> {
-        let object: Value = serde_json::from_slice(text).map_err(|error| format!("The body is no JSON: {error}."))?;
-        let Value::Object(object) = object else { return Err("The body has to be a JSON object.".to_owned()) };
-        let pairs = object.into_iter().filter_map(|(name, value)| Some((name, written(value)?)));
-        Ok(Fields { pairs: pairs.collect() })
+        let invalid = |error| format!("The body is not a JSON object: {error}.");
+        let object: BTreeMap<String, &RawValue> = serde_json::from_slice(text).map_err(invalid)?;
+        let mut pairs = Vec::new();
+        for (name, raw) in object {
+            let text = match matches!(name.as_str(), "key" | "value") && raw.get().starts_with(['{', '[']) {
+                true => Some(raw.get().to_owned()),
+                false => written(serde_json::from_str(raw.get()).map_err(invalid)?),
+            };
+            pairs.extend(text.map(|text| (name, text)));
+        }
+        Ok(Fields { pairs })
+    }
+
+    /// Adds a field unless there is one of this name.
+    pub(crate) fn set_default(&mut self, name: &str, value: String) {
+        if !self.names().any(|known| known == name) {
+            self.pairs.push((name.to_owned(), value));
+        }
     }
 
     /// What was typed, if anything was.
@@ -40,10 +57,10 @@ impl Fields {
         found.map(|(_, value)| value.as_str()).filter(|value| !value.trim().is_empty())
     }
 
-    /// The same with every space; browsers send `\r\n` for a new line.
+    /// The field with all of its white space, even if it is empty.
     pub(crate) fn whole(&self, name: &str) -> Option<String> {
         let found = self.pairs.iter().rev().find(|(known, _)| known == name);
-        found.map(|(_, value)| value.replace("\r\n", "\n"))
+        found.map(|(_, value)| value.clone())
     }
 
     /// Lines that are not empty.
@@ -58,7 +75,7 @@ impl Fields {
     /// That it is none.
     pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, String> {
         let Some(text) = self.text(name) else { return Ok(None) };
-        text.trim().parse().map(Some).map_err(|_| format!("{text} is no number for {name}."))
+        text.trim().parse().map(Some).map_err(|_| format!("Invalid number for {name}: {text}."))
     }
 
     /// A number that has to be there.
@@ -66,7 +83,7 @@ impl Fields {
     /// # Errors
     /// That it is not, or no number.
     pub(crate) fn needed<T: FromStr>(&self, name: &str) -> Result<T, String> {
-        self.number(name)?.ok_or_else(|| format!("Give a number for {name}."))
+        self.number(name)?.ok_or_else(|| format!("Enter a number for {name}."))
     }
 
     /// Whether it says yes.
@@ -112,6 +129,8 @@ mod tests {
         assert_eq!((fields.text("name"), fields.number("partitions")), (Some("a"), Ok(Some(3))));
         assert!(fields.is_set("execute") && fields.text("none").is_none());
         assert_eq!(fields.lines("configuration"), ["retention.ms=7d", "x=1"]);
+        let record = Fields::of_json(br#"{"key": "a\r\n", "value": {"b": 1e400, "a": []}}"#).expect("an object");
+        assert_eq!((record.text("key"), record.text("value")), (Some("a\r\n"), Some(r#"{"b": 1e400, "a": []}"#)));
         assert!(Fields::of_json(b"[1]").is_err() && Fields::of_json(b"{").is_err());
     }
 }

@@ -1,8 +1,9 @@
-//! The forms for changes; what was typed before stands in them.
+//! The forms for changes; they keep what was typed.
 
 use maud::{Markup, html};
 
 use super::Asked;
+use super::actions::Action;
 use super::address::path;
 use super::fields::Fields;
 use super::frame::Page;
@@ -10,23 +11,25 @@ use super::parts::text::{foreign, inert};
 
 /// The form for what can be changed at this path.
 pub(super) fn form(asked: &Asked, parts: &[&str], fields: &Fields, why: Option<&str>) -> Option<Page> {
-    let (title, of, inputs, button) = match parts {
-        ["topics"] | ["create-topic"] => ("Create a topic", None, create(fields), "Check it"),
+    let (title, of, inputs) = match parts {
+        ["topics"] | ["create-topic"] => ("Create a topic", None, create(fields)),
         ["topics", topic, "configuration"] => {
-            ("Change the configuration", Some(*topic), configure(asked, topic, fields), "Show what changes")
+            ("Change the configuration", Some(*topic), configure(asked, topic, fields))
         }
-        ["topics", topic, "partitions"] => ("Add partitions", Some(*topic), partitions(fields), "Show what changes"),
-        ["topics", topic, "delete"] => ("Delete the topic", Some(*topic), html! {}, "Show what is lost"),
-        ["topics", topic, "send"] => ("Send a record", Some(*topic), send(fields), "Check it"),
-        ["groups", group, "offsets"] => ("Read again, or skip", Some(*group), offsets(fields), "Show what changes"),
-        ["groups", group, "delete"] => ("Delete the group", Some(*group), html! {}, "Show what is lost"),
-        ["schemas"] | ["register-schema"] => ("Register a schema", None, schema(asked, None, fields), "Check it"),
+        ["topics", topic, "partitions"] => ("Add partitions", Some(*topic), partitions(fields)),
+        ["topics", topic, "purge"] => ("Purge the topic", Some(*topic), purge(fields)),
+        ["topics", topic, "delete"] => ("Delete the topic", Some(*topic), html! {}),
+        ["topics", topic, "send"] if fields.text("source").is_some() => {
+            ("Edit and resend", Some(*topic), produce(fields))
+        }
+        ["topics", topic, "send"] => ("Produce a record", Some(*topic), produce(fields)),
+        ["groups", group, "offsets"] => ("Reset offsets", Some(*group), offsets(fields)),
+        ["groups", group, "delete"] => ("Delete the group", Some(*group), html! {}),
+        ["schemas"] | ["register-schema"] => ("Register a schema", None, schema(asked, None, fields)),
         ["schemas", subject, "register"] => {
-            ("Register a new version", Some(*subject), schema(asked, Some(subject), fields), "Check it")
+            ("Register a new version", Some(*subject), schema(asked, Some(subject), fields))
         }
-        ["dead-letters", letters, "replay"] => {
-            ("Send dead letters back", Some(*letters), replay(fields), "Show what is sent")
-        }
+        ["dead-letters", letters, "replay"] => ("Replay dead letters", Some(*letters), replay(fields)),
         _ => return None,
     };
     let kind = match parts.first() {
@@ -43,15 +46,28 @@ pub(super) fn form(asked: &Asked, parts: &[&str], fields: &Fields, why: Option<&
         form.fields method="post" action=(action) {
             (asked.form_key())
             (inputs)
-            div.buttons { button type="submit" { (button) } }
+            div.buttons { button type="submit" { "Preview" } }
         }
     };
     Some(Page { title: title.to_owned(), live: Markup::default(), still })
 }
 
-/// Whether there is a form at this path.
-pub(super) fn is_there(asked: &Asked, parts: &[&str]) -> bool {
-    form(asked, parts, &Fields::default(), None).is_some()
+/// What the form at this path does; none if there is no form.
+pub(super) fn action<'a>(parts: &[&'a str]) -> Option<Action<'a>> {
+    Some(match *parts {
+        ["create-topic"] => Action::CreateTopic,
+        ["topics", topic, "configuration"] => Action::AlterConfigs(topic),
+        ["topics", topic, "partitions"] => Action::AddPartitions(topic),
+        ["topics", topic, "purge"] => Action::Purge(topic),
+        ["topics", topic, "delete"] => Action::DeleteTopic(topic),
+        ["topics", topic, "send"] => Action::Produce(topic),
+        ["groups", group, "offsets"] => Action::ResetOffsets(group),
+        ["groups", group, "delete"] => Action::DeleteGroup(group),
+        ["register-schema"] => Action::RegisterSchema(None),
+        ["schemas", subject, "register"] => Action::RegisterSchema(Some(subject)),
+        ["dead-letters", letters, "replay"] => Action::Replay(letters),
+        _ => return None,
+    })
 }
 
 /// What was typed, or nothing.
@@ -63,9 +79,9 @@ fn create(fields: &Fields) -> Markup {
     html! {
         label for="name" { "Name" }
         input #name name="name" value=(typed(fields, "name")) required maxlength="249" autocapitalize="none" spellcheck="false" autofocus;
-        label for="partitions" { "Partitions " span.note { "so many consumers of one group can read at once" } }
+        label for="partitions" { "Partitions " span.note { "the most consumers that one group can use" } }
         input #partitions name="partitions" type="number" min="1" value=(typed(fields, "partitions")) placeholder="the broker's default";
-        label for="replicas" { "Replicas " span.note { "copies on different brokers" } }
+        label for="replicas" { "Replication factor" }
         input #replicas name="replicas" type="number" min="1" value=(typed(fields, "replicas")) placeholder="the broker's default";
         (settings(fields, "retention.ms=7d\ncleanup.policy=delete"))
     }
@@ -73,7 +89,7 @@ fn create(fields: &Fields) -> Markup {
 
 fn settings(fields: &Fields, example: &str) -> Markup {
     html! {
-        label for="configuration" { "Configuration " span.note { "a line for each: KEY=VALUE" } }
+        label for="configuration" { "Configuration " span.note { "one per line: KEY=VALUE" } }
         textarea #configuration name="configuration" rows="4" spellcheck="false" placeholder=(example) { (typed(fields, "configuration")) }
     }
 }
@@ -86,12 +102,12 @@ fn configure(asked: &Asked, topic: &str, fields: &Fields) -> Markup {
     let lines = lines.map(|entry| format!("{}={}", entry.name, entry.value.as_deref().unwrap_or_default()));
     let now = lines.collect::<Vec<_>>().join("\n");
     html! {
-        label for="configuration" { "Keys to change " span.note { "a line for each: KEY=VALUE, such as retention.ms=7d; KEY= takes the default again" } }
+        label for="configuration" { "Keys to change " span.note { "one per line: KEY=VALUE, such as retention.ms=7d; KEY= reverts to the broker's default, which may retain less" } }
         textarea #configuration name="configuration" rows="6" spellcheck="false" autofocus placeholder="retention.ms=7d" {
             (fields.text("configuration").unwrap_or(&now))
         }
         details {
-            summary { "What the keys mean" }
+            summary { "Key descriptions" }
             dl.meanings { @for entry in &known { dt { code { (entry.name) } } dd { (entry.doc) } } }
         }
     }
@@ -99,23 +115,53 @@ fn configure(asked: &Asked, topic: &str, fields: &Fields) -> Markup {
 
 fn partitions(fields: &Fields) -> Markup {
     html! {
-        label for="partitions" { "How many there are to be in all" }
+        label for="partitions" { "New total number of partitions" }
         input #partitions name="partitions" type="number" min="1" required value=(typed(fields, "partitions")) autofocus;
-        p.note { "Records with the same key may then be in another partition than before. There is no way back." }
+        p.note { "Keys may then map to other partitions. This cannot be undone." }
     }
 }
 
-fn send(fields: &Fields) -> Markup {
+fn purge(fields: &Fields) -> Markup {
     html! {
-        label for="key" { "Key" }
-        input #key name="key" value=(typed(fields, "key")) spellcheck="false" placeholder="none";
-        label for="value" { "Value" }
-        textarea #value name="value" rows="8" spellcheck="false" autofocus { (fields.whole("value").unwrap_or_default()) }
-        label { input type="checkbox" name="tombstone" value="yes" checked[fields.is_set("tombstone")]; " No value: the key is deleted where the topic is compacted" }
-        label for="headers" { "Headers " span.note { "a line for each: NAME=VALUE" } }
-        textarea #headers name="headers" rows="2" spellcheck="false" { (typed(fields, "headers")) }
+        p { "Deletes all records. The topic and its configuration stay." }
         label for="partition" { "Partition" }
-        input #partition name="partition" type="number" min="0" value=(typed(fields, "partition")) placeholder="the key's";
+        input #partition name="partition" type="number" min="0" value=(typed(fields, "partition")) placeholder="all";
+    }
+}
+
+fn produce(fields: &Fields) -> Markup {
+    let source = fields.text("source");
+    let format = |name: &str, label: &str| {
+        let auto =
+            if source.is_some() { "Automatic: the record's schema" } else { "Automatic: the topic's schema, if any" };
+        let formats = [("auto", auto), ("schema", "The topic's latest schema"), ("text", "Text"), ("base64", "Base64")];
+        html! {
+            label for=(name) { (label) }
+            select id=(name) name=(name) {
+                @for (value, text) in formats { option value=(value) selected[typed(fields, name) == value] { (text) } }
+            }
+        }
+    };
+    html! {
+        @if let Some(source) = source {
+            input type="hidden" name="source" value=(source);
+            p { "A copy of the record at partition:offset " code { (foreign(source)) } ". Fields that you do not edit keep their exact bytes." }
+        }
+        label for="key" { "Key" }
+        input #key name="key" value=(fields.whole("key").unwrap_or_default()) spellcheck="false" placeholder="null";
+        (format("key_format", "Key format"))
+        label for="value" { "Value " span.note { "with a schema, type JSON; it is serialized as Avro, Protobuf or JSON Schema" } }
+        // Browsers drop the first newline of a text area.
+        textarea #value name="value" rows="10" spellcheck="false" autofocus { "\n" (fields.whole("value").unwrap_or_default()) }
+        (format("format", "Value format"))
+        label { input type="checkbox" name="tombstone" value="yes" checked[fields.is_set("tombstone")]; " Tombstone (null value)" }
+        label for="headers" { "Headers " span.note { "one per line: NAME=VALUE, or NAME:: BASE64" } }
+        textarea #headers name="headers" rows="3" spellcheck="false" { (typed(fields, "headers")) }
+        label for="partition" { "Partition" }
+        input #partition name="partition" type="number" min="0" value=(typed(fields, "partition")) placeholder="by the key";
+        label for="message" { "Protobuf message type" }
+        input #message name="message" value=(typed(fields, "message")) spellcheck="false"
+            placeholder=(if source.is_some() { "the record's" } else { "the first in the schema" });
     }
 }
 
@@ -136,19 +182,19 @@ fn schema(asked: &Asked, subject: Option<&str>, fields: &Fields) -> Markup {
         }
         label for="schema" { "Schema" }
         textarea #schema name="schema" rows="16" required spellcheck="false" { (fields.text("schema").unwrap_or(&known.text)) }
-        label for="uses" { "Schemas that it uses " span.note { "a line for each: NAME=SUBJECT:VERSION" } }
+        label for="uses" { "References " span.note { "one per line: NAME=SUBJECT:VERSION" } }
         textarea #uses name="uses" rows="2" spellcheck="false" { (typed(fields, "uses")) }
     }
 }
 
 fn replay(fields: &Fields) -> Markup {
     html! {
-        p { "Each record goes to the topic that it was sent to, and is judged again. The dead letters stay here." }
-        label for="topic" { "Only of the topic" }
+        p { "Each record is produced to its original topic and validated again. The dead letters stay in this topic." }
+        label for="topic" { "Original topic" }
         input #topic name="topic" value=(typed(fields, "topic")) placeholder="all" spellcheck="false" autofocus;
-        label for="reason" { "Only with this in what is wrong" }
+        label for="reason" { "Reason contains" }
         input #reason name="reason" value=(typed(fields, "reason")) placeholder="anything" spellcheck="false";
-        label { input type="checkbox" name="again" value="yes" checked[fields.is_set("again")]; " Also those that were sent back before" }
+        label { input type="checkbox" name="again" value="yes" checked[fields.is_set("again")]; " Include records that were already replayed" }
     }
 }
 
@@ -163,15 +209,17 @@ fn offsets(fields: &Fields) -> Markup {
     };
     html! {
         fieldset {
-            legend { "Where the group goes on reading" }
-            (choice("earliest", html! { "From the beginning: everything is read again" }))
-            (choice("latest", html! { "At the end: what is there is skipped" }))
-            (choice("time", html! { "At a time: " (input("time", "2026-01-31T09:00:00Z, or 2h ago as 2h")) }))
-            (choice("by", html! { "Further by so many records, back with a minus: " (input("by", "-100")) }))
-            (choice("offset", html! { "At the offset: " (input("offset", "1500")) }))
+            legend { "Reset to" }
+            (choice("earliest", html! { "Earliest: consume everything again" }))
+            (choice("latest", html! { "Latest: skip all existing records" }))
+            (choice("time", html! { "Timestamp: " (input("time", "2026-01-31T09:00:00Z, or 2h ago as 2h")) }))
+            (choice("by", html! { "Shift by N (negative rewinds): " (input("by", "-100")) }))
+            (choice("offset", html! { "Offset: " (input("offset", "1500")) }))
         }
-        label for="topic" { "Only in the topic" }
-        input #topic name="topic" value=(typed(fields, "topic")) placeholder="all that it reads" spellcheck="false";
-        p.note { "Stop its consumers first: a group that reads cannot be moved." }
+        label for="topic" { "Topic" }
+        input #topic name="topic" value=(typed(fields, "topic")) placeholder="all with committed offsets" spellcheck="false";
+        label for="partition" { "Partition" }
+        input #partition name="partition" type="number" min="0" value=(typed(fields, "partition")) placeholder="all";
+        p.note { "Stop the group's consumers first: a group with active members cannot be reset." }
     }
 }

@@ -7,7 +7,6 @@
 //! - Nothing is kept or computed between requests. What takes time runs on threads that may wait, a few requests at a time.
 
 mod access;
-mod acting;
 mod actions;
 mod address;
 mod api;
@@ -29,9 +28,11 @@ mod lag_trend;
 mod login;
 mod messages;
 mod model;
+mod new_record;
 mod overview;
 mod parts;
 mod prefix;
+mod preview;
 mod problems;
 mod record;
 mod schemas;
@@ -57,7 +58,7 @@ pub use crate::host::Route;
 pub use access::{Access, Acl, Question, Quota, Rights, User, Verdict};
 pub use actions::{Action, Permissions};
 pub use auth::{Authenticator, Later, Mode, Refusal, Settings, Visit, Visitor};
-pub use change::{Change, Effect, Moved, Place, Refused};
+pub use change::{Change, Effect, Moved, Refused, ResetTarget};
 pub use clients::{ApiUse, Client, ClientList, Clients, RefusalKind, TurnedAway};
 pub use dead_letters::{DeadLetters, LetterTopic, Letters, Reason};
 pub use history::{History, Past, PastOf, Track};
@@ -67,6 +68,7 @@ pub use model::{
     InvalidTopic, Log, LogDir, Member, OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember,
     Reader, Setting, Symptoms, Topic, TopicRow, Transaction,
 };
+pub use new_record::{Content, NewRecord, StoredPayload, StoredRecord};
 pub use parts::missing::{Missing, Partial};
 pub use prefix::parse_path_prefix;
 pub use record::{Fault, FileFormat, Message, MessageQuery, Messages, Order, Payload, Rendering, SearchFilter, View};
@@ -99,6 +101,12 @@ pub trait Console: Clients + DeadLetters + History + Send + Sync + 'static {
     /// # Errors
     /// Why it is not done.
     fn change(&self, change: &Change, executes: bool) -> Result<Effect, Refused>;
+
+    /// One record with its exact bytes, to edit and resend.
+    ///
+    /// # Errors
+    /// Why it cannot be read.
+    fn stored_record(&self, topic: &str, partition: i32, offset: i64) -> Result<StoredRecord, Refused>;
 
     /// The front page, without its problems.
     fn overview(&self) -> Overview;
@@ -184,7 +192,7 @@ impl Asked {
         if let Some(why) = self.is_json().then(|| api::stranger("post", &parts, fields.names())).flatten() {
             return self.told(StatusCode::BAD_REQUEST, &why);
         }
-        acting::answer(self, &parts, fields)
+        preview::submit(self, &parts, fields)
     }
 
     fn answer(&self) -> Response {
@@ -230,13 +238,7 @@ impl Asked {
             ["access", principal] => access::one(self, principal),
             ["cluster"] => self.show(&console.cluster(), cluster::page),
             ["find"] => find::answer(self),
-            _ if self.is_read_only() && forms::is_there(self, &parts) => {
-                self.told(StatusCode::FORBIDDEN, acting::ONLY_SHOWS)
-            }
-            _ => match forms::form(self, &parts, &Fields::of(address), None) {
-                Some(form) => self.page(StatusCode::OK, &form),
-                None => self.missing("page"),
-            },
+            _ => preview::form_page(self, &parts),
         }
     }
 

@@ -17,7 +17,7 @@ use super::address::Address;
 use super::auth::{Authenticator, Refusal, Settings, Visit, Visitor};
 use super::fields::Fields;
 use super::inbound::Inbound;
-use super::{Asked, acting, closed, dead_letters, json_answer, login, messages, prefix};
+use super::{Asked, closed, dead_letters, json_answer, login, messages, prefix, preview};
 use crate::accept::Peer;
 use crate::body::BodyLimits;
 use crate::{Backend, Resource};
@@ -175,7 +175,7 @@ impl Site {
         let Ok(visit) = self.authenticator.authenticate(visitor).await else { return response };
         let cookie = response.headers().get(header::SET_COOKIE).cloned();
         let asked = Asked { address: Address::parse(&path, ""), ..self.asked(request, visit) };
-        let restore = move |asked: &Asked| acting::again(asked, &fields).unwrap_or(response);
+        let restore = move |asked: &Asked| preview::again(asked, &fields).unwrap_or(response);
         let mut form = render(asked, &self.pages, restore).await;
         if let Some(cookie) = cookie {
             form.headers_mut().insert(header::SET_COOKIE, cookie);

@@ -83,6 +83,10 @@ pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool)
     }
     let total: u64 = due.iter().map(|counted| counted.letters).sum();
     let letters = if total == 1 { "1 dead letter".to_owned() } else { format!("{total} dead letters") };
+    if executes {
+        let what = format_args!("replay of topic {} records={sent}", wanted.letters);
+        pages.broker.audit.changed(&pages.session, "Produce", what);
+    }
     if let Some(refusal) = refusal {
         return Err(Refused::from(format!("Replayed only {sent} of {letters}: {refusal}.")));
     }

@@ -12,7 +12,6 @@ mod gather;
 mod groups;
 mod history;
 mod messages;
-mod offsets;
 mod overview;
 mod permissions;
 mod remote;
@@ -25,7 +24,7 @@ use std::sync::Arc;
 
 use stream_http::console::{
     Access, Change, ClientAddress, Cluster, Console, Effect, Group, GroupRow, MessageQuery, Messages, Overview,
-    Partial, Question, Refused, Right, Rights, Schema, Subject, Topic, TopicRow, Transaction,
+    Partial, Question, Refused, Right, Rights, Schema, StoredRecord, Subject, Topic, TopicRow, Transaction,
 };
 use stream_security::acl::{Operation, ResourceType};
 
@@ -47,10 +46,6 @@ pub(crate) struct Pages {
 impl Pages {
     fn sees_topic(&self, name: &str) -> bool {
         self.broker.would_let(&self.session, Operation::Describe, ResourceType::Topic, name)
-    }
-
-    fn sees_group(&self, name: &str) -> bool {
-        self.broker.would_let(&self.session, Operation::Describe, ResourceType::Group, name)
     }
 
     fn sees_cluster(&self) -> bool {
@@ -82,6 +77,10 @@ impl Console for Pages {
 
     fn change(&self, change: &Change, executes: bool) -> Result<Effect, Refused> {
         change::change(self, change, executes)
+    }
+
+    fn stored_record(&self, topic: &str, partition: i32, offset: i64) -> Result<StoredRecord, Refused> {
+        change::stored_record(self, topic, partition, offset)
     }
 
     fn overview(&self) -> Overview {

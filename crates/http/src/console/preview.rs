@@ -1,0 +1,257 @@
+//! The steps of a change: its form, its preview, the confirmation, and the result.
+
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Redirect, Response};
+use maud::{Markup, html};
+use serde_json::json;
+
+use super::actions::Action;
+use super::address::path;
+use super::change::{Change, Effect, Moved, Refused};
+use super::fields::Fields;
+use super::frame::{Page, note};
+use super::new_record::{self, StoredRecord};
+use super::parts::figure::count;
+use super::parts::missing::banner;
+use super::parts::table::{Column, plain};
+use super::parts::text::{foreign, inert};
+use super::{Asked, forms, json_answer};
+
+/// The fields that steer the steps, and are no part of the change.
+const CONTROLS: &[&str] = &["form_key", "execute", "confirm", "edit"];
+const READ_ONLY: &str = "This console is read-only: hanzo.console=read-only.";
+
+/// The form at this path, filled in from the query string.
+pub(super) fn form_page(asked: &Asked, parts: &[&str]) -> Response {
+    let Some(action) = forms::action(parts) else { return asked.missing("page") };
+    if asked.is_read_only() {
+        return asked.told(StatusCode::FORBIDDEN, READ_ONLY);
+    }
+    if !asked.may(action) {
+        return asked.told(StatusCode::FORBIDDEN, "Authorization denied: you lack the permission for this change.");
+    }
+    let mut fields = Fields::of(&asked.address);
+    if let Err(why) = fill_from_source(asked, parts, &mut fields) {
+        return asked.told(status(&why), &why.why);
+    }
+    forms::form(asked, parts, &fields, None).map_or_else(|| asked.missing("page"), |it| asked.page(StatusCode::OK, &it))
+}
+
+/// Handles a submitted form, or the same fields as JSON.
+pub(super) fn submit(asked: &Asked, parts: &[&str], fields: &Fields) -> Response {
+    if asked.is_read_only() {
+        return asked.told(StatusCode::FORBIDDEN, READ_ONLY);
+    }
+    if fields.is_set("edit")
+        && let Some(form) = forms::form(asked, parts, fields, None)
+    {
+        return asked.page(StatusCode::OK, &form);
+    }
+    handle(asked, parts, fields).unwrap_or_else(|why| refused(asked, parts, fields, &why))
+}
+
+fn handle(asked: &Asked, parts: &[&str], fields: &Fields) -> Result<Response, Refused> {
+    let mut fields = fields.clone();
+    let source = fill_from_source(asked, parts, &mut fields)?;
+    let Some(change) = Change::of(parts, &fields, &source).transpose()? else { return Ok(asked.missing("page")) };
+    let console = &asked.visit.console;
+    if !fields.is_set("execute") {
+        let effect = console.change(&change, false)?;
+        return Ok(match asked.is_json() {
+            true => json_answer(StatusCode::OK, &effect),
+            false => preview(asked, &change, &effect, &fields, None),
+        });
+    }
+    // Only the preview knows whether a configuration deletes records. If it fails, nothing is changed.
+    if change.confirmation(true).is_some_and(|name| fields.text("confirm") != Some(name)) {
+        let effect = console.change(&change, false)?;
+        if let Some(name) = change.confirmation(!effect.warnings.is_empty()) {
+            let why = format!("Nothing was changed. To confirm, type the name {name}.");
+            return match asked.is_json() {
+                true => Err([effect.warnings, vec![why]].concat().join(" ").into()),
+                false => Ok(preview(asked, &change, &effect, &fields, Some(&why))),
+            };
+        }
+    }
+    let effect = console.change(&change, true)?;
+    Ok(if asked.is_json() { json_answer(StatusCode::OK, &effect) } else { done(asked, &change, &effect) })
+}
+
+/// Reads the record that a produce form names as its source, and takes from it what the fields lack.
+fn fill_from_source(asked: &Asked, parts: &[&str], fields: &mut Fields) -> Result<StoredRecord, Refused> {
+    let (["topics", topic, "send"], Some((partition, offset))) = (parts, new_record::source(fields)?) else {
+        return Ok(StoredRecord::default());
+    };
+    let source = asked.visit.console.stored_record(topic, partition, offset)?;
+    source.fill_in(fields);
+    Ok(source)
+}
+
+fn status(refused: &Refused) -> StatusCode {
+    if refused.is_forbidden { StatusCode::FORBIDDEN } else { StatusCode::BAD_REQUEST }
+}
+
+/// The form again, with what was typed and the error.
+fn refused(asked: &Asked, parts: &[&str], fields: &Fields, refused: &Refused) -> Response {
+    if asked.is_json() {
+        return json_answer(status(refused), &json!({"error": refused.why}));
+    }
+    let page = forms::form(asked, parts, fields, Some(&refused.why));
+    let page = page.unwrap_or_else(|| note("Change failed", &html! { p { (inert(&refused.why)) } }));
+    asked.page(status(refused), &page)
+}
+
+fn preview(asked: &Asked, change: &Change, effect: &Effect, fields: &Fields, why: Option<&str>) -> Response {
+    let warns = !effect.warnings.is_empty();
+    let still = html! {
+        h1 { "Preview" }
+        @if let Some(why) = why { p.warning role="alert" { (inert(why)) } }
+        (summary(effect))
+        form.fields method="post" action=(asked.address.path()) {
+            (asked.form_key())
+            input type="hidden" name="execute" value="yes";
+            @for (name, value) in fields.without(CONTROLS) { input type="hidden" name=(name) value=(value); }
+            @if let Some(name) = change.confirmation(warns) {
+                label for="confirm" { "Type " code { (foreign(name)) } " to confirm" }
+                input #confirm name="confirm" required autocomplete="off" autocapitalize="none" spellcheck="false" autofocus;
+            }
+            div.buttons {
+                button.danger[warns] type="submit" { (verb(change)) }
+                button.plain type="submit" name="edit" value="yes" formnovalidate { "Back to the form" }
+                a href=(home(change)) { "Cancel" }
+            }
+        }
+    };
+    asked.page(StatusCode::OK, &Page { title: format!("Preview: {}", verb(change)), live: Markup::default(), still })
+}
+
+fn verb(change: &Change) -> &'static str {
+    match change {
+        Change::CreateTopic { .. } => "Create the topic",
+        Change::Configure { .. } => "Change the configuration",
+        Change::AddPartitions { .. } => "Add partitions",
+        Change::Purge { .. } => "Purge the records",
+        Change::DeleteTopic { .. } => "Delete the topic",
+        Change::Produce { .. } => "Produce the record",
+        Change::ResetOffsets { .. } => "Reset offsets",
+        Change::DeleteGroup { .. } => "Delete the group",
+        Change::RegisterSchema { .. } => "Register the schema",
+        Change::Replay { .. } => "Replay dead letters",
+    }
+}
+
+/// The page of what is changed.
+fn home(change: &Change) -> String {
+    match change {
+        Change::CreateTopic { .. } => "/topics".to_owned(),
+        Change::Configure { topic, .. }
+        | Change::AddPartitions { topic, .. }
+        | Change::Purge { topic, .. }
+        | Change::DeleteTopic { topic }
+        | Change::Produce { topic, .. } => path(&["topics", topic]),
+        Change::ResetOffsets { group, .. } | Change::DeleteGroup { group } => path(&["groups", group]),
+        Change::RegisterSchema { .. } => "/schemas".to_owned(),
+        Change::Replay { letters, .. } => path(&["dead-letters", letters]),
+    }
+}
+
+/// Redirects to where the change can be seen, or shows its result.
+fn done(asked: &Asked, change: &Change, effect: &Effect) -> Response {
+    let back = |label: &str| html! { p.actions { a.button href=(home(change)) { (label) } } };
+    let to = match change {
+        Change::CreateTopic { topic, .. } => path(&["topics", topic]),
+        Change::DeleteTopic { .. } => "/topics".to_owned(),
+        Change::DeleteGroup { .. } => "/groups".to_owned(),
+        Change::Produce { topic, .. } if asked.may(Action::ReadRecords(topic)) => path(&["topics", topic, "messages"]),
+        Change::Produce { .. } => return result(asked, "Record produced", effect, &back("Back to the topic")),
+        Change::RegisterSchema { subject, .. } => path(&["schemas", subject]),
+        Change::ResetOffsets { group, .. } => {
+            return result(asked, "Offsets reset", effect, &undo(asked, group, effect));
+        }
+        Change::Replay { .. } => return result(asked, "Dead letters replayed", effect, &back("Back to dead letters")),
+        other => home(other),
+    };
+    Redirect::to(&to).into_response()
+}
+
+fn result(asked: &Asked, title: &str, effect: &Effect, actions: &Markup) -> Response {
+    let still = html! { h1 { (title) } (summary(effect)) (actions) };
+    asked.page(StatusCode::OK, &Page { title: title.to_owned(), live: Markup::default(), still })
+}
+
+/// A form that resets the group to its previous offsets.
+fn undo(asked: &Asked, group: &str, effect: &Effect) -> Markup {
+    let before = effect.offsets.iter().map(|moved| format!("{}:{}={}", moved.topic, moved.partition, moved.before));
+    html! {
+        form.fields method="post" action=(path(&["groups", group, "offsets"])) {
+            (asked.form_key())
+            input type="hidden" name="offsets" value=(before.collect::<Vec<_>>().join("\n"));
+            div.buttons {
+                a href=(path(&["groups", group])) { "Back to the group" }
+                button type="submit" { "Undo" }
+            }
+        }
+    }
+}
+
+const OFFSETS: &[Column<Moved>] = &[
+    Column {
+        key: "topic",
+        title: "Topic",
+        is_number: false,
+        order: |a, b| a.topic.cmp(&b.topic),
+        cell: |row| foreign(&row.topic),
+    },
+    Column {
+        key: "partition",
+        title: "Partition",
+        is_number: false,
+        order: |a, b| a.partition.cmp(&b.partition),
+        cell: |row| html! { (row.partition) },
+    },
+    Column {
+        key: "before",
+        title: "Old offset",
+        is_number: true,
+        order: |a, b| a.before.cmp(&b.before),
+        cell: |row| html! { (row.before) },
+    },
+    Column {
+        key: "after",
+        title: "New offset",
+        is_number: true,
+        order: |a, b| a.after.cmp(&b.after),
+        cell: |row| html! { (row.after) },
+    },
+    Column {
+        key: "records",
+        title: "Records",
+        is_number: false,
+        order: |a, b| (a.after - a.before).cmp(&(b.after - b.before)),
+        cell: difference,
+    },
+];
+
+fn difference(row: &Moved) -> Markup {
+    let records = count(row.after.abs_diff(row.before));
+    html! {
+        @if row.after < row.before { (records) " consumed again" } @else if row.after > row.before { (records) " skipped" } @else { "unchanged" }
+    }
+}
+
+fn summary(effect: &Effect) -> Markup {
+    html! {
+        (banner(&effect.missing))
+        @for warning in &effect.warnings { p.warning { strong { "Warning: " } (inert(warning)) } }
+        @for line in &effect.says { p { (inert(line)) } }
+        @if !effect.offsets.is_empty() { (plain("Offsets", OFFSETS, &effect.offsets)) }
+    }
+}
+
+/// The form with what was typed before the session expired.
+pub(super) fn again(asked: &Asked, typed: &str) -> Option<Response> {
+    let parts = asked.parts();
+    let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+    let page = forms::form(asked, &parts, &Fields::of_form(typed), None)?;
+    Some(asked.page(StatusCode::OK, &page))
+}

@@ -1,0 +1,88 @@
+//! Changing a topic's configuration. The preview compares effective values: a cleared key falls back to the broker's.
+
+use stream_cli::{ConfigLevel, LossCounter, Retention, effective_value};
+use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource};
+use stream_http::console::{Effect, Refused};
+use stream_security::acl::{Operation, ResourceType};
+
+use super::topics::{lost, missing, uncountable};
+use super::{CHANGE_WAIT_MAX, Pages, authorize, no_topic, run, settings, shown};
+
+pub(super) fn configure(pages: &Pages, topic: &str, lines: &[String], executes: bool) -> Result<Effect, Refused> {
+    authorize(pages, Operation::AlterConfigs, ResourceType::Topic, topic)?;
+    // Implied by AlterConfigs, unless an ACL denies it.
+    let sees_values = pages.broker.would_let(&pages.session, Operation::DescribeConfigs, ResourceType::Topic, topic);
+    pages.broker.image().topic(topic).ok_or_else(|| no_topic(topic))?;
+    let (client, resource) = (pages.client_within(CHANGE_WAIT_MAX), ConfigResource::topic(topic));
+    let entries = if sees_values { run(client.describe_configs(&resource, false))? } else { Vec::new() };
+    let entry = |key: &str| entries.iter().find(|entry| entry.name == key);
+    let mut changes: Vec<ConfigChange> = settings(lines)?.into_iter().map(config_change).collect();
+    if sees_values {
+        let own_value = |key: &str| entry(key).filter(|entry| entry.source.is_own()).and_then(|own| own.value.clone());
+        changes.retain(|change| change.value != own_value(&change.name));
+    }
+    if changes.is_empty() {
+        return Err("Nothing changes: the topic already has these values.".to_owned().into());
+    }
+    run(client.alter_configs(&resource, &changes, true))?;
+    let says = changes.iter().map(|change| describe(change, entry(&change.name))).collect();
+    let mut effect = Effect { says, ..Effect::default() };
+    if sees_values {
+        add_loss(pages, &pages.client(), topic, (&entries, &changes), &mut effect)?;
+    } else if changes.iter().any(|change| Retention::depends_on(&change.name)) {
+        effect.warnings.push("This may delete records; counting them needs DescribeConfigs on the topic.".to_owned());
+    }
+    if executes {
+        run(client.alter_configs(&resource, &changes, false))?;
+    }
+    Ok(effect)
+}
+
+/// An empty value clears the key.
+fn config_change((name, value): (String, String)) -> ConfigChange {
+    let operation = if value.is_empty() { ConfigOperation::Delete } else { ConfigOperation::Set };
+    ConfigChange { name, operation, value: Some(value).filter(|value| !value.is_empty()) }
+}
+
+/// `retention.ms: 7776000000 (90d) → 604800000 (7d), the default`
+fn describe(change: &ConfigChange, entry: Option<&ConfigEntry>) -> String {
+    let key = &change.name;
+    let before = entry.and_then(|entry| entry.value.as_deref()).filter(|value| !value.is_empty());
+    let before = before.map(|value| format!("{} → ", shown(key, value))).unwrap_or_default();
+    let inherited = entry.and_then(|entry| effective_value(entry, ConfigLevel::Topic, std::slice::from_ref(change)));
+    match (&change.value, inherited.filter(|value| !value.is_empty())) {
+        (Some(value), _) => format!("{key}: {before}{}", shown(key, value)),
+        (None, Some(value)) => format!("{key}: {before}{}, the default", shown(key, &value)),
+        (None, None) => format!("{key}: {before}the default"),
+    }
+}
+
+/// Any warning makes the console ask for the topic's name.
+fn add_loss(
+    pages: &Pages,
+    client: &Client,
+    name: &str,
+    (entries, changes): (&[ConfigEntry], &[ConfigChange]),
+    effect: &mut Effect,
+) -> Result<(), Refused> {
+    let before = Retention::after(entries, ConfigLevel::Topic, &[]);
+    let after = Retention::after(entries, ConfigLevel::Topic, changes);
+    if !after.keeps_less_than(before) {
+        return Ok(());
+    }
+    let cause = match after.compacts && !before.compacts {
+        true => "Compaction keeps only the newest record of each key, and",
+        false => "The new retention",
+    };
+    if !pages.sees_topic(name) {
+        effect.warnings.push(format!("{cause} may delete records."));
+        effect.missing.push(uncountable(name));
+        return Ok(());
+    }
+    let estimate = run(async { LossCounter::new(client).of(&client.topic(name).await?, before, after).await })?;
+    if estimate.is_loss() {
+        effect.warnings.push(format!("{cause} deletes {}. This cannot be undone.", lost(&estimate)));
+        effect.missing = missing(name, &estimate);
+    }
+    Ok(())
+}

@@ -1,0 +1,132 @@
+//! Changes made in the console, and their previews.
+//!
+//! - Every change is authorized before anything is looked up, so a refusal reveals neither a topic nor a setting.
+//! - Requests for the controller go to this broker's handlers; those for leaders and coordinators go through [`Pages::client`].
+//! - A preview names what it could not count. A change that was made only in part is an error.
+
+mod configure;
+mod encode;
+mod groups;
+mod produce;
+mod topics;
+
+use std::time::Duration;
+
+use stream_cli::{CliError, LettersToReplay};
+use stream_client::ClientError;
+use stream_codec::Str;
+use stream_http::console::{Change, Effect, Refused};
+use stream_security::acl::{Operation, ResourceType};
+use stream_types::ErrorCode;
+use stream_wire::api::Request;
+use tokio::runtime::Handle;
+
+use super::{Pages, dead_letters, remote, schemas};
+use crate::handlers::ask;
+
+pub(super) use produce::stored_record;
+
+/// How long one request that changes something may take, with its retries.
+const CHANGE_WAIT_MAX: Duration = Duration::from_secs(30);
+const TIMEOUT_MS: i32 = CHANGE_WAIT_MAX.as_millis() as i32;
+/// How long a sequence of requests may take.
+const TOTAL_WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// Makes the change, or previews it.
+pub(super) fn change(pages: &Pages, change: &Change, executes: bool) -> Result<Effect, Refused> {
+    let mut effect = match change {
+        Change::CreateTopic { topic, partitions, replicas, configuration } => {
+            topics::create(pages, topic, (*partitions, *replicas), configuration, executes)
+        }
+        Change::Configure { topic, configuration } => configure::configure(pages, topic, configuration, executes),
+        Change::AddPartitions { topic, partitions } => topics::add_partitions(pages, topic, *partitions, executes),
+        Change::Purge { topic, partition } => topics::purge(pages, topic, *partition, executes),
+        Change::DeleteTopic { topic } => topics::delete(pages, topic, executes),
+        Change::Produce { topic, record } => produce::produce(pages, topic, record, executes),
+        Change::ResetOffsets { group, topic, partition, to } => {
+            groups::reset_offsets(pages, group, (topic.as_deref(), *partition), to, executes)
+        }
+        Change::DeleteGroup { group } => groups::delete(pages, group, executes),
+        Change::RegisterSchema { subject, kind, schema, uses } => {
+            schemas::register(pages, (subject, kind), schema, uses, executes)
+        }
+        Change::Replay { letters, topic, reason, again } => {
+            let (topic, reason) = (topic.as_deref(), reason.as_deref());
+            dead_letters::replay(pages, LettersToReplay { letters, topic, reason, again: *again }, executes)
+        }
+    }?;
+    effect.is_done = executes;
+    Ok(effect)
+}
+
+/// A denial is audited.
+fn authorize(pages: &Pages, operation: Operation, kind: ResourceType, name: &str) -> Result<(), Refused> {
+    if pages.broker.may(&pages.session, operation, kind, name) {
+        return Ok(());
+    }
+    let kind = if kind == ResourceType::Group { "group" } else { "topic" };
+    let why = format!("Authorization denied: {} lacks {operation} on {kind} {name}.", pages.session.principal);
+    Err(Refused { is_forbidden: true, why })
+}
+
+/// Sends a request to this broker's handler. Blocks: not for tasks.
+fn call<R: Request>(pages: &Pages, version: i16, request: &R) -> Result<R::Response, Refused> {
+    let response = Handle::current().block_on(ask(&pages.broker, &pages.session, version, request));
+    response.map_err(|reason| Refused::from(format!("The request failed: {reason}.")))
+}
+
+/// The result for one resource of a response.
+fn check(what: &str, result: Option<(i16, Option<&Str>)>) -> Result<(), Refused> {
+    let (code, message) = result.unwrap_or((ErrorCode::UnknownServerError.code(), None));
+    ClientError::check(what, code, message.map(Str::as_str)).map_err(refusal)
+}
+
+/// Runs requests of a client. Blocks: not for tasks.
+fn run<T>(work: impl Future<Output = Result<T, ClientError>>) -> Result<T, Refused> {
+    try_run(work)?.map_err(refusal)
+}
+
+/// As [`run`], for callers that look at the error. The outer one is the timeout.
+fn try_run<T>(work: impl Future<Output = T>) -> Result<T, Refused> {
+    remote::block_on(TOTAL_WAIT_MAX, Box::pin(async { Ok::<T, String>(work.await) })).map_err(Refused::from)
+}
+
+fn refusal(error: ClientError) -> Refused {
+    use ErrorCode::{ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed};
+    let is_forbidden =
+        matches!(error.code(), Some(TopicAuthorizationFailed | GroupAuthorizationFailed | ClusterAuthorizationFailed));
+    Refused { is_forbidden, why: sentence(&error.to_string()) }
+}
+
+/// Without the advice about commands that the command line adds.
+fn cli_refusal(error: CliError) -> Refused {
+    match error {
+        CliError::Cluster { error, .. } => refusal(*error),
+        other => Refused::from(sentence(&other.to_string())),
+    }
+}
+
+/// Whether a change that failed with this error may have been made all the same.
+fn is_in_doubt(error: &ClientError) -> bool {
+    matches!(error, ClientError::Disconnected { .. } | ClientError::NoAnswer { .. })
+        || matches!(error.code(), Some(ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicasAfterAppend))
+}
+
+fn sentence(clause: &str) -> String {
+    let mut chars = clause.trim_end_matches('.').chars();
+    let first = chars.next().map(|first| first.to_ascii_uppercase());
+    first.into_iter().chain(chars).chain(['.']).collect()
+}
+
+fn no_topic(topic: &str) -> Refused {
+    Refused::from(format!("Topic {topic} does not exist."))
+}
+
+/// `KEY=VALUE` lines, with durations and sizes as numbers.
+fn settings(lines: &[String]) -> Result<Vec<(String, String)>, Refused> {
+    lines.iter().map(|line| stream_cli::setting(line)).collect::<Result<_, _>>().map_err(Refused::from)
+}
+
+fn shown(key: &str, value: &str) -> String {
+    format!("{value}{}", stream_cli::meaning(key, Some(value)))
+}

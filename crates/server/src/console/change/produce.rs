@@ -1,0 +1,212 @@
+//! Producing one record, and reading the one that is edited and resent.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use stream_client::{
+    Client, ClientError, Delivery, OffsetSpec, Producer, ProducerOptions, ProducerRecord, Topic, partition_for_key,
+};
+use stream_codec::batch::{RecordHeader, RecordView};
+use stream_http::console::{Content, Effect, NewRecord, Refused, StoredPayload, StoredRecord};
+use stream_metadata::ConfigResource;
+use stream_schema::registry::Subject;
+use stream_schema::{Named, SchemaType, VALUE_SCHEMA_HEADER, indented, unframe};
+use stream_security::acl::{Operation, ResourceType};
+use stream_types::limits;
+use tokio::sync::mpsc;
+
+use super::encode::{Serialized, Serializer};
+use super::{Pages, authorize, is_in_doubt, no_topic, refusal, run, try_run};
+use crate::partitions::TopicSettings;
+use crate::registry::catch_up;
+use crate::schemas::Freshness;
+
+const KEY_SCHEMA_HEADER: &[u8] = b"__key_schema_id";
+/// How long a record is retried, as during a leader election.
+const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(15);
+/// Decoded JSON that would be longer is not indented (bytes).
+const INDENTED_BYTES_MAX: usize = 1024 * 1024;
+
+pub(super) fn produce(pages: &Pages, name: &str, new: &NewRecord, executes: bool) -> Result<Effect, Refused> {
+    authorize(pages, Operation::Write, ResourceType::Topic, name)?;
+    let (broker, image) = (&pages.broker, pages.broker.image());
+    image.topic(name).ok_or_else(|| no_topic(name))?;
+    let validation = TopicSettings::of(&broker.config, &broker.static_config, &image, name).validation;
+    let needs_schemas = [&new.key, &new.value].into_iter().flatten().any(|part| !matches!(part, Content::Bytes(_)));
+    if needs_schemas || validation.is_some() {
+        await_schemas(pages)?;
+    }
+    let client = pages.client();
+    let topic = run(client.topic(name))?;
+    let header = |(name, value): &(Vec<u8>, Option<Vec<u8>>)| RecordHeader {
+        key: name.clone().into(),
+        value: value.clone().map(Bytes::from),
+    };
+    let headers: Vec<RecordHeader> = new.headers.iter().map(header).collect();
+    let [keys, values] = serializers(pages, name, &headers)?;
+    let key = new.key.as_ref().map(|key| keys.serialize(key, None)).transpose()?;
+    let value = match &new.value {
+        Some(Content::Auto(json)) if values.latest_type() == Some(SchemaType::Json) && is_unframed(pages, &topic) => {
+            Some(Serialized { bytes: json.clone().into_bytes(), format: None })
+        }
+        value => value.as_ref().map(|value| values.serialize(value, new.message.as_deref())).transpose()?,
+    };
+    let details = [describe("Key", key.as_ref(), "null"), describe("Value", value.as_ref(), "null (tombstone)")];
+    let (key, value) = (key.map(|key| Bytes::from(key.bytes)), value.map(|value| Bytes::from(value.bytes)));
+    let index = new.partition.unwrap_or_else(|| default_partition(&topic, key.as_deref()));
+    let Some(partition) = topic.partition(index) else {
+        return Err(format!("Topic {name} has no partition {index}.").into());
+    };
+    if partition.leader < 0 {
+        return Err(format!("Partition {name}-{index} is offline: LEADER_NOT_AVAILABLE.").into());
+    }
+    let record = ProducerRecord { partition: Some(index), key, value, headers: headers.clone(), timestamp: None };
+    if let Some(validation) = &validation {
+        values.validate(validation, &record)?;
+    }
+    let first = match executes {
+        true => format!("Produced to {name}-{index} at offset {}.", deliver(pages, name, index, record)?),
+        false => format!("One record for partition {name}-{index}."),
+    };
+    let says = [first].into_iter().chain(details).chain([format!("Headers: {}", headers.len())]).collect();
+    Ok(Effect { says, ..Effect::default() })
+}
+
+/// Without the registry's state, a topic with a schema would be taken for one without.
+fn await_schemas(pages: &Pages) -> Result<(), Refused> {
+    match try_run(catch_up(&pages.broker, false))? {
+        Freshness::Current => Ok(()),
+        Freshness::Unknown if pages.broker.schemas.replayed().topic.is_some() => Ok(()),
+        _ => Err("The schema registry is unavailable. Retry, or choose the format Text.".to_owned().into()),
+    }
+}
+
+/// For keys and for values.
+fn serializers<'a>(pages: &'a Pages, topic: &str, headers: &'a [RecordHeader]) -> Result<[Serializer<'a>; 2], Refused> {
+    let (schemas, image) = (&pages.broker.schemas, pages.broker.image());
+    let configured = image.configs().value(&ConfigResource::topic(topic), "hanzo.validation.subject");
+    let configured = configured.and_then(|subject| Subject::parse(&subject.replace("{topic}", topic)).ok());
+    let serializer = |part: &'static str, subject: Option<Subject>, header: &[u8]| {
+        let subject = subject.map_or_else(|| Subject::parse(&format!("{topic}-{part}")), Ok);
+        let subject = subject.map_err(|error| Refused::from(error.message))?;
+        let header = headers.iter().find(|found| found.key == header).and_then(|found| found.value.as_deref());
+        Ok::<_, Refused>(Serializer { schemas, registry: schemas.registry(), subject, part, header })
+    };
+    Ok([serializer("key", None, KEY_SCHEMA_HEADER)?, serializer("value", configured, VALUE_SCHEMA_HEADER)?])
+}
+
+/// Whether the topic's producers write JSON without a schema id, which their consumers then could not parse. Decided by the newest
+/// record of one partition, if the user may read it.
+fn is_unframed(pages: &Pages, topic: &Topic) -> bool {
+    if !pages.broker.would_let(&pages.session, Operation::Read, ResourceType::Topic, &topic.name) {
+        return false;
+    }
+    let client = pages.client();
+    let newest = run(async {
+        let ends = client.offsets_of(std::slice::from_ref(topic), OffsetSpec::Latest).await?;
+        let Some(((_, partition), end)) = ends.into_iter().max_by_key(|(_, end)| *end) else { return Ok(None) };
+        // The last offset may be a transaction marker.
+        for offset in (end.saturating_sub(2).max(0)..end).rev() {
+            if let Some(value) = record_at(&client, &topic.name, partition, offset).await?.and_then(|it| it.value) {
+                return Ok(Some(value));
+            }
+        }
+        Ok(None)
+    });
+    newest.ok().flatten().is_some_and(|value| unframe(&value, None).0 == Named::No)
+}
+
+/// The key's partition; without a key, the first one that is online.
+fn default_partition(topic: &Topic, key: Option<&[u8]>) -> i32 {
+    match key {
+        Some(key) => partition_for_key(key, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)),
+        None => topic.partitions.iter().find(|partition| partition.leader >= 0).map_or(0, |online| online.index),
+    }
+}
+
+fn describe(label: &str, part: Option<&Serialized>, if_null: &str) -> String {
+    match part {
+        None => format!("{label}: {if_null}"),
+        Some(Serialized { bytes, format: None }) => format!("{label}: {} bytes, as given", bytes.len()),
+        Some(Serialized { bytes, format: Some(format) }) => format!("{label}: {} bytes, {format}", bytes.len()),
+    }
+}
+
+/// Produces with acks=all and idempotence, and writes the audit event: leaders audit no Produce request. Returns the offset.
+fn deliver(pages: &Pages, topic: &str, partition: i32, record: ProducerRecord) -> Result<i64, Refused> {
+    let (sender, mut offsets) = mpsc::channel(1);
+    let on_delivery = move |delivery: Delivery| _ = sender.try_send(delivery.result.unwrap_or(-1));
+    let client = pages.client_within(DELIVERY_WAIT_MAX);
+    let mut producer = run(Producer::start(client, ProducerOptions::default(), on_delivery))?;
+    let result = try_run(async {
+        producer.send(topic, record).await?;
+        producer.flush().await?;
+        Ok(offsets.recv().await.unwrap_or(-1))
+    })?;
+    let audit = |outcome: &str| {
+        pages.broker.audit.changed(&pages.session, "Produce", format_args!("partition {topic}-{partition} {outcome}"));
+    };
+    match result {
+        Ok(offset) => {
+            audit(&format!("offset={offset}"));
+            Ok(offset)
+        }
+        Err(error) if is_in_doubt(&error) => {
+            audit("unconfirmed");
+            Err(format!("{} The record may have been written: check before you retry.", refusal(error).why).into())
+        }
+        Err(error) => Err(refusal(error)),
+    }
+}
+
+/// The record at an offset, with its key and value decoded where they name a schema.
+pub(in crate::console) fn stored_record(
+    pages: &Pages,
+    name: &str,
+    partition: i32,
+    offset: i64,
+) -> Result<StoredRecord, Refused> {
+    authorize(pages, Operation::Read, ResourceType::Topic, name)?;
+    let client = pages.client();
+    let topic = run(client.topic(name))?;
+    let ends = run(client.list_offsets(name, &[(partition, OffsetSpec::Latest)]))?;
+    let is_written = ends.get(&partition).is_some_and(|end| (0..end.offset).contains(&offset));
+    let record = if is_written { run(record_at(&client, name, partition, offset))? } else { None };
+    let record = record.ok_or_else(|| format!("Partition {name}-{partition} has no record at offset {offset}."))?;
+    try_run(catch_up(&pages.broker, false))?;
+    let [keys, values] = serializers(pages, name, &record.headers)?;
+    let payload = |serializer: &Serializer<'_>, bytes: &Bytes, is_indented: bool| {
+        let json = serializer.decode(bytes).map(|json| {
+            let lines = indented(json.as_bytes(), INDENTED_BYTES_MAX).filter(|_| is_indented);
+            lines.and_then(|lines| String::from_utf8(lines).ok()).unwrap_or(json)
+        });
+        StoredPayload { bytes: bytes.to_vec(), json }
+    };
+    let is_default = record.key.as_deref().is_some_and(|key| default_partition(&topic, Some(key)) == partition);
+    let header = |header: &RecordHeader| (header.key.to_vec(), header.value.as_deref().map(<[u8]>::to_vec));
+    Ok(StoredRecord {
+        partition: (!is_default).then_some(partition),
+        key: record.key.as_ref().map(|key| payload(&keys, key, false)),
+        value: record.value.as_ref().map(|value| payload(&values, value, true)),
+        headers: record.headers.iter().map(header).collect(),
+    })
+}
+
+/// `offset` is below the high watermark.
+async fn record_at(
+    client: &Client,
+    topic: &str,
+    partition: i32,
+    offset: i64,
+) -> Result<Option<RecordView>, ClientError> {
+    let read = client.read_batches(topic, partition, offset..offset + 1, 1).await?;
+    let Some(batch) = read.batches.first().map(|read| &read.batch) else { return Ok(None) };
+    let corrupt = |reason: String| ClientError::Records { what: format!("partition {topic}-{partition}"), reason };
+    for record in batch.records(limits::DECOMPRESSED_BATCH_BYTES_MAX).map_err(|error| corrupt(error.to_string()))? {
+        let record = record.map_err(|error| corrupt(error.to_string()))?;
+        if batch.offset_of(&record).get() == offset {
+            return Ok(Some(record));
+        }
+    }
+    Ok(None)
+}
