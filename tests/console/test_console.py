@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import urllib.error
 import urllib.request
@@ -81,9 +82,16 @@ def test_every_page_fits_its_window_and_can_be_read(browser, page):
         assert browser.audit() == [], scheme
 
 
+def is_disk_nearly_full(broker) -> bool:
+    """The overview warns of a disk with less than a tenth free, also if that is the test machine's."""
+    usage = shutil.disk_usage(broker.data)
+    return usage.free < usage.total // 10
+
+
 def test_the_front_page_says_whether_it_is_well(browser, filled):
     text = browser.open("/")
-    assert "The cluster is healthy." in text and filled.bootstrap in text, text
+    headline = "The cluster needs attention: 1 problem." if is_disk_nearly_full(filled) else "The cluster is healthy."
+    assert headline in text and filled.bootstrap in text, text
     assert len(get(filled, "/")[1]) < 150_000
 
 
@@ -162,7 +170,8 @@ def test_json_has_what_the_pages_have(filled):
     assert (group["group"], group["lag"], group["state"]) == (GROUP, 5, "Stable")
     found = json.loads(get(filled, "/api/v1/topics/events/messages?partition=0&limit=2")[1])["records"]
     assert [(record["offset"], record["value"] and record["value"]["hex"]) for record in found] == [(5, None), (4, "ff0001")]
-    assert json.loads(get(filled, "/api/v1/overview")[1])["problems"] == []
+    problems = json.loads(get(filled, "/api/v1/overview")[1])["problems"]
+    assert ["is nearly full" in problem["what"] for problem in problems] == ([True] if is_disk_nearly_full(filled) else []), problems
     assert get(filled, "/api/v1/topics/nope") == (404, '{"error":"There is no such topic."}\n')
     assert get(filled, "/nowhere")[0] == 404
 

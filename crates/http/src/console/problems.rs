@@ -5,8 +5,10 @@ mod groups;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use super::address::path;
-use super::model::{Cause, DirState, InvalidTopic, Overview, Problem};
+use super::model::{Cause, Certificate, DirState, InvalidTopic, Overview, Problem};
 use super::parts::command::{command, quoted};
 use super::parts::figure::{count, duration, size};
 use super::parts::time::minute;
@@ -144,13 +146,20 @@ fn invalid_records(overview: &Overview) -> Vec<Problem> {
 /// Certificates that have expired, or those that will soon.
 fn certificates(overview: &Overview, has_expired: bool) -> Vec<Problem> {
     let symptoms = &overview.symptoms;
-    let mut problems = Vec::new();
+    // One certificate often serves every listener of every broker.
+    let mut by_expiry = BTreeMap::<i64, (&Certificate, usize)>::new();
     for certificate in &symptoms.certificates {
+        by_expiry.entry(certificate.ends).and_modify(|(_, others)| *others += 1).or_insert((certificate, 0));
+    }
+    let mut problems = Vec::new();
+    for (certificate, others) in by_expiry.into_values() {
         let left = certificate.ends.saturating_sub(symptoms.now);
         if left >= CERTIFICATE_MILLIS || has_expired != (left <= 0) {
             continue;
         }
-        let subject = format!("The certificate of listener {} on broker {}", certificate.listener, certificate.broker);
+        let others = if others > 0 { format!(" (and {others} more)") } else { String::new() };
+        let subject =
+            format!("The certificate of listener {} on broker {}{others}", certificate.listener, certificate.broker);
         let what = match has_expired {
             true => format!("{subject} has expired: clients refuse to connect."),
             false => format!("{subject} expires at {}.", at(symptoms.now, left as f64 / 1e3)),
@@ -161,7 +170,5 @@ fn certificates(overview: &Overview, has_expired: bool) -> Vec<Problem> {
             format!("openssl s_client -connect {address} </dev/null 2>/dev/null | openssl x509 -noout -subject -dates");
         problems.push(Problem { is_outage: has_expired, ..warning(what, next, command, &["cluster"]) });
     }
-    // One certificate often serves every listener of every broker.
-    problems.truncate(NAMED_MAX);
     problems
 }

@@ -1,6 +1,6 @@
 use super::*;
 use crate::console::clients::{RefusalKind, TurnedAway};
-use crate::console::model::{Certificate, GroupRow, LogDir, Symptoms};
+use crate::console::model::{GroupRow, LogDir, Symptoms};
 
 const NOW: i64 = 1_795_260_223_178;
 const DAY: f64 = 86_400.0;
@@ -102,7 +102,7 @@ fn disks_and_certificates_name_their_broker_and_time() {
     };
     let symptoms = Symptoms {
         filling: vec![(3, "/data".into(), 21_600.0), (3, "/large".into(), 100_000.0)],
-        certificates: vec![ends(12), ends(-1), ends(90)],
+        certificates: vec![ends(12), ends(-1), ends(90), ends(12)],
         ..Symptoms::default()
     };
     assert_eq!(
@@ -110,7 +110,7 @@ fn disks_and_certificates_name_their_broker_and_time() {
         [
             "The certificate of listener SSL on broker 2 has expired: clients refuse to connect.",
             "At the last hour's rate, log directory /data of broker 3 will be full at 2026-11-21 17:23 UTC, in 6 h.",
-            "The certificate of listener SSL on broker 2 expires at 2026-12-03 11:23 UTC, in 12 d.",
+            "The certificate of listener SSL on broker 2 (and 1 more) expires at 2026-12-03 11:23 UTC, in 12 d.",
         ]
     );
 }
