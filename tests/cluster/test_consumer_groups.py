@@ -13,9 +13,9 @@ from lib.production import ADMIN, Deployment
 from lib.router import Router, error_name
 
 BROKER_SETTINGS = {
-    # librdkafka gives up on a heartbeat after one interval, and a member that misses two new epochs in a row is fenced.
-    "group.consumer.min.heartbeat.interval.ms": "1000",
-    "group.consumer.heartbeat.interval.ms": "1000",
+    # librdkafka gives up on a heartbeat after one interval, and its retry does not request the assignment that it has missed.
+    "group.consumer.min.heartbeat.interval.ms": "3000",
+    "group.consumer.heartbeat.interval.ms": "3000",
     "group.consumer.assignment.interval.ms": "100",
     "offsets.topic.num.partitions": "4",
 }
