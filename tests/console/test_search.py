@@ -246,7 +246,8 @@ def test_avro_is_read_by_its_schema(browser, filled):
     wait_for(lambda: "as=json" in browser.url(), 5, browser.url)
     browser.waitForLoadState()
     assert f'{{\n  "id": {LARGE},\n  "note": "first"\n}}' in browser.text()
-    assert "0000 0000" not in browser.text() and "as hex" in browser.open("/topics/readings/messages?as=hex")
+    assert "00000000" not in browser.text() and "00000000" in browser.open("/topics/readings/messages?as=hex")
+    assert browser.text(".record .label") == "hex"
     found = search(filled, "readings", where=f"id={LARGE}", limit=1)["records"]
     assert [record["value"]["text"] for record in found] == [f'{{"id":{LARGE},"note":null}}']
 

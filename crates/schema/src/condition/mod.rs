@@ -40,9 +40,12 @@ impl FromStr for Where {
             return Err(format!("a filter may be at most {FILTER_BYTES_MAX} bytes long"));
         }
         let has_symbols = text.contains("&&") || text.contains("||");
-        let is_comparison = |comparison: &Comparison| has_symbols || comparison.has_operator();
+        let is_unambiguous = |parts: &[Vec<Comparison>]| {
+            let is_field = |part: &Comparison| parts.len() == 1 && part.path.to_string().contains(['.', '$']);
+            has_symbols || parts.iter().flatten().all(|part| part.has_operator() || is_field(part))
+        };
         let alternatives = match (combination(text), Comparison::parse(text)) {
-            (Some(parts), _) if parts.iter().flatten().all(is_comparison) => parts,
+            (Some(parts), _) if is_unambiguous(&parts) => parts,
             // `title=war and peace` is one comparison.
             (_, Ok(single)) => vec![vec![single]],
             (parts, Err(reason)) => parts.ok_or(reason)?,

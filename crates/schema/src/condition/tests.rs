@@ -68,7 +68,8 @@ fn comparisons_are_combined() {
         ],
     );
     check(true, &["data.properties.x-id=O'Brien and team_id=7", "$.items[?@.price > 2 && @.price < 4]"]);
-    check(false, &["team_id=7 and paid=false", "team_id=8 || missing"]);
+    check(true, &["team_id=7 and data.properties.$browser"]);
+    check(false, &["team_id!=7 and data.model", "team_id=7 and paid=false", "team_id=8 || missing"]);
 }
 
 #[test]

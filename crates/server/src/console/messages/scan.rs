@@ -28,20 +28,26 @@ pub(super) fn run(lanes: &mut [Lane], source: &mut Source<'_>, selector: &mut Se
     }
     let deadline = source.elapsed() + SCAN_TIME_MAX;
     let (mut result, mut result_bytes, mut read_bytes, mut is_spent) = (Vec::new(), 0, 0, false);
+    let mut drains = false;
     while result.len() < limit && result_bytes < HELD_BYTES_MAX {
-        // Once the budget is spent, only held records are returned.
-        let candidates = lanes.iter_mut().filter(|lane| !lane.held.is_empty() || (!is_spent && lane.start < lane.end));
+        let candidates = lanes.iter_mut().filter(|lane| !lane.held.is_empty() || (!drains && lane.start < lane.end));
         let Some(lane) = candidates.max_by_key(|lane| (lane.rank(), !lane.held.is_empty())) else { break };
         if let Some(next) = lane.held.pop_front() {
             result_bytes += next.bytes;
             result.push(next.selected);
             continue;
         }
+        if is_spent {
+            break;
+        }
         let room = limit - result.len();
         read_bytes += window::advance(lane, source, selector, room);
         is_spent = read_bytes >= SCAN_BYTES_MAX
             || source.elapsed() >= deadline
             || (is_search && source.busy() >= BUSY_TIME_MAX);
+        // A page stops at the first unread lane, to keep its order. A download, or a page without records, returns all that is held
+        // instead, or the next piece would read it again.
+        drains = is_spent && (result.is_empty() || selector.query.file.is_some());
         release_surplus(lanes, room);
     }
     result
