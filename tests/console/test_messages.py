@@ -35,7 +35,8 @@ def fill(cluster, topic: str, records: list[tuple[int, str]]) -> None:
 
 def usage(cluster, topic: str) -> str:
     cluster.create_topic(topic, 4, replicas=1, config=KEEP)
-    events = [{"n": n, "data": {"model": f"zen-{7 if n % 2 else 70}b", "properties": {"$browser": "Firefox"}}} for n in range(USAGE_RECORDS)]
+    properties = {"$browser": "Firefox"}
+    events = [{"n": n, "data": {"model": f"zen-{7 if n % 2 else 70}b", "properties": properties}} for n in range(USAGE_RECORDS)]
     # Runs of different lengths, so that the partitions have to be merged by time.
     fill(cluster, topic, [(n * n // 7 % 4, json.dumps(event)) for n, event in enumerate(events)])
     return topic
@@ -97,7 +98,8 @@ def test_every_broker_pages_through_all_partitions_in_both_orders(deployment, to
 def test_filters_are_understood_or_explained(deployment, topic_name):
     topic = usage(deployment, topic_name())
     broker = deployment.non_owner(topic)
-    for where in ["data.model==zen-7b", "data.model='zen-7b'", '$.data.model = "zen-7b"', "data.model != zen-70b and data.properties.$browser"]:
+    combined = "data.model != zen-70b and data.properties.$browser"
+    for where in ["data.model==zen-7b", "data.model='zen-7b'", '$.data.model = "zen-7b"', combined]:
         assert numbers(pages(deployment, broker, topic, where=where, order="oldest")) == list(range(1, USAGE_RECORDS, 2)), where
     status, response = api(deployment, broker).ask("GET", f"/topics/{topic}/messages?where=data.model:zen-7b")
     assert status == 400 and "data.model=zen-7b" in response["faults"][0]["reason"], response
