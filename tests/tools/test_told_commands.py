@@ -103,7 +103,8 @@ def documented() -> list[tuple[str, bool]]:
     for document in DOCUMENTS:
         text = (REPOSITORY / document).read_text()
         for command, below in re.findall(r"^    \$ (.+)\n(?=(.*))", text, re.MULTILINE):
-            fails = below.startswith("    hanzo-stream: ") or "schemas check orders-value changed.json" in command
+            is_error = below.startswith("    hanzo-stream: ") and not below.startswith("    hanzo-stream: warning: ")
+            fails = is_error or "schemas check orders-value changed.json" in command
             found.append((re.sub(r" {2,}# .*", "", command), fails))
     return found
 
