@@ -182,7 +182,7 @@ class World:
             assert may_go_on, f"{command}: it does not end"
             os.killpg(process.pid, signal.SIGTERM)
             output, _ = process.communicate(timeout=20)
-        if "topics alter" in command:
+        if "topics alter" in command or "topics purge" in command:
             self._run("topics delete orders")
         return process.returncode, output
 
