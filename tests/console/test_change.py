@@ -223,7 +223,7 @@ def test_json_changes_what_the_pages_change(shared_broker):
     assert post(shared_broker, "/api/v1/topics", "{", **{"Content-Type": "application/json"})[0] == 400
     assert post(shared_broker, "/api/v1/topics", "name=x")[0] == 415
     status, answer = post(shared_broker, "/api/v1/topics", {"name": "odd", "partitons": 7, "execute": True})
-    assert status == 400 and "partitons is not known here" in answer["error"], answer
+    assert status == 400 and "Unknown parameter partitons" in answer["error"], answer
     status, answer = post(shared_broker, "/api/v1/topics/__consumer_offsets/delete", {"execute": True, "confirm": "__consumer_offsets"})
     assert status == 400, answer
 

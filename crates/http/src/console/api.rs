@@ -29,18 +29,19 @@ struct Route {
 }
 
 const TABLE: &[(&str, &str, &str)] = &[
-    ("q", "string", "Only rows whose name contains it."),
-    ("sort", "string", "A column; the largest values first with a minus before it."),
-    ("page", "integer", "Pages have 100 rows."),
+    ("q", "string", "Only rows whose name contains this text."),
+    ("sort", "string", "The column to sort by; a leading minus sorts in descending order."),
+    ("page", "integer", "The page number; a page has 100 rows."),
 ];
 const EXECUTE: (&str, &str, &str) =
-    ("execute", "boolean", "Whether it is done; the answer only says what would happen otherwise.");
-const CONFIRM: (&str, &str, &str) = ("confirm", "string", "The name again, where there is no way back.");
+    ("execute", "boolean", "Whether to make the change; without it the response is a preview.");
+const CONFIRM: (&str, &str, &str) =
+    ("confirm", "string", "The topic's or group's name; required for an irreversible change.");
 const CONFIGURATION: (&str, &str, &str) =
-    ("configuration", "object", "Keys with their values, such as 7d for retention.ms; an empty one takes the default.");
+    ("configuration", "object", "Keys and values, such as 7d for retention.ms; an empty value restores the default.");
 const KIND: (&str, &str, &str) = ("type", "string", "`JSON`, `AVRO` or `PROTOBUF`.");
-const TEXT: (&str, &str, &str) = ("schema", "string", "Its text.");
-const USES: (&str, &str, &str) = ("uses", "array", "Other schemas that it uses: `NAME=SUBJECT:VERSION`.");
+const TEXT: (&str, &str, &str) = ("schema", "string", "The schema's text.");
+const USES: (&str, &str, &str) = ("uses", "array", "Schema references: `NAME=SUBJECT:VERSION`.");
 
 fn of<T: JsonSchema>(generator: &mut SchemaGenerator) -> schemars::Schema {
     generator.subschema_for::<T>()
@@ -50,7 +51,7 @@ const ROUTES: &[Route] = &[
     Route {
         method: "get",
         path: "/overview",
-        does: "Whether all is well, and what is wrong.",
+        does: "Cluster health, problems and totals.",
         takes: &[],
         gives: of::<Overview>,
     },
@@ -60,9 +61,9 @@ const ROUTES: &[Route] = &[
         path: "/topics",
         does: "Creates a topic.",
         takes: &[
-            ("name", "string", "Its name."),
-            ("partitions", "integer", "How many; the broker's default without it."),
-            ("replicas", "integer", "Copies of each partition; the broker's default without it."),
+            ("name", "string", "The topic's name."),
+            ("partitions", "integer", "The partition count; by default `num.partitions`."),
+            ("replicas", "integer", "The replication factor; by default `default.replication.factor`."),
             CONFIGURATION,
             EXECUTE,
         ],
@@ -72,7 +73,7 @@ const ROUTES: &[Route] = &[
     Route {
         method: "post",
         path: "/topics/{topic}/configuration",
-        does: "Sets keys of a topic.",
+        does: "Alters a topic's configuration.",
         takes: &[CONFIGURATION, CONFIRM, EXECUTE],
         gives: of::<Effect>,
     },
@@ -80,7 +81,7 @@ const ROUTES: &[Route] = &[
         method: "post",
         path: "/topics/{topic}/partitions",
         does: "Adds partitions.",
-        takes: &[("partitions", "integer", "How many there are to be in all."), CONFIRM, EXECUTE],
+        takes: &[("partitions", "integer", "The new total number of partitions."), CONFIRM, EXECUTE],
         gives: of::<Effect>,
     },
     Route {
@@ -149,7 +150,7 @@ const ROUTES: &[Route] = &[
     Route {
         method: "post",
         path: "/groups/{group}/delete",
-        does: "Forgets a group with its offsets.",
+        does: "Deletes a group and its committed offsets.",
         takes: &[CONFIRM, EXECUTE],
         gives: of::<Effect>,
     },
@@ -170,11 +171,11 @@ const ROUTES: &[Route] = &[
     Route {
         method: "get",
         path: "/history",
-        does: "What the broker did over the last hours, or a topic or a group.",
+        does: "The recent history of this broker, a topic or a group.",
         takes: &[
-            ("hours", "integer", "1, 6 or 24; 1 without it."),
-            ("topic", "string", "The records that came into it."),
-            ("group", "string", "Its lag."),
+            ("hours", "integer", "1 (the default), 6 or 24."),
+            ("topic", "string", "This topic's incoming records."),
+            ("group", "string", "This group's lag."),
         ],
         gives: of::<Past>,
     },
@@ -196,7 +197,7 @@ const ROUTES: &[Route] = &[
         method: "post",
         path: "/schemas",
         does: "Registers a schema.",
-        takes: &[("subject", "string", "Its name, such as `orders-value`."), KIND, TEXT, USES, EXECUTE],
+        takes: &[("subject", "string", "The subject, such as `orders-value`."), KIND, TEXT, USES, EXECUTE],
         gives: of::<Effect>,
     },
     Route {
@@ -204,8 +205,8 @@ const ROUTES: &[Route] = &[
         path: "/schemas/{subject}",
         does: "A schema.",
         takes: &[
-            ("version", "integer", "The newest one without it."),
-            ("with", "integer", "Another version, whose text is given too."),
+            ("version", "integer", "By default the latest."),
+            ("with", "integer", "Another version, whose text is returned for comparison."),
         ],
         gives: of::<Schema>,
     },
@@ -219,54 +220,54 @@ const ROUTES: &[Route] = &[
     Route {
         method: "get",
         path: "/dead-letters",
-        does: "Topics of records that did not fit their schema.",
+        does: "The dead-letter topics.",
         takes: TABLE,
         gives: of::<Listing<LetterTopic>>,
     },
     Route {
         method: "get",
         path: "/dead-letters/{letters}",
-        does: "Why the newest dead letters of a topic are there.",
+        does: "A dead-letter topic's newest records, counted by reason.",
         takes: &[],
         gives: of::<Letters>,
     },
     Route {
         method: "post",
         path: "/dead-letters/{letters}/replay",
-        does: "Sends dead letters back to their topics, to be judged again.",
+        does: "Replays dead letters; they are validated again.",
         takes: &[
-            ("topic", "string", "Only those of this topic."),
-            ("reason", "string", "Only those with this text in their reason."),
-            ("again", "boolean", "Whether those go, too, that were sent back before."),
+            ("topic", "string", "Only dead letters from this source topic."),
+            ("reason", "string", "Only dead letters whose reason contains this text."),
+            ("again", "boolean", "Whether to include dead letters that were replayed before."),
             EXECUTE,
         ],
         gives: of::<Effect>,
     },
-    Route { method: "get", path: "/access", does: "Users, and what limits them.", takes: &[], gives: of::<Access> },
+    Route { method: "get", path: "/access", does: "Users and quotas.", takes: &[], gives: of::<Access> },
     Route {
         method: "get",
         path: "/access/{principal}",
-        does: "What somebody may do, and whether they may do one thing.",
+        does: "A principal's ACLs, and optionally an authorization check.",
         takes: &[
-            ("operation", "string", "Such as `read`; without it nothing is asked."),
+            ("operation", "string", "The operation to check, such as `read`."),
             ("type", "string", "`topic`, `group` or `cluster`."),
-            ("name", "string", "Which."),
+            ("name", "string", "The resource name."),
         ],
         gives: of::<Rights>,
     },
     Route {
         method: "get",
         path: "/find",
-        does: "Names that contain a text.",
-        takes: &[("q", "string", "The text.")],
+        does: "Finds topics and groups by name.",
+        takes: &[("q", "string", "A part of the name.")],
         gives: of::<Found>,
     },
 ];
 
-/// What is wrong, instead of an answer.
+/// An error response.
 #[derive(Serialize, JsonSchema)]
 struct Error {
-    /// In one or two sentences.
+    /// The error message.
     #[allow(dead_code, reason = "only its schema is used")]
     error: String,
 }
@@ -280,8 +281,8 @@ pub(super) fn knows(method: &str, parts: &[&str]) -> bool {
 pub(super) fn stranger<'a>(method: &str, parts: &[&str], mut names: impl Iterator<Item = &'a str>) -> Option<String> {
     let known: Vec<&str> = route(method, parts)?.takes.iter().map(|(name, ..)| *name).collect();
     let name = names.find(|name| !known.contains(name))?;
-    let others = if known.is_empty() { "nothing else".to_owned() } else { known.join(", ") };
-    Some(format!("{name} is not known here; what there is: {others}."))
+    let others = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+    Some(format!("Unknown parameter {name}; valid parameters: {others}."))
 }
 
 fn route(method: &str, parts: &[&str]) -> Option<&'static Route> {
@@ -300,7 +301,7 @@ pub(super) fn document(path_prefix: &str) -> Value {
         settings.meta_schema = None;
     });
     let mut generator = settings.into_generator();
-    let error = answer("Why not.", generator.subschema_for::<Error>());
+    let error = answer("An error.", generator.subschema_for::<Error>());
     let mut paths = Map::new();
     for route in ROUTES {
         let gives = (route.gives)(&mut generator);
@@ -313,7 +314,7 @@ pub(super) fn document(path_prefix: &str) -> Value {
         "info": {
             "title": "hanzo-stream console",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "What the web console shows and changes. Users see and do what they may as clients of the broker.",
+            "description": "The web console's data and actions. Each user's ACLs apply.",
         },
         "servers": [{"url": format!("{path_prefix}/api/v1")}],
         "security": [{}, {"password": []}, {"token": []}],
@@ -338,7 +339,7 @@ fn operation(route: &Route, gives: schemars::Schema, error: &Value) -> Value {
         names.map(|name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}})).collect();
     let mut operation = json!({
         "summary": route.does,
-        "responses": {"200": answer("Done.", gives), "default": error},
+        "responses": {"200": answer("Success.", gives), "default": error},
     });
     if route.method == "get" {
         parameters.extend(route.takes.iter().map(

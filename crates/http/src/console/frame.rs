@@ -5,7 +5,7 @@ use maud::{DOCTYPE, Markup, html};
 use super::actions::Action;
 use super::address::Address;
 use super::api;
-use super::auth::{Mode, Settings, Visit};
+use super::auth::{Settings, Visit};
 use super::parts::text::foreign;
 
 /// Where a page belongs, in the order of the menu: its path, its name, and the letter after `g`.
@@ -93,7 +93,7 @@ pub(crate) fn frame(address: &Address, page: &Page, visit: &Visit, settings: &Se
                     }
                     (who(visit))
                 }
-                main #main.only-shows[settings.mode == Mode::ReadOnly] {
+                main #main {
                     p #stale role="alert" hidden { "The broker is not responding. This page may be out of date." }
                     @if let Some(notice) = &visit.notice { p.warning role="status" { (notice) } }
                     @if !page.live.0.is_empty() { div #live data-live=(address.with(&[("part", "live")])) { (page.live) } }
