@@ -205,7 +205,7 @@ def test_commands_that_are_shown_work(filled, tmp_path):
         if "consume" in command:
             continue
         done = subprocess.run(["bash", "-c", command], env=environment, capture_output=True, text=True, timeout=30, check=False)
-        is_busy = "reset-offsets" in command and GROUP in done.stderr + done.stdout
+        is_busy = "reset-offsets" in command and r"'a<b> \u202e': NON_EMPTY_GROUP" in done.stderr
         assert done.returncode == 0 or is_busy, (shlex.split(command), done.stderr)
 
 
