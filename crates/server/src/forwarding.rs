@@ -105,11 +105,9 @@ pub(crate) fn timed_out() -> io::Error {
 pub(crate) fn response(result: io::Result<Bytes>) -> NodeMessageResponse {
     match result {
         Ok(content) => NodeMessageResponse { content, ..NodeMessageResponse::default() },
-        Err(error) => NodeMessageResponse {
-            error_code: ErrorCode::UnknownServerError.code(),
-            content: error.to_string().into(),
-            ..NodeMessageResponse::default()
-        },
+        Err(error) => {
+            NodeMessageResponse { error_code: ErrorCode::UnknownServerError.code(), content: error.to_string().into() }
+        }
     }
 }
 
