@@ -2,7 +2,7 @@
 
 use maud::{DOCTYPE, Markup, html};
 
-use super::actions::Action;
+use super::actions::{Action, Actions};
 use super::address::Address;
 use super::api;
 use super::auth::{Settings, Visit};
@@ -68,13 +68,18 @@ pub(crate) fn head(title: &str) -> Markup {
     }
 }
 
+/// False for a link to a cluster page that the user may not open.
+pub(super) fn is_offered(link: &str, actions: Actions<'_>) -> bool {
+    let page = link.split('#').next().unwrap_or(link);
+    !CLUSTER_PAGES.contains(&page) || actions.may(Action::DescribeCluster)
+}
+
 /// The whole document.
 pub(crate) fn frame(address: &Address, page: &Page, visit: &Visit, settings: &Settings) -> Markup {
     let parts = address.parts();
     let names: Vec<&str> = parts.iter().map(String::as_str).collect();
     let here = parts.first().map_or_else(|| "/".to_owned(), |part| format!("/{part}"));
-    let sees_cluster = visit.permissions.allows(Action::DescribeCluster);
-    let menu = MENU.iter().filter(|(path, ..)| sees_cluster || !CLUSTER_PAGES.contains(path));
+    let menu = MENU.iter().filter(|(path, ..)| is_offered(path, Actions(&*visit.permissions)));
     html! {
         (DOCTYPE)
         html lang="en" {

@@ -76,6 +76,8 @@ const COLUMNS: &[Column<GroupRow>] = &[
 struct OffsetRow {
     position: Position,
     group: String,
+    /// Whether the user may read the topic, which a reset needs too.
+    may_read: bool,
 }
 
 /// The last column is for users who may reset offsets.
@@ -120,7 +122,7 @@ const OFFSETS: &[Column<OffsetRow>] = &[
         title: "Committed",
         is_number: true,
         order: |a, b| a.position.committed.cmp(&b.position.committed),
-        cell: |row| committed(&row.position),
+        cell: committed,
     },
     Column {
         key: "end",
@@ -194,19 +196,19 @@ fn lost(lost: u64) -> Markup {
     html! { @if lost > 0 { span.state.warning { (count(lost)) } } @else { "0" } }
 }
 
-/// To the first record that is not read.
-fn committed(row: &Position) -> Markup {
+/// Links to the next record to consume.
+fn committed(OffsetRow { position: row, may_read, .. }: &OffsetRow) -> Markup {
     let Some(committed) = row.committed else { return html! { span.note { "none" } } };
     let query = format!("?partition={}&from={committed}&limit=1", row.partition);
     html! {
-        @if row.lag.is_some_and(|lag| lag > 0) { a href=(path(&["topics", &row.topic, "messages"]) + &query) title="The next record to consume" { (committed) } }
+        @if *may_read && row.lag.is_some_and(|lag| lag > 0) { a href=(path(&["topics", &row.topic, "messages"]) + &query) title="The next record to consume" { (committed) } }
         @else { (committed) }
     }
 }
 
-fn reset(OffsetRow { position, group }: &OffsetRow) -> Markup {
+fn reset(OffsetRow { position, group, may_read }: &OffsetRow) -> Markup {
     let query = format!("?topic={}&partition={}", position.topic, position.partition);
-    html! { a href=(path(&["groups", group, "offsets"]) + &query) aria-label={ "Reset " (position.topic) "-" (position.partition) } { "Reset" } }
+    html! { @if *may_read { a href=(path(&["groups", group, "offsets"]) + &query) aria-label={ "Reset " (position.topic) "-" (position.partition) } { "Reset" } } }
 }
 
 fn lag(row: &Position) -> Markup {
@@ -278,7 +280,11 @@ pub(super) fn one(asked: &Asked, id: &str) -> Response {
 fn page(address: &Address, clients: &model::Address, group: &Group, actions: Actions<'_>, charts: &Markup) -> Page {
     let (row, id) = (&group.row, group.row.group.as_str());
     let may_reset = actions.may(Action::ResetOffsets(id));
-    let offset_row = |position: &Position| OffsetRow { position: position.clone(), group: id.to_owned() };
+    let offset_row = |position: &Position| OffsetRow {
+        position: position.clone(),
+        group: id.to_owned(),
+        may_read: actions.may(Action::ReadRecords(&position.topic)),
+    };
     let columns = if may_reset { OFFSETS } else { &OFFSETS[..OFFSETS.len() - 1] };
     let offsets =
         choose(address, columns, group.positions.iter().map(offset_row).collect(), Some(|row| &row.position.topic));

@@ -163,6 +163,7 @@ fn shown(address: &Address, subject: PastOf<'_>, past: &Past) -> Markup {
         } @else {
             div.plots { @for drawing in DRAWINGS { (drawn(drawing, past)) } }
         }
+        @if subject == PastOf::Broker { p.note { "Consumer lag covers the groups that this broker coordinates." } }
         @if past.since > begin {
             p.note { "History is kept in memory, since the broker started at " (time(past.since)) "." }
         }

@@ -4,7 +4,7 @@ use axum::response::Response;
 use maud::{Markup, html};
 
 use super::connect::connect;
-use super::frame::Page;
+use super::frame::{Page, is_offered};
 use super::model::{DirState, Overview, Problem};
 use super::parts::command::{command, shown};
 use super::parts::figure::{count, figure, many, per_second, rate, size};
@@ -27,7 +27,7 @@ fn page(overview: &Overview, actions: Actions<'_>, charts: &Markup) -> Page {
     let live = html! {
         div role="status" { h1.verdict.(state) { span.mark aria-hidden="true" { (mark) } (headline) } }
         p.note { "Cluster " code { (overview.cluster_id) } ", served by broker " (overview.node_id) ", version " (overview.version) }
-        (problem_list(&overview.problems))
+        (problem_list(&overview.problems, actions))
         (banner(&overview.missing))
         @for note in &overview.notes { p.note { (inert(note)) } }
         @if overview.topics == 0 && actions.may(Action::CreateTopic) { (begin(overview)) }
@@ -51,13 +51,13 @@ fn health(overview: &Overview) -> (&'static str, &'static str, &'static str, Str
     }
 }
 
-fn problem_list(problems: &[Problem]) -> Markup {
+fn problem_list(problems: &[Problem], actions: Actions<'_>) -> Markup {
     html! {
         @if !problems.is_empty() {
             ol.problems aria-label="Problems, the most severe first" {
                 @for problem in problems {
                     li.outage[problem.is_outage] {
-                        p { strong { @if problem.is_outage { "Outage: " } @else { "Warning: " } } (inert(&problem.what)) " " a href=(problem.page) { "Details" } }
+                        p { strong { @if problem.is_outage { "Outage: " } @else { "Warning: " } } (inert(&problem.what)) @if is_offered(&problem.page, actions) { " " a href=(problem.page) { "Details" } } }
                         p { (problem.next) }
                         (shown(&problem.command))
                     }
