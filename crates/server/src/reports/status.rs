@@ -117,7 +117,8 @@ fn certificates(broker: &Broker) -> Vec<Certificate> {
         if listener == REGISTRY_LISTENER {
             return broker.config.registry_listener.as_ref().map(|registry| registry.endpoint.to_string());
         }
-        let mut known = broker.config.advertised_listeners.iter().chain(&broker.config.listeners);
+        let config = &broker.config;
+        let mut known = config.advertised_listeners.iter().chain(&config.listeners).chain(&config.controller_listeners);
         known.find(|known| known.name == listener).map(|known| known.endpoint.to_string())
     };
     let certificates = broker.certificates.iter().map(|tls| Certificate {
