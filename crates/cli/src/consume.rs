@@ -44,7 +44,7 @@ Examples:
   hanzo-stream consume orders --from-beginning --exit-at-end \\
       --where team_id=7 --pretty --show timestamp,headers
       only records whose value has this field, indented
-  hanzo-stream consume usage -e --decode --where \"data.model == 'zen-7b'\"
+  hanzo-stream consume usage -e --decode --where data.model==zen-7b
       Avro or Protobuf values as JSON, decoded with the schema registry";
 
 /// Arguments of `consume`.

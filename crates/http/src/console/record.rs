@@ -180,7 +180,7 @@ pub struct Message {
     /// Headers that are not shown.
     pub headers_left_out: usize,
     /// The value's field for each path of `columns`: a string as it is, anything else as JSON, at most 200 characters.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fields: Vec<Option<String>>,
     /// Why `read_committed` consumers do not get this record of a transaction: `aborted`, or `unstable` while its own or an earlier
     /// transaction is open.
