@@ -38,7 +38,8 @@ ORGS = ("acme", "globex", "initech", "umbrella", "hooli")
 def usage(rng: random.Random, tokens: int | str) -> tuple[str, str]:
     org = rng.choice(ORGS)
     data = {"model": rng.choice(("zen-7b", "zen-32b", "zen-coder")), "total_tokens": tokens, "latency_ms": rng.randrange(80, 2400)}
-    return f"{org}-{rng.randrange(40)}", json.dumps({"id": str(uuid.UUID(int=rng.getrandbits(128))), "type": "llm.completion", "org_id": org, "data": data})
+    key = f"{org}-{rng.randrange(40)}"
+    return key, json.dumps({"id": str(uuid.UUID(int=rng.getrandbits(128))), "type": "llm.completion", "org_id": org, "data": data})
 
 
 def prepare(cluster: ProductionCluster, rng: random.Random) -> None:
