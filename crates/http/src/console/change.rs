@@ -121,7 +121,7 @@ pub struct Effect {
     /// What is lost, or may go wrong.
     pub warnings: Vec<String>,
     /// Of an offset reset: the offset of each partition.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub offsets: Vec<Moved>,
     /// What a preview could not take into account.
     pub missing: Vec<Missing>,
