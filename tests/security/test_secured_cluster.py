@@ -3,17 +3,20 @@
 import os
 import re
 import signal
+import ssl
 import subprocess
 from contextlib import suppress
 
 import pytest
 
-from lib.broker import REPOSITORY, release_binary
+from lib.broker import REPOSITORY, release_binary, wait_for
 from lib.ports import free_port
+from lib.proxy import Visitor
 
 PORTS = re.compile(r"\b(9092|9093|9094|8080|8081)\b")
-# What the page promises: ACLs apply, and the port for replication admits only nodes.
+# What the page promises: the registry responds, ACLs apply, and the port for replication admits only nodes.
 REFUSED = """
+hanzo-stream schemas list --command-config admin.properties
 hanzo-stream topics create other --command-config billing.properties 2> no-acl.txt || true
 sed -e s/SASL_SSL/SSL/ -e /^sasl/d admin.properties > no-certificate.properties
 if hanzo-stream topics list --bootstrap-server 127.0.0.2:9093 --command-config no-certificate.properties; then exit 1; fi
@@ -32,7 +35,18 @@ def this_binary(request):
         pytest.skip("the commands start this repository's binary")
 
 
-@pytest.mark.timeout(300)
+def check_one_login_for_all_consoles(directory, port: str) -> None:
+    """The page's users are declared in a file, so each broker derives their SCRAM credentials with a salt of its own."""
+    visitor = Visitor(ssl.create_default_context(cafile=directory / "ca.pem"))
+    consoles = [f"https://127.0.0.{node}:{port}" for node in (1, 2, 3)]
+
+    def statuses() -> list[int]:
+        visitor.log_in(consoles[0], "admin", (directory / "admin.password").read_text().strip())
+        return [visitor.request(f"{console}/api/v1").status for console in consoles]
+
+    wait_for(lambda: statuses() == [200] * 3, 60, statuses, every=0.5)
+
+
 def test_the_commands_start_a_secured_cluster_that_stores_a_record(tmp_path):
     page = (REPOSITORY / "docs/secured-cluster.md").read_text()
     commands = "".join(re.findall(r"^```sh\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)) + REFUSED
@@ -53,6 +67,8 @@ def test_the_commands_start_a_secured_cluster_that_stores_a_record(tmp_path):
         )
     try:
         status = shell.wait(timeout=240)
+        if status == 0:
+            check_one_login_for_all_consoles(tmp_path, ports["8080"])
     finally:
         with suppress(ProcessLookupError):
             os.killpg(shell.pid, signal.SIGKILL)

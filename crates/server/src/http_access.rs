@@ -126,12 +126,16 @@ impl HttpAccess {
         known.ok_or_else(|| Refusal::Unknown { bearer: self.takes_tokens() })
     }
 
-    /// What a user could log in with now: a session counts as long as that stays.
+    /// A user's current credentials, which must be equal on every broker. The SCRAM credentials that a broker derives from a declared
+    /// password are left out, because each broker salts them differently.
     pub(crate) fn secrets(&self, broker: &Broker, user: &str) -> Vec<Option<Secret>> {
         let Some(sasl) = &self.listener.sasl else { return Vec::new() };
         let image = broker.image();
         let users = broker.credentials.users(sasl, &image);
-        let scram = ScramMechanism::ALL.iter().map(|mechanism| Some(users.scram(*mechanism, user)?.stored_key));
+        let scram = ScramMechanism::ALL.iter().map(|mechanism| {
+            let stored = image.security().scram.get(&(user.to_owned(), mechanism.code()))?;
+            Some(Secret::new(stored.stored_key.to_vec()))
+        });
         scram.chain([users.password(user)]).collect()
     }
 
