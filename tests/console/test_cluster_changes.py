@@ -182,6 +182,9 @@ def test_a_record_is_produced_from_every_broker_and_audited(production):
         assert "private-" not in "".join(production.brokers[broker].log_lines())
     assert [record.value() for record in read(production, topic, 4)] == [b"private-1", b"private-2", b"private-3", b"private-4"]
     assert post(production, 4, f"/topics/{topic}/send", user, source="0:0")[0] == 403
+    assert done(production, 4, f"/topics/{topic}/send", user, key="k", value=None)["warnings"] == []
+    assert "value is ignored" in done(production, 4, f"/topics/{topic}/send", user, value={"id": 1}, tombstone=True)["warnings"][0]
+    assert [record.value() for record in read(production, topic, 6)[4:]] == [None, None]
 
 
 def test_records_are_serialized_with_the_topics_schema(production):

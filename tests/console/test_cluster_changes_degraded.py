@@ -31,7 +31,8 @@ def test_a_purge_of_some_partitions_is_refused(degraded):
     status, refusal = api(degraded, 4).ask("POST", f"/topics/{STRANDED}/purge", {"execute": True, "confirm": STRANDED})
     assert status == 400 and "nothing was deleted, because these partitions are offline: 2" in refusal["error"], refusal
     assert "offline: 2" in degraded.refusal("topics", "purge", STRANDED, broker=4)
-    assert "up to 30 records" in preview(degraded, 4, f"/topics/{STRANDED}/purge", {})["warnings"][0]
+    loss, offline = preview(degraded, 4, f"/topics/{STRANDED}/purge", {})["warnings"]
+    assert "up to 30 records" in loss and "The purge fails while a partition is offline" in offline
 
 
 def test_a_reset_of_some_partitions_is_refused(degraded):

@@ -133,6 +133,8 @@ def test_other_brokers_report_only_what_the_user_may_see(degraded):
         append(degraded, topic, 2, [b"x"] * 5)
         for group in ("open-group", "closed-group"):
             commit(degraded, group, topic, {2: 1})
+    expect(degraded, "/overview", lambda body: body["bytes_in"] > 0, True, brokers=[4])
+    expect(degraded, "/overview", fields("messages_in", "bytes_in", "bytes_out"), (0, 0, 0), user, brokers=[4])
     degraded.allow(user, "--operation", "describe", "--topic", "public", "--group", "open-group")
     expect(degraded, "/topics", lambda body: [(row["name"], row["records"]) for row in body["rows"]], [("public", 5)], user)
     expect(degraded, "/groups", lambda body: [(row["group"], row["lag"]) for row in body["rows"]], [("open-group", 4)], user)

@@ -82,8 +82,10 @@ def test_one_partition_is_offline(own_broker, topic_name):
     done = run(broker, "topics", "offsets", topic)
     assert [line.split() for line in done.stdout.splitlines()[1:]] == [["0", "0", "3", "3"], ["1", "-", "-", "-"]]
     assert f"partition {topic}-1 is offline: LEADER_NOT_AVAILABLE" in done.stderr and done.returncode == 0
+    done = run(broker, "topics", "list")
+    assert "record counts are missing" in done.stderr and f"partition {topic}-1 is offline" in done.stderr and done.returncode == 0
     done = run(broker, "groups", "describe", "billing")
-    assert ", lag 3, " in done.stdout and f"partition {topic}-1 is offline: LEADER_NOT_AVAILABLE" in done.stdout
+    assert ", lag at least 3, " in done.stdout and f"partition {topic}-1 is offline: LEADER_NOT_AVAILABLE" in done.stdout
     for start in (["--from-beginning"], ["--offset", "-3"], ["--at", "1h"]):
         done = run(broker, "consume", topic, "--partition", "0", *start, "--exit-at-end")
         assert (done.returncode, done.stdout, done.stderr) == (0, "good\n" * 3, "")

@@ -98,12 +98,13 @@ fn summary(group: &DescribedGroup, rows: &[PartitionRow]) -> String {
     let assignor = if group.assignor.is_empty() { String::new() } else { format!(", assignor {}", group.assignor) };
     let lost: i64 = rows.iter().filter_map(PartitionRow::lost).sum();
     let lost = if lost == 0 { String::new() } else { format!(", {lost} records deleted before they were read") };
+    let at_least = if rows.iter().any(|row| row.offline.is_some()) { "at least " } else { "" };
     format!(
         "{}  {}, members {}, lag {}, coordinator {}{assignor}{lost}",
         group.group_id,
         group.state,
         group.members.len(),
-        total_lag(rows).map_or_else(|| "unknown".to_owned(), |lag| lag.to_string()),
+        total_lag(rows).map_or_else(|| "unknown".to_owned(), |lag| format!("{at_least}{lag}")),
         group.coordinator
     )
 }

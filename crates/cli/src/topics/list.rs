@@ -10,7 +10,7 @@ use stream_client::{Client, OffsetSpec, Topic};
 use super::names::Named;
 use crate::completions;
 use crate::connection::ConnectionArguments;
-use crate::error::{CliError, Tried};
+use crate::error::{CliError, Tried, warn_offline};
 use crate::output::{Rows, bytes, cell, print_json};
 
 const EXAMPLES: &str = "\
@@ -18,6 +18,9 @@ Examples:
   hanzo-stream topics list
   hanzo-stream topics list 'orders*' --output json
   hanzo-stream topics list --internal";
+
+/// Offline partitions that are named in warnings.
+const WARNINGS_MAX: usize = 10;
 
 /// Arguments of `topics list`.
 #[derive(Debug, Args)]
@@ -51,6 +54,9 @@ pub(crate) async fn run(arguments: ListArguments) -> Result<(), CliError> {
     let mut topics = client.all_topics().await.tried(|| "listing topics".to_owned())?;
     topics.retain(|topic| topic.error_code == 0 && is_named(topic) && (with_internal || !topic.is_internal));
     let contents = contents(&client, &topics).await;
+    if contents.iter().any(|content| content.records.is_none()) {
+        warn_of_missing_counts(&topics);
+    }
     if is_json {
         return print_json(&as_json(&topics, &contents));
     }
@@ -80,6 +86,14 @@ async fn contents(client: &Client, topics: &[Topic]) -> Vec<Content> {
         }
     };
     topics.iter().map(content).collect()
+}
+
+fn warn_of_missing_counts(topics: &[Topic]) {
+    eprintln!("hanzo-stream: warning: record counts are missing: a leader is unavailable");
+    let partitions = topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
+    for (topic, partition) in partitions.filter(|(_, partition)| partition.leader < 0).take(WARNINGS_MAX) {
+        warn_offline(&topic.name, partition.index, "LEADER_NOT_AVAILABLE");
+    }
 }
 
 fn copies(topic: &Topic) -> usize {

@@ -105,7 +105,7 @@ const ROUTES: &[Route] = &[
         takes: &[
             ("key", "string", "Null without it."),
             ("key_format", "string", "As `format`, with the subject `TOPIC-key`."),
-            ("value", "string", "Text, or JSON for a schema."),
+            ("value", "string", "Text, or JSON for a schema; null is a tombstone."),
             ("format", "string", "`auto` (the topic's schema, if any), `schema`, `text` or `base64`."),
             ("message", "string", "The Protobuf message type; the schema's first without it."),
             ("tombstone", "boolean", "Whether the value is null."),

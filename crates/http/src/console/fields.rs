@@ -26,13 +26,15 @@ impl Fields {
         Fields { pairs: pairs.map(|(name, value)| (name, value.replace("\r\n", "\n"))).collect() }
     }
 
-    /// Of an object; lists and objects in it become lines, the latter `NAME=VALUE`. A record's key and value stay JSON.
+    /// Of an object; lists and objects in it become lines, the latter `NAME=VALUE`. A record's key and value stay JSON,
+    /// and a null value is a tombstone.
     ///
     /// # Errors
     /// What is wrong with it.
     pub(crate) fn of_json(text: &[u8]) -> Result<Fields, String> {
         let invalid = |error| format!("The body is not a JSON object: {error}.");
         let object: BTreeMap<String, &RawValue> = serde_json::from_slice(text).map_err(invalid)?;
+        let is_tombstone = object.get("value").is_some_and(|raw| raw.get() == "null");
         let mut pairs = Vec::new();
         for (name, raw) in object {
             let text = match matches!(name.as_str(), "key" | "value") && raw.get().starts_with(['{', '[']) {
@@ -41,7 +43,11 @@ impl Fields {
             };
             pairs.extend(text.map(|text| (name, text)));
         }
-        Ok(Fields { pairs })
+        let mut fields = Fields { pairs };
+        if is_tombstone {
+            fields.set_default("tombstone", "true".to_owned());
+        }
+        Ok(fields)
     }
 
     /// Adds a field unless there is one of this name.

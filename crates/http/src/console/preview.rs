@@ -55,8 +55,16 @@ fn handle(asked: &Asked, parts: &[&str], fields: &Fields) -> Result<Response, Re
     let source = fill_from_source(asked, parts, &mut fields)?;
     let Some(change) = Change::of(parts, &fields, &source).transpose()? else { return Ok(asked.missing("page")) };
     let console = &asked.visit.console;
+    let drops_value = fields.is_set("tombstone") && fields.text("value").is_some();
+    let run = |executes: bool| {
+        let mut effect = console.change(&change, executes)?;
+        if drops_value && matches!(change, Change::Produce { .. }) {
+            effect.warnings.push("The given value is ignored, because the record is a tombstone.".to_owned());
+        }
+        Ok::<_, Refused>(effect)
+    };
     if !fields.is_set("execute") {
-        let effect = console.change(&change, false)?;
+        let effect = run(false)?;
         return Ok(match asked.is_json() {
             true => json_answer(StatusCode::OK, &effect),
             false => preview(asked, &change, &effect, &fields, None),
@@ -73,7 +81,7 @@ fn handle(asked: &Asked, parts: &[&str], fields: &Fields) -> Result<Response, Re
             };
         }
     }
-    let effect = console.change(&change, true)?;
+    let effect = run(true)?;
     Ok(if asked.is_json() { json_answer(StatusCode::OK, &effect) } else { done(asked, &change, &effect) })
 }
 

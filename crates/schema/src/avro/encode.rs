@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use stream_types::limits::PAYLOAD_DEPTH_MAX;
 
 use super::{AvroSchema, Field, Type, TypeId};
-use crate::json_value::{base64_bytes, mismatch, number};
+use crate::json_value::{base64_bytes, float, mismatch, number};
 use crate::validator::Violation;
 use crate::varint::put_zigzag;
 
@@ -57,7 +57,7 @@ impl Encoder<'_> {
             (Type::Boolean, Value::Bool(value)) => self.out.push(u8::from(*value)),
             (Type::Int, _) => self.long(value.as_i64().filter(|int| i32::try_from(*int).is_ok()).ok_or_else(wrong)?),
             (Type::Long, _) => self.long(value.as_i64().ok_or_else(wrong)?),
-            (Type::Float, _) => self.out.extend((number(value).ok_or_else(wrong)? as f32).to_le_bytes()),
+            (Type::Float, _) => self.out.extend(float(value).ok_or_else(wrong)?.to_le_bytes()),
             (Type::Double, _) => self.out.extend(number(value).ok_or_else(wrong)?.to_le_bytes()),
             (Type::String, Value::String(text)) => self.sized(text.as_bytes()),
             (Type::Bytes, _) => self.sized(&self.bytes(value)?),

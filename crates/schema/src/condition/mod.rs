@@ -117,9 +117,14 @@ impl MissHint {
     pub fn text(&self, filters: &[Where]) -> Option<String> {
         let mut seen = filters.iter().flat_map(Where::comparisons).zip(&self.seen);
         let (comparison, (_, example)) = seen.find(|(_, (held, _))| !held)?;
+        let advice = match comparison.path.to_string().as_str() {
+            "key" => "; a path is a field of the value, so use the key search for the record's key",
+            path if path.starts_with("value.") => "; a path starts inside the value, so leave out 'value.'",
+            _ => "",
+        };
         Some(match example {
             Some(example) => format!("the filter was read as {comparison}; one record has {example} there"),
-            None => format!("the field {} is in none of {} sampled JSON values", comparison.path, self.values),
+            None => format!("the field {} is in none of {} sampled JSON values{advice}", comparison.path, self.values),
         })
     }
 }

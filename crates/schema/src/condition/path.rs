@@ -29,7 +29,8 @@ impl FromStr for FieldPath {
         let strict = if text.starts_with('$') { text.to_owned() } else { format!("$.{text}") };
         let parse = |standard: String| Some((JsonPath::parse(&standard).ok()?, standard));
         let Some((path, standard)) = parse(strict).or_else(|| parse(standardize(text)?)) else {
-            return Err(format!("'{}' is not a JSON path", crate::text::shortened(text.to_owned(), 80)));
+            let hint = if text.starts_with('(') { "; parentheses are not supported" } else { "" };
+            return Err(format!("'{}' is not a JSON path{hint}", crate::text::shortened(text.to_owned(), 80)));
         };
         // The first `..` is one walk, and so is the first `$`.
         let bare: String = syntax::unquoted(&standard).map(|(_, c, _)| c).collect();

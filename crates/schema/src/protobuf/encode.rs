@@ -12,7 +12,7 @@ use serde_json::Value as Json;
 
 use super::ProtobufSchema;
 use super::shape::{Shape, Shapes};
-use crate::json_value::{base64_bytes, mismatch, number};
+use crate::json_value::{base64_bytes, float, mismatch, number};
 use crate::validator::{MessageType, Violation};
 use crate::varint::put_zigzag;
 
@@ -130,7 +130,7 @@ impl Encoder {
             Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => (parsed(json).map(Value::I64), "int64"),
             Kind::Uint32 | Kind::Fixed32 => (parsed(json).map(Value::U32), "uint32"),
             Kind::Uint64 | Kind::Fixed64 => (parsed(json).map(Value::U64), "uint64"),
-            Kind::Float => (number(json).map(|number| Value::F32(number as f32)), "float"),
+            Kind::Float => (float(json).map(Value::F32), "float"),
             Kind::Double => (number(json).map(Value::F64), "double"),
             Kind::Enum(of) => {
                 let named = json.as_str().and_then(|name| of.get_value_by_name(name)).map(|value| value.number());

@@ -27,7 +27,12 @@ pub(super) fn overview(pages: &Pages) -> Overview {
         effects: found.effects,
         stops_partitions: found.stops_partitions,
     });
-    let total = |rate: fn(Rates) -> f64| reports.reports.values().fold(0.0, |sum, report| sum + rate(report.rates));
+    // A report has the rates of only those topics that the user may describe.
+    let rates: Vec<Rates> = match pages.sees_cluster() {
+        true => reports.reports.values().map(|report| report.rates).collect(),
+        false => reports.reports.values().flat_map(|report| report.topic_rates.values().copied()).collect(),
+    };
+    let total = |rate: fn(Rates) -> f64| rates.iter().fold(0.0, |sum, rates| sum + rate(*rates));
     let topics = || image.topics().iter().filter(|topic| !topic.is_internal() && pages.sees_topic(&topic.name));
     Overview {
         cluster_id: image.cluster_id().to_owned(),

@@ -12,7 +12,9 @@ pub(super) fn configure(pages: &Pages, topic: &str, lines: &[String], executes: 
     authorize(pages, Operation::AlterConfigs, ResourceType::Topic, topic)?;
     // Implied by AlterConfigs, unless an ACL denies it.
     let sees_values = pages.broker.would_let(&pages.session, Operation::DescribeConfigs, ResourceType::Topic, topic);
-    pages.broker.image().topic(topic).ok_or_else(|| no_topic(topic))?;
+    let image = pages.broker.image();
+    let partitions = &image.topic(topic).ok_or_else(|| no_topic(topic))?.partitions;
+    let replicas = partitions.values().map(|partition| partition.replicas.len()).min().unwrap_or(0);
     let (client, resource) = (pages.client_within(CHANGE_WAIT_MAX), ConfigResource::topic(topic));
     let entries = if sees_values { run(client.describe_configs(&resource, false))? } else { Vec::new() };
     let entry = |key: &str| entries.iter().find(|entry| entry.name == key);
@@ -27,6 +29,12 @@ pub(super) fn configure(pages: &Pages, topic: &str, lines: &[String], executes: 
     run(client.alter_configs(&resource, &changes, true))?;
     let says = changes.iter().map(|change| describe(change, entry(&change.name))).collect();
     let mut effect = Effect { says, ..Effect::default() };
+    let min_isr = changes.iter().find(|change| change.name == "min.insync.replicas");
+    if min_isr.and_then(|change| change.value.as_deref()?.parse::<usize>().ok()).is_some_and(|min| min > replicas) {
+        // Not a warning, which would need a confirmation: no record is deleted.
+        let note = "min.insync.replicas is above the replication factor: acks=all fails as soon as one replica is out of sync.";
+        effect.says.push(note.to_owned());
+    }
     if sees_values {
         add_loss(pages, &pages.client(), topic, (&entries, &changes), &mut effect)?;
     } else if changes.iter().any(|change| Retention::depends_on(&change.name)) {

@@ -75,9 +75,14 @@ fn call<R: Request>(pages: &Pages, version: i16, request: &R) -> Result<R::Respo
     response.map_err(|reason| Refused::from(format!("The request failed: {reason}.")))
 }
 
-/// The result for one resource of a response.
-fn check(what: &str, result: Option<(i16, Option<&Str>)>) -> Result<(), Refused> {
+/// The controller's result for one resource of a response.
+fn check(what: &str, result: Option<(i16, Option<&Str>)>, executes: bool) -> Result<(), Refused> {
     let (code, message) = result.unwrap_or((ErrorCode::UnknownServerError.code(), None));
+    if code == ErrorCode::RequestTimedOut.code() {
+        let doubt = if executes { " The change may still be applied." } else { "" };
+        let why = format!("{what}: the controller did not respond (REQUEST_TIMED_OUT).{doubt} Check the overview");
+        return Err(sentence(&why).into());
+    }
     ClientError::check(what, code, message.map(Str::as_str)).map_err(refusal)
 }
 
@@ -115,7 +120,8 @@ fn is_in_doubt(error: &ClientError) -> bool {
 fn sentence(clause: &str) -> String {
     let mut chars = clause.trim_end_matches('.').chars();
     let first = chars.next().map(|first| first.to_ascii_uppercase());
-    first.into_iter().chain(chars).chain(['.']).collect()
+    let stop = (!clause.ends_with('?')).then_some('.');
+    first.into_iter().chain(chars).chain(stop).collect()
 }
 
 fn no_topic(topic: &str) -> Refused {

@@ -125,11 +125,9 @@ fn default_partition(topic: &Topic, key: Option<&[u8]>) -> i32 {
 }
 
 fn describe(label: &str, part: Option<&Serialized>, if_null: &str) -> String {
-    match part {
-        None => format!("{label}: {if_null}"),
-        Some(Serialized { bytes, format: None }) => format!("{label}: {} bytes, as given", bytes.len()),
-        Some(Serialized { bytes, format: Some(format) }) => format!("{label}: {} bytes, {format}", bytes.len()),
-    }
+    let Some(Serialized { bytes, format }) = part else { return format!("{label}: {if_null}") };
+    let unit = if bytes.len() == 1 { "byte" } else { "bytes" };
+    format!("{label}: {} {unit}, {}", bytes.len(), format.as_deref().unwrap_or("as given"))
 }
 
 /// Produces with acks=all and idempotence, and writes the audit event: leaders audit no Produce request. Returns the offset.
@@ -154,6 +152,9 @@ fn deliver(pages: &Pages, topic: &str, partition: i32, record: ProducerRecord) -
         Err(error) if is_in_doubt(&error) => {
             audit("unconfirmed");
             Err(format!("{} The record may have been written: check before you retry.", refusal(error).why).into())
+        }
+        Err(ClientError::Connect { reason, .. }) => {
+            Err(format!("The leader of partition {topic}-{partition} is unavailable: {reason}.").into())
         }
         Err(error) => Err(refusal(error)),
     }

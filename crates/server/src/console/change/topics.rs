@@ -40,7 +40,8 @@ pub(super) fn create(
     let request = CreateTopicsRequest { topics: vec![new], timeout_ms: TIMEOUT_MS, validate_only: !executes };
     let response = call(pages, 7, &request)?;
     let created = response.topics.first();
-    check(&format!("topic {topic}"), created.map(|created| (created.error_code, created.error_message.as_ref())))?;
+    let result = created.map(|created| (created.error_code, created.error_message.as_ref()));
+    check(&format!("topic {topic}"), result, executes)?;
     // The response has these numbers only for users with DescribeConfigs.
     let numbers = created.filter(|created| created.num_partitions > 0).map(|created| {
         format!(" Partitions: {}, replication factor: {}.", created.num_partitions, created.replication_factor)
@@ -57,7 +58,7 @@ pub(super) fn add_partitions(pages: &Pages, topic: &str, partitions: i32, execut
     let request = CreatePartitionsRequest { topics: vec![wanted], timeout_ms: TIMEOUT_MS, validate_only: !executes };
     let response = call(pages, 3, &request)?;
     let result = response.results.first().map(|result| (result.error_code, result.error_message.as_ref()));
-    check(&format!("topic {topic}"), result)?;
+    check(&format!("topic {topic}"), result, executes)?;
     let says = vec![format!("Partitions of topic {topic}: {before} → {partitions}")];
     let warning = "New records of a key may go to another partition than its old ones. This cannot be undone.";
     Ok(Effect { says, warnings: vec![warning.to_owned()], ..Effect::default() })
@@ -81,9 +82,13 @@ pub(super) fn purge(pages: &Pages, name: &str, partition: Option<i32>, executes:
         return Ok(Effect { says: vec![format!("Purged {what}.")], ..Effect::default() });
     }
     let estimate = run(LossCounter::new(&client).of(&topic, Retention::default(), Retention::NOTHING))?;
+    let mut warnings = vec![format!("Purging {what} deletes {}. This cannot be undone.", lost(&estimate))];
+    if topic.partitions.iter().any(|partition| partition.leader < 0) {
+        warnings.push("The purge fails while a partition is offline. Wait for it, or purge single partitions.".into());
+    }
     Ok(Effect {
         says: vec!["The topic, its configuration and the committed offsets of groups stay.".to_owned()],
-        warnings: vec![format!("Purging {what} deletes {}. This cannot be undone.", lost(&estimate))],
+        warnings,
         missing: missing(name, &estimate),
         ..Effect::default()
     })
@@ -103,7 +108,7 @@ pub(super) fn delete(pages: &Pages, name: &str, executes: bool) -> Result<Effect
     let request = DeleteTopicsRequest { topics: vec![state], timeout_ms: TIMEOUT_MS, ..DeleteTopicsRequest::default() };
     let response = call(pages, 6, &request)?;
     let result = response.responses.first().map(|result| (result.error_code, result.error_message.as_ref()));
-    check(&format!("topic {name}"), result)?;
+    check(&format!("topic {name}"), result, executes)?;
     Ok(Effect { says: vec![format!("Deleted topic {name}.")], ..Effect::default() })
 }
 
