@@ -143,6 +143,10 @@ impl Console for Shown {
         Err("nothing changes here".to_owned().into())
     }
 
+    fn stored_record(&self, _: &str, _: i32, _: i64) -> Result<console::StoredRecord, Refused> {
+        Err("there is no record".to_owned().into())
+    }
+
     fn subjects(&self) -> Result<Vec<Subject>, String> {
         Ok(Vec::new())
     }
