@@ -4,6 +4,7 @@ import json
 import uuid
 
 import pytest
+from confluent_kafka.admin import AdminClient
 
 from lib.broker import wait_for
 from lib.wire import Connection
@@ -52,7 +53,9 @@ def test_a_node_comes_and_goes(cluster):
     assert "it is still running" in cluster.refusal("cluster", "brokers", "--forget", "4")
     cluster.command("cluster", "quorum", "--remove", "4")
     cluster.brokers[4].stop()
-    cluster.command("cluster", "brokers", "--forget", "4")
+    admin = AdminClient({"bootstrap.servers": cluster.brokers[1].bootstrap, "log_level": 0})
+    wait_for(lambda: 4 not in admin.list_topics(timeout=20).brokers, 60, "broker 4 is fenced")
+    cluster.command("cluster", "brokers", "--forget", "4", broker=1)
     assert roles(cluster) == with_roles("123")
     cluster.command("cluster", "status", "--check", "--wait", "60s")
 
