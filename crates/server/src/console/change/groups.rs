@@ -10,6 +10,8 @@ use stream_types::ErrorCode;
 
 use super::{CHANGE_WAIT_MAX, Pages, authorize, is_in_doubt, no_topic, refusal, run, try_run};
 
+type ResetScope = Result<(Destination, BTreeMap<(String, i32), i64>), Refused>;
+
 /// Partitions in one audit event.
 const AUDITED_PARTITIONS_MAX: usize = 50;
 
@@ -77,7 +79,7 @@ fn partition_count(pages: &Pages, topic: &str) -> Result<i32, Refused> {
 }
 
 /// With the offset of each partition, where the target lists them.
-fn destination(pages: &Pages, to: &ResetTarget) -> Result<(Destination, BTreeMap<(String, i32), i64>), Refused> {
+fn destination(pages: &Pages, to: &ResetTarget) -> ResetScope {
     let destination = match to {
         ResetTarget::Earliest => Destination::Earliest,
         ResetTarget::Latest => Destination::Latest,
