@@ -25,7 +25,8 @@ def with_roles(voters: str, observers: str = "") -> dict[int, str]:
 @pytest.fixture
 def cluster(own_cluster):
     """The fourth node came later: the others do not list it."""
-    cluster = own_cluster(count=4)
+    # Longer than any wait below: a broker that stops cleanly must be fenced before its session expires.
+    cluster = own_cluster(count=4, settings={"broker.session.timeout.ms": "120000"})
     everybody = cluster.brokers[4].settings["controller.quorum.voters"]
     for number in (1, 2, 3):
         cluster.brokers[number].settings["controller.quorum.voters"] = everybody.rpartition(",")[0]

@@ -251,3 +251,10 @@ def test_edit_and_resend_keeps_what_is_not_edited(production):
     done(production, 3, f"/topics/{topic}/send", source="0:0", value=base64.b64encode(b"\xfe").decode(), format="base64")
     last = read(production, topic, 10)[-1]
     assert (last.key(), last.value(), last.headers()) == (parts[0][0], b"\xfe", parts[0][2])
+
+
+def test_a_viewer_can_neither_create_nor_delete_a_topic(production):
+    topic, user = place(production, "kept", [[1, 2]]), production.new_user()
+    production.allow(user, "--operation", "Describe", "--topic", "*")
+    assert post(production, 4, "/topics", user, name="mine", execute=True)[0] == 403
+    assert post(production, 4, f"/topics/{topic}/delete", user, confirm=topic, execute=True)[0] == 403

@@ -8,13 +8,13 @@ from lib.wire import Connection
 
 
 @pytest.fixture
-def vitals(request, broker):
+def vitals(broker):
     """The file's broker before the test; after it the same process must answer as quickly, without a panic or a complaint."""
     if not isinstance(broker, Broker):
         pytest.skip("somebody else's broker is not to be hurt")
     before = Vitals(broker)
     yield before
-    before.check(2 if request.node.get_closest_marker("timing") else 10)
+    before.check()
 
 
 @pytest.fixture

@@ -1,6 +1,6 @@
 """Clients that mean harm and need no password for it: frames, floods, and connections that never let go.
 
-After each test the broker is the same process, answers ApiVersions promptly, has not panicked or complained, and has not
+After each test the broker is the same process, answers ApiVersions within two seconds, has not panicked or complained, and has not
 grown by more than the test allows: memory follows the bytes that came, never those that were announced. Other clients go on
 meanwhile as if nothing happened; their median is compared with what it was before.
 """

@@ -36,7 +36,7 @@ class Vitals:
                 return int(line.split()[1]) * 1024 - self.resident
         raise AssertionError("the kernel does not say how much was resident at most")
 
-    def check(self, seconds: float = 10) -> None:
+    def check(self, seconds: float = 2) -> None:
         """The same process, without a panic, and it answers within `seconds`."""
         assert self.broker.is_alive() and self.broker.pid == self.pid, f"the broker ended\n{self.broker.log_tail()}"
         panics = [line for line in self.broker.log_lines() if "panicked at" in line]

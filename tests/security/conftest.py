@@ -68,11 +68,11 @@ def add_scram_user(connection: Connection, user: str, password: str) -> None:
 
 
 @pytest.fixture
-def vitals(request, guarded):
+def vitals(guarded):
     """The broker before the test; after it the same process must answer as quickly and have kept no memory."""
     before = Vitals(guarded)
     yield before
-    before.check(2 if request.node.get_closest_marker("timing") else 10)
+    before.check()
 
 
 @pytest.fixture
@@ -95,7 +95,8 @@ def connect(guarded):
     """`connect("SASL")` opens a connection that is closed at the end."""
     opened: list[Connection] = []
 
-    def open_one(listener: str, tls: ssl.SSLContext | None = None, timeout: float = 60) -> Connection:
+    # Below the broker's 30 s login deadline, whose close would look like a refusal.
+    def open_one(listener: str, tls: ssl.SSLContext | None = None, timeout: float = 20) -> Connection:
         opened.append(Connection(guarded.address(listener), timeout, tls))
         return opened[-1]
 
