@@ -2,8 +2,6 @@
 
 import os
 import shutil
-from contextlib import suppress
-from pathlib import Path
 
 import pytest
 from confluent_kafka import (
@@ -122,11 +120,7 @@ def test_a_leader_writes_to_what_is_damaged(cluster):
 
 def holds_open(broker, topic: str) -> bool:
     (segment,) = broker.data.glob(f"{topic}-0/*.log")
-    for file in Path(f"/proc/{broker.pid}/fd").iterdir():
-        with suppress(FileNotFoundError):  # closed just now
-            if file.readlink() == segment.resolve():
-                return True
-    return False
+    return broker.has_open(segment)
 
 
 def kill_when_synced(broker, topic: str) -> None:

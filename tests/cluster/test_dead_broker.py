@@ -13,7 +13,4 @@ def test_a_broker_that_dies_between_two_requests_is_fenced(own_cluster):
         time.sleep(1.5)
         cluster.kill(3)
 
-    def unfenced() -> set[int]:
-        return {broker.node_id for broker in recovery.ask(cluster, 1, "Metadata", 12, topics=[]).brokers}
-
-    wait_for(lambda: unfenced() == {1, 2}, 30, "broker 3 is fenced")
+    wait_for(lambda: recovery.unfenced(cluster, 1) == {1, 2}, 30, "broker 3 is fenced")

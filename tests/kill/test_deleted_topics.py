@@ -1,8 +1,5 @@
 """A topic is deleted, and one of its name is created: nothing of the first is taken for the second's, whenever the broker is killed."""
 
-from contextlib import suppress
-from pathlib import Path
-
 import pytest
 
 from lib.batch import Batch, read_batches
@@ -26,14 +23,6 @@ def send_delete(connection: Connection, topic: str) -> int:
 
 def directories(broker, topic: str) -> list[str]:
     return [path.name for path in broker.data.iterdir() if path.name.startswith(f"{topic}-")]
-
-
-def is_open(broker, path: Path) -> bool:
-    for descriptor in Path(f"/proc/{broker.pid}/fd").iterdir():
-        with suppress(FileNotFoundError):  # closed just now
-            if descriptor.readlink() == path:
-                return True
-    return False
 
 
 def counts_of(connection: Connection, topic: str, partition: int = 0) -> list[int]:
@@ -101,7 +90,7 @@ def restarted_into_compaction(broker, topic: str, batch: bytes) -> bool:
     broker.restart()  # closes every file
     # The cleaner reads the keys of the whole segment before it writes anything.
     segment = broker.data / f"{topic}-0" / f"{0:020}.log"
-    wait_for(lambda: is_open(broker, segment) or compactions() > before, 60, "a compaction", every=0)
+    wait_for(lambda: broker.has_open(segment) or compactions() > before, 60, "a compaction", every=0)
     return compactions() == before
 
 

@@ -8,6 +8,7 @@ import re
 import signal
 import subprocess
 import time
+from contextlib import suppress
 from pathlib import Path
 
 from lib import probe, secrets
@@ -152,6 +153,13 @@ class Broker:
         """No password that any broker of this run was given stands in the log."""
         leaks = secrets.leaks(self.log_lines())
         assert not leaks, "the broker's log has passwords:\n" + "\n".join(leaks[:10])
+
+    def has_open(self, path: Path) -> bool:
+        for descriptor in Path(f"/proc/{self.pid}/fd").iterdir():
+            with suppress(FileNotFoundError):  # closed just now
+                if descriptor.readlink() == path.resolve():
+                    return True
+        return False
 
     def resident_bytes(self) -> int:
         pages = int(Path(f"/proc/{self.pid}/statm").read_text().split()[1])

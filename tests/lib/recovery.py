@@ -62,10 +62,10 @@ def start(cluster: Cluster, *numbers: int) -> None:
     """Starts these nodes, and waits until the brokers among them are unfenced."""
     cluster.start(*numbers)
     for number in set(numbers) - {CONTROLLER}:
-        wait_for(lambda number=number: number in _unfenced(cluster, number), 60, f"broker {number} is unfenced")
+        wait_for(lambda number=number: number in unfenced(cluster, number), 60, f"broker {number} is unfenced")
 
 
-def _unfenced(cluster: Cluster, asked: int) -> set[int]:
+def unfenced(cluster: Cluster, asked: int) -> set[int]:
     return {broker.node_id for broker in ask(cluster, asked, "Metadata", 12, topics=[]).brokers}
 
 
