@@ -78,6 +78,11 @@ impl Comparison {
         self.test.is_some()
     }
 
+    /// Whether this is `path = text`.
+    pub(super) fn is_equality_with(&self, text: &str) -> bool {
+        matches!(&self.test, Some((Operator::Equal, operand)) if operand.text == text)
+    }
+
     pub(super) fn holds(&self, value: &Value) -> bool {
         let fields = self.path.select(value);
         let Some((operator, operand)) = &self.test else { return !fields.is_empty() };

@@ -28,7 +28,7 @@ const FILTER_BYTES_MAX: usize = 4096;
 pub struct Where {
     /// A value matches if all comparisons of one alternative hold. Neither list is empty.
     alternatives: Vec<Vec<Comparison>>,
-    /// The path before the first `=`, and all the text after it.
+    /// The path before the first `=`, and all the text after it, unless `alternatives` tests just that.
     verbatim: Option<(FieldPath, String)>,
 }
 
@@ -51,7 +51,9 @@ impl FromStr for Where {
             (parts, Err(reason)) => parts.ok_or(reason)?,
         };
         let (path, rest) = syntax::split_at_operator(text);
-        let verbatim = rest.strip_prefix('=').and_then(|value| Some((path.parse().ok()?, value.to_owned())));
+        let is_single = alternatives.iter().flatten().count() == 1;
+        let value = rest.strip_prefix('=').filter(|value| !(is_single && alternatives[0][0].is_equality_with(value)));
+        let verbatim = value.and_then(|value| Some((path.parse().ok()?, value.to_owned())));
         Ok(Where { alternatives, verbatim })
     }
 }
