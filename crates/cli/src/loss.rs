@@ -9,7 +9,7 @@ use std::time::Duration;
 use stream_client::{Client, ClientError, OffsetSpec, Topic, wall_millis};
 use tokio::time::timeout;
 
-use crate::cluster::{Committed, committed};
+use crate::cluster::{Committed, Sizes, add_sizes, committed};
 use crate::error::short_reason;
 use crate::output::{bytes, escaped};
 use crate::retention::Retention;
@@ -48,7 +48,7 @@ pub struct LossEstimate {
 pub struct LossCounter<'a> {
     client: &'a Client,
     /// By broker; empty if it does not report them.
-    sizes: BTreeMap<i32, BTreeMap<(String, i32), i64>>,
+    sizes: BTreeMap<i32, Sizes>,
     committed: Option<Result<Committed, ()>>,
 }
 
@@ -159,10 +159,10 @@ impl LossCounter<'_> {
         let leader = topic.partition(partition).map(|found| found.leader).filter(|leader| *leader >= 0)?;
         if !self.sizes.contains_key(&leader) {
             let dirs = timeout(DETAILS_WAIT_MAX, self.client.describe_log_dirs(leader)).await;
-            let replicas = dirs.ok().and_then(Result::ok).into_iter().flatten().flat_map(|dir| dir.replicas);
-            let current = replicas.filter(|replica| !replica.is_future);
-            let sizes = current.map(|replica| ((replica.topic, replica.partition), replica.size_bytes));
-            self.sizes.insert(leader, sizes.collect());
+            let sizes = self.sizes.entry(leader).or_default();
+            if let Ok(Ok(dirs)) = dirs {
+                add_sizes(&dirs, sizes);
+            }
         }
         self.sizes.get(&leader)?.get(&(topic.name.clone(), partition)).copied()
     }

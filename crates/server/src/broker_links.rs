@@ -12,6 +12,8 @@ use stream_metadata::MetadataImage;
 use stream_types::{Monotonic, NodeId};
 use tokio::sync::OnceCell;
 
+use crate::peers::join_address;
+
 const DIAL_MAX: Duration = Duration::from_secs(2);
 const CLIENT_ID: &str = "hanzo-stream-broker";
 /// Connections to one broker that are kept for later forwarded requests.
@@ -126,8 +128,5 @@ impl BrokerLinks {
 pub(crate) fn address_of(image: &MetadataImage, node: NodeId, listener: &str) -> Result<String, String> {
     let endpoint = image.broker(node).and_then(|registered| registered.endpoint(listener));
     let endpoint = endpoint.ok_or_else(|| format!("broker {node} has no listener {listener}"))?;
-    Ok(match endpoint.host.contains(':') {
-        true => format!("[{}]:{}", endpoint.host, endpoint.port),
-        false => format!("{}:{}", endpoint.host, endpoint.port),
-    })
+    Ok(join_address(&endpoint.host, endpoint.port))
 }

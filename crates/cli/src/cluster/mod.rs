@@ -18,6 +18,7 @@ use clap::Subcommand;
 use crate::error::CliError;
 
 pub use diagnosis::{ClusterFacts, Diagnosis};
+pub(crate) use problems::{Sizes, add_sizes};
 pub(crate) use reassign::set_replication;
 pub(crate) use transactions::shown as shown_transactional_id;
 pub(crate) use unread::{Committed, committed};

@@ -136,7 +136,7 @@ fn leaderless(quorum: &Result<Quorum, ClientError>) -> Option<Problem> {
 /// The size of each partition's log (bytes).
 pub(crate) type Sizes = BTreeMap<(String, i32), i64>;
 
-fn add_sizes(dirs: &[LogDir], sizes: &mut Sizes) {
+pub(crate) fn add_sizes(dirs: &[LogDir], sizes: &mut Sizes) {
     for replica in dirs.iter().flat_map(|dir| &dir.replicas).filter(|replica| !replica.is_future) {
         let size = sizes.entry((replica.topic.clone(), replica.partition)).or_default();
         *size = replica.size_bytes.max(*size);

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use super::Pages;
 use super::gather::{Reports, gather};
 use crate::broker::Broker;
+use crate::peers::join_address;
 use crate::reports::Query;
 
 const QUORUM_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -34,7 +35,7 @@ pub(super) fn describe(pages: &Pages) -> Cluster {
         listeners: known
             .endpoints
             .iter()
-            .map(|endpoint| (endpoint.name.clone(), address(&endpoint.host, endpoint.port)))
+            .map(|endpoint| (endpoint.name.clone(), join_address(&endpoint.host, endpoint.port)))
             .collect(),
         rack: known.rack.clone(),
         is_up: !down.contains(&known.id.get()),
@@ -120,8 +121,4 @@ pub(super) fn quorum(broker: &Broker, described: &DescribedQuorum) -> Quorum {
         high_watermark: quorum.high_watermark,
         members: members.collect(),
     }
-}
-
-fn address(host: &str, port: u16) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }

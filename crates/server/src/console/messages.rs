@@ -4,7 +4,7 @@
 //! pieces could not read, so the last piece of a search never claims to be complete when it is not.
 
 mod bounds;
-pub(super) mod decoder;
+mod decoder;
 mod filter;
 mod lane;
 mod lines;

@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::broker::Broker;
+use crate::broker_links::address_of;
 use crate::peers::MessageKind;
 
 /// The longest wait for another broker.
@@ -58,9 +59,7 @@ pub(crate) async fn connect(broker: &Broker, image: &MetadataImage, other: NodeI
 }
 
 fn address(broker: &Broker, image: &MetadataImage, other: NodeId) -> Option<String> {
-    let endpoint = image.broker(other)?.endpoint(&broker.config.inter_broker_listener_name)?;
-    let (host, port) = (&endpoint.host, endpoint.port);
-    Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
+    address_of(image, other, &broker.config.inter_broker_listener_name).ok()
 }
 
 async fn check(broker: &Broker, image: &MetadataImage, other: NodeId) -> Result<(), String> {

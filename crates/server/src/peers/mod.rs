@@ -21,8 +21,8 @@ use stream_types::{ErrorCode, NodeId};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
-pub(crate) use addresses::{AddressMap, split_address};
-use addresses::{Addresses, join_address};
+use addresses::Addresses;
+pub(crate) use addresses::{AddressMap, join_address, split_address};
 use link::Link;
 use mailbox::Mailbox;
 

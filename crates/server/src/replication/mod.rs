@@ -18,6 +18,7 @@ use stream_metadata::{MetadataImage, TopicChanges};
 use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid};
 use tokio::sync::{Notify, mpsc};
 
+use crate::broker_links::address_of;
 use crate::clock::Clock;
 use crate::partitions::{DiskSpace, LogDirs, Partition, PartitionTable};
 use fetcher::Fetcher;
@@ -158,11 +159,7 @@ impl Replication {
             }
         }
         for (leader, fetcher) in &state.fetchers {
-            let endpoint = image.broker(*leader).and_then(|broker| broker.endpoint(&self.settings.listener));
-            fetcher.set_address(endpoint.map(|endpoint| match endpoint.host.contains(':') {
-                true => format!("[{}]:{}", endpoint.host, endpoint.port),
-                false => format!("{}:{}", endpoint.host, endpoint.port),
-            }));
+            fetcher.set_address(address_of(image, *leader, &self.settings.listener).ok());
             fetcher.tell();
         }
     }

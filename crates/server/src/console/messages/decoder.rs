@@ -10,11 +10,11 @@ use crate::schemas::Schemas;
 
 /// A key or value as JSON text.
 #[derive(Debug)]
-pub(in crate::console) struct Decoded {
-    pub(in crate::console) schema_id: Option<u32>,
+pub(super) struct Decoded {
+    pub(super) schema_id: Option<u32>,
     /// Its stored format.
-    pub(in crate::console) format: &'static str,
-    pub(in crate::console) json: String,
+    pub(super) format: &'static str,
+    pub(super) json: String,
 }
 
 /// The schema of the previous payload: most records of a topic share one.
@@ -26,7 +26,7 @@ struct CachedSchema {
 
 /// Decodes with the schemas that are registered now.
 #[derive(Debug)]
-pub(in crate::console) struct Decoder<'a> {
+pub(super) struct Decoder<'a> {
     schemas: &'a Schemas,
     registry: Arc<Registry>,
     /// The topic's value subject; ids belong to its context.
@@ -36,13 +36,13 @@ pub(in crate::console) struct Decoder<'a> {
 }
 
 impl Decoder<'_> {
-    pub(in crate::console) fn new<'a>(schemas: &'a Schemas, topic: &str) -> Decoder<'a> {
+    pub(super) fn new<'a>(schemas: &'a Schemas, topic: &str) -> Decoder<'a> {
         let [subject, key_subject] = ["value", "key"].map(|part| Subject::parse(&format!("{topic}-{part}")).ok());
         Decoder { schemas, registry: schemas.registry(), subject, key_subject, last: None }
     }
 
     /// Whether the topic's keys or values have an Avro or Protobuf schema.
-    pub(in crate::console) fn has_binary_schema(&self) -> bool {
+    pub(super) fn has_binary_schema(&self) -> bool {
         let latest_type = |subject| self.registry.schema_type(subject, self.registry.judged_by(subject, Named::No)?);
         self.subject.iter().chain(&self.key_subject).filter_map(latest_type).any(|found| found != SchemaType::Json)
     }
@@ -51,7 +51,7 @@ impl Decoder<'_> {
     ///
     /// # Errors
     /// Why it cannot be read by the schema that it names.
-    pub(in crate::console) fn value(&mut self, record: &RecordView) -> Result<Option<Decoded>, String> {
+    pub(super) fn value(&mut self, record: &RecordView) -> Result<Option<Decoded>, String> {
         let Some(value) = &record.value else { return Ok(None) };
         let header = record.headers.iter().find(|header| header.key == VALUE_SCHEMA_HEADER);
         self.decode(value, header.and_then(|header| header.value.as_deref()))
@@ -61,7 +61,7 @@ impl Decoder<'_> {
     ///
     /// # Errors
     /// As [`Decoder::value`].
-    pub(in crate::console) fn key(&mut self, key: &[u8]) -> Result<Option<Decoded>, String> {
+    pub(super) fn key(&mut self, key: &[u8]) -> Result<Option<Decoded>, String> {
         self.decode(key, None)
     }
 
