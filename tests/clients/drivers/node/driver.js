@@ -179,7 +179,8 @@ async function copy(bootstrap, source, target, groupId, transactionalId) {
 const [command, ...rest] = process.argv.slice(2)
 const commands = { produce, member, seek, copy }
 commands[command](...rest).then(
-  () => process.exit(0),
+  // Exiting at once would drop output that a full pipe has not taken yet.
+  () => process.stdout.write('', () => process.exit(0)),
   error => {
     console.error(error)
     process.exit(1)
