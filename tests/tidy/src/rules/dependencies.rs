@@ -21,6 +21,9 @@ pub const TABLE: &[(&str, &[&str])] = &[
     ("client", &["types", "codec", "wire", "security"]),
     ("http", &["types", "metadata", "security", "schema", "catalog"]),
     ("cli", &["types", "codec", "wire", "client", "catalog", "schema", "security", "log"]),
+    ("capture", &["types", "codec", "schema", "client", "http"]),
+    ("remote", &["types", "codec", "log"]),
+    ("store", &["types", "codec", "log", "remote"]),
     (
         "server",
         &[
@@ -40,10 +43,13 @@ pub const TABLE: &[(&str, &[&str])] = &[
             "client",
             "http",
             "cli",
+            "capture",
+            "remote",
+            "store",
         ],
     ),
     ("tidy", &[]),
-    ("fuzz", &["types", "codec", "wire", "log", "metadata", "security"]),
+    ("fuzz", &["types", "codec", "wire", "log", "metadata", "security", "capture", "remote"]),
     (
         "sim",
         &[
@@ -60,14 +66,16 @@ pub const TABLE: &[(&str, &[&str])] = &[
             "security",
             "schema",
             "catalog",
+            "remote",
         ],
     ),
 ];
 
 /// Libraries that only these crates may use, tests included.
 const RESERVED: &[(&str, &[&str])] = &[
-    ("tokio", &["server", "http", "client", "cli"]),
-    ("axum", &["http"]),
+    ("tokio", &["server", "http", "client", "cli", "capture", "store"]),
+    ("axum", &["http", "capture"]),
+    ("object_store", &["store"]),
     ("raft", &["quorum"]),
     ("slog", &["quorum"]),
     ("tracing-subscriber", &["server"]),

@@ -9,6 +9,7 @@ const MACHINES: &[&str] = &[
     "codec",
     "wire",
     "log",
+    "remote",
     "replica",
     "partition",
     "metadata",
