@@ -11,6 +11,7 @@ pub mod random;
 pub mod regressions;
 pub mod replication;
 pub mod scenario;
+pub mod store;
 pub mod trace;
 pub mod violation;
 

@@ -26,6 +26,8 @@ pub enum Stream {
     Transactions,
     /// What machines are given as their own source: ids, election time-outs.
     Machines,
+    /// Delays and faults of the object store.
+    Store,
 }
 
 impl Stream {
@@ -41,6 +43,7 @@ impl Stream {
             Stream::Client => 0x636c_6965_6e74_0000,
             Stream::Transactions => 0x7478_6e73_0000_0000,
             Stream::Machines => 0x6d61_6368_696e_6573,
+            Stream::Store => 0x7374_6f72_6500_0000,
         }
     }
 }
