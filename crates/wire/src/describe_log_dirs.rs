@@ -39,5 +39,8 @@ messages! {
         partition_size: i64;
         offset_lag: i64;
         is_future_key: bool;
+        // Not in Apache Kafka, and sent only for partitions with tiered segments: their size, and that of both tiers without overlap.
+        @10000 remote_size: i64, since 2, ignorable;
+        @10001 total_size: i64, since 2, ignorable;
     }
 }

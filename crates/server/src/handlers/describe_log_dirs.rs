@@ -119,6 +119,7 @@ fn held<'a>(broker: &'a Broker, wanted: Option<&[DescribableLogDirTopic]>) -> BT
             partition_size: i64::try_from(reader.size().bytes).unwrap_or(i64::MAX),
             offset_lag: 0,
             is_future_key: false,
+            ..Default::default()
         };
         add(partition, reader.dir().parent(), described);
     }
@@ -129,6 +130,7 @@ fn held<'a>(broker: &'a Broker, wanted: Option<&[DescribableLogDirTopic]>) -> BT
             partition_size: i64::try_from(moving.progress.bytes()).unwrap_or(i64::MAX),
             offset_lag: (reader.log_end().get() - moving.progress.reached().get()).max(0),
             is_future_key: true,
+            ..Default::default()
         };
         add(&moving.partition, Some(&moving.to), described);
     }
