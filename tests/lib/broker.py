@@ -93,7 +93,7 @@ class Broker:
     def launch(self) -> None:
         """Starts the process and waits for nothing."""
         assert not self.is_alive(), "the broker runs already"
-        secrets.plant(self.settings, dict(os.environ))
+        secrets.plant(self.settings, {**os.environ, **secrets.STORE_ENVIRONMENT})
         with open(self.log_file, "ab") as log:
             self.process = subprocess.Popen(
                 [*self.prefix, *self.command()], env=_environment(), stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT, cwd=self.directory
@@ -167,8 +167,8 @@ class Broker:
 
 
 def _environment() -> dict[str, str]:
-    """Without what a broker would take for its configuration."""
-    return {name: value for name, value in os.environ.items() if not name.startswith("KAFKA_")}
+    """Without what a broker would take for its configuration, and with the keys of the tests' object store."""
+    return {name: value for name, value in os.environ.items() if not name.startswith(("KAFKA_", "AWS_"))} | secrets.STORE_ENVIRONMENT
 
 
 class HanzoStream(Broker):

@@ -12,7 +12,11 @@ LENGTH_MIN = 8
 
 _IN_JAAS = re.compile(r"""(?:password|user_[^\s=]+)\s*=\s*["']([^"']+)["']""")
 _KEY = re.compile(r"(?:\.password|\.secret|\.secret\.key|\.passphrase)$")
-_VARIABLE = re.compile(r"_(?:PASSWORD|PASSWORDS|SECRET)$")
+_VARIABLE = re.compile(r"_(?:PASSWORD|PASSWORDS|SECRET|SECRET_ACCESS_KEY|SESSION_TOKEN)$")
+
+# The static keys of the tests' S3 server. Every broker gets them instead of this machine's.
+STORE_ACCESS_KEY, STORE_SECRET_KEY = "hanzo-test", "store-secret-4711"
+STORE_ENVIRONMENT = {"AWS_ACCESS_KEY_ID": STORE_ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": STORE_SECRET_KEY, "AWS_EC2_METADATA_DISABLED": "true"}
 
 # Of every broker that this run started.
 _planted: set[str] = set()

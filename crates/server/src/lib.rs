@@ -56,6 +56,7 @@ mod replication;
 mod reports;
 mod schemas;
 mod stopping;
+mod store;
 mod transactions;
 mod txn_markers;
 mod unread;

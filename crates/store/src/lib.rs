@@ -1,1 +1,21 @@
 //! The object store client, and the tasks that run the state machines of `stream-remote` against it.
+
+mod config;
+mod error;
+mod owner;
+mod retry;
+mod root;
+mod runtime;
+mod status;
+mod store;
+#[cfg(test)]
+mod tests;
+mod upload;
+
+pub use config::{Credentials, StoreConfig, StoreUrl, check_endpoint};
+pub use error::StoreError;
+pub use owner::{Claim, Owner};
+pub use retry::backoff;
+pub use status::{StoreProblem, Task};
+pub use store::{Created, OBJECT_BYTES_MAX, ObjectInfo, PART_BYTES, Store};
+pub use upload::Upload;

@@ -95,6 +95,10 @@ fn of_cause(overview: &Overview, cause: &Cause) -> Problem {
                 warning(what, next, run("cluster status --output json", None), &["cluster"]),
             )
         }
+        kind if kind.starts_with("store-") => {
+            let next = "The broker retries by itself. Records that wait for an upload stay on its disks:";
+            (false, warning(what, next, log_dirs(), &["cluster"]))
+        }
         "late-transaction" => {
             (false, warning(what, "All open transactions:", run("cluster transactions list", None), &["transactions"]))
         }

@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use arc_swap::ArcSwap;
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{MetadataImage, TopicImage};
+use stream_store::Store;
 use stream_types::{ErrorCode, NodeId, PartitionIndex, Uuid};
 
 use crate::audit::AuditTrail;
@@ -61,6 +62,8 @@ pub(crate) struct Broker {
     pub(crate) schemas: Schemas,
     pub(crate) problems: Problems,
     pub(crate) links: BrokerLinks,
+    /// None without `hanzo.store.url`.
+    pub(crate) store: Option<Store>,
     pub(crate) credentials: Arc<Credentials>,
     /// Of the listeners that speak TLS.
     pub(crate) certificates: Vec<Arc<ListenerTls>>,

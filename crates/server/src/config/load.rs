@@ -173,6 +173,8 @@ impl ServerConfig {
         settings.infer("hanzo.memory.bytes", &memory, "a quarter of this machine's or container's memory");
         let mut config = build(settings, machine, declared)?;
         config.is_ephemeral = arguments.ephemeral;
+        (config.store, config.archive_url) =
+            super::store::resolve(Reader { settings: &config.settings }, outside)?.unzip();
         let advertised: Vec<String> = config.advertised_listeners.iter().map(ToString::to_string).collect();
         config.settings.infer(ADVERTISED, &advertised.join(","), "the listeners");
         config.settings.infer("inter.broker.listener.name", &config.inter_broker_listener_name, "the listeners");
@@ -308,6 +310,8 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
             series_max: usize::try_from(reader.long("hanzo.metrics.max.series")?).unwrap_or(usize::MAX),
         },
         declared,
+        store: None,
+        archive_url: None,
         is_ephemeral: false,
         log_format: log_format(reader),
         log_level: log_level(reader)?,

@@ -33,6 +33,7 @@ mod sasl;
 mod security;
 mod settings;
 mod ssl;
+mod store;
 #[cfg(test)]
 mod tests;
 
@@ -45,6 +46,7 @@ pub use stream_metadata::SecurityProtocol;
 use stream_security::Secret;
 use stream_security::acl::AuthorizerSettings;
 use stream_security::quota::QuotaWindow;
+use stream_store::{StoreConfig, StoreUrl};
 use stream_types::NodeId;
 
 pub use classify::Warning;
@@ -299,6 +301,10 @@ pub struct ServerConfig {
     pub disk_timeout: Duration,
     /// How much `/metrics` tells.
     pub metrics: MetricsSettings,
+    /// `hanzo.store.*`; none for off.
+    pub store: Option<StoreConfig>,
+    /// `hanzo.archive.url`, or its default; none without a store.
+    pub archive_url: Option<StoreUrl>,
     /// `hanzo.audit.topic`
     pub audit_topic: Option<String>,
     /// Users and ACLs of `hanzo.catalog.file` and of the environment.

@@ -11,6 +11,7 @@ pub(crate) mod open_transactions;
 pub(crate) mod readiness;
 mod recovery;
 mod set_aside;
+mod store;
 mod strays;
 
 use stream_client::Finding;
@@ -29,6 +30,7 @@ const SOURCES: &[Source] = &[
     set_aside::findings,
     strays::findings,
     journal::findings,
+    store::findings,
     coordinators::findings,
     open_transactions::findings,
     feature_level::findings,

@@ -10,3 +10,4 @@ mod sampler;
 mod scrape;
 mod series;
 mod state;
+mod store;

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use super::families::{Families, Kind};
 use super::health::HealthGauges;
+use super::store::StoreMetrics;
 use super::{entities, process};
 use crate::audit::AuditCount;
 use crate::config::MetricsSettings;
@@ -23,6 +24,8 @@ pub(crate) struct ClusterState {
     pub(crate) brokers: usize,
     /// Unhealthy states.
     pub(crate) health: HealthGauges,
+    /// Errors and lag of the object store.
+    pub(crate) store: StoreMetrics,
     /// Topics of the cluster, and how many partitions they have.
     pub(crate) topics: Vec<(Box<str>, usize)>,
     /// Versions of schemas in the registry.
@@ -134,6 +137,7 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     write_traffic(families, metrics);
     write_cluster(families, state);
     state.health.write(families);
+    state.store.write(families);
     write_quorum(families, &state.quorum);
     write_log_dirs(families, state);
     entities::write(families, metrics, state, settings);

@@ -9,6 +9,7 @@ use stream_types::{NodeId, Offset};
 
 use super::health::HealthGauges;
 use super::scrape::{ClusterState, LogDirState, MemoryUse, PartitionState, QuorumState};
+use super::store::StoreMetrics;
 use crate::broker::Broker;
 use crate::coordinator::Census;
 use crate::health::open_transactions;
@@ -23,6 +24,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         active_controller: status.leader == Some(broker.node_id()),
         brokers: image.unfenced_brokers().count(),
         health: HealthGauges::take(broker, &image),
+        store: StoreMetrics::take(broker),
         open_transactions: open_transactions::blockers(broker, &image),
         schemas: broker.schemas.registry().schema_count(),
         topics: image.topics().iter().map(|topic| ((&*topic.name).into(), topic.partitions.len())).collect(),

@@ -150,6 +150,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
         schemas: Schemas::default(),
         problems: Problems::default(),
         links: BrokerLinks::default(),
+        store: config.store.clone().map(stream_store::Store::open),
         unread: Arc::default(),
         certificates,
         memory,
@@ -383,6 +384,7 @@ async fn start_writing(broker: &Arc<Broker>) -> Result<(), StartError> {
     audit_topic::start(broker);
     tokio::spawn(registry::follow(Arc::clone(broker)));
     expired_tokens::start(broker);
+    crate::store::start(broker);
     Ok(())
 }
 

@@ -7,6 +7,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("Whether a cluster with ACLs or SCRAM users may start without an authorizer or authentication.")
         .note("Without it such a start is refused, except for users created ahead of a move to SASL (docs/security.md)."),
+    unset("hanzo.archive.url", ConfigType::String)
+        .honoured()
+        .doc("Where archived topics are written; `archive` below `hanzo.store.url` if not set.")
+        .note("It uses the store's endpoint and credentials (docs/object-storage.md)."),
     unset("hanzo.audit.topic", ConfigType::String)
         .honoured()
         .doc(
@@ -141,4 +145,21 @@ pub(super) static KEYS: &[ConfigKey] = &[
             "Transient problems are a host name in `listeners` that does not resolve, an address that this machine \
              does not have, and a data directory that another process uses.",
         ),
+    string("hanzo.store.credentials", "environment")
+        .one_of(&["environment", "platform"])
+        .honoured()
+        .doc("How the broker authenticates to S3.")
+        .note("`environment`: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. `platform`: a web identity or an instance role."),
+    unset("hanzo.store.endpoint", ConfigType::String)
+        .honoured()
+        .doc("The address of an S3 server other than AWS, beginning with https:// or http://."),
+    string("hanzo.store.region", "us-east-1").honoured().doc("The region of the bucket."),
+    long("hanzo.store.request.timeout.ms", "30000")
+        .range(100, 3_600_000)
+        .honoured()
+        .doc("How long a request to the object store may take for each 8 MiB before it is retried."),
+    unset("hanzo.store.url", ConfigType::String)
+        .honoured()
+        .doc("The object store for the archive, tiered storage and backups: s3://BUCKET/PREFIX or file:///DIRECTORY.")
+        .note("See docs/object-storage.md."),
 ];

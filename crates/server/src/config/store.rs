@@ -1,0 +1,93 @@
+//! `hanzo.store.*` and `hanzo.archive.url`: where the object store is, and the keys for it from the environment.
+
+use std::time::Duration;
+
+use stream_store::{Credentials, StoreConfig, StoreUrl, check_endpoint};
+
+use super::declared::Outside;
+use super::error::ConfigError;
+use super::reader::Reader;
+use super::settings::HIDDEN;
+
+const URL: &str = "hanzo.store.url";
+const ENDPOINT: &str = "hanzo.store.endpoint";
+const REGION: &str = "hanzo.store.region";
+const CREDENTIALS: &str = "hanzo.store.credentials";
+const ARCHIVE_URL: &str = "hanzo.archive.url";
+
+/// The store and the URL of the archive; none without `hanzo.store.url`.
+pub(super) fn resolve(
+    reader: Reader<'_>,
+    outside: &Outside<'_>,
+) -> Result<Option<(StoreConfig, StoreUrl)>, ConfigError> {
+    let Some(url) = parse(reader, URL, str::parse::<StoreUrl>)? else {
+        let Some(key) = [ARCHIVE_URL, ENDPOINT].into_iter().find(|key| reader.text(key).is_some()) else {
+            return Ok(None);
+        };
+        return Err(ConfigError::Missing { key: URL, problem: format!("{key} needs it; give s3://BUCKET/PREFIX") });
+    };
+    let archive_url = parse(reader, ARCHIVE_URL, str::parse::<StoreUrl>)?.unwrap_or_else(|| url.join("archive"));
+    // The broker deletes objects there that it does not know.
+    let is_reserved = |name: &&str| archive_url.below(&url.join(name)).is_some();
+    if url.below(&archive_url).is_some() || ["tier", "backup"].iter().any(is_reserved) {
+        let problem = format!("it overlaps the broker's own objects in {url}; give it a directory of its own");
+        return Err(reader.invalid(ARCHIVE_URL, problem));
+    }
+    let region = reader.text_or_default(REGION);
+    if !region.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
+        return Err(reader.invalid(REGION, "give the name of a region, such as us-east-1"));
+    }
+    let endpoint = parse(reader, ENDPOINT, check_endpoint)?;
+    let uses_s3 = [&url, &archive_url].iter().any(|url| matches!(url, StoreUrl::S3 { .. }));
+    let credentials = match reader.text_or_default(CREDENTIALS) {
+        _ if !uses_s3 => Credentials::None,
+        "platform" => Credentials::Platform,
+        _ => keys(outside)?,
+    };
+    let request_timeout = Duration::from_millis(reader.size("hanzo.store.request.timeout.ms")? as u64);
+    Ok(Some((StoreConfig { url, endpoint, region: region.to_owned(), credentials, request_timeout }, archive_url)))
+}
+
+fn parse<T>(
+    reader: Reader<'_>,
+    key: &str,
+    parse: impl Fn(&str) -> Result<T, &'static str>,
+) -> Result<Option<T>, ConfigError> {
+    let Some(text) = reader.text(key) else { return Ok(None) };
+    let has_keys = text.contains('?') || text.split_once('@').is_some_and(|(user, _)| user.matches(':').count() > 1);
+    if has_keys {
+        return Err(ConfigError::Invalid {
+            key: key.to_owned(),
+            value: HIDDEN.to_owned(),
+            given: reader.settings.source(key),
+            problem: "it takes no password and no query; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned(),
+        });
+    }
+    parse(text).map(Some).map_err(|problem| reader.invalid(key, problem))
+}
+
+fn keys(outside: &Outside<'_>) -> Result<Credentials, ConfigError> {
+    let optional = |name: &'static str| {
+        // A Kubernetes secret that was made from a file ends with a line feed.
+        let text = (outside.variable)(name).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
+        if text.as_ref().is_some_and(|text| !text.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ')) {
+            let problem = "its value has characters that are not printable ASCII".to_owned();
+            return Err(ConfigError::Store { key: name.to_owned(), store: HIDDEN.to_owned(), problem });
+        }
+        Ok(text)
+    };
+    let required = |name: &'static str| {
+        optional(name)?.ok_or_else(|| ConfigError::Missing {
+            key: name,
+            problem: format!(
+                "an s3:// store needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment, or \
+                 {CREDENTIALS}=platform for a web identity or an instance role"
+            ),
+        })
+    };
+    Ok(Credentials::Keys {
+        access_key_id: required("AWS_ACCESS_KEY_ID")?,
+        secret_access_key: required("AWS_SECRET_ACCESS_KEY")?,
+        session_token: optional("AWS_SESSION_TOKEN")?,
+    })
+}

@@ -1,0 +1,205 @@
+//! Why an operation failed, in one line for an operator.
+//!
+//! The body of an S3 error can repeat the request's access key and session token. Only its status and its code are kept.
+
+use std::error::Error;
+use std::time::Duration;
+
+/// The longest text that is taken from a library's error (characters).
+const REASON_CHARACTERS_MAX: usize = 200;
+const STATUS_PREFIX: &str = "status code: ";
+
+/// A failed operation. The first three variants concern one object or task, the others the whole store.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum StoreError {
+    /// The store works, and has no such object.
+    #[error("the object {key} is missing from the object store")]
+    NotFound {
+        /// Below the store's URL.
+        key: String,
+    },
+    /// The object does not have the expected size or content.
+    #[error("the object {key} in the object store is damaged: {reason}")]
+    Damaged {
+        /// Below the store's URL.
+        key: String,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// A failure of a task, as a complete message.
+    #[error("{0}")]
+    Other(String),
+    /// The credentials are wrong or lack a permission.
+    #[error("the object store {url} denies access ({reason}): check the credentials and their permissions")]
+    Denied {
+        /// The store.
+        url: String,
+        /// S3's error code, or the operating system's error.
+        reason: String,
+    },
+    /// The bucket does not exist.
+    #[error("the bucket of the object store {url} does not exist: create it, or correct the URL")]
+    NoBucket {
+        /// The store.
+        url: String,
+    },
+    /// The root of a `file://` store does not exist.
+    #[error("the directory of the object store {url} is missing: create or mount it")]
+    NoDirectory {
+        /// The store.
+        url: String,
+    },
+    /// The deadline passed. A write may still take effect.
+    #[error("the object store {url} did not respond within {timeout:?}")]
+    Timeout {
+        /// The store.
+        url: String,
+        /// How long the operation waited.
+        timeout: Duration,
+    },
+    /// Any other failure of the network or the server. A write may have taken effect.
+    #[error("the object store {url} is unavailable: {reason}")]
+    Unavailable {
+        /// The store.
+        url: String,
+        /// The status and code, or the innermost error.
+        reason: String,
+    },
+    /// The `cluster` object names another cluster.
+    #[error(
+        "the object store {url} belongs to cluster {owner}, not to this cluster {cluster_id}, so nothing is written to it: \
+         give each cluster its own hanzo.store.url"
+    )]
+    OtherCluster {
+        /// The store.
+        url: String,
+        /// The cluster id in the store.
+        owner: String,
+        /// This cluster's id.
+        cluster_id: String,
+    },
+    /// The cluster has been restored elsewhere.
+    #[error(
+        "this cluster was restored from the object store {url} on another node (generation {restored}, here {generation}), \
+         so nothing is written to it: stop this broker"
+    )]
+    Superseded {
+        /// The store.
+        url: String,
+        /// The generation in the store.
+        restored: u64,
+        /// This broker's generation.
+        generation: u64,
+    },
+    /// The cluster has used the store, and its `cluster` object is gone.
+    #[error(
+        "the object store {url} has lost its 'cluster' object, so nothing is written to it: mount the volume, or put the \
+         objects back (docs/object-storage.md)"
+    )]
+    OwnerMissing {
+        /// The store.
+        url: String,
+    },
+    /// A conditional write replaced an object, or is not implemented.
+    #[error(
+        "the object store {url} does not honour create-if-absent (If-None-Match: *), so nothing is written to it: use a \
+         server that supports conditional writes"
+    )]
+    NoCreateIfAbsent {
+        /// The store.
+        url: String,
+    },
+}
+
+impl StoreError {
+    /// The kind of its finding in `cluster status`.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            StoreError::NotFound { .. } | StoreError::Damaged { .. } => "store-object",
+            StoreError::Other(_) => "store-task",
+            StoreError::Denied { .. } => "store-denied",
+            StoreError::NoBucket { .. } | StoreError::NoDirectory { .. } | StoreError::OwnerMissing { .. } => {
+                "store-missing"
+            }
+            StoreError::Timeout { .. } | StoreError::Unavailable { .. } => "store-unavailable",
+            StoreError::OtherCluster { .. } | StoreError::Superseded { .. } => "store-owner",
+            StoreError::NoCreateIfAbsent { .. } => "store-unsupported",
+        }
+    }
+
+    /// The store's URL, if the error concerns the whole store.
+    pub(crate) fn url(&self) -> Option<&str> {
+        match self {
+            StoreError::NotFound { .. } | StoreError::Damaged { .. } | StoreError::Other(_) => None,
+            StoreError::Denied { url, .. }
+            | StoreError::NoBucket { url }
+            | StoreError::NoDirectory { url }
+            | StoreError::Timeout { url, .. }
+            | StoreError::Unavailable { url, .. }
+            | StoreError::OtherCluster { url, .. }
+            | StoreError::Superseded { url, .. }
+            | StoreError::OwnerMissing { url }
+            | StoreError::NoCreateIfAbsent { url } => Some(url),
+        }
+    }
+
+    /// Classifies an error of the library, which exposes status and code only as text. `key` is the object that was
+    /// addressed, if its absence is a possible outcome.
+    pub(crate) fn classify(error: &object_store::Error, url: String, key: Option<&str>) -> StoreError {
+        let mut innermost: &(dyn Error + 'static) = error;
+        while let Some(source) = innermost.source() {
+            innermost = source;
+        }
+        let text = innermost.to_string();
+        let status = text.split_once(STATUS_PREFIX).and_then(|(_, rest)| rest.get(..3)?.parse::<u16>().ok());
+        let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>")).map(|(code, _)| code);
+        let code = code.filter(|code| code.len() <= 64 && code.bytes().all(|byte| byte.is_ascii_alphanumeric()));
+        let reason = match (status, code) {
+            (Some(status), Some(code)) => format!("HTTP {status} {code}"),
+            (Some(status), None) => format!("HTTP {status}"),
+            (None, Some(code)) => code.to_owned(),
+            (None, None) => {
+                text.chars().take_while(|c| *c != '<' && !c.is_control()).take(REASON_CHARACTERS_MAX).collect()
+            }
+        };
+        let is_not_found = matches!(error, object_store::Error::NotFound { .. });
+        let is_denied = matches!(status, Some(401 | 403))
+            || matches!(code, Some("ExpiredToken" | "InvalidToken"))
+            || innermost.downcast_ref::<std::io::Error>().map(std::io::Error::kind)
+                == Some(std::io::ErrorKind::PermissionDenied);
+        let is_past_the_end = status == Some(416) || text.starts_with("Wanted range starting at");
+        match (key, code) {
+            (_, Some("NoSuchBucket")) => StoreError::NoBucket { url },
+            (_, Some("AuthorizationHeaderMalformed")) => {
+                StoreError::Unavailable { url, reason: format!("{reason}; check hanzo.store.region") }
+            }
+            _ if is_denied => StoreError::Denied { url, reason },
+            (Some(key), _) if is_not_found => StoreError::NotFound { key: key.to_owned() },
+            (Some(key), _) if is_past_the_end => StoreError::too_short(key),
+            _ => StoreError::Unavailable { url, reason },
+        }
+    }
+
+    pub(crate) fn too_short(key: &str) -> StoreError {
+        StoreError::Damaged { key: key.to_owned(), reason: "it is shorter than expected".to_owned() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn classify(status: &str, body: &str) -> StoreError {
+        let source = format!("Server returned non-2xx status code: {status}: {body}").into();
+        StoreError::classify(&object_store::Error::Generic { store: "S3", source }, "s3://b".to_owned(), Some("k"))
+    }
+
+    #[test]
+    fn only_the_status_and_the_code_of_a_response_are_shown() {
+        let body = "<Error><Code>ExpiredToken</Code><Token-0>a-session-token</Token-0></Error>";
+        let reason = "HTTP 400 ExpiredToken".to_owned();
+        assert_eq!(classify("400 Bad Request", body), StoreError::Denied { url: "s3://b".to_owned(), reason });
+        let message = classify("502 Bad Gateway", "token=a-session-token <Code>\u{1b}[2J</Code>").to_string();
+        assert_eq!(message, "the object store s3://b is unavailable: HTTP 502");
+    }
+}

@@ -1,0 +1,252 @@
+//! What the tasks report about the store: errors, lag and current problems. Metrics and `cluster status` read it from memory.
+//!
+//! Each cause is logged once, however many partitions and retries it affects.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use stream_types::WallMillis;
+use tokio::time::Instant;
+
+use crate::error::StoreError;
+use crate::store::Store;
+
+/// A failure that is not repeated for this long is forgotten.
+const FAILURE_EXPIRY: Duration = Duration::from_secs(120);
+/// A cause that comes and goes is logged at most once in this time.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+/// Failing subjects, and causes, that are remembered. Further ones are only counted.
+const FAILURES_MAX: usize = 1024;
+
+/// A user of the store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Task {
+    /// Writes the archive.
+    Archive,
+    /// Uploads and deletes segments.
+    Tier,
+    /// Writes backups.
+    Backup,
+    /// Reads tiered records.
+    Read,
+    /// Checks the `cluster` object periodically.
+    Check,
+}
+
+impl Task {
+    /// Every task.
+    pub const ALL: [Task; 5] = [Task::Archive, Task::Tier, Task::Backup, Task::Read, Task::Check];
+    /// The tasks that can fall behind.
+    pub const WRITERS: [Task; 3] = [Task::Archive, Task::Tier, Task::Backup];
+
+    /// The value of the `task` label.
+    pub fn name(self) -> &'static str {
+        match self {
+            Task::Archive => "archive",
+            Task::Tier => "tier",
+            Task::Backup => "backup",
+            Task::Read => "read",
+            Task::Check => "check",
+        }
+    }
+}
+
+/// One cause of current failures.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoreProblem {
+    /// See [`StoreError::kind`].
+    pub kind: &'static str,
+    /// The store's URL, or the task and its subject.
+    pub name: String,
+    /// One line.
+    pub message: String,
+}
+
+/// The kind and the name of a problem.
+type Cause = (&'static str, String);
+
+#[derive(Debug, Default)]
+pub(crate) struct Status(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    errors: [u64; Task::ALL.len()],
+    pending_since: [Option<WallMillis>; Task::ALL.len()],
+    failures: BTreeMap<(Task, String), Failure>,
+    warnings: BTreeMap<Cause, Warning>,
+}
+
+#[derive(Debug)]
+struct Failure {
+    cause: Cause,
+    message: String,
+    at: Instant,
+    /// False after a single transient error, which S3 returns routinely.
+    is_confirmed: bool,
+}
+
+#[derive(Debug)]
+struct Warning {
+    at: Instant,
+    is_resolved: bool,
+}
+
+impl Store {
+    /// Counts an error, logs its cause once, and shows it until the subject succeeds. `subject` is a partition, or empty.
+    pub fn failed(&self, task: Task, subject: &str, error: &StoreError) {
+        let warning = self.shared.status.0.lock().fail(task, subject, error, Instant::now());
+        if let Some(message) = warning {
+            tracing::warn!("{message}");
+        }
+    }
+
+    /// Ends the failure of a subject, if it has one.
+    pub fn succeeded(&self, task: Task, subject: &str) {
+        let resolved = self.shared.status.0.lock().succeed(task, subject);
+        if let Some((_, name)) = resolved {
+            tracing::info!("the object store works again: {name}");
+        }
+    }
+
+    /// Says since when the oldest unfinished work of a task has been due.
+    pub fn set_pending_since(&self, task: Task, oldest: Option<WallMillis>) {
+        self.shared.status.0.lock().pending_since[task as usize] = oldest;
+    }
+
+    /// How long the oldest unfinished work of a task has been due.
+    pub fn lag(&self, task: Task, now: WallMillis) -> Duration {
+        let since = self.shared.status.0.lock().pending_since[task as usize].unwrap_or(now);
+        Duration::from_millis(u64::try_from(now.0.saturating_sub(since.0)).unwrap_or(0))
+    }
+
+    /// Failed attempts of a task since the process started.
+    pub fn errors(&self, task: Task) -> u64 {
+        self.shared.status.0.lock().errors[task as usize]
+    }
+
+    /// The causes of current failures.
+    pub fn problems(&self) -> Vec<StoreProblem> {
+        self.shared.status.0.lock().problems(Instant::now())
+    }
+}
+
+impl State {
+    /// Returns the line to log, if any.
+    fn fail(&mut self, task: Task, subject: &str, error: &StoreError, now: Instant) -> Option<String> {
+        self.errors[task as usize] += 1;
+        self.expire(now);
+        let (name, message) = match error.url() {
+            Some(url) => (url.to_owned(), error.to_string()),
+            None if subject.is_empty() => (task.name().to_owned(), format!("{} failed: {error}", task.name())),
+            None => (format!("{}:{subject}", task.name()), format!("{} of {subject} failed: {error}", task.name())),
+        };
+        let (key, cause) = ((task, subject.to_owned()), (error.kind(), name));
+        let is_repeated = self.failures.contains_key(&key);
+        if !is_repeated && self.failures.len() >= FAILURES_MAX {
+            return None;
+        }
+        let is_confirmed = is_repeated || !matches!(error, StoreError::Unavailable { .. });
+        let failure = Failure { cause: cause.clone(), message: message.clone(), at: now, is_confirmed };
+        if let Some(before) = self.failures.insert(key, failure) {
+            self.resolve(&before.cause);
+        }
+        if !is_confirmed || self.warnings.contains_key(&cause) || self.warnings.len() >= FAILURES_MAX {
+            return None;
+        }
+        self.warnings.insert(cause, Warning { at: now, is_resolved: false });
+        Some(message)
+    }
+
+    /// Returns the logged cause that has ended, if any.
+    fn succeed(&mut self, task: Task, subject: &str) -> Option<Cause> {
+        if self.failures.is_empty() {
+            return None;
+        }
+        let cause = self.failures.remove(&(task, subject.to_owned()))?.cause;
+        if task == Task::Check {
+            // The outage is over, and a reader that it affected may never retry.
+            self.failures.retain(|_, failure| failure.cause != cause);
+        }
+        self.resolve(&cause).then_some(cause)
+    }
+
+    /// Marks the warning of a cause as resolved if nothing fails for it any more. Returns whether that is new.
+    fn resolve(&mut self, cause: &Cause) -> bool {
+        let has_ended = self.failures.values().all(|failure| failure.cause != *cause);
+        let warning = self.warnings.get_mut(cause).filter(|_| has_ended);
+        warning.is_some_and(|warning| !std::mem::replace(&mut warning.is_resolved, true))
+    }
+
+    fn expire(&mut self, now: Instant) {
+        let is_old = |_: &(Task, String), failure: &mut Failure| now.duration_since(failure.at) >= FAILURE_EXPIRY;
+        let expired: Vec<_> = self.failures.extract_if(.., is_old).collect();
+        for (_, failure) in expired {
+            self.resolve(&failure.cause);
+        }
+        self.warnings.retain(|_, warning| !warning.is_resolved || now.duration_since(warning.at) < WARNING_INTERVAL);
+    }
+
+    fn problems(&mut self, now: Instant) -> Vec<StoreProblem> {
+        self.expire(now);
+        let confirmed = self.failures.values().filter(|failure| failure.is_confirmed);
+        let causes: BTreeMap<&Cause, &String> = confirmed.map(|failure| (&failure.cause, &failure.message)).collect();
+        let problem = |(cause, message): (&Cause, &String)| StoreProblem {
+            kind: cause.0,
+            name: cause.1.clone(),
+            message: message.clone(),
+        };
+        causes.into_iter().map(problem).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn unavailable() -> StoreError {
+        StoreError::Unavailable { url: "s3://b".to_owned(), reason: "HTTP 503".to_owned() }
+    }
+
+    #[test]
+    fn an_outage_is_one_warning_and_one_problem() {
+        let (mut state, now) = (State::default(), Instant::now());
+        let subjects = ["t-0", "t-1", "t-0", "t-1", "t-0"];
+        let warned = subjects.map(|subject| state.fail(Task::Tier, subject, &unavailable(), now).is_some());
+        assert_eq!(warned, [false, false, true, false, false]);
+        assert_eq!((state.problems(now).len(), state.errors[Task::Tier as usize]), (1, 5));
+        assert_eq!(state.succeed(Task::Tier, "t-0"), None);
+        assert_eq!(state.succeed(Task::Tier, "t-1"), Some(("store-unavailable", "s3://b".to_owned())));
+        assert_eq!(state.problems(now), []);
+    }
+
+    #[test]
+    fn a_cause_that_comes_and_goes_is_logged_once_a_minute() {
+        let (mut state, start) = (State::default(), Instant::now());
+        let missing = StoreError::NotFound { key: "k".to_owned() };
+        let mut warnings = 0;
+        for second in 0..90 {
+            warnings += state.fail(Task::Read, "t-0", &missing, start + Duration::from_secs(second)).iter().count();
+            state.succeed(Task::Read, "t-0");
+        }
+        assert_eq!(warnings, 2);
+    }
+
+    #[test]
+    fn a_failure_that_is_not_repeated_is_forgotten() {
+        let (mut state, now) = (State::default(), Instant::now());
+        state.fail(Task::Read, "t-0", &StoreError::NotFound { key: "k".to_owned() }, now);
+        assert_eq!(state.problems(now)[0].message, "read of t-0 failed: the object k is missing from the object store");
+        assert_eq!(state.problems(now + FAILURE_EXPIRY), []);
+    }
+
+    #[test]
+    fn the_end_of_an_outage_ends_the_failures_of_readers() {
+        let (mut state, now) = (State::default(), Instant::now());
+        for task in [Task::Read, Task::Read, Task::Check] {
+            state.fail(task, "", &unavailable(), now);
+        }
+        assert!(state.succeed(Task::Check, "").is_some());
+        assert_eq!(state.problems(now), []);
+    }
+}

@@ -1,0 +1,232 @@
+//! Operations on objects. Each is one attempt with a deadline; a write that failed may still have taken effect.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use object_store::path::Path;
+use object_store::{GetOptions, ObjectMeta, ObjectStoreExt, PutMode, PutPayload};
+use stream_types::WallMillis;
+use tokio::task::JoinHandle;
+
+use crate::config::{StoreConfig, StoreUrl, join};
+use crate::error::StoreError;
+use crate::owner::Ownership;
+use crate::root::Root;
+use crate::runtime::RUNTIME;
+use crate::status::Status;
+
+/// The size of an upload's parts, and what one request timeout allows for.
+pub const PART_BYTES: usize = 8 << 20;
+/// The most that one read returns.
+pub const OBJECT_BYTES_MAX: u64 = 256 << 20;
+/// The most objects in one listing.
+const LISTED_MAX: usize = 4_000_000;
+/// Objects of a listing that share one deadline: S3's page size.
+const LIST_PAGE: usize = 1000;
+
+/// A handle to the objects below one URL. Its methods may be awaited on any runtime.
+#[derive(Debug, Clone)]
+pub struct Store {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) root: Arc<Root>,
+    url: Arc<StoreUrl>,
+    /// What comes before a key in the library's paths.
+    prefix: Arc<str>,
+}
+
+/// What all handles of a process share.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    /// Of `hanzo.store.url`; it has the `cluster` object.
+    pub(crate) main: Arc<Root>,
+    pub(crate) ownership: Ownership,
+    pub(crate) status: Status,
+}
+
+/// The outcome of [`Store::create`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Created {
+    /// The object has the given content, from this attempt or from an earlier one that was reported as failed.
+    Stored,
+    /// The object exists with this other content.
+    Exists(Bytes),
+}
+
+/// An entry of a listing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ObjectInfo {
+    /// As [`Store::get`] takes it.
+    pub key: String,
+    /// In bytes.
+    pub size: u64,
+    /// By the store's clock.
+    pub modified: WallMillis,
+}
+
+impl Store {
+    /// Does no I/O and starts no thread.
+    pub fn open(config: StoreConfig) -> Store {
+        let main = Root::new(config);
+        let shared = Shared { main: Arc::clone(&main), ownership: Ownership::default(), status: Status::default() };
+        Store::new(Arc::new(shared), main, "")
+    }
+
+    /// The objects below another URL, with the same credentials, owner and status.
+    #[must_use]
+    pub fn at(&self, url: &StoreUrl) -> Store {
+        let (shared, main) = (Arc::clone(&self.shared), &self.shared.main);
+        match url.below(&main.config.url) {
+            Some(directory) => Store::new(shared, Arc::clone(main), &directory),
+            None => Store::new(shared, Root::new(StoreConfig { url: url.clone(), ..main.config.clone() }), ""),
+        }
+    }
+
+    pub(crate) fn new(shared: Arc<Shared>, root: Arc<Root>, directory: &str) -> Store {
+        let url = if directory.is_empty() { root.config.url.clone() } else { root.config.url.join(directory) };
+        let prefix = match &url {
+            StoreUrl::S3 { prefix, .. } => prefix.as_str().into(),
+            StoreUrl::Directory(_) => directory.into(),
+        };
+        Store { shared, root, url: Arc::new(url), prefix }
+    }
+
+    /// Where its objects are.
+    pub fn url(&self) -> &StoreUrl {
+        &self.url
+    }
+
+    /// Runs a task on the store's runtime.
+    pub fn spawn<F: Future<Output: Send + 'static> + Send + 'static>(&self, task: F) -> JoinHandle<F::Output> {
+        RUNTIME.spawn(task)
+    }
+
+    /// Waits for a future, on a thread that belongs to no runtime.
+    pub fn block_on<F: Future>(&self, future: F) -> F::Output {
+        RUNTIME.block_on(future)
+    }
+
+    /// Writes an object unless it exists.
+    pub async fn create(&self, key: &str, bytes: Bytes) -> Result<Created, StoreError> {
+        if self.write(key, bytes.clone().into(), PutMode::Create).await? {
+            return Ok(Created::Stored);
+        }
+        match self.get(key).await {
+            Ok(existing) if existing == bytes => Ok(Created::Stored),
+            Ok(existing) => Ok(Created::Exists(existing)),
+            // S3 also reports a conflict with a write that is in flight.
+            Err(StoreError::NotFound { .. }) => {
+                Err(StoreError::Unavailable { url: self.root.url(), reason: "two writes conflicted".to_owned() })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Writes or replaces an object.
+    pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
+        self.write(key, bytes.into(), PutMode::Overwrite).await.map(drop)
+    }
+
+    /// Reads a whole object of at most [`OBJECT_BYTES_MAX`].
+    pub async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
+        self.read(key, None).await
+    }
+
+    /// Reads exactly these bytes of an object.
+    pub async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, StoreError> {
+        if range.is_empty() {
+            return Ok(Bytes::new());
+        }
+        let bytes = self.read(key, Some(range.clone())).await?;
+        if bytes.len() as u64 == range.end - range.start { Ok(bytes) } else { Err(StoreError::too_short(key)) }
+    }
+
+    /// The size of an object in bytes.
+    pub async fn size(&self, key: &str) -> Result<u64, StoreError> {
+        let (client, path) = (self.root.client().await?, self.path(key)?);
+        let meta = self.root.run(0, async move { client.head(&path).await }).await?;
+        Ok(self.found(key, meta).await?.size)
+    }
+
+    /// Deletes an object, if it exists.
+    pub async fn delete(&self, key: &str) -> Result<(), StoreError> {
+        let (client, path) = (self.root.client().await?, self.path(key)?);
+        self.root.check_directory().await?;
+        let deleted = self.root.run(0, async move { client.delete(&path).await }).await?;
+        match self.found(key, deleted).await {
+            Err(StoreError::NotFound { .. }) => Ok(()),
+            other => other,
+        }
+    }
+
+    /// All objects below a directory, sorted by key. Some servers omit objects: never conclude that one does not exist.
+    pub async fn list(&self, directory: &str) -> Result<Vec<ObjectInfo>, StoreError> {
+        let (client, path) = (self.root.client().await?, self.path(directory)?);
+        let mut pages = client.list(Some(&path)).chunks(LIST_PAGE);
+        let mut objects = Vec::new();
+        loop {
+            let (page, rest) = self.root.run(0, async move { (pages.next().await, pages) }).await?;
+            let Some(page) = page else { break };
+            pages = rest;
+            for meta in page {
+                objects.extend(self.info(&meta.map_err(|error| self.root.classify(&error, None))?));
+            }
+            if objects.len() > LISTED_MAX {
+                return Err(StoreError::Other(format!("{}/{directory} has more than {LISTED_MAX} objects", self.url)));
+            }
+        }
+        self.root.check_directory().await?;
+        objects.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+        Ok(objects)
+    }
+
+    pub(crate) fn path(&self, key: &str) -> Result<Path, StoreError> {
+        Path::parse(join(&self.prefix, key))
+            .map_err(|_| StoreError::Other(format!("{key:?} is not a valid object key")))
+    }
+
+    /// Returns false if the mode is `Create` and the object exists.
+    pub(crate) async fn write(&self, key: &str, payload: PutPayload, mode: PutMode) -> Result<bool, StoreError> {
+        let (client, path) = (self.root.client().await?, self.path(key)?);
+        let (bytes, is_create) = (payload.content_length() as u64, mode == PutMode::Create);
+        self.root.check_directory().await?;
+        let written = self.root.run(bytes, async move { client.put_opts(&path, payload, mode.into()).await }).await?;
+        self.root.check_directory().await?;
+        match written {
+            Ok(_) => Ok(true),
+            Err(object_store::Error::AlreadyExists { .. }) if is_create => Ok(false),
+            Err(error) => Err(self.root.classify(&error, None)),
+        }
+    }
+
+    async fn read(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {
+        let (client, path) = (self.root.client().await?, self.path(key)?);
+        let options = GetOptions::new().with_range(range);
+        let response = self.root.run(0, async move { client.get_opts(&path, options).await }).await?;
+        let response = self.found(key, response).await?;
+        let size = response.range.end.saturating_sub(response.range.start);
+        if size > OBJECT_BYTES_MAX {
+            let reason = format!("it has {size} bytes, more than the limit of {OBJECT_BYTES_MAX}");
+            return Err(StoreError::Damaged { key: key.to_owned(), reason });
+        }
+        self.root.run(size, response.bytes()).await?.map_err(|error| self.root.classify(&error, None))
+    }
+
+    /// An object is reported as missing only from a store that is there.
+    async fn found<T>(&self, key: &str, result: object_store::Result<T>) -> Result<T, StoreError> {
+        let error = match result {
+            Ok(value) => return Ok(value),
+            Err(error) => self.root.classify(&error, Some(key)),
+        };
+        self.root.check_directory().await?;
+        Err(error)
+    }
+
+    fn info(&self, meta: &ObjectMeta) -> Option<ObjectInfo> {
+        let path: &str = meta.location.as_ref();
+        let key = if self.prefix.is_empty() { path } else { path.strip_prefix(&*self.prefix)?.strip_prefix('/')? };
+        let modified = WallMillis(meta.last_modified.timestamp_millis());
+        Some(ObjectInfo { key: key.to_owned(), size: meta.size, modified })
+    }
+}

@@ -1,0 +1,138 @@
+//! The client against a directory, and against a socket that never responds. tests/store covers S3.
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::{Claim, Created, Credentials, Owner, PART_BYTES, Store, StoreConfig, StoreError, Task};
+
+struct Directory(PathBuf);
+
+impl Directory {
+    fn new(name: &str) -> Directory {
+        let path = std::env::temp_dir().join(format!("hanzo-store-client-{}-{name}", std::process::id()));
+        fs::create_dir_all(&path).expect("creates");
+        Directory(path)
+    }
+
+    fn store(&self, cluster_id: &str, generation: u64, claim: Claim) -> Store {
+        let store = Store::open(StoreConfig::directory(&self.0));
+        store.set_owner(Owner { cluster_id: cluster_id.to_owned(), generation }, claim);
+        store
+    }
+}
+
+impl Drop for Directory {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+async fn keys(store: &Store, directory: &str) -> Vec<String> {
+    store.list(directory).await.expect("lists").into_iter().map(|object| object.key).collect()
+}
+
+#[tokio::test]
+async fn objects_are_created_once_read_listed_and_deleted() {
+    let directory = Directory::new("objects");
+    let main = directory.store("a", 0, Claim::IfUnowned);
+    let store = main.at(&main.url().join("archive"));
+    assert_eq!(store.create("t/date=1/a", "first".into()).await, Ok(Created::Stored));
+    assert_eq!(store.create("t/date=1/a", "first".into()).await, Ok(Created::Stored));
+    assert_eq!(store.create("t/date=1/a", "other".into()).await, Ok(Created::Exists("first".into())));
+    assert_eq!(store.put("t2/b", Bytes::new()).await, Ok(()));
+    assert_eq!(store.get_range("t/date=1/a", 1..4).await, Ok("irs".into()));
+    assert_eq!(store.size("t/date=1/a").await, Ok(5));
+    for range in [3..6, 5..6] {
+        assert_eq!(store.get_range("t/date=1/a", range).await, Err(StoreError::too_short("t/date=1/a")));
+    }
+    assert_eq!(keys(&store, "t").await, ["t/date=1/a"]);
+    assert_eq!(keys(&main, "").await, ["archive/t/date=1/a", "archive/t2/b"]);
+    for _ in 0..2 {
+        assert_eq!(store.delete("t2/b").await, Ok(()));
+    }
+    assert_eq!(store.get("t2/b").await, Err(StoreError::NotFound { key: "t2/b".to_owned() }));
+    assert!(matches!(store.get("../cluster").await, Err(StoreError::Other(_))));
+}
+
+#[tokio::test]
+async fn an_upload_appears_only_when_it_is_finished() {
+    let directory = Directory::new("upload");
+    let store = directory.store("a", 0, Claim::IfUnowned);
+    let content = Bytes::from(b"0123456".repeat(2 * PART_BYTES / 7 + 2));
+    for size in [0, PART_BYTES, content.len()] {
+        let (key, content) = (size.to_string(), content.slice(..size));
+        let mut upload = store.upload(&key);
+        upload.write(content.slice(..size / 3)).await.expect("writes");
+        upload.write(content.slice(size / 3..)).await.expect("writes");
+        assert!(matches!(store.size(&key).await, Err(StoreError::NotFound { .. })));
+        upload.finish().await.expect("finishes");
+        assert!(store.get(&key).await == Ok(content), "{size} bytes differ");
+    }
+}
+
+#[tokio::test]
+async fn only_the_latest_generation_of_the_owner_may_write() {
+    let directory = Directory::new("owner");
+    let check =
+        async |cluster_id, generation, claim| directory.store(cluster_id, generation, claim).check_owner().await;
+    assert!(matches!(check("a", 0, Claim::Never).await, Err(StoreError::OwnerMissing { .. })));
+    assert_eq!(check("a", 0, Claim::IfUnowned).await, Ok(()));
+    assert!(matches!(check("b", 7, Claim::IfUnowned).await, Err(StoreError::OtherCluster { .. })));
+    assert_eq!(check("a", 1, Claim::Never).await, Ok(()));
+    assert!(matches!(check("a", 0, Claim::IfUnowned).await, Err(StoreError::Superseded { restored: 1, .. })));
+    fs::write(directory.0.join("cluster"), "{").expect("writes");
+    assert!(matches!(check("a", 1, Claim::IfUnowned).await, Err(StoreError::Damaged { .. })));
+}
+
+#[tokio::test]
+async fn a_vanished_directory_is_neither_empty_nor_created_again() {
+    let directory = Directory::new("vanished");
+    let store = directory.store("a", 0, Claim::IfUnowned);
+    store.check_owner().await.expect("claims");
+    fs::remove_dir_all(&directory.0).expect("removes");
+    let errors = async || {
+        let (put, delete) = (store.put("a/b", "c".into()).await, store.delete("a/b").await);
+        [put.err(), delete.err(), store.get("a/b").await.err(), store.list("").await.err()]
+    };
+    for error in errors().await {
+        assert!(matches!(error, Some(StoreError::NoDirectory { .. })), "{error:?}");
+    }
+    // What an unmounted volume leaves behind.
+    fs::create_dir(&directory.0).expect("it was not created again");
+    for error in errors().await {
+        assert!(matches!(error, Some(StoreError::OwnerMissing { .. })), "{error:?}");
+    }
+}
+
+#[test]
+fn a_server_that_never_responds_is_a_timeout() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("binds");
+    let (access_key_id, secret_access_key) = ("the-key".to_owned(), "the-secret".to_owned());
+    let store = Store::open(StoreConfig {
+        url: "s3://bucket".parse().expect("a URL"),
+        endpoint: Some(format!("http://{}", listener.local_addr().expect("is bound"))),
+        region: "us-east-1".to_owned(),
+        credentials: Credentials::Keys { access_key_id, secret_access_key, session_token: None },
+        request_timeout: Duration::from_millis(200),
+    });
+    assert!(matches!(store.block_on(store.get("key")), Err(StoreError::Timeout { .. })));
+    assert!(!format!("{store:?}").contains("the-"));
+}
+
+#[tokio::test]
+async fn retry_goes_on_until_an_attempt_succeeds() {
+    let directory = Directory::new("retry");
+    let store = directory.store("a", 0, Claim::IfUnowned);
+    let attempt = || {
+        if store.errors(Task::Backup) == 2 {
+            assert_eq!(store.problems().len(), 1);
+            fs::write(directory.0.join("late"), "here").expect("writes");
+        }
+        store.get("late")
+    };
+    assert_eq!(store.retry(Task::Backup, "", attempt).await, "here");
+    assert_eq!((store.errors(Task::Backup), store.problems()), (2, Vec::new()));
+}

@@ -1,0 +1,146 @@
+"""A loopback proxy in front of an S3 server, which injects faults; and the signing of S3 requests."""
+
+import hashlib
+import hmac
+import http.client
+import socket
+import ssl
+import threading
+import time
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import parse_qsl, quote
+
+from lib.ports import free_port
+from lib.secrets import STORE_ACCESS_KEY, STORE_SECRET_KEY
+
+
+def signed_headers(method: str, port: int, target: str) -> dict[str, str]:
+    """Signature Version 4 for a request to a loopback port. `target` is the encoded path and query."""
+    path, _, query = target.partition("?")
+    now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
+    headers = {"host": f"127.0.0.1:{port}", "x-amz-content-sha256": "UNSIGNED-PAYLOAD", "x-amz-date": now}
+    names, scope = ";".join(headers), f"{now[:8]}/us-east-1/s3/aws4_request"
+    query = "&".join(f"{name}={quote(text, safe='')}" for name, text in sorted(parse_qsl(query, keep_blank_values=True)))
+    canonical = "\n".join([method, path, query, *(f"{name}:{text}" for name, text in headers.items()), "", names, "UNSIGNED-PAYLOAD"])
+    signature = f"AWS4{STORE_SECRET_KEY}".encode()
+    for text in (*scope.split("/"), f"AWS4-HMAC-SHA256\n{now}\n{scope}\n{hashlib.sha256(canonical.encode()).hexdigest()}"):
+        signature = hmac.digest(signature, text.encode(), "sha256")
+    credential = f"Credential={STORE_ACCESS_KEY}/{scope}, SignedHeaders={names}, Signature={signature.hex()}"
+    return headers | {"authorization": f"AWS4-HMAC-SHA256 {credential}"}
+
+
+def exchange(port: int, method: str, target: str, headers: dict[str, str], body: bytes) -> tuple[http.client.HTTPResponse, bytes]:
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=120)
+    try:
+        connection.request(method, target, body, headers)
+        response = connection.getresponse()
+        return response, response.read()
+    finally:
+        connection.close()
+
+
+class Gateway:
+    """Passes requests on unchanged, unless a fault is set."""
+
+    def __init__(self, upstream_port: int, tls: ssl.SSLContext | None = None):
+        self.upstream_port, self.port, self.tls = upstream_port, free_port(), tls
+        self.requests: list[tuple[str, str]] = []
+        self.hangs = False
+        self.ignores_if_none_match = False
+        # For each PUT that is to be stored and answered with 500: a text that its path contains.
+        self.false_failures: list[str] = []
+        self.lock = threading.Lock()
+        self.connections: set[socket.socket] = set()
+        self.hung: set[socket.socket] = set()
+        self._server: _Server | None = None
+
+    def start(self) -> None:
+        """Listens, and ends every fault. The connections of hung requests are closed."""
+        with self.lock:
+            self.hangs, self.ignores_if_none_match, self.false_failures = False, False, []
+            _disconnect(self.hung)
+        if self._server is None:
+            self._server = _Server(self)
+            threading.Thread(target=self._server.serve_forever, args=(0.02,), daemon=True).start()
+
+    def stop(self) -> None:
+        if self._server is not None:
+            self._server.shutdown()
+            self._server.server_close()
+            self._server = None
+        with self.lock:
+            _disconnect(self.connections)
+
+    def takes_false_failure(self, path: str) -> bool:
+        with self.lock:
+            found = [text for text in self.false_failures if text in path]
+            if found:
+                self.false_failures.remove(found[0])
+            return bool(found)
+
+
+def _disconnect(connections: set[socket.socket]) -> None:
+    for connection in connections:
+        with suppress(OSError):
+            connection.shutdown(socket.SHUT_RDWR)
+    connections.clear()
+
+
+class _Server(ThreadingHTTPServer):
+    request_queue_size = 128
+
+    def __init__(self, gateway: Gateway):
+        super().__init__(("127.0.0.1", gateway.port), _Handler)
+        self.gateway = gateway
+
+    def get_request(self):
+        connection, address = super().get_request()
+        if self.gateway.tls:
+            connection = self.gateway.tls.wrap_socket(connection, server_side=True, do_handshake_on_connect=False)
+        with self.gateway.lock:
+            self.gateway.connections.add(connection)
+        return connection, address
+
+
+class _Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def handle(self) -> None:
+        # Brokers are killed, and the server behind may be stopped.
+        with suppress(OSError, http.client.HTTPException):
+            super().handle()
+
+    def forward(self) -> None:
+        gateway, size = self.server.gateway, int(self.headers.get("content-length", 0))
+        body = self.rfile.read(size)
+        with gateway.lock:
+            gateway.requests.append((self.command, self.path))
+            if hangs := gateway.hangs:
+                gateway.hung.add(self.connection)
+        if hangs or len(body) < size:
+            self.rfile.read()
+            self.close_connection = True
+            return
+        headers = dict(self.headers)
+        if gateway.ignores_if_none_match and "if-none-match" in self.headers:
+            headers = signed_headers(self.command, gateway.upstream_port, self.path)
+        response, content = exchange(gateway.upstream_port, self.command, self.path, headers, body)
+        if self.command == "PUT" and response.status == 200 and gateway.takes_false_failure(self.path):
+            self.respond(500, [("content-length", "0")], b"")
+            return
+        kept = [(name, text) for name, text in response.getheaders() if name.lower() not in ("connection", "transfer-encoding")]
+        self.respond(response.status, kept + ([("content-length", str(len(content)))] if response.chunked else []), content)
+
+    def respond(self, status: int, headers: list[tuple[str, str]], content: bytes) -> None:
+        self.send_response_only(status)
+        for name, text in headers:
+            self.send_header(name, text)
+        self.end_headers()
+        self.wfile.write(content)
+
+    do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = forward
+
+    def log_message(self, *_) -> None:
+        pass

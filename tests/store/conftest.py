@@ -1,0 +1,28 @@
+"""Object stores for the tests of this suite."""
+
+import pytest
+
+from lib.object_store import Directory, Minio
+
+
+@pytest.fixture(scope="session")
+def minio(tmp_path_factory):
+    with Minio(tmp_path_factory.mktemp("minio")) as server:
+        yield server
+
+
+@pytest.fixture
+def bucket(minio):
+    """A new bucket. Its gateway serves until the session ends, because the test's brokers may outlive this fixture."""
+    return minio.bucket()
+
+
+@pytest.fixture
+def directory(tmp_path):
+    return Directory(tmp_path / "store")
+
+
+@pytest.fixture(params=["bucket", "directory"])
+def store(request):
+    """Runs the test twice: on S3 and on file://."""
+    return request.getfixturevalue(request.param)
