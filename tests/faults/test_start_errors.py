@@ -256,7 +256,8 @@ RELIED_ON = {
     "client.quota.callback.class": ("org.example.Quotas", "set quotas with kafka-configs.sh"),
     "broker.rack": ("${file:/etc/rack:name}", "add 'file' to config.providers"),
     "cordoned.log.dirs": ("/data/old", "remove the key"),
-    "remote.log.storage.system.enable": ("true", "size the disks"),
+    "remote.log.storage.system.enable": ("true", "hanzo.store.url"),
+    "remote.log.storage.manager.class.name": ("org.example.Storage", "set hanzo.store.url"),
     "metadata.log.dir": ("/metadata", "list this directory first"),
     "controller.quorum.bootstrap.servers": ("kafka-1:9094,kafka-2:9094", "list the nodes in controller.quorum.voters"),
 }

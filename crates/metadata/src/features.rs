@@ -44,6 +44,11 @@ pub fn are_console_sessions_enabled(image: &MetadataImage) -> bool {
     is_recovery_enabled(image)
 }
 
+/// Whether every node can read and write tiered partitions.
+pub fn is_tiered_storage_enabled(image: &MetadataImage) -> bool {
+    is_recovery_enabled(image)
+}
+
 /// Whether every node can lead and follow transactional data.
 pub fn are_transactions_enabled(image: &MetadataImage) -> bool {
     image.features().get(TRANSACTION_VERSION).is_some_and(|level| *level >= 1)

@@ -15,8 +15,8 @@ use stream_codec::stored::metadata::{
     EndTransactionRecord, FeatureLevelRecord, FenceBrokerRecord, NoOpRecord, PartitionChangeRecord, PartitionRecord,
     PartitionRecoveryRecord, ProducerIdsRecord, RegisterBrokerRecord, RegisterControllerRecord,
     RemoveAccessControlEntryRecord, RemoveConsoleSessionRecord, RemoveDelegationTokenRecord, RemoveTopicRecord,
-    RemoveUserScramCredentialRecord, TopicRecord, UnfenceBrokerRecord, UnregisterBrokerRecord,
-    UnregisterControllerRecord, UserScramCredentialRecord, ZkMigrationStateRecord,
+    RemoveUserScramCredentialRecord, TieredManifestRecord, TieredTopicRemovalRecord, TopicRecord, UnfenceBrokerRecord,
+    UnregisterBrokerRecord, UnregisterControllerRecord, UserScramCredentialRecord, ZkMigrationStateRecord,
 };
 
 macro_rules! metadata_records {
@@ -102,6 +102,8 @@ metadata_records! {
     28 ClearElr(ClearElrRecord)
     29 UnregisterController(UnregisterControllerRecord)
     10000 DeclaredAcls(DeclaredAclsRecord)
+    10100 TieredManifest(TieredManifestRecord)
+    10101 TieredTopicRemoval(TieredTopicRemovalRecord)
     10200 PartitionRecovery(PartitionRecoveryRecord)
     10300 ConsoleSession(ConsoleSessionRecord)
     10301 RemoveConsoleSession(RemoveConsoleSessionRecord)

@@ -5,6 +5,7 @@
 
 mod error_code;
 mod id;
+mod tiered;
 mod time;
 mod uuid;
 
@@ -16,5 +17,6 @@ pub use error_code::ErrorCode;
 pub use id::{
     LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TopicPartition,
 };
+pub use tiered::{ManifestId, TieredRange};
 pub use time::{Monotonic, Now, WallMillis};
 pub use uuid::Uuid;

@@ -28,6 +28,7 @@ macro_rules! read_as {
 pub(super) fn record(bytes: Bytes) -> String {
     let read = decode_metadata_frame(bytes).and_then(|frame| {
         read_as!(frame
+            TieredManifestRecord TieredTopicRemovalRecord
             RegisterBrokerRecord UnregisterBrokerRecord TopicRecord PartitionRecord PartitionChangeRecord
             FenceBrokerRecord UnfenceBrokerRecord RemoveTopicRecord DelegationTokenRecord FeatureLevelRecord
             ClientQuotaRecord ProducerIdsRecord BrokerRegistrationChangeRecord AccessControlEntryRecord

@@ -242,6 +242,27 @@ messages! {
         ids: Vec<Uuid>;
     }
 
+    /// Ours: the committed manifest of a tiered partition. An end offset of -1 means that tiering was disabled.
+    TieredManifestRecord, versions 0..=0, flexible 0 {
+        topic_id: Uuid;
+        partition_id: i32;
+        sequence: i64;
+        leader_epoch: i32;
+        checksum: i32;
+        start_offset: i64;
+        end_offset: i64;
+        last_epoch: i32;
+        size: i64;
+        segments: i32;
+        max_timestamp: i64;
+    }
+
+    /// Ours: whether the objects of a deleted tiered topic are gone.
+    TieredTopicRemovalRecord, versions 0..=0, flexible 0 {
+        topic_id: Uuid;
+        is_complete: bool;
+    }
+
     /// Ours: a console session, which replaces one with the same id.
     ConsoleSessionRecord, versions 0..=0, flexible 0 {
         id: Str;
@@ -309,6 +330,8 @@ metadata_records! {
     28 ClearElrRecord;
     29 UnregisterControllerRecord;
     10000 DeclaredAclsRecord;
+    10100 TieredManifestRecord;
+    10101 TieredTopicRemovalRecord;
     10200 PartitionRecoveryRecord;
     10300 ConsoleSessionRecord;
     10301 RemoveConsoleSessionRecord;

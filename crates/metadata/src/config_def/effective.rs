@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::resolve::{StaticConfig, layers};
 use super::validate::{is_usable, list_items, whole_number};
-use super::{ConfigKey, topic_key};
+use super::{ConfigKey, TieringConfig, topic_key};
 use crate::image::{ConfigResource, MetadataImage};
 
 /// `cleanup.policy`.
@@ -74,6 +74,8 @@ pub struct TopicConfig {
     pub segment_index_bytes: i32,
     pub segment_jitter_ms: i64,
     pub segment_ms: i64,
+    /// `None` unless `remote.storage.enable` is true.
+    pub tiering: Option<TieringConfig>,
     pub unclean_leader_election_enable: bool,
 }
 
@@ -84,10 +86,12 @@ pub fn effective_topic_config(image: &MetadataImage, config: &StaticConfig, topi
     let own = image.configs().get(&ConfigResource::topic(topic)).map_or(&none, |own| own);
     let values = Values { image, config, own };
     let cleanup = values.text("cleanup.policy");
+    let tiering = TieringConfig::of(&values);
     TopicConfig {
         cleanup_policy: CleanupPolicy {
             delete: list_items(&cleanup).contains(&"delete"),
-            compact: list_items(&cleanup).contains(&"compact"),
+            // A changed broker default must not rewrite segments that are being uploaded.
+            compact: list_items(&cleanup).contains(&"compact") && tiering.is_none(),
         },
         compression_type: match values.text("compression.type").as_ref() {
             "uncompressed" => CompressionType::Uncompressed,
@@ -124,6 +128,7 @@ pub fn effective_topic_config(image: &MetadataImage, config: &StaticConfig, topi
         segment_index_bytes: values.int("segment.index.bytes"),
         segment_jitter_ms: values.long("segment.jitter.ms"),
         segment_ms: values.long("segment.ms"),
+        tiering,
         unclean_leader_election_enable: values.bool("unclean.leader.election.enable"),
     }
 }
@@ -135,14 +140,14 @@ pub fn min_insync_replicas(image: &MetadataImage, config: &StaticConfig, topic: 
     usize::try_from(Values { image, config, own }.int("min.insync.replicas")).unwrap_or(1)
 }
 
-struct Values<'a> {
-    image: &'a MetadataImage,
-    config: &'a StaticConfig,
-    own: &'a BTreeMap<String, String>,
+pub(super) struct Values<'a> {
+    pub(super) image: &'a MetadataImage,
+    pub(super) config: &'a StaticConfig,
+    pub(super) own: &'a BTreeMap<String, String>,
 }
 
 impl<'a> Values<'a> {
-    fn text(&self, name: &str) -> Cow<'a, str> {
+    pub(super) fn text(&self, name: &str) -> Cow<'a, str> {
         let value = topic_key(name).and_then(|key| topic_value(self.image, self.config, self.own, key));
         match value {
             Some(Cow::Borrowed(value)) => Cow::Borrowed(value.trim()),
@@ -151,7 +156,7 @@ impl<'a> Values<'a> {
         }
     }
 
-    fn long(&self, name: &str) -> i64 {
+    pub(super) fn long(&self, name: &str) -> i64 {
         whole_number(&self.text(name)).unwrap_or_default()
     }
 
@@ -160,7 +165,7 @@ impl<'a> Values<'a> {
         i32::try_from(number).unwrap_or(if number < 0 { i32::MIN } else { i32::MAX })
     }
 
-    fn bool(&self, name: &str) -> bool {
+    pub(super) fn bool(&self, name: &str) -> bool {
         self.text(name).eq_ignore_ascii_case("true")
     }
 }

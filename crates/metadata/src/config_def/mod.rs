@@ -15,6 +15,7 @@ mod group;
 mod key;
 mod nearest;
 mod resolve;
+mod tiering;
 mod topic;
 mod validate;
 
@@ -31,9 +32,11 @@ pub use effective::{
 pub use key::{Check, ConfigKey, ConfigSource, ConfigType, Importance, Scope};
 pub use nearest::{nearest_key, nearest_name};
 pub use resolve::StaticConfig;
+pub use tiering::TieringConfig;
 pub use validate::{validate_broker_value, validate_topic_configs, validate_value};
 
 pub(crate) use consumer::check_group_relations;
+pub(crate) use tiering::check_tiering;
 pub(crate) use validate::{
     BrokerRefusal, check_broker_change, check_group_change, check_topic_change, check_topic_relations, list_items,
 };

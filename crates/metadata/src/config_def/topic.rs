@@ -3,7 +3,6 @@
 use super::key::{Check, ConfigKey, ConfigType, boolean, double, hours, int, list, long, minutes, same, string, unset};
 
 const FOREVER: &str = "9223372036854775807";
-const NO_TIERS: &str = "Tiered storage is not supported: `retention.bytes` and `retention.ms` apply.";
 
 pub(super) static KEYS: &[ConfigKey] = &[
     list("cleanup.policy", "delete")
@@ -92,12 +91,12 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(-2)
         .synonyms(&[same("log.local.retention.bytes")])
         .doc("How many bytes stay on local disk once they are in tiered storage; -2 means retention.bytes.")
-        .note(NO_TIERS),
+        .honoured(),
     long("local.retention.ms", "-2")
         .from(-2)
         .synonyms(&[same("log.local.retention.ms")])
         .doc("How long records stay on local disk once they are in tiered storage; -2 means retention.ms.")
-        .note(NO_TIERS),
+        .honoured(),
     long("max.compaction.lag.ms", FOREVER)
         .from(1)
         .synonyms(&[same("log.cleaner.max.compaction.lag.ms")])
@@ -154,22 +153,23 @@ pub(super) static KEYS: &[ConfigKey] = &[
     long("remote.copy.lag.bytes", "-1")
         .from(-1)
         .synonyms(&[same("log.remote.copy.lag.bytes")])
-        .doc("How many bytes of closed segments wait before they are copied to tiered storage.")
-        .note(NO_TIERS),
+        .doc("A closed segment is uploaded once this many bytes follow it; -1 means local.retention.bytes.")
+        .honoured(),
     long("remote.copy.lag.ms", "0")
         .from(-1)
         .synonyms(&[same("log.remote.copy.lag.ms")])
-        .doc("How long a closed segment waits before it is copied to tiered storage.")
-        .note(NO_TIERS),
+        .doc("A closed segment is uploaded once its newest record is this old; -1 means local.retention.ms.")
+        .honoured(),
     boolean("remote.log.copy.disable", "false")
         .doc("Whether a topic with tiered storage stops copying to it and only reads from it.")
-        .note(NO_TIERS),
+        .honoured(),
     boolean("remote.log.delete.on.disable", "false")
         .doc("Whether turning tiered storage off for a topic deletes what it has there.")
-        .note(NO_TIERS),
+        .honoured(),
     boolean("remote.storage.enable", "false")
         .doc("Whether the topic's closed segments move to tiered storage.")
-        .note("True is refused: there is no tiered storage."),
+        .honoured()
+        .note("Needs `remote.log.storage.system.enable`, and is refused for compacted topics."),
     long("retention.bytes", "-1")
         .synonyms(&[same("log.retention.bytes")])
         .honoured()

@@ -193,11 +193,7 @@ pub fn validate_topic_configs(configs: &BTreeMap<String, String>) -> Result<(), 
 /// Checks a value that is to be stored for a topic.
 pub(crate) fn check_topic_change(name: &str, value: &str) -> Result<(), String> {
     let key = topic_key(name).ok_or_else(|| unknown_key(ConfigResourceType::Topic, name))?;
-    validate_value(key, value)?;
-    if name == "remote.storage.enable" && value.trim().eq_ignore_ascii_case("true") {
-        return Err("remote.storage.enable cannot be true: this cluster has no tiered storage".to_owned());
-    }
-    Ok(())
+    validate_value(key, value)
 }
 
 /// Checks what the keys of one topic say together.

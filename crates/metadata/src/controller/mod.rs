@@ -36,6 +36,7 @@ mod restarted_replicas;
 mod sent;
 mod staged_users;
 mod step_aside;
+mod tiered;
 mod topic_name;
 mod unregister_controller;
 mod update_features;
@@ -76,6 +77,7 @@ pub use register_broker::{BrokerReply, FenceBroker, RegisterBroker, ShutDownBrok
 pub use report_logs::{LogReport, ReportLogs};
 pub use staged_users::are_users_staged;
 pub use step_aside::StepAside;
+pub use tiered::{CommitManifest, CompleteTieredRemoval};
 pub use topic_name::check_topic_name;
 pub use unregister_controller::UnregisterController;
 pub use update_features::{FeatureUpdate, UpdateFeatures, UpdateFeaturesReply};
@@ -129,6 +131,8 @@ pub enum Command {
     OfflineLogDirs(OfflineLogDirs),
     StepAside(StepAside),
     ReportLogs(ReportLogs),
+    CommitManifest(CommitManifest),
+    CompleteTieredRemoval(CompleteTieredRemoval),
     AlterPartition(AlterPartition),
     AlterPartitionReassignments(AlterPartitionReassignments),
     CreateTopics(CreateTopics),
@@ -165,6 +169,8 @@ pub enum Reply {
     OfflineLogDirs(BrokerReply),
     StepAside(BrokerReply),
     ReportLogs(BrokerReply),
+    CommitManifest(Result<(), ApiError>),
+    CompleteTieredRemoval(()),
     AlterPartition(AlterPartitionReply),
     AlterPartitionReassignments(AlterPartitionReassignmentsReply),
     CreateTopics(CreateTopicsReply),
@@ -240,6 +246,8 @@ impl Controller {
             Command::StepAside(c) => self.step_aside(c).map(Reply::StepAside),
             Command::ReportLogs(c) => self.report_logs(now, c).map(Reply::ReportLogs),
             Command::ShutDownBroker(c) => self.shut_down_broker(c).map(Reply::ShutDownBroker),
+            Command::CommitManifest(c) => self.commit_manifest(c).map(Reply::CommitManifest),
+            Command::CompleteTieredRemoval(c) => self.complete_tiered_removal(c).map(Reply::CompleteTieredRemoval),
             Command::AlterPartition(c) => self.alter_partition(c).map(Reply::AlterPartition),
             Command::AlterPartitionReassignments(c) => {
                 self.alter_partition_reassignments(c).map(Reply::AlterPartitionReassignments)

@@ -14,6 +14,7 @@ mod recovery;
 mod replay;
 mod security;
 mod snapshot;
+mod tiered;
 mod topics;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -28,6 +29,7 @@ pub use configs::{ConfigResource, ConfigResourceType, ConfigsImage};
 pub use recovery::{DiskState, PartitionRecovery, RecordLoss, ReplicaEvidence};
 pub use security::{QuotaEntity, SecurityImage};
 pub(crate) use snapshot::{partition_record, register_broker, register_controller};
+pub(crate) use tiered::manifest_record;
 pub use topics::{LeaderRecoveryState, PartitionImage, SCHEMAS_TOPIC, TopicImage, TopicsImage, is_internal_topic};
 
 /// One moment of the cluster's metadata. Clones share everything that later records leave alone.
@@ -37,6 +39,7 @@ pub struct MetadataImage {
     pub(crate) brokers: Arc<BTreeMap<NodeId, Arc<BrokerRegistration>>>,
     pub(crate) controllers: Arc<BTreeMap<NodeId, Arc<ControllerRegistration>>>,
     pub(crate) topics: Arc<TopicsImage>,
+    pub(crate) tiered: Arc<tiered::TieredImage>,
     pub(crate) configs: Arc<ConfigsImage>,
     pub(crate) features: Arc<BTreeMap<String, i16>>,
     pub(crate) security: Arc<SecurityImage>,

@@ -55,6 +55,8 @@ impl MetadataImage {
             MetadataRecord::PartitionRecovery(record) => self.replay_partition_recovery(record)?,
             MetadataRecord::RemoveTopic(record) => self.replay_remove_topic(record)?,
             MetadataRecord::ClearElr(record) => self.replay_clear_elr(&record.topic_name),
+            MetadataRecord::TieredManifest(record) => self.replay_tiered_manifest(record)?,
+            MetadataRecord::TieredTopicRemoval(record) => self.replay_tiered_topic_removal(record),
             MetadataRecord::Config(record) => self.replay_config(record)?,
             MetadataRecord::FeatureLevel(record) => {
                 let features = Arc::make_mut(&mut self.features);
@@ -254,6 +256,7 @@ impl MetadataImage {
         if deleted.len() > limits::DELETED_TOPICS_MAX {
             deleted.pop_front();
         }
+        self.remove_tiered_topic(&topic);
         let resource = ConfigResource::topic(&topic.name);
         if self.configs.get(&resource).is_some() {
             Arc::make_mut(&mut self.configs).remove(&resource);

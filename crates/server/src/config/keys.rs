@@ -95,6 +95,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "queued.max.request.bytes",
     "quota.window.num",
     "quota.window.size.seconds",
+    "remote.log.storage.system.enable",
     "replica.fetch.max.bytes",
     "replica.fetch.response.max.bytes",
     "replica.fetch.wait.max.ms",

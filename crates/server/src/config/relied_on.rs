@@ -14,6 +14,11 @@ pub(crate) fn refuse(reader: Reader<'_>) -> Result<(), ConfigError> {
             return Err(invalid(key, Some(setting), row.instead));
         }
     }
+    const TIERING: &str = "remote.log.storage.system.enable";
+    let is_broker = list(reader.text("process.roles").unwrap_or("broker")).any(|role| role == "broker");
+    if reader.bool(TIERING)? && is_broker && reader.text("hanzo.store.url").is_none() {
+        return Err(reader.invalid(TIERING, "tiered storage needs an object store; set hanzo.store.url"));
+    }
     const METADATA: &str = "metadata.log.dir";
     let first = list(reader.text("log.dirs").or(reader.text("log.dir")).unwrap_or_default()).next();
     if reader.text(METADATA).is_some_and(|dir| first != Some(dir)) {

@@ -175,10 +175,12 @@ pub(super) static KEYS: &[ConfigKey] = &[
     long("log.local.retention.bytes", "-2")
         .from(-2)
         .cluster_wide()
+        .live()
         .doc("How many bytes stay on local disk once they are in tiered storage, unless the topic sets it."),
     long("log.local.retention.ms", "-2")
         .from(-2)
         .cluster_wide()
+        .live()
         .doc("How long records stay on local disk once they are in tiered storage, unless the topic sets it."),
     long("log.message.timestamp.after.max.ms", "3600000")
         .from(0)
@@ -198,14 +200,16 @@ pub(super) static KEYS: &[ConfigKey] = &[
     boolean("log.preallocate", "false")
         .cluster_wide()
         .doc("Whether segment files are preallocated, unless the topic sets it."),
-    long("log.remote.copy.lag.bytes", "-1").from(-1).cluster_wide().doc(
-        "How many bytes of closed segments wait before they are copied to tiered storage, unless the topic sets \
-             it.",
-    ),
+    long("log.remote.copy.lag.bytes", "-1")
+        .from(-1)
+        .cluster_wide()
+        .live()
+        .doc("A closed segment is uploaded once this many bytes follow it, unless the topic sets it."),
     long("log.remote.copy.lag.ms", "0")
         .from(-1)
         .cluster_wide()
-        .doc("How long a closed segment waits before it is copied to tiered storage, unless the topic sets it."),
+        .live()
+        .doc("A closed segment is uploaded once its newest record is this old, unless the topic sets it."),
     long("log.retention.bytes", "-1")
         .cluster_wide()
         .high()

@@ -8,10 +8,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
     boolean("follower.fetch.last.tiered.offset.enable", "false")
         .cluster_wide()
         .doc("Whether a new follower begins after what tiered storage holds already."),
-    int("remote.fetch.max.wait.ms", "500").from(1).cluster_wide().doc("How long a fetch waits for tiered storage."),
+    int("remote.fetch.max.wait.ms", "500").from(1).cluster_wide().live().doc("How long a fetch waits for tiered storage."),
     long("remote.list.offsets.request.timeout.ms", "30000")
         .from(1)
         .cluster_wide()
+        .live()
         .doc("How long a search by time waits for tiered storage."),
     long("remote.log.index.file.cache.total.size.bytes", "1073741824")
         .from(1)
@@ -30,6 +31,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     long("remote.log.manager.copy.max.bytes.per.second", FOREVER)
         .from(1)
         .cluster_wide()
+        .live()
         .doc("How fast segments are copied to tiered storage."),
     int("remote.log.manager.copy.quota.window.num", "11")
         .from(1)
@@ -44,6 +46,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     long("remote.log.manager.fetch.max.bytes.per.second", FOREVER)
         .from(1)
         .cluster_wide()
+        .live()
         .doc("How fast tiered storage is read."),
     int("remote.log.manager.fetch.quota.window.num", "11")
         .from(1)
@@ -58,6 +61,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     long("remote.log.manager.task.interval.ms", "30000")
         .from(1)
         .low()
+        .honoured()
         .doc("How often the broker looks for segments to copy to tiered storage."),
     long("remote.log.manager.task.retry.backoff.max.ms", "30000")
         .from(1)
@@ -99,14 +103,15 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("remote.log.reader.threads", "10").from(1).cluster_wide().doc("How many threads read from tiered storage."),
     unset("remote.log.storage.manager.class.name", ConfigType::String)
         .check(Check::NonEmpty)
-        .doc("The class that stores tiered segments."),
+        .doc("The class that stores tiered segments.")
+        .refused("Java storage plug-ins do not run here, and their segments cannot be read; remove the key, and set hanzo.store.url"),
     unset("remote.log.storage.manager.class.path", ConfigType::String)
         .doc("Where the class that stores tiered segments is found."),
     string("remote.log.storage.manager.impl.prefix", "rsm.config.")
         .check(Check::NonEmpty)
         .doc("How keys for the storage class of tiered storage begin."),
-    boolean("remote.log.storage.system.enable", "false").doc("Whether there is tiered storage at all.").refused(
-        "tiered storage is not supported: all records stay on local disks, and tiered segments cannot be read; \
-             remove the key, and size the disks for retention.bytes and retention.ms",
-    ),
+    boolean("remote.log.storage.system.enable", "false")
+        .honoured()
+        .doc("Whether topics can use tiered storage.")
+        .note("Needs `hanzo.store.url`. Set it on every node, also on controllers."),
 ];

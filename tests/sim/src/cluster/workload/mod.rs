@@ -89,6 +89,8 @@ pub fn outcome(reply: &Reply) -> &'static str {
         | Reply::RenewDelegationToken(_)
         | Reply::ExpireDelegationToken(_)
         | Reply::RemoveExpiredTokens(_)
+        | Reply::CommitManifest(_)
+        | Reply::CompleteTieredRemoval(())
         | Reply::DeclareAcls(_)
         | Reply::CreateAcls(_)
         | Reply::DeleteAcls(_)
