@@ -37,7 +37,7 @@ mod units;
 mod users;
 mod watch;
 
-pub use cluster::{ClusterFacts, Diagnosis};
+pub use cluster::{ClusterFacts, Diagnosis, Unread};
 pub use command::{Command, run};
 pub use completions::answer_shell;
 pub use consume::record_format::as_json as record_as_json;
@@ -49,5 +49,6 @@ pub use kafka_tools::run_called_as;
 pub use loss::{Loss, LossCounter, LossEstimate};
 pub use retention::{ConfigLevel, Retention, effective_value};
 pub use time::{format_moment, parse_moment};
+pub use topics::internal::holds_cluster_state;
 pub use topics::purge::{partitions_to_purge, purge};
 pub use units::{meaning, setting};

@@ -8,6 +8,8 @@
 
 /// The header that can name the schema of a record's value.
 pub const VALUE_SCHEMA_HEADER: &[u8] = b"__value_schema_id";
+/// The same for its key.
+pub const KEY_SCHEMA_HEADER: &[u8] = b"__key_schema_id";
 
 /// The schema that a payload names, if any.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -28,7 +28,7 @@ pub mod registry;
 pub use compatibility::{Incompatibility, Policy};
 pub use condition::{FieldPath, MissHint, Where};
 pub use error::SchemaError;
-pub use frame::{Named, VALUE_SCHEMA_HEADER, unframe};
+pub use frame::{KEY_SCHEMA_HEADER, Named, VALUE_SCHEMA_HEADER, unframe};
 pub use indent::indented;
 pub use json::KeyField;
 pub use outline::FieldChanges;

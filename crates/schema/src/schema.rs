@@ -10,7 +10,7 @@ use crate::error::SchemaError;
 use crate::json::JsonSchema;
 use crate::outline::{FieldChanges, Outline};
 use crate::protobuf::ProtobufSchema;
-use crate::validator::{Judge, Validator};
+use crate::validator::{Compiled, Validator};
 
 /// What a schema is written in.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
@@ -165,17 +165,17 @@ impl Schema {
         }
     }
 
-    /// Makes what judges payloads. It takes a fraction of a millisecond and some memory: once for each schema in use.
+    /// Makes what validates payloads. It takes a fraction of a millisecond and some memory: once for each schema in use.
     ///
     /// # Errors
     /// The schema is one that accepts payloads by rules which cannot be checked.
     pub fn validator(&self) -> Result<Validator, SchemaError> {
-        let judge = match &self.parts {
-            Parts::Avro(schema) => Judge::Avro(schema.clone()),
-            Parts::Json(schema) => Judge::Json(Box::new(schema.validator()?)),
-            Parts::Protobuf(schema) => Judge::Protobuf(schema.clone()),
+        let compiled = match &self.parts {
+            Parts::Avro(schema) => Compiled::Avro(schema.clone()),
+            Parts::Json(schema) => Compiled::Json(Box::new(schema.validator()?)),
+            Parts::Protobuf(schema) => Compiled::Protobuf(schema.clone()),
         };
-        Ok(Validator { judge, outline: self.outline() })
+        Ok(Validator { compiled, outline: self.outline() })
     }
 
     /// What this version does to the fields of an older one.

@@ -1,4 +1,4 @@
-//! Judges payloads.
+//! Validates payloads.
 
 use std::borrow::Cow;
 
@@ -12,15 +12,15 @@ use crate::protobuf::ProtobufSchema;
 use crate::schema::SchemaType;
 use crate::text::shortened;
 
-/// Judges payloads by one schema; shared between threads.
+/// Validates payloads by one schema; shared between threads.
 #[derive(Debug)]
 pub struct Validator {
-    pub(crate) judge: Judge,
+    pub(crate) compiled: Compiled,
     pub(crate) outline: Outline,
 }
 
 #[derive(Debug)]
-pub(crate) enum Judge {
+pub(crate) enum Compiled {
     Avro(AvroSchema),
     Json(Box<JsonValidator>),
     Protobuf(ProtobufSchema),
@@ -59,7 +59,7 @@ impl Violation {
 }
 
 impl Validator {
-    /// Judges one payload, without the id that may be before it: a JSON text, an Avro datum, or a Protobuf message
+    /// Validates one payload, without the id that may be before it: a JSON text, an Avro datum, or a Protobuf message
     /// with the path of its type.
     ///
     /// # Errors
@@ -68,7 +68,7 @@ impl Validator {
         self.check_with(payload, None)
     }
 
-    /// Judges a record as brokers do: its payload, how that names its schema, and whether the key is what `field` says.
+    /// Validates a record as brokers do: its payload, how that names its schema, and whether the key is what `field` says.
     ///
     /// # Errors
     /// The first things that are wrong.
@@ -80,10 +80,10 @@ impl Validator {
         field: Option<&KeyField>,
     ) -> Result<(), Vec<Violation>> {
         let key = field.map(|field| KeyCheck { field, key, outline: &self.outline });
-        let schema_type = match &self.judge {
-            Judge::Json(_) => return self.check_with(payload, key),
-            Judge::Avro(_) => SchemaType::Avro,
-            Judge::Protobuf(_) => SchemaType::Protobuf,
+        let schema_type = match &self.compiled {
+            Compiled::Json(_) => return self.check_with(payload, key),
+            Compiled::Avro(_) => SchemaType::Avro,
+            Compiled::Protobuf(_) => SchemaType::Protobuf,
         };
         if named == Named::No {
             let kind = schema_type.as_str();
@@ -105,24 +105,24 @@ impl Validator {
 
     /// The payload as the other methods take it: a Protobuf message gets the message indexes of its schema header in front.
     pub fn with_message_indexes<'a>(&self, payload: &'a [u8], header: Option<&[u8]>) -> Cow<'a, [u8]> {
-        match (&self.judge, header.and_then(split_header)) {
-            (Judge::Protobuf(_), Some((_, indexes))) if ProtobufSchema::are_message_indexes(indexes) => {
+        match (&self.compiled, header.and_then(split_header)) {
+            (Compiled::Protobuf(_), Some((_, indexes))) if ProtobufSchema::are_message_indexes(indexes) => {
                 Cow::Owned([indexes, payload].concat())
             }
             _ => Cow::Borrowed(payload),
         }
     }
 
-    /// Whether every payload of a few kilobytes is judged in well below a millisecond.
+    /// Whether every payload of a few kilobytes is validated in well below a millisecond.
     pub fn is_quick(&self) -> bool {
-        matches!(&self.judge, Judge::Json(validator) if validator.is_quick())
+        matches!(&self.compiled, Compiled::Json(validator) if validator.is_quick())
     }
 
     fn check_with(&self, payload: &[u8], key: Option<KeyCheck<'_>>) -> Result<(), Vec<Violation>> {
-        let result = match &self.judge {
-            Judge::Avro(schema) => schema.check(payload).map_err(|violation| vec![violation]),
-            Judge::Json(validator) => validator.check(payload, key),
-            Judge::Protobuf(schema) => schema.check(payload).map_err(|violation| vec![violation]),
+        let result = match &self.compiled {
+            Compiled::Avro(schema) => schema.check(payload).map_err(|violation| vec![violation]),
+            Compiled::Json(validator) => validator.check(payload, key),
+            Compiled::Protobuf(schema) => schema.check(payload).map_err(|violation| vec![violation]),
         };
         debug_assert!(result.as_ref().err().is_none_or(|found| (1..=VIOLATIONS_MAX).contains(&found.len())));
         result
@@ -135,27 +135,27 @@ impl Validator {
     pub fn encode(&self, json: &str, message_type: MessageType<'_>) -> Result<Vec<u8>, Violation> {
         let parsed =
             || serde_json::from_str(json).map_err(|error| Violation::new("", "JSON", format!("invalid JSON: {error}")));
-        let payload = match &self.judge {
-            Judge::Avro(schema) => schema.encode(&parsed()?)?,
-            Judge::Json(_) => json.as_bytes().to_vec(),
-            Judge::Protobuf(schema) => schema.encode(&parsed()?, message_type)?,
+        let payload = match &self.compiled {
+            Compiled::Avro(schema) => schema.encode(&parsed()?)?,
+            Compiled::Json(_) => json.as_bytes().to_vec(),
+            Compiled::Protobuf(schema) => schema.encode(&parsed()?, message_type)?,
         };
         self.check(&payload).err().into_iter().flatten().next().map_or(Ok(payload), Err)
     }
 
     /// An Avro datum or a Protobuf message as JSON text, with the names that the schema has. Bytes are in base64. What is
-    /// JSON already is returned as it is, without being judged.
+    /// JSON already is returned as it is, without being validated.
     ///
     /// # Errors
     /// What is wrong with it, or that it would be too long.
     pub fn json(&self, payload: &[u8]) -> Result<String, Violation> {
-        match &self.judge {
-            Judge::Avro(schema) => schema.json(payload),
-            Judge::Json(_) => {
+        match &self.compiled {
+            Compiled::Avro(schema) => schema.json(payload),
+            Compiled::Json(_) => {
                 let text = std::str::from_utf8(payload);
                 text.map(str::to_owned).map_err(|_| Violation::new("", "JSON", "this text is not UTF-8"))
             }
-            Judge::Protobuf(schema) => schema.json(payload),
+            Compiled::Protobuf(schema) => schema.json(payload),
         }
     }
 }

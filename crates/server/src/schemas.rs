@@ -30,11 +30,11 @@ pub(crate) struct Schemas {
     pub(crate) changing: Mutex<()>,
     topics_changed: Notify,
     /// Compiled schemas, or why one cannot validate records.
-    validators: SyncMutex<ValidatorCache<Result<Judge, String>>>,
+    validators: SyncMutex<ValidatorCache<Result<TypedValidator, String>>>,
     pub(crate) catch_up: CatchUpState,
 }
 
-type Judge = (SchemaType, Arc<Validator>);
+type TypedValidator = (SchemaType, Arc<Validator>);
 
 /// How this broker's replay compares with the leader's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,17 +87,17 @@ impl Schemas {
         timeout(wait, replayed.wait_for(is_there)).await.is_ok_and(|found| found.is_ok())
     }
 
-    /// What judges payloads by a schema, if that was needed before.
-    pub(crate) fn known(&self, registry: &Registry, subject: &Subject, id: i32) -> Option<Judge> {
+    /// What validates payloads by a schema, if that was needed before.
+    pub(crate) fn known(&self, registry: &Registry, subject: &Subject, id: i32) -> Option<TypedValidator> {
         let key = registry.schema_key(subject, id)?;
         self.validators.lock().get(&key)?.as_ref().ok().cloned()
     }
 
-    /// What judges payloads by a schema.
+    /// What validates payloads by a schema.
     ///
     /// # Errors
-    /// When there is no such schema, or it cannot judge.
-    pub(crate) fn validator(&self, registry: &Registry, subject: &Subject, id: i32) -> Result<Judge, String> {
+    /// When there is no such schema, or it cannot validate.
+    pub(crate) fn validator(&self, registry: &Registry, subject: &Subject, id: i32) -> Result<TypedValidator, String> {
         let key = registry.schema_key(subject, id).ok_or("Schema not found")?;
         if let Some(known) = self.validators.lock().get(&key) {
             return known.clone();
@@ -105,10 +105,10 @@ impl Schemas {
         // This error is not cached: a missing reference may still be replayed.
         let schema = registry.schema(subject, id).map_err(|error| error.message)?;
         let validator = schema.validator().map_err(|error| error.to_string());
-        let judge = validator.map(|validator| (schema.schema_type(), Arc::new(validator)));
+        let typed = validator.map(|validator| (schema.schema_type(), Arc::new(validator)));
         let text_bytes = registry.text_bytes(subject, id);
-        self.validators.lock().insert(key, text_bytes, judge.clone());
-        judge
+        self.validators.lock().insert(key, text_bytes, typed.clone());
+        typed
     }
 
     /// Topics or their partitions are others than before.

@@ -1,4 +1,4 @@
-//! Nouns without behaviour: ids, offsets, epochs, error codes, time values and limits.
+//! Nouns with little behaviour: ids, offsets, epochs, error codes, time values, consumer lag and limits.
 //!
 //! Every other crate may use these; this crate uses nothing. What can be swapped by mistake
 //! (an offset for a sequence, a topic id for a cluster id) is a type of its own here.
@@ -9,6 +9,7 @@ mod tiered;
 mod time;
 mod uuid;
 
+pub mod lag;
 pub mod limits;
 pub mod planted;
 pub mod recovery;

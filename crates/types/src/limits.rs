@@ -75,7 +75,7 @@ pub const DECOMPRESSED_BATCH_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// Compressed records of one Produce request that are opened on the connection's thread (bytes, decompressed).
 pub const OPENED_AT_ONCE_BYTES_MAX: usize = 256 * 1024;
 /// Records of one Produce request that simple schemas judge on the connection's thread (bytes, decompressed).
-pub const JUDGED_AT_ONCE_BYTES_MAX: usize = 32 * 1024;
+pub const VALIDATED_AT_ONCE_BYTES_MAX: usize = 32 * 1024;
 /// Lookups by time that may be under way at the same time, broker-wide: each may open a batch.
 pub const TIME_LOOKUPS_MAX: usize = 2;
 /// Fetches that may wait for a disk at the same time, broker-wide; each has a thread meanwhile.

@@ -1,5 +1,5 @@
 //! Tries schemas on records that exist: what would a topic do with its newest records, if its schema or its validation were as the
-//! file says? Only topics are looked at whose records will be judged, and of each a bounded number within a bounded time.
+//! file says? Only topics are looked at whose records will be validated, and of each a bounded number within a bounded time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::schemas::planned;
 use crate::consume::{offsets, records};
 use crate::error::{CliError, Tried};
 
-/// Newest records of a topic that are judged.
+/// Newest records of a topic that are validated.
 const RECORDS_MAX: i64 = 1_000;
 /// How long the records of one topic are read, and those of all together.
 const TOPIC_TIME_MAX: Duration = Duration::from_secs(2);
@@ -33,7 +33,7 @@ const SUBJECT_KEY: &str = "hanzo.validation.subject";
 /// What became of the records of a topic.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Outcome {
-    judged: usize,
+    validated: usize,
     faults: usize,
     /// What is wrong with the first of them.
     first: String,
@@ -50,7 +50,7 @@ pub(super) async fn add(context: &Context<'_>, changes: &mut [Change]) -> Vec<St
                     change.dangers.push(outcome.text(&topic));
                 }
             }
-            Ok(Ok(Some((_, outcome)))) if outcome.judged > 0 => notes.push(outcome.text(&topic)),
+            Ok(Ok(Some((_, outcome)))) if outcome.validated > 0 => notes.push(outcome.text(&topic)),
             Ok(Ok(_)) => {}
             Ok(Err(error)) => {
                 notes.push(format!("the schema was not tested against records of topic {topic}: {error}"))
@@ -63,7 +63,7 @@ pub(super) async fn add(context: &Context<'_>, changes: &mut [Change]) -> Vec<St
     notes
 }
 
-/// Topics whose judgement may become another one.
+/// Topics whose validation may change.
 fn topics(context: &Context<'_>, changes: &[Change]) -> BTreeSet<String> {
     let mut topics = BTreeSet::new();
     for change in changes {
@@ -71,10 +71,10 @@ fn topics(context: &Context<'_>, changes: &[Change]) -> BTreeSet<String> {
             Work::Schema(work) if work.schema.is_some() => {
                 topics.extend(change.name.strip_suffix("-value").map(str::to_owned));
                 let declared = context.catalog.topics.iter();
-                let judged = declared.filter(|topic| topic.config.get(SUBJECT_KEY) == Some(&change.name));
-                topics.extend(judged.map(|topic| topic.name.clone()));
+                let validated = declared.filter(|topic| topic.config.get(SUBJECT_KEY) == Some(&change.name));
+                topics.extend(validated.map(|topic| topic.name.clone()));
             }
-            Work::Topic(_) if is_judged_otherwise(change) => {
+            Work::Topic(_) if is_validated_otherwise(change) => {
                 topics.insert(change.name.clone());
             }
             _ => {}
@@ -84,12 +84,12 @@ fn topics(context: &Context<'_>, changes: &[Change]) -> BTreeSet<String> {
 }
 
 /// Whether a topic that exists gets another configuration of its validation.
-fn is_judged_otherwise(change: &Change) -> bool {
+fn is_validated_otherwise(change: &Change) -> bool {
     let is_declared = change.action == Action::Alter && !change.is_undeclared;
     is_declared && change.differences.iter().any(|difference| difference.key.starts_with(MODE_KEY))
 }
 
-/// Judges the newest records of a topic. Tells also which change it is about; nothing where nothing is judged.
+/// Validates the newest records of a topic. Tells also which change it is about; nothing where nothing is validated.
 async fn try_topic(
     context: &Context<'_>,
     changes: &[Change],
@@ -119,7 +119,7 @@ async fn try_topic(
         validator: schema.validator().map_err(wrong)?,
         field: setting(FIELD_KEY).map(|field| KeyField::new(&field)),
     };
-    let outcome = judge_newest(client, topic, &rules).await?;
+    let outcome = validate_newest(client, topic, &rules).await?;
     Ok(Some((place, outcome)))
 }
 
@@ -144,7 +144,7 @@ struct Rules {
 }
 
 impl Rules {
-    /// What is wrong with a record; nothing of one that the schema does not judge.
+    /// What is wrong with a record; nothing of one that the schema does not validate.
     fn check(&self, record: &RecordView) -> Option<Result<(), String>> {
         let value = record.value.as_deref()?;
         let header = record.headers.iter().find(|header| header.key == VALUE_SCHEMA_HEADER);
@@ -164,7 +164,7 @@ impl Rules {
 
 impl Outcome {
     fn add(&mut self, verdict: Result<(), String>, place: impl Fn() -> String) {
-        self.judged += 1;
+        self.validated += 1;
         let Err(reason) = verdict else { return };
         self.faults += 1;
         if self.faults == 1 {
@@ -173,17 +173,19 @@ impl Outcome {
     }
 
     fn text(&self, topic: &str) -> String {
-        let Outcome { judged, faults, first } = self;
+        let Outcome { validated, faults, first } = self;
         match faults {
-            0 => format!("the newest records of topic {topic} match its schema: {judged} were tested"),
+            0 => format!("the newest records of topic {topic} match its schema: {validated} were tested"),
             _ => {
-                format!("{faults} of the newest {judged} records of topic {topic} fail validation; the first: {first}")
+                format!(
+                    "{faults} of the newest {validated} records of topic {topic} fail validation; the first: {first}"
+                )
             }
         }
     }
 }
 
-async fn judge_newest(client: &Client, topic: &str, rules: &Rules) -> Result<Outcome, CliError> {
+async fn validate_newest(client: &Client, topic: &str, rules: &Rules) -> Result<Outcome, CliError> {
     let tried = || "reading them".to_owned();
     let found = client.topic(topic).await.tried(tried)?;
     let partitions: Vec<_> = found.partitions.iter().map(|found| (topic.to_owned(), found.index)).collect();

@@ -6,6 +6,7 @@ use stream_client::{ClientError, DescribedCluster, Finding, LogDir, Quorum, Topi
 
 use super::causes::{add_findings, add_partitions};
 use super::problems::{of_log_dir, of_nodes};
+use super::unread::{self, Unread};
 use crate::moving::Moving;
 
 /// What is known of a cluster.
@@ -23,6 +24,8 @@ pub struct ClusterFacts {
     pub log_dirs: Vec<(i32, LogDir, i64)>,
     /// Each with the broker that reports it.
     pub findings: Vec<(i32, Finding)>,
+    /// What groups have not read.
+    pub unread: Vec<Unread>,
 }
 
 /// One cause of trouble.
@@ -30,7 +33,7 @@ pub struct ClusterFacts {
 pub struct Diagnosis {
     /// As in the JSON of `cluster status`, such as `broker-down`.
     pub kind: String,
-    /// The broker, directory or first partition.
+    /// The broker, directory, group or first partition.
     pub name: String,
     /// One line, in lower case.
     pub message: String,
@@ -46,6 +49,7 @@ impl ClusterFacts {
         let mut problems = of_nodes(&self.cluster, &self.topics, &self.unreachable, &self.quorum);
         problems.extend(self.log_dirs.iter().filter_map(|(broker, dir, reserve)| of_log_dir(*broker, dir, *reserve)));
         let reported = add_findings(&mut problems, self.findings);
+        problems.extend(unread::problems(&self.unread));
         add_partitions(&mut problems, &self.topics, &Moving::new(), &reported.under_min_isr);
         let problems = problems.into_iter().map(|problem| Diagnosis {
             kind: problem.kind,

@@ -21,6 +21,7 @@ pub use diagnosis::{ClusterFacts, Diagnosis};
 pub(crate) use problems::{Sizes, add_sizes};
 pub(crate) use reassign::set_replication;
 pub(crate) use transactions::shown as shown_transactional_id;
+pub use unread::Unread;
 pub(crate) use unread::{Committed, committed};
 
 /// Commands about the cluster.

@@ -1,31 +1,67 @@
 //! Groups that are about to lose records: retention will soon delete what they have not read.
 //!
-//! Soon means that three quarters of the way are gone, as for the alert KafkaConsumerGroupAboutToLoseRecords: the oldest unread record is
-//! older than three quarters of `retention.ms`, or what is unread takes more than three quarters of `retention.bytes`.
+//! Soon means that the oldest unread record is older than three quarters of `retention.ms`, or that the unread records take more than
+//! three quarters of `retention.bytes`. `cluster status` finds the [`Unread`] records with Kafka's requests, and the console in the
+//! brokers' reports; the rule and its message are here for both.
 
 use std::collections::BTreeMap;
 
 use stream_client::{Client, ClientError, ConfigResource, OffsetSpec, Topic};
+use stream_types::lag::GroupOffsets;
 
 use super::problems::{Problem, Sizes};
+use crate::retention::{ConfigLevel, Retention};
+
+/// The part of a retention limit from which unread records are reported.
+const REPORTED_PART: f64 = 0.75;
 
 /// What groups have committed, by topic: group, partition and offset.
 pub(crate) type Committed = BTreeMap<String, Vec<(String, i32, i64)>>;
 
-/// What is known of a partition's log.
-#[derive(Clone, Copy, Debug)]
-struct Log {
-    start: i64,
-    end: i64,
-    /// The first record that is younger than three quarters of `retention.ms`; the end if there is none.
-    young: Option<i64>,
-    size_bytes: i64,
+/// The records of one partition that a group has not read. There is at least one: transaction markers do not count.
+#[derive(Clone, Debug)]
+pub struct Unread {
+    /// The group.
+    pub group: String,
+    /// The topic.
+    pub topic: String,
+    /// Where they are in the log.
+    pub offsets: GroupOffsets,
+    /// The size of the whole log.
+    pub log_bytes: u64,
+    /// `retention.bytes`, where it has an effect.
+    pub retention_bytes: Option<i64>,
+    /// Whether the first of them is older than [`Unread::old_after_ms`].
+    pub is_old: bool,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
-struct Retention {
-    millis: Option<i64>,
-    bytes: Option<i64>,
+impl Unread {
+    /// The age from which a record is about to be deleted under this `retention.ms`.
+    pub fn old_after_ms(retention_ms: i64) -> i64 {
+        (retention_ms as f64 * REPORTED_PART) as i64
+    }
+
+    fn is_about_to_be_lost(&self) -> bool {
+        let (lag, all) = (self.offsets.lag(), self.offsets.end - self.offsets.log_start);
+        let bytes = self.log_bytes as f64 * lag as f64 / all as f64;
+        lag > 0 && (self.is_old || self.retention_bytes.is_some_and(|limit| bytes > limit as f64 * REPORTED_PART))
+    }
+}
+
+/// One for each topic and group that is about to lose records.
+pub(super) fn problems(unread: &[Unread]) -> Vec<Problem> {
+    let mut counts: BTreeMap<(&str, &str), u64> = BTreeMap::new();
+    for unread in unread.iter().filter(|unread| unread.is_about_to_be_lost()) {
+        *counts.entry((&unread.topic, &unread.group)).or_default() += unread.offsets.lag();
+    }
+    let problem = |((topic, group), count): ((&str, &str), u64)| {
+        let message = format!(
+            "group {group} is about to lose records of topic {topic}: it has not read {count}, and retention will soon delete the oldest; \
+             raise retention.ms or retention.bytes of the topic, then let the group catch up"
+        );
+        Problem::new("group-about-to-lose-records", group.to_owned(), message)
+    };
+    counts.into_iter().map(problem).collect()
 }
 
 /// What every group has committed.
@@ -39,106 +75,79 @@ pub(crate) async fn committed(client: &Client) -> Result<Committed, ClientError>
     Ok(committed)
 }
 
-/// Every group and topic of which that is true. Partitions that are offline are somebody else's to report.
+/// The [`problems`] of these topics. Offline partitions are reported elsewhere.
 pub(super) async fn about_to_be_deleted(
     client: &Client,
     topics: &[Topic],
     sizes: &Sizes,
     now: i64,
 ) -> Result<Vec<Problem>, ClientError> {
-    let mut committed = committed(client).await?;
-    let mut problems = Vec::new();
+    let (mut committed, mut found) = (committed(client).await?, Vec::new());
     for topic in topics {
-        let Some(committed) = committed.remove(&topic.name) else { continue };
+        let Some(mut behind) = committed.remove(&topic.name) else { continue };
         let online = topic.partitions.iter().filter(|partition| partition.leader >= 0).map(|partition| partition.index);
         let online: Vec<i32> = online.collect();
         let ends = client.list_offsets_online(&topic.name, &online, OffsetSpec::Latest).await?.found;
-        let is_behind =
-            |(_, partition, offset): &&(String, i32, i64)| ends.get(partition).is_some_and(|end| *offset < end.offset);
-        let behind: Vec<&(String, i32, i64)> = committed.iter().filter(is_behind).collect();
+        behind.retain(|(_, partition, offset)| ends.get(partition).is_some_and(|end| *offset < end.offset));
         if behind.is_empty() {
             continue;
         }
-        let retention = retention(client, &topic.name).await?;
+        let configs = client.describe_configs(&ConfigResource::topic(&topic.name), false).await?;
+        let retention = Retention::after(&configs, ConfigLevel::Topic, &[]);
         let starts = client.list_offsets_online(&topic.name, &online, OffsetSpec::Earliest).await?.found;
-        let young = match retention.millis {
-            Some(millis) => {
-                client.list_offsets_online(&topic.name, &online, OffsetSpec::At(now - millis / 4 * 3)).await?.found
-            }
+        let first_young = match retention.millis.map(|millis| OffsetSpec::At(now - Unread::old_after_ms(millis))) {
+            Some(time) => client.list_offsets_online(&topic.name, &online, time).await?.found,
             None => BTreeMap::new(),
         };
-        let log = |partition: i32| {
-            let end = ends.get(&partition)?.offset;
-            let young = young.get(&partition).map(|found| if found.offset < 0 { end } else { found.offset });
-            let size_bytes = sizes.get(&(topic.name.clone(), partition)).copied().unwrap_or(0);
-            Some(Log { start: starts.get(&partition)?.offset, end, young, size_bytes })
-        };
-        let mut unread: BTreeMap<&str, i64> = BTreeMap::new();
-        for (group, partition, offset) in behind {
-            let Some(log) = log(*partition).filter(|log| log.soon_deletes(*offset, retention)) else { continue };
+        for (group, partition, committed) in behind {
+            let (Some(start), Some(end)) = (starts.get(&partition), ends.get(&partition)) else { continue };
+            let offsets = GroupOffsets { committed, log_start: start.offset, end: end.offset };
+            let is_old =
+                |offset| first_young.get(&partition).is_some_and(|young| !(0..=offset).contains(&young.offset));
+            let size = sizes.get(&(topic.name.clone(), partition)).and_then(|size| u64::try_from(*size).ok());
+            let position = offsets.left().start;
+            let unread = Unread {
+                group,
+                topic: topic.name.clone(),
+                offsets,
+                log_bytes: size.unwrap_or(0),
+                retention_bytes: retention.bytes,
+                is_old: is_old(position),
+            };
             // Only transaction markers may be left. Without permission to read, every offset counts as a record.
-            let position = log.start.max(*offset);
-            let next = client.next_record(&topic.name, *partition, position, false).await.unwrap_or(Some(position));
-            if next.is_some_and(|next| log.soon_deletes(next, retention)) {
-                *unread.entry(group).or_default() += log.end - position;
+            if unread.is_about_to_be_lost()
+                && let Some(next) =
+                    client.next_record(&topic.name, partition, position, false).await.unwrap_or(Some(position))
+            {
+                found.push(Unread { is_old: is_old(next), ..unread });
             }
         }
-        problems.extend(unread.into_iter().map(|(group, count)| problem(group, &topic.name, count)));
     }
-    Ok(problems)
-}
-
-fn problem(group: &str, topic: &str, count: i64) -> Problem {
-    let message = format!(
-        "group {group} is about to lose records of topic {topic}: it has not read {count}, and retention will soon delete the oldest; \
-         raise retention.ms or retention.bytes of the topic, then let the group catch up"
-    );
-    Problem::new("group-about-to-lose-records", group.to_owned(), message)
-}
-
-impl Log {
-    /// Whether retention will soon delete the first record at or after `offset`.
-    fn soon_deletes(self, offset: i64, retention: Retention) -> bool {
-        let position = offset.max(self.start);
-        if position >= self.end {
-            return false;
-        }
-        let is_old = self.young.is_some_and(|young| position < young);
-        let unread_bytes = self.size_bytes as f64 * (self.end - position) as f64 / (self.end - self.start) as f64;
-        is_old || retention.bytes.is_some_and(|limit| unread_bytes > limit as f64 * 0.75)
-    }
-}
-
-async fn retention(client: &Client, topic: &str) -> Result<Retention, ClientError> {
-    let configs = client.describe_configs(&ConfigResource::topic(topic), false).await?;
-    let value =
-        |name: &str| configs.iter().find(|config| config.name == name).and_then(|config| config.value.as_deref());
-    if !value("cleanup.policy").is_some_and(|policy| policy.contains("delete")) {
-        return Ok(Retention::default());
-    }
-    let limit = |name| value(name).and_then(|text| text.parse().ok()).filter(|limit| *limit >= 0);
-    Ok(Retention { millis: limit("retention.ms"), bytes: limit("retention.bytes") })
+    Ok(problems(&found))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn check(offset: i64, young: Option<i64>, retention_bytes: Option<i64>, expected: bool) {
-        let log = Log { start: 100, end: 200, young, size_bytes: 1000 };
-        let retention = Retention { millis: None, bytes: retention_bytes };
-        assert_eq!(log.soon_deletes(offset, retention), expected, "{offset} {young:?} {retention_bytes:?}");
+    fn unread(committed: i64, is_old: bool, retention_bytes: Option<i64>) -> Unread {
+        let offsets = GroupOffsets { committed, log_start: 100, end: 200 };
+        Unread { group: "g".into(), topic: "t".into(), offsets, log_bytes: 1000, retention_bytes, is_old }
     }
 
     #[test]
     fn only_what_is_there_and_unread_can_be_lost() {
-        check(200, Some(200), Some(1), false);
-        check(150, Some(160), None, true);
-        check(160, Some(160), None, false);
-        check(10, Some(100), None, false);
-        check(10, Some(101), None, true);
-        check(100, None, Some(1200), true);
-        check(150, None, Some(1200), false);
-        check(100, None, None, false);
+        assert!(!unread(200, true, Some(1)).is_about_to_be_lost());
+        assert!(unread(150, true, None).is_about_to_be_lost());
+        assert!(!unread(10, false, None).is_about_to_be_lost());
+        assert!(unread(100, false, Some(1200)).is_about_to_be_lost());
+        assert!(!unread(150, false, Some(1200)).is_about_to_be_lost());
+        assert!(!unread(10, false, Some(1400)).is_about_to_be_lost());
+    }
+
+    #[test]
+    fn a_group_has_one_problem_for_a_topic() {
+        let found = problems(&[unread(150, true, None), unread(10, true, None), unread(190, false, None)]);
+        assert!(matches!(&found[..], [problem] if problem.message.contains("it has not read 150,")), "{found:?}");
     }
 }

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use serde_json::Value;
 use stream_client::{Client, Registry, SchemaId};
 use stream_schema::{Named, Validator, parse_json, unframe};
 
@@ -20,7 +21,8 @@ const SCHEMAS_MAX: usize = 1000;
 pub(super) enum Decoded {
     /// It names no schema.
     Unframed,
-    Json(Bytes),
+    /// The text, and its value if that had to be parsed.
+    Json(Bytes, Option<Value>),
     /// Why it cannot be decoded.
     Failed(String),
 }
@@ -39,7 +41,7 @@ impl<'a> Decoder<'a> {
         Decoder { client, connection, url, registry: None, schemas: HashMap::new() }
     }
 
-    /// `header` is the record's schema header, for a value.
+    /// `header` is the record's header that names the schema of these bytes.
     pub(super) async fn decode(&mut self, bytes: &Bytes, header: Option<&[u8]>) -> Result<Decoded, CliError> {
         let (id, payload) = match unframe(bytes, header) {
             (Named::Id(id), payload) if id > 0 => (SchemaId::Id(id), payload),
@@ -47,8 +49,10 @@ impl<'a> Decoder<'a> {
             // Big-endian numbers begin with zeros too.
             (Named::Id(_) | Named::No, _) => return Ok(Decoded::Unframed),
         };
-        if payload.starts_with(b"{") && parse_json(payload).is_some() {
-            return Ok(Decoded::Json(bytes.slice_ref(payload)));
+        if payload.starts_with(b"{")
+            && let Some(value) = parse_json(payload)
+        {
+            return Ok(Decoded::Json(bytes.slice_ref(payload), Some(value)));
         }
         if !self.schemas.contains_key(&id) {
             let validator = Box::pin(self.load(id)).await?;
@@ -59,7 +63,7 @@ impl<'a> Decoder<'a> {
         }
         Ok(match &self.schemas[&id] {
             Ok(validator) => match validator.json(&validator.with_message_indexes(payload, header)) {
-                Ok(json) => Decoded::Json(json.into()),
+                Ok(json) => Decoded::Json(json.into(), None),
                 Err(violation) => Decoded::Failed(format!("it does not match schema {id}: {}", violation.message)),
             },
             Err(reason) => Decoded::Failed(reason.clone()),

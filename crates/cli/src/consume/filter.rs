@@ -1,8 +1,9 @@
 //! Selects the records that are printed, by key and by filters on the value, and decodes them for `--decode`.
 
+use serde_json::Value;
 use stream_client::{Client, FetchedBatch};
 use stream_codec::batch::RecordView;
-use stream_schema::{MissHint, VALUE_SCHEMA_HEADER, parse_json};
+use stream_schema::{KEY_SCHEMA_HEADER, MissHint, VALUE_SCHEMA_HEADER, parse_json};
 
 use super::ConsumeArguments;
 use super::decoder::{Decoded, Decoder};
@@ -36,7 +37,7 @@ impl<'a> Filter<'a> {
         let is_key = |record: &RecordView| key.as_ref().is_none_or(|key| record.key.as_deref() == Some(key.as_bytes()));
         let is_raw_key = is_key(&record);
         if let Some(raw) = record.key.as_ref().filter(|_| *decode)
-            && let Decoded::Json(json) = self.decoder.decode(raw, None).await?
+            && let Decoded::Json(json, _) = self.decoder.decode(raw, header(&record, KEY_SCHEMA_HEADER)).await?
         {
             record.key = Some(json);
         }
@@ -46,16 +47,15 @@ impl<'a> Filter<'a> {
         let Some(raw) = record.value.as_ref().filter(|_| *decode || !wheres.is_empty()) else {
             return Ok(wheres.is_empty().then_some(record));
         };
-        let header = record.headers.iter().find(|header| header.key == VALUE_SCHEMA_HEADER);
-        let text = match self.decoder.decode(raw, header.and_then(|header| header.value.as_deref())).await? {
-            Decoded::Unframed => raw.clone(),
-            Decoded::Json(json) => json,
+        let (text, value) = match self.decoder.decode(raw, header(&record, VALUE_SCHEMA_HEADER)).await? {
+            Decoded::Unframed => (raw.clone(), None),
+            Decoded::Json(json, value) => (json, value),
             Decoded::Failed(reason) => {
                 self.warn_undecodable(fetched, &record, &reason);
                 return Ok(wheres.is_empty().then_some(record));
             }
         };
-        if !wheres.is_empty() && !self.matches(&text) {
+        if !wheres.is_empty() && !self.matches(value.or_else(|| parse_json(&text))) {
             return Ok(None);
         }
         if *decode {
@@ -93,8 +93,8 @@ impl<'a> Filter<'a> {
         }
     }
 
-    fn matches(&mut self, text: &[u8]) -> bool {
-        let Some(value) = parse_json(text) else {
+    fn matches(&mut self, value: Option<Value>) -> bool {
+        let Some(value) = value else {
             self.not_json += 1;
             return false;
         };
@@ -112,4 +112,8 @@ impl<'a> Filter<'a> {
             eprintln!("hanzo-stream: warning: cannot decode {topic}-{partition} offset {offset}: {}", escaped(reason));
         }
     }
+}
+
+fn header<'a>(record: &'a RecordView, name: &[u8]) -> Option<&'a [u8]> {
+    record.headers.iter().find(|header| header.key == name)?.value.as_deref()
 }

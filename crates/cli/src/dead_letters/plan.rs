@@ -12,10 +12,7 @@ use super::letter::Letter;
 use super::memory::{Choice, Memory, REPLAYS_MAX};
 use super::read::{Chosen, Range, Reader};
 use crate::error::{CliError, Tried};
-
-/// Never replay targets: any writer of the dead-letter topic can name one in a header.
-const INTERNAL_TOPICS: [&str; 5] =
-    ["__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata", "_schemas"];
+use crate::topics::internal::holds_cluster_state;
 
 /// What will be sent.
 #[derive(Debug, Default)]
@@ -51,7 +48,7 @@ pub(super) struct Due {
 impl Due {
     /// Whether a letter is sent.
     pub(super) fn has(&self, letter: &Letter) -> bool {
-        !INTERNAL_TOPICS.contains(&letter.topic.as_str()) && !self.choice.is_worn(letter) && !self.was_sent(letter)
+        !holds_cluster_state(&letter.topic) && !self.choice.is_worn(letter) && !self.was_sent(letter)
     }
 
     fn was_sent(&self, letter: &Letter) -> bool {
@@ -79,7 +76,8 @@ impl Plan {
     }
 
     fn add(&mut self, letter: &Letter, due: &Due) {
-        if INTERNAL_TOPICS.contains(&letter.topic.as_str()) {
+        // Any writer of the dead-letter topic can name one in a header.
+        if holds_cluster_state(&letter.topic) {
             self.internal += 1;
             return;
         }

@@ -9,7 +9,7 @@ use stream_client::{Client, DescribedGroup, GroupMember};
 use tokio::time::Instant;
 
 use super::blocked::Blockers;
-use super::progress::{PartitionRow, confirm_losses, partitions};
+use super::progress::{PartitionRow, confirm_losses, partitions, total_lag};
 use super::speed::Speed;
 use crate::completions;
 use crate::connection::ConnectionArguments;
@@ -88,23 +88,16 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
     })
 }
 
-/// The sum over the partitions that are online; `None` where a 0 would hide one that is offline.
-fn total_lag(rows: &[PartitionRow]) -> Option<i64> {
-    let total: i64 = rows.iter().filter_map(PartitionRow::lag).sum();
-    (total > 0 || rows.iter().all(|row| row.offline.is_none())).then_some(total)
-}
-
 fn summary(group: &DescribedGroup, rows: &[PartitionRow]) -> String {
     let assignor = if group.assignor.is_empty() { String::new() } else { format!(", assignor {}", group.assignor) };
-    let lost: i64 = rows.iter().filter_map(PartitionRow::lost).sum();
+    let lost: u64 = rows.iter().filter_map(PartitionRow::lost).sum();
     let lost = if lost == 0 { String::new() } else { format!(", {lost} records deleted before they were read") };
-    let at_least = if rows.iter().any(|row| row.offline.is_some()) { "at least " } else { "" };
     format!(
         "{}  {}, members {}, lag {}, coordinator {}{assignor}{lost}",
         group.group_id,
         group.state,
         group.members.len(),
-        total_lag(rows).map_or_else(|| "unknown".to_owned(), |lag| format!("{at_least}{lag}")),
+        total_lag(rows).text(|lag| lag.to_string()),
         group.coordinator
     )
 }
@@ -210,7 +203,7 @@ fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
         "protocol": group.protocol_type,
         "assignor": group.assignor,
         "coordinator": group.coordinator,
-        "lag": total_lag(rows),
+        "lag": total_lag(rows).value(),
         "partitions": rows.iter().map(partition).collect::<Vec<_>>(),
         "members": group.members.iter().map(member).collect::<Vec<_>>(),
     })
@@ -254,7 +247,7 @@ mod tests {
     #[test]
     fn lag_is_told_where_it_is_known() {
         let (group, rows) = group();
-        assert_eq!(total_lag(&rows), Some(7));
+        assert_eq!(total_lag(&rows).value(), Some(7));
         let text = offset_rows(&group, &rows).render();
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[0], "TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER  HOST");

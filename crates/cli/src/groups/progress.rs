@@ -1,16 +1,10 @@
 //! How far a group has come in each partition.
-//!
-//! ```text
-//!         log start      end
-//! ----------|=============|
-//!   ^ committed: what was deleted before it was read is lost, and nobody is behind with it
-//!                ^ committed: lag = end - committed
-//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use stream_client::{Client, ClientError, CommittedOffset, DescribedGroup, FoundOffsets, OffsetSpec};
 use stream_types::ErrorCode;
+use stream_types::lag::{GroupOffsets, TotalLag};
 
 use crate::error::short_reason;
 
@@ -24,7 +18,7 @@ pub(crate) struct PartitionRow {
     pub(crate) start: Option<i64>,
     pub(crate) end: Option<i64>,
     /// Lost records as the coordinator counts them: without offsets that had no record.
-    pub(crate) reported_lost: Option<i64>,
+    pub(crate) reported_lost: Option<u64>,
     /// Its place in the group's list of members.
     pub(crate) member: Option<usize>,
     /// Why start and end are not known, if the partition is offline.
@@ -34,17 +28,28 @@ pub(crate) struct PartitionRow {
 impl PartitionRow {
     /// The next record that the group will read.
     pub(crate) fn position(&self) -> Option<i64> {
-        Some(self.committed?.max(self.start?))
+        Some(self.offsets()?.left().start)
     }
 
     /// Records that are there and not committed as read.
-    pub(crate) fn lag(&self) -> Option<i64> {
-        Some((self.end? - self.position()?).max(0))
+    pub(crate) fn lag(&self) -> Option<u64> {
+        Some(self.offsets()?.lag())
     }
 
     /// Records that were deleted before they were committed as read.
-    pub(crate) fn lost(&self) -> Option<i64> {
-        self.reported_lost.or(Some((self.start? - self.committed?).max(0)))
+    pub(crate) fn lost(&self) -> Option<u64> {
+        self.reported_lost.or(Some(self.offsets()?.lost()))
+    }
+
+    fn offsets(&self) -> Option<GroupOffsets> {
+        Some(GroupOffsets { committed: self.committed?, log_start: self.start?, end: self.end? })
+    }
+}
+
+pub(crate) fn total_lag(rows: &[PartitionRow]) -> TotalLag {
+    TotalLag {
+        known: rows.iter().filter_map(PartitionRow::lag).fold(0, u64::saturating_add),
+        unknown_partitions: rows.iter().filter(|row| row.offline.is_some()).count(),
     }
 }
 
@@ -95,7 +100,7 @@ pub(crate) async fn confirm_losses(client: &Client, group: &DescribedGroup, rows
     let reported: BTreeMap<_, _> =
         reported.into_iter().map(|(topic, partition, lost)| ((topic, partition), lost)).collect();
     for row in rows {
-        row.reported_lost = reported.get(&(row.topic.clone(), row.partition)).copied();
+        row.reported_lost = reported.get(&(row.topic.clone(), row.partition)).and_then(|lost| (*lost).try_into().ok());
     }
 }
 
@@ -109,24 +114,5 @@ async fn offsets(
         // Offsets outlive the topic they were committed for.
         Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => Ok(FoundOffsets::default()),
         found => found,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn check(committed: Option<i64>, start: i64, lag: Option<i64>, lost: Option<i64>) {
-        let row = PartitionRow { committed, start: Some(start), end: Some(1000), ..PartitionRow::default() };
-        assert_eq!((row.lag(), row.lost()), (lag, lost), "{row:?}");
-    }
-
-    #[test]
-    fn what_is_deleted_is_lost_and_no_lag() {
-        check(Some(10), 0, Some(990), Some(0));
-        check(Some(10), 300, Some(700), Some(290));
-        check(Some(10), 1000, Some(0), Some(990));
-        check(Some(1000), 1000, Some(0), Some(0));
-        check(None, 0, None, None);
     }
 }

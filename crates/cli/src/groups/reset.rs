@@ -76,6 +76,9 @@ impl OffsetReset<'_> {
         let at_time = if let Destination::Time(time) = self.destination { Some(OffsetSpec::At(time)) } else { None };
         let (mut result, mut known) = (ResetPlan::default(), Vec::new());
         for (topic, mut indexes) in by_topic {
+            if self.destination == Destination::Current {
+                known.extend(take_offline(client, topic, &mut indexes, committed).await?);
+            }
             let mut found = [BTreeMap::new(), BTreeMap::new(), BTreeMap::new()];
             let specs = [OffsetSpec::Earliest, OffsetSpec::Latest].into_iter().chain(at_time);
             for (found, spec) in found.iter_mut().zip(specs) {
@@ -97,6 +100,7 @@ impl OffsetReset<'_> {
                 });
             }
         }
+        known.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
         result.planned = plan(&known, self.destination);
         result.unshifted = known.len() - result.planned.len();
         Ok(result)
@@ -111,6 +115,24 @@ impl OffsetReset<'_> {
         let offsets = plan.planned.iter().map(|planned| ((planned.topic.clone(), planned.partition), planned.offset));
         client.set_committed_offsets(self.group, &offsets.collect()).await
     }
+}
+
+/// Takes the offline partitions that have a committed offset out of `indexes`. They can keep that offset without a leader.
+async fn take_offline(
+    client: &Client,
+    topic: &str,
+    indexes: &mut Vec<i32>,
+    committed: &BTreeMap<(String, i32), CommittedOffset>,
+) -> Result<Vec<Known>, ClientError> {
+    let offline = client.list_offsets_online(topic, indexes, OffsetSpec::Latest).await?.offline;
+    let mut known = Vec::new();
+    for partition in offline.into_keys() {
+        let Some(offset) = committed.get(&(topic.to_owned(), partition)).map(|it| it.offset) else { continue };
+        indexes.retain(|index| *index != partition);
+        let (topic, committed) = (topic.to_owned(), Some(offset));
+        known.push(Known { topic, partition, committed, earliest: 0, latest: offset, wanted: None, at_time: None });
+    }
+    Ok(known)
 }
 
 impl ResetPlan {

@@ -7,17 +7,16 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use stream_types::lag::{LagTrend, TotalLag};
 use tokio::time::Instant;
 
-use super::progress::PartitionRow;
+use super::progress::{PartitionRow, total_lag};
 use crate::time::format_about;
 
 /// What is older says little about now.
 const WINDOW: Duration = Duration::from_secs(60);
 /// Who has committed nothing new for so long reads nothing.
 const STANDSTILL: Duration = Duration::from_secs(20);
-/// Whoever is no further behind than what he reads in this time waits for his next commit.
-const COMMIT_INTERVAL_SECONDS: f64 = 10.0;
 
 #[derive(Clone, Copy, Debug)]
 struct Sample {
@@ -42,7 +41,7 @@ pub(super) struct Pace {
     /// `None` until it was measured.
     read: Option<f64>,
     written: Option<f64>,
-    lag: i64,
+    lag: TotalLag,
 }
 
 impl Speed {
@@ -65,7 +64,7 @@ impl Speed {
                 samples.pop_front();
             }
         }
-        let lag = rows.iter().filter_map(PartitionRow::lag).sum();
+        let lag = total_lag(rows);
         Pace { read: self.read(at), written: rate(&self.samples, |sample| sample.written), lag }
     }
 
@@ -85,36 +84,36 @@ fn rate(samples: &VecDeque<Sample>, count: fn(&Sample) -> i64) -> Option<f64> {
 }
 
 impl Pace {
-    /// Seconds until all is read, if it goes on like this.
-    fn seconds_left(self) -> Option<f64> {
-        if self.lag == 0 {
-            return Some(0.0);
-        }
-        let closer = self.read? - self.written?;
-        (closer > 0.0).then(|| self.lag as f64 / closer)
+    /// Records per second by which the lag grows.
+    fn growth(self) -> Option<f64> {
+        Some(self.written? - self.read?)
     }
 
     /// `reads 1200 records/s, 300 are written: caught up in 4 min`.
     pub(super) fn text(self) -> String {
-        let (Some(read), Some(written)) = (self.read, self.written) else {
-            return if self.lag == 0 { "caught up".to_owned() } else { "measuring how fast it reads".to_owned() };
+        // Without Read on the topic there are no timestamps. For a group that keeps up, the time that it needs for its lag is the same.
+        let time_lag = self.read.filter(|read| *read > 0.0).map(|read| self.lag.known as f64 / read);
+        let outlook = match self.lag.trend(time_lag, self.growth()) {
+            LagTrend::CaughtUp => "caught up".to_owned(),
+            LagTrend::KeepingUp => "keeps up".to_owned(),
+            LagTrend::Unknown => "measuring how fast it reads".to_owned(),
+            LagTrend::Incomplete => "the lag of offline partitions is unknown".to_owned(),
+            LagTrend::CatchingUp(seconds) => format!("caught up in {}", format_about(seconds)),
+            _ if self.read == Some(0.0) => "reads nothing".to_owned(),
+            LagTrend::Steady => "does not catch up".to_owned(),
+            LagTrend::FallingBehind(_) => "falls behind".to_owned(),
         };
-        let keeps_up = read > 0.0 && self.lag as f64 <= read * COMMIT_INTERVAL_SECONDS;
-        let outlook = match self.seconds_left() {
-            _ if self.lag == 0 => "caught up".to_owned(),
-            _ if keeps_up => "keeps up".to_owned(),
-            Some(seconds) => format!("caught up in {}", format_about(seconds)),
-            None if read == 0.0 => "reads nothing".to_owned(),
-            None => "falls behind".to_owned(),
-        };
-        format!("reads {read:.0} records/s, {written:.0} are written: {outlook}")
+        match self.read.zip(self.written) {
+            Some((read, written)) => format!("reads {read:.0} records/s, {written:.0} are written: {outlook}"),
+            None => outlook,
+        }
     }
 
     /// The same for scripts.
     pub(super) fn add_to(self, object: &mut Value) {
         object["read_per_second"] = json!(self.read);
         object["written_per_second"] = json!(self.written);
-        object["caught_up_in_seconds"] = json!(self.seconds_left());
+        object["caught_up_in_seconds"] = json!(self.lag.seconds_to_catch_up(self.growth()));
     }
 }
 

@@ -5,9 +5,12 @@ use std::collections::BTreeMap;
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
-use stream_client::{Client, OffsetSpec, Topic};
+use stream_client::{Client, ClientError, OffsetSpec, Topic};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
 
 use super::names::Named;
+use crate::cluster::{Sizes, add_sizes};
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried, warn_offline};
@@ -48,12 +51,13 @@ struct Content {
 
 pub(crate) async fn run(arguments: ListArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
+    let deadline = Instant::now() + client.config().timeout;
     let is_json = arguments.connection.is_json();
     let with_internal = if is_json { !arguments.exclude_internal } else { arguments.internal };
     let is_named = |topic: &Topic| arguments.names.is_empty() || arguments.names.iter().any(|named| named.means(topic));
     let mut topics = client.all_topics().await.tried(|| "listing topics".to_owned())?;
     topics.retain(|topic| topic.error_code == 0 && is_named(topic) && (with_internal || !topic.is_internal));
-    let contents = contents(&client, &topics).await;
+    let contents = contents(&client, &topics, deadline).await;
     if contents.iter().any(|content| content.records.is_none()) {
         warn_of_missing_counts(&topics);
     }
@@ -66,17 +70,23 @@ pub(crate) async fn run(arguments: ListArguments) -> Result<(), CliError> {
     })
 }
 
-/// What is in each topic. Who may not see that, or cannot reach a broker now, still gets the list.
-async fn contents(client: &Client, topics: &[Topic]) -> Vec<Content> {
-    let starts = client.offsets_of(topics, OffsetSpec::Earliest).await.unwrap_or_default();
-    let ends = client.offsets_of(topics, OffsetSpec::Latest).await.unwrap_or_default();
-    let mut sizes: BTreeMap<(String, i32), i64> = BTreeMap::new();
+/// What is in each topic. All brokers are asked at the same time; what one denies, or has not told by the deadline, is unknown.
+async fn contents(client: &Client, topics: &[Topic], deadline: Instant) -> Vec<Content> {
+    let mut requests = JoinSet::new();
     for broker in client.brokers() {
-        let dirs = client.describe_log_dirs(broker.id).await.unwrap_or_default();
-        for replica in dirs.into_iter().flat_map(|dir| dir.replicas) {
-            let size = sizes.entry((replica.topic, replica.partition)).or_default();
-            *size = replica.size_bytes.max(*size);
-        }
+        let (client, mut led) = (client.clone(), topics.to_vec());
+        led.iter_mut().for_each(|topic| topic.partitions.retain(|partition| partition.leader == broker.id));
+        requests.spawn(async move {
+            let starts = by(deadline, client.offsets_of(&led, OffsetSpec::Earliest)).await;
+            let ends = by(deadline, client.offsets_of(&led, OffsetSpec::Latest)).await;
+            (starts, ends, by(deadline, client.describe_log_dirs(broker.id)).await)
+        });
+    }
+    let (mut starts, mut ends, mut sizes) = (BTreeMap::new(), BTreeMap::new(), Sizes::new());
+    for (its_starts, its_ends, dirs) in requests.join_all().await {
+        starts.extend(its_starts);
+        ends.extend(its_ends);
+        add_sizes(&dirs, &mut sizes);
     }
     let content = |topic: &Topic| {
         let partitions = || topic.partitions.iter().map(|partition| (topic.name.clone(), partition.index));
@@ -86,6 +96,10 @@ async fn contents(client: &Client, topics: &[Topic]) -> Vec<Content> {
         }
     };
     topics.iter().map(content).collect()
+}
+
+async fn by<T: Default>(deadline: Instant, request: impl Future<Output = Result<T, ClientError>>) -> T {
+    timeout_at(deadline, request).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 fn warn_of_missing_counts(topics: &[Topic]) {

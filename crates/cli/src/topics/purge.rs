@@ -8,6 +8,7 @@ use serde_json::json;
 use stream_client::{Client, ClientError, Topic};
 use stream_types::ErrorCode;
 
+use super::internal::holds_cluster_state;
 use crate::completions;
 use crate::confirm::{can_ask, confirm};
 use crate::connection::ConnectionArguments;
@@ -62,7 +63,7 @@ pub(crate) async fn run(arguments: PurgeArguments) -> Result<(), CliError> {
 /// When the topic or the partition does not exist, or the topic holds the cluster's own state.
 pub async fn partitions_to_purge(client: &Client, name: &str, partition: Option<i32>) -> Result<Topic, ClientError> {
     let mut topic = client.topic(name).await?;
-    if topic.is_internal || name == "_schemas" {
+    if topic.is_internal || holds_cluster_state(name) {
         let message = "internal topics cannot be purged";
         ClientError::check(format!("topic '{name}'"), ErrorCode::PolicyViolation.code(), Some(message))?;
     }

@@ -145,15 +145,33 @@ pub struct Moved {
 /// Why a change was refused or failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refused {
-    /// Whether authorization was denied.
-    pub is_forbidden: bool,
+    /// Decides the HTTP status.
+    pub failure: Failure,
     /// In one or two sentences.
     pub why: String,
 }
 
+/// What a failed change needs before it can succeed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Failure {
+    /// Another request.
+    Invalid,
+    /// A permission.
+    Forbidden,
+    /// A controller, leader or coordinator that responds.
+    Unavailable,
+}
+
+impl Refused {
+    /// The same request may succeed once the cluster has recovered.
+    pub fn unavailable(why: impl Into<String>) -> Refused {
+        Refused { failure: Failure::Unavailable, why: why.into() }
+    }
+}
+
 impl From<String> for Refused {
     fn from(why: String) -> Refused {
-        Refused { is_forbidden: false, why }
+        Refused { failure: Failure::Invalid, why }
     }
 }
 

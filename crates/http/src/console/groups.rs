@@ -1,14 +1,15 @@
 //! `/groups` and `/groups/G`
 
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
+use stream_types::lag::{LagTrend, TotalLag};
 
 use super::address::{Address, path};
 use super::frame::Page;
-use super::lag_trend::LagTrend;
 use super::model::{self, Group, GroupRow, Member, Position};
 use super::parts::command::{command, shown};
 use super::parts::figure::{count, duration, figure};
@@ -54,7 +55,7 @@ const COLUMNS: &[Column<GroupRow>] = &[
         title: "Time lag",
         is_number: true,
         order: |a, b| order(a.age_seconds, b.age_seconds),
-        cell: |row| html! { (age(row.lag, row.age_seconds)) @if let trend @ (LagTrend::CatchingUp(_) | LagTrend::FallingBehind(_)) = LagTrend::of(row) { div.note.course { (trend.text()) } } },
+        cell: |row| html! { (age(row.lag, row.age_seconds)) @if matches!(trend(row), LagTrend::CatchingUp(_) | LagTrend::FallingBehind(_)) { div.note.course { (trend_text(row)) } } },
     },
     Column {
         key: "lost",
@@ -217,10 +218,25 @@ fn lag(row: &Position) -> Markup {
 
 /// A sum of lags, which says so if partitions are missing from it.
 pub(super) fn total_lag(lag: u64, unknown_partitions: usize) -> String {
-    match (lag, unknown_partitions) {
-        (_, 0) => count(lag),
-        (0, _) => "unknown".to_owned(),
-        _ => format!("at least {}", count(lag)),
+    TotalLag { known: lag, unknown_partitions }.text(count)
+}
+
+pub(super) fn trend(row: &GroupRow) -> LagTrend {
+    TotalLag { known: row.lag, unknown_partitions: row.unknown_partitions }.trend(row.age_seconds, row.growth)
+}
+
+/// Continues "This group".
+pub(super) fn trend_text(row: &GroupRow) -> String {
+    match trend(row) {
+        LagTrend::CaughtUp => "is caught up".to_owned(),
+        LagTrend::KeepingUp => "is keeping up".to_owned(),
+        LagTrend::Unknown => "has no lag trend; that needs 30 seconds of history".to_owned(),
+        LagTrend::Incomplete => "consumes partitions whose leader is unavailable".to_owned(),
+        LagTrend::Steady => "is not catching up".to_owned(),
+        LagTrend::CatchingUp(seconds) => format!("will catch up in {}", duration(seconds)),
+        LagTrend::FallingBehind(growth) => {
+            format!("is falling behind by {} records a minute", count((growth * 60.0).ceil() as u64))
+        }
     }
 }
 
@@ -280,10 +296,12 @@ pub(super) fn one(asked: &Asked, id: &str) -> Response {
 fn page(address: &Address, clients: &model::Address, group: &Group, actions: Actions<'_>, charts: &Markup) -> Page {
     let (row, id) = (&group.row, group.row.group.as_str());
     let may_reset = actions.may(Action::ResetOffsets(id));
+    let mut readable: BTreeSet<&str> = group.positions.iter().map(|position| position.topic.as_str()).collect();
+    readable.retain(|topic| actions.may(Action::ReadRecords(topic)));
     let offset_row = |position: &Position| OffsetRow {
         position: position.clone(),
         group: id.to_owned(),
-        may_read: actions.may(Action::ReadRecords(&position.topic)),
+        may_read: readable.contains(position.topic.as_str()),
     };
     let columns = if may_reset { OFFSETS } else { &OFFSETS[..OFFSETS.len() - 1] };
     let offsets =
@@ -300,7 +318,7 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
             (figure("Topics", &count(row.topics as u64), &html! { @if !group.assignor.is_empty() { "assignor " (foreign(&group.assignor)) } }))
             @if row.lost > 0 { (figure("Lost", &count(row.lost), &html! { "deleted before they were consumed" })) }
         }
-        p { "This group " (LagTrend::of(row).text()) "." @if let Some(seconds) = row.kept_seconds { " " (until_lost(seconds)) } }
+        p { "This group " (trend_text(row)) "." @if let Some(seconds) = row.kept_seconds { " " (until_lost(seconds)) } }
         @for row in group.positions.iter().filter(|row| row.open_transaction.is_some()).take(TRANSACTIONS_MAX) { (open_transaction(clients, row)) }
         (charts)
         h2 { "Members" }

@@ -13,7 +13,7 @@ pub struct Address {
     pub bootstrap: String,
     /// Whether it speaks TLS.
     pub tls: bool,
-    /// How clients log in, such as `SCRAM-SHA-512`; none where nobody has to.
+    /// How clients log in, such as `SCRAM-SHA-512`; none if the listener needs no login.
     pub mechanism: Option<String>,
     /// Whether clients must present a TLS certificate (mTLS).
     pub client_certificate: bool,
@@ -74,7 +74,7 @@ pub struct Overview {
 pub struct Symptoms {
     /// When they were collected (milliseconds since 1970).
     pub now: i64,
-    /// What `cluster status` reports about brokers, the quorum, log directories and partitions.
+    /// What `cluster status` reports about brokers, the quorum, log directories, partitions and groups.
     pub causes: Vec<Cause>,
     /// Groups that have a lag or have lost records.
     pub lagging: Vec<GroupRow>,
@@ -95,7 +95,7 @@ pub struct Symptoms {
 pub struct Cause {
     /// Such as `broker-down`.
     pub kind: String,
-    /// The broker, directory or first partition.
+    /// The broker, directory, group or first partition.
     pub name: String,
     /// One line, in lower case.
     pub message: String,

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::actions::Action;
 use super::address::path;
-use super::change::{Change, Effect, Moved, Refused};
+use super::change::{Change, Effect, Failure, Moved, Refused};
 use super::fields::Fields;
 use super::frame::{Page, note};
 use super::new_record::{self, StoredRecord};
@@ -51,11 +51,11 @@ pub(super) fn submit(asked: &Asked, parts: &[&str], fields: &Fields) -> Response
 }
 
 fn handle(asked: &Asked, parts: &[&str], fields: &Fields) -> Result<Response, Refused> {
+    let drops_value = fields.is_set("tombstone") && fields.text("value").is_some();
     let mut fields = fields.clone();
     let source = fill_from_source(asked, parts, &mut fields)?;
     let Some(change) = Change::of(parts, &fields, &source).transpose()? else { return Ok(asked.missing("page")) };
     let console = &asked.visit.console;
-    let drops_value = fields.is_set("tombstone") && fields.text("value").is_some();
     let run = |executes: bool| {
         let mut effect = console.change(&change, executes)?;
         if drops_value && matches!(change, Change::Produce { .. }) {
@@ -96,7 +96,11 @@ fn fill_from_source(asked: &Asked, parts: &[&str], fields: &mut Fields) -> Resul
 }
 
 fn status(refused: &Refused) -> StatusCode {
-    if refused.is_forbidden { StatusCode::FORBIDDEN } else { StatusCode::BAD_REQUEST }
+    match refused.failure {
+        Failure::Invalid => StatusCode::BAD_REQUEST,
+        Failure::Forbidden => StatusCode::FORBIDDEN,
+        Failure::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+    }
 }
 
 /// The form again, with what was typed and the error.

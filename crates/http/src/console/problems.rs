@@ -26,7 +26,8 @@ const INVALID_RECENT_MIN: usize = 10;
 
 /// Outages, then data loss, then the rest.
 pub(crate) fn problems(overview: &Overview) -> Vec<Problem> {
-    let causes = overview.symptoms.causes.iter().map(|cause| of_cause(overview, cause));
+    let causes = overview.symptoms.causes.iter().filter(|cause| cause.kind != groups::ABOUT_TO_LOSE);
+    let causes = causes.map(|cause| of_cause(overview, cause));
     let (mut problems, degraded): (Vec<_>, Vec<_>) = causes.partition(|problem| problem.is_outage);
     problems.extend(certificates(overview, true));
     problems.extend(groups::losing(overview));

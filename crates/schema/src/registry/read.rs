@@ -102,7 +102,7 @@ impl Registry {
             }
             Request::Config { subject, default_to_global } => self.read_config(subject.as_ref(), *default_to_global),
             Request::Mode { subject, default_to_global } => self.read_mode(subject.as_ref(), *default_to_global),
-            _ => Err(RegistryError::new(50001, "a change was sent to somebody who only reads")),
+            _ => Err(RegistryError::new(50001, "a write request reached the read path")),
         }
     }
 

@@ -7,6 +7,7 @@ use stream_cli::{LetterCount, LettersToReplay, Replayed};
 use stream_http::console::{DeadLetters, Effect, LetterTopic, Letters, Partial, Reason, Refused};
 use stream_metadata::ConfigResource;
 
+use super::change::cli_refusal;
 use super::remote::block_on;
 use super::{Pages, topics};
 
@@ -63,7 +64,7 @@ pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool)
             topics::unavailable(pages, wanted.letters, "Nothing is replayed, because it cannot be read from")
         && let Some(first) = missing.into_iter().next()
     {
-        return Err(Refused::from(first.what));
+        return Err(Refused::unavailable(first.what));
     }
     let (client, wait) = (pages.client_within(WAIT_MAX), if executes { REPLAY_WAIT_MAX } else { WAIT_MAX });
     let replay = async { Ok::<_, String>(stream_cli::replay_letters(&client, wanted, executes).await) };
@@ -71,8 +72,8 @@ pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool)
         true => format!("{why} Some dead letters may have been replayed; a new preview shows what is left."),
         false => why,
     };
-    let replayed = block_on(wait, replay).map_err(late)?;
-    let Replayed { due, notes, sent, refusal, again } = replayed.map_err(|error| error.to_string())?;
+    let replayed = block_on(wait, replay).map_err(|why| Refused::unavailable(late(why)))?;
+    let Replayed { due, notes, sent, refusal, again } = replayed.map_err(cli_refusal)?;
     if due.is_empty() {
         let why = if notes.is_empty() {
             "There are no such dead letters.".to_owned()

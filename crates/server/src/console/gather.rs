@@ -44,9 +44,15 @@ pub(super) struct Gaps(BTreeMap<Option<NodeId>, (usize, Vec<String>)>);
 
 /// Queries all brokers at the same time. Blocks: not for tasks.
 pub(super) fn gather(pages: &Pages, query: &Query) -> Reports {
+    gather_from(pages, query, |_| true)
+}
+
+/// As [`gather`], for some brokers. The others have neither a report nor a failure.
+pub(super) fn gather_from(pages: &Pages, query: &Query, is_wanted: impl Fn(NodeId) -> bool) -> Reports {
     let (broker, image) = (&pages.broker, pages.broker.image());
     let mut pending = Vec::new();
-    for other in image.brokers().filter(|other| other.id != broker.node_id() && (query.findings || !other.fenced)) {
+    let others = image.brokers().filter(|other| other.id != broker.node_id() && is_wanted(other.id));
+    for other in others.filter(|other| query.findings || !other.fenced) {
         let query = if other.fenced { Query { findings: true, ..Query::default() } } else { query.clone() };
         let timed_out = broker.links.timed_out.lock().get(&other.id).copied();
         let is_suspect = other.fenced || timed_out.is_some_and(|at| broker.clock.monotonic().since(at) < SUSPECT_MAX);
@@ -55,7 +61,8 @@ pub(super) fn gather(pages: &Pages, query: &Query) -> Reports {
         let task = tokio::spawn(request(Arc::clone(broker), pages.session.clone(), other.id, query));
         pending.push((other.id, other.fenced, deadline, task));
     }
-    let reports = BTreeMap::from([(broker.node_id(), reports::report(broker, &pages.session, query))]);
+    let own = is_wanted(broker.node_id()).then(|| (broker.node_id(), reports::report(broker, &pages.session, query)));
+    let reports = BTreeMap::from_iter(own);
     let mut gathered = Reports { image, reports, failures: BTreeMap::new(), fenced: BTreeMap::new() };
     for (node, is_fenced, deadline, task) in pending {
         let result = match Handle::current().block_on(async { timeout_at(deadline, task).await }) {

@@ -2,27 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use stream_http::console::{Group, GroupRow, Missing, OpenTransaction, Partial, Position};
-use stream_security::acl::{Operation, ResourceType};
+use stream_cli::Unread;
+use stream_http::console::{Action, Group, GroupRow, Missing, OpenTransaction, Partial, Permissions, Position};
+use stream_types::lag::GroupOffsets;
 use stream_types::{Offset, PartitionIndex, Uuid};
 
 use super::Pages;
 use super::gather::{Gaps, Reports, gather};
-use crate::config::ConsoleMode;
 use crate::coordinator::{Committed, OFFSETS_TOPIC};
-use crate::lag::{self, GroupLag};
+use crate::lag::{self, GroupLag, Retention};
 use crate::reports::{GroupReport, GroupScope, Query};
 
 /// Every group that the user may describe, by name.
 pub(super) fn rows(pages: &Pages) -> Partial<GroupRow> {
-    rows_of(pages, &gather(pages, &Query { groups: Some(GroupScope::All), ..Query::default() }))
+    let reports = gather(pages, &Query { groups: Some(GroupScope::All), ..Query::default() });
+    rows_of(&reports, &lags(pages, &reports))
 }
 
-/// The same from reports with [`GroupScope::All`].
-pub(super) fn rows_of(pages: &Pages, reports: &Reports) -> Partial<GroupRow> {
+/// The same from reports with [`GroupScope::All`], and their [`lags`].
+pub(super) fn rows_of(reports: &Reports, lags: &[GroupLag]) -> Partial<GroupRow> {
     let empty = |(id, group): (&str, _)| (id.to_owned(), (empty_row(id, group), BTreeSet::new()));
     let mut groups: BTreeMap<String, (GroupRow, BTreeSet<&str>)> = reported(reports).into_iter().map(empty).collect();
-    let positions = positions(pages, reports);
+    let positions = as_positions(reports, lags);
     for (group, position) in &positions {
         let Some((row, topics)) = groups.get_mut(group) else { continue };
         add(row, position);
@@ -59,23 +60,24 @@ pub(super) fn one(pages: &Pages, id: &str) -> Result<Option<Group>, String> {
     positions.iter().for_each(|position| add(&mut row, position));
     positions.extend(uncommitted(pages, &reports, group, &positions));
     positions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-    let may = |operation| {
-        pages.broker.config.console == ConsoleMode::On
-            && pages.broker.would_let(&pages.session, operation, ResourceType::Group, id)
-    };
     Ok(Some(Group {
         row,
         assignor: group.assignor.clone(),
         members: group.members.clone(),
         missing: missing_lags(&reports, positions.iter()),
         positions,
-        may_reset: may(Operation::Read),
-        may_delete: may(Operation::Delete),
+        may_reset: pages.allows(Action::ResetOffsets(id)),
+        may_delete: pages.allows(Action::DeleteGroup(id)),
     }))
 }
 
 /// The reported offsets with their groups, in no order.
 pub(super) fn positions(pages: &Pages, reports: &Reports) -> Vec<(String, Position)> {
+    as_positions(reports, &lags(pages, reports))
+}
+
+/// The lag at each reported offset.
+pub(super) fn lags(pages: &Pages, reports: &Reports) -> Vec<GroupLag> {
     let mut committed = Vec::new();
     for (id, group) in reported(reports) {
         for (topic, offsets) in &group.committed {
@@ -89,6 +91,32 @@ pub(super) fn positions(pages: &Pages, reports: &Reports) -> Vec<(String, Positi
         }
     }
     measure(pages, reports, committed)
+}
+
+/// The facts for the rule of `cluster status` about groups that will lose records. The reports must cover the topics.
+pub(super) fn unread(pages: &Pages, reports: &Reports, lags: &[GroupLag]) -> Vec<Unread> {
+    let mut retentions = HashMap::new();
+    let unread = |lag: &GroupLag| {
+        // A margin exists only where retention applies and a record is left.
+        let backlog = lag.backlog.filter(|it| it.margin_seconds.is_some() || it.margin_bytes.is_some())?;
+        let (topic, index) = (reports.image.topic(&lag.topic)?, lag.partition?);
+        let retention =
+            *retentions.entry(topic.id).or_insert_with(|| Retention::of(&pages.broker, &reports.image, topic.id));
+        let leader = topic.partition(PartitionIndex(index))?.leader;
+        let led = leader.and_then(|leader| reports.reports.get(&leader)?.led.get(&*lag.topic));
+        let log = led.and_then(|led| led[led.binary_search_by_key(&index, |led| led.partition).ok()?].log);
+        let ages = backlog.age_seconds.zip(retention.millis.map(Unread::old_after_ms));
+        let (log_start, end) = (backlog.log_start.get(), backlog.high_watermark.get());
+        Some(Unread {
+            group: lag.group.to_string(),
+            topic: lag.topic.to_string(),
+            offsets: GroupOffsets { committed: lag.committed, log_start, end },
+            log_bytes: log.map_or(0, |log| log.bytes),
+            retention_bytes: retention.bytes,
+            is_old: ages.is_some_and(|(seconds, old_ms)| seconds * 1e3 > old_ms as f64),
+        })
+    };
+    lags.iter().filter_map(unread).collect()
 }
 
 pub(super) fn missing_coordinators(reports: &Reports) -> Vec<Missing> {
@@ -162,19 +190,24 @@ fn uncommitted(pages: &Pages, reports: &Reports, group: &GroupReport, positions:
             offset: Offset(i64::MAX),
         }));
     }
-    let ends = measure(pages, reports, assigned).into_iter();
+    let ends = as_positions(reports, &measure(pages, reports, assigned)).into_iter();
     ends.map(|(_, position)| Position { committed: None, age_seconds: None, ..position }).collect()
 }
 
-fn measure(pages: &Pages, reports: &Reports, committed: Vec<Committed>) -> Vec<(String, Position)> {
+fn measure(pages: &Pages, reports: &Reports, committed: Vec<Committed>) -> Vec<GroupLag> {
     if committed.is_empty() {
         return Vec::new();
     }
+    let unreachable: Vec<_> = reports.unreachable().map(|(node, _)| node).collect();
+    lag::report_without(&pages.broker, committed, &unreachable).lags
+}
+
+fn as_positions(reports: &Reports, lags: &[GroupLag]) -> Vec<(String, Position)> {
     let mut rates = HashMap::<&str, f64>::new();
     for (topic, reported) in reports.reports.values().flat_map(|report| &report.topic_rates) {
         *rates.entry(topic).or_default() += reported.bytes_in;
     }
-    let position = |lag: GroupLag| {
+    let position = |lag: &GroupLag| {
         let partition = lag.partition?;
         // Brokers measure topics, so each partition is assumed to get an equal share.
         let partitions = reports.image.topic(&lag.topic)?.partition_count().max(1) as f64;
@@ -182,7 +215,7 @@ fn measure(pages: &Pages, reports: &Reports, committed: Vec<Committed>) -> Vec<(
         let backlog = lag.backlog.unwrap_or_default();
         let until_full = backlog.margin_bytes.filter(|_| rate > 0.0).map(|bytes| bytes as f64 / rate);
         let position = Position {
-            topic: lag.topic.into(),
+            topic: lag.topic.to_string(),
             partition,
             committed: Some(lag.committed),
             end: lag.backlog.map(|known| known.high_watermark.get()),
@@ -196,8 +229,7 @@ fn measure(pages: &Pages, reports: &Reports, committed: Vec<Committed>) -> Vec<(
                 age_seconds: open.age_seconds,
             }),
         };
-        Some((lag.group.into(), position))
+        Some((lag.group.to_string(), position))
     };
-    let unreachable: Vec<_> = reports.unreachable().map(|(node, _)| node).collect();
-    lag::report_without(&pages.broker, committed, &unreachable).lags.into_iter().filter_map(position).collect()
+    lags.iter().filter_map(position).collect()
 }

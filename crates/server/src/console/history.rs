@@ -3,7 +3,7 @@
 use stream_http::console::{History, Missing, Past, PastOf, Track};
 
 use super::Pages;
-use super::gather::{Gaps, gather};
+use super::gather::{Gaps, gather, gather_from};
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::history::Range;
 use crate::reports::{HistoryOf, Query};
@@ -35,18 +35,22 @@ fn of_topic(pages: &Pages, topic: &str, hours: u32) -> (Vec<Track>, Vec<Missing>
 }
 
 fn of_group(pages: &Pages, group: &str, hours: u32) -> (Vec<Track>, Vec<Missing>) {
-    let reports =
-        gather(pages, &Query { history: Some((HistoryOf::Group(group.to_owned()), hours)), ..Query::default() });
-    let (Some(topic), Some(shard)) = (reports.image.topic(OFFSETS_TOPIC), pages.broker.groups.partition_of(group))
-    else {
+    let image = pages.broker.image();
+    let (Some(topic), Some(shard)) = (image.topic(OFFSETS_TOPIC), pages.broker.groups.partition_of(group)) else {
         return (Vec::new(), Vec::new());
     };
     let coordinator = topic.partition(shard).and_then(|partition| partition.leader);
+    let query = Query { history: Some((HistoryOf::Group(group.to_owned()), hours)), ..Query::default() };
+    let reports = gather_from(pages, &query, |node| Some(node) == coordinator);
     let Some(report) = coordinator.and_then(|coordinator| reports.reports.get(&coordinator)) else {
         let mut gaps = Gaps::default();
         gaps.add(topic, shard.get());
         return (Vec::new(), gaps.describe("The history is missing. It is kept by the leader of", &reports));
     };
+    if report.is_history_withheld {
+        let what = "The history is missing: it needs Describe on every topic that the group consumes.".to_owned();
+        return (Vec::new(), vec![Missing { broker: None, what }]);
+    }
     let track = |name| Some(Track { name, values: report.history.get(name)?.clone() });
     (["lag_records", "lag_seconds"].into_iter().filter_map(track).collect(), Vec::new())
 }

@@ -4,7 +4,6 @@
 //! pieces could not read, so the last piece of a search never claims to be complete when it is not.
 
 mod bounds;
-mod decoder;
 mod filter;
 mod lane;
 mod lines;
@@ -18,7 +17,7 @@ use std::collections::BTreeMap;
 use stream_http::console::{Cursor, Fault, MessageQuery, Messages, Missing};
 
 use super::Pages;
-use decoder::Decoder;
+use super::decoder::Decoder;
 use filter::Filter;
 use lane::Lane;
 use select::{Selected, Selector};
@@ -44,7 +43,7 @@ pub(super) fn find(pages: &Pages, name: &str, query: &MessageQuery) -> Option<Me
         let reason = format!("there is no partition {partition}; the topic has {}", result.partitions.len());
         result.faults.push(Fault { field: "partition", reason });
     }
-    let decoder = Decoder::new(&broker.schemas, name);
+    let decoder = Decoder::new(&broker.schemas, &image, name);
     let filter = match Filter::parse(query, before.began, decoder.has_binary_schema()) {
         Ok(filter) if result.faults.is_empty() && query.limit > 0 => filter,
         rejected => {

@@ -8,6 +8,7 @@ mod client_listener;
 mod clients;
 mod cluster;
 mod dead_letters;
+mod decoder;
 mod gather;
 mod groups;
 mod history;
@@ -70,8 +71,12 @@ impl Console for Pages {
             ResourceType::Group => format!("the group {name}"),
             _ => format!("the topic {name}"),
         };
-        let why =
-            || format!("{} may not {operation} {what}. Whoever manages ACLs can allow it.", self.session.principal);
+        let why = || {
+            format!(
+                "{} may not {operation} {what}. An administrator can add an ACL that allows it.",
+                self.session.principal
+            )
+        };
         (!self.broker.may(&self.session, operation, kind, name)).then(why)
     }
 

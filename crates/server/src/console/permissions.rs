@@ -1,5 +1,6 @@
 //! The ACL operations behind each action that pages offer.
 
+use stream_cli::holds_cluster_state;
 use stream_http::console::{Action, Permissions};
 use stream_metadata::image::is_internal_topic;
 use stream_schema::registry::Subject;
@@ -17,17 +18,21 @@ impl Permissions for Pages {
         let on_topic = |operation, name: &str| broker.would_let(session, operation, ResourceType::Topic, name);
         let on_group = |operation, name: &str| broker.would_let(session, operation, ResourceType::Group, name);
         let on_any_topic = |operation| broker.would_let_on_any(session, operation, ResourceType::Topic);
-        // Only brokers write internal topics.
-        let on_user_topic = |operation, name: &str| on_topic(operation, name) && !is_internal_topic(name);
+        let on_user_topic = |operation, name: &str| on_topic(operation, name) && !holds_cluster_state(name);
         match action {
             Action::CreateTopic => {
                 broker.would_let_on_cluster(session, Operation::Create) || on_any_topic(Operation::Create)
             }
             Action::ReadRecords(topic) => on_topic(Operation::Read, topic),
-            Action::Produce(topic) => on_user_topic(Operation::Write, topic),
+            // Clients may write to `_schemas`.
+            Action::Produce(topic) => on_topic(Operation::Write, topic) && !is_internal_topic(topic),
             Action::AlterConfigs(topic) => on_topic(Operation::AlterConfigs, topic),
             Action::AddPartitions(topic) => on_user_topic(Operation::Alter, topic),
-            Action::Purge(topic) | Action::DeleteTopic(topic) => on_user_topic(Operation::Delete, topic),
+            Action::Purge(topic) => on_user_topic(Operation::Delete, topic),
+            Action::DeleteTopic(topic) => {
+                (broker.would_let_on_cluster(session, Operation::Delete) || on_topic(Operation::Delete, topic))
+                    && !holds_cluster_state(topic)
+            }
             Action::ResetOffsets(group) => on_group(Operation::Read, group) && on_any_topic(Operation::Read),
             Action::DeleteGroup(group) => on_group(Operation::Delete, group),
             Action::RegisterSchema(None) => on_any_topic(Operation::Write),

@@ -1,7 +1,7 @@
 //! The schema registry, with the user's permissions.
 
 use serde_json::Value;
-use stream_http::console::{Effect, Refused, Schema, Subject};
+use stream_http::console::{Effect, Failure, Refused, Schema, Subject};
 use stream_schema::registry::{self, Format, NewSchema, Reference, RegistryError, Request, VersionChoice};
 use tokio::runtime::Handle;
 
@@ -76,7 +76,12 @@ pub(super) fn one(pages: &Pages, name: &str, version: Option<i32>, with: Option<
 }
 
 fn refused(error: RegistryError) -> Refused {
-    Refused { is_forbidden: error.code == 40301, why: error.message }
+    let failure = match error.code {
+        40301 => Failure::Forbidden,
+        50000..60000 => Failure::Unavailable,
+        _ => Failure::Invalid,
+    };
+    Refused { failure, why: error.message }
 }
 
 /// Registers a schema, or checks its compatibility with earlier versions.

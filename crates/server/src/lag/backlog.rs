@@ -10,6 +10,7 @@ use stream_log::disk::file::without_waiting;
 use stream_log::{Kept, ReadError};
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def;
+use stream_types::lag::GroupOffsets;
 use stream_types::limits::OPEN_TRANSACTION_REPORT_MILLIS;
 use stream_types::{Offset, PartitionIndex, Uuid, WallMillis};
 
@@ -112,9 +113,10 @@ fn offsets(broker: &Broker, position: &Position) -> Option<(Backlog, Unread)> {
     let reader = Arc::clone(partition.online_reader().ok()?);
     let is_leader = partition.is_settled();
     let (log_start, high_watermark) = (reader.log_start(), reader.high_watermark());
-    let left = position.offset.max(log_start)..high_watermark;
-    let deleted = position.offset.max(Offset::ZERO)..log_start.min(high_watermark);
-    let lag = u64::try_from(left.end.get().saturating_sub(left.start.get())).unwrap_or(0);
+    let offsets =
+        GroupOffsets { committed: position.offset.get(), log_start: log_start.get(), end: high_watermark.get() };
+    let [left, deleted] = [offsets.left(), offsets.deleted()].map(|range| Offset(range.start)..Offset(range.end));
+    let lag = offsets.lag();
     let now = broker.clock.wall().0;
     let open_transaction = reader
         .oldest_open_transaction()
@@ -131,13 +133,13 @@ fn offsets(broker: &Broker, position: &Position) -> Option<(Backlog, Unread)> {
 
 /// What retention keeps of a topic; `None` for all.
 #[derive(Clone, Copy, Debug, Default)]
-struct Retention {
-    millis: Option<i64>,
-    bytes: Option<i64>,
+pub(crate) struct Retention {
+    pub(crate) millis: Option<i64>,
+    pub(crate) bytes: Option<i64>,
 }
 
 impl Retention {
-    fn of(broker: &Broker, image: &MetadataImage, topic_id: Uuid) -> Retention {
+    pub(crate) fn of(broker: &Broker, image: &MetadataImage, topic_id: Uuid) -> Retention {
         let Some(topic) = image.topics().by_id(topic_id) else { return Retention::default() };
         let config = config_def::effective_topic_config(image, &broker.static_config, &topic.name);
         let limit = |value: i64| (config.cleanup_policy.delete && value >= 0).then_some(value);

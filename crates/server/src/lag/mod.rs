@@ -20,7 +20,7 @@ use crate::coordinator::Committed;
 use backlog::Position;
 use remote::Requests;
 
-pub(crate) use backlog::Backlog;
+pub(crate) use backlog::{Backlog, Retention};
 
 /// Together well below Prometheus' default scrape timeout of 10 seconds.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(3);

@@ -1,6 +1,6 @@
 //! The groups that this broker coordinates, with their committed offsets. The console gets their lag from the partition leaders.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::{Deserialize, Serialize};
 use stream_codec::stored::consumer_protocol::ConsumerProtocolAssignment;
@@ -46,19 +46,28 @@ impl Reporter<'_> {
                 group.committed.entry(committed.topic).or_default().push(offset);
             }
         }
-        for group in report.groups.values_mut() {
+        let mut trends: HashMap<Box<str>, f64> = self.broker.history.group_trends().into_iter().collect();
+        for (id, group) in &mut report.groups {
+            let topics = group.committed.len();
             // As in OffsetFetch.
             group.committed.retain(|topic, _| self.sees(ResourceType::Topic, topic));
+            // The trend is that of all its topics together.
+            let is_whole = group.committed.len() == topics && !matches!(scope, GroupScope::Reading(_));
+            group.growth = trends.remove(id.as_str()).filter(|_| is_whole);
         }
         if matches!(scope, GroupScope::Reading(_)) {
             report.groups.retain(|_, group| !group.committed.is_empty());
         }
-        for (id, growth) in self.broker.history.group_trends() {
-            report.groups.entry(id.into()).and_modify(|group| group.growth = Some(growth));
-        }
         for (id, count) in self.broker.history.restless_groups() {
             report.groups.entry(id.into()).and_modify(|group| group.rebalances = Some(count));
         }
+    }
+
+    /// Whether the user may describe every topic in which the group has committed.
+    pub(super) fn sees_topics_of(self, group: &str) -> bool {
+        let committed = self.broker.groups.census().committed;
+        let topics: BTreeSet<&str> = committed.iter().filter(|it| &*it.group == group).map(|it| &*it.topic).collect();
+        topics.into_iter().all(|topic| self.sees(ResourceType::Topic, topic))
     }
 
     fn list(self, report: &mut Report) {

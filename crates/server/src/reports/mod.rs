@@ -97,6 +97,8 @@ pub(crate) struct Report {
     pub(crate) findings: String,
     /// Values by the name of their track, the oldest first.
     pub(crate) history: BTreeMap<String, Vec<Option<f32>>>,
+    /// A group's history is left out, because it includes topics that the user may not describe.
+    pub(crate) is_history_withheld: bool,
 }
 
 /// This broker as one user may see it.
@@ -156,7 +158,10 @@ impl Reporter<'_> {
             HistoryOf::Topic(topic) if self.sees(ResourceType::Topic, topic) => {
                 history.of_topic(topic, range).map(|values| ("records_in_per_second", values)).into_iter().collect()
             }
-            HistoryOf::Group(group) if self.sees(ResourceType::Group, group) => history.of_group(group, range),
+            HistoryOf::Group(group) if self.sees(ResourceType::Group, group) => {
+                report.is_history_withheld = !self.sees_topics_of(group);
+                if report.is_history_withheld { Vec::new() } else { history.of_group(group, range) }
+            }
             _ => Vec::new(),
         };
         report.history = tracks.into_iter().map(|(name, values)| (name.to_owned(), values)).collect();

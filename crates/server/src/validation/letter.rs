@@ -6,7 +6,7 @@ use stream_codec::compression::Compression;
 use stream_log::CheckedBatch;
 use stream_types::WallMillis;
 
-use super::judge::Fault;
+use super::validate::Fault;
 use crate::partitions::Partition;
 use crate::problems::Sender;
 

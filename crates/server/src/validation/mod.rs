@@ -1,12 +1,12 @@
-//! Judging records before they are appended (`hanzo.validation`).
+//! Validating records before they are appended (`hanzo.validation`).
 //!
 //! A batch whose records all fit passes as it is. Otherwise it is refused, with each record at fault, or these records are taken out
 //! and become dead letters, which are committed before the rest is appended. What its producer sends again after a lost answer makes
 //! no further letters, unless the broker's answer was lost before the append: readers know such repeats by their headers.
 //! A transactional batch is never divided.
 
-mod judge;
 mod letter;
+mod validate;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::own_records;
 use crate::partitions::{AppendOutcome, Partition, TopicValidation};
 use crate::problems::{Problem, Sender};
 use crate::schemas::{Freshness, Replayed};
-use judge::{Fault, Pace, Unjudged, judge};
+use validate::{Fault, Pace, Unvalidated, validate};
 
 /// A refusal names at most so many records.
 const NAMED_MAX: usize = 1_000;
@@ -36,14 +36,14 @@ pub(crate) enum Verdict {
 
 /// Whether a small batch may be appended as it is, as far as simple schemas say so; else [`check`] decides.
 pub(crate) fn fits_at_once(broker: &Broker, validation: &TopicValidation, batch: &CheckedBatch) -> bool {
-    judge(&broker.schemas, validation, batch, Pace::AtOnce).is_ok_and(|faults| faults.is_empty())
+    validate(&broker.schemas, validation, batch, Pace::AtOnce).is_ok_and(|faults| faults.is_empty())
 }
 
 /// A batch, validated with the schemas that this broker had at the time.
 pub(crate) struct Validated {
     pub(crate) batch: CheckedBatch,
     rules: Arc<TopicValidation>,
-    faults: Result<Vec<Fault>, Unjudged>,
+    faults: Result<Vec<Fault>, Unvalidated>,
     replayed: Replayed,
 }
 
@@ -61,7 +61,7 @@ impl Validated {
 pub(crate) fn check(broker: &Broker, rules: Arc<TopicValidation>, batch: CheckedBatch) -> Validated {
     // Read first: the validation knows at least as much.
     let replayed = broker.schemas.replayed();
-    let faults = judge(&broker.schemas, &rules, &batch, Pace::InItsTime);
+    let faults = validate(&broker.schemas, &rules, &batch, Pace::InItsTime);
     Validated { batch, rules, faults, replayed }
 }
 
@@ -94,7 +94,7 @@ pub(crate) fn conclude(
             return Verdict::Refuse(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
         }
         Ok(faults) => faults,
-        Err(Unjudged(message)) => {
+        Err(Unvalidated(message)) => {
             let problem = Problem {
                 at: broker.clock.wall().0,
                 partition: partition.id.partition.get(),

@@ -1,70 +1,66 @@
 //! Consumer groups that lose records, fall behind, or rebalance too often.
 
-use std::cmp::Reverse;
+use std::cmp::{Ordering, Reverse};
+use std::collections::{HashMap, HashSet};
 
-use super::{NAMED_MAX, at, warning};
-use crate::console::lag_trend::LagTrend;
-use crate::console::model::{GroupRow, Overview, Problem};
+use stream_types::lag::LagTrend;
+
+use super::{NAMED_MAX, at, sentence, warning};
+use crate::console::groups::{trend, trend_text};
+use crate::console::model::{Cause, GroupRow, Overview, Problem};
 use crate::console::parts::command::command;
 use crate::console::parts::figure::{count, duration};
 
+/// The kind of [`Cause`] that [`losing`] reports.
+pub(super) const ABOUT_TO_LOSE: &str = "group-about-to-lose-records";
 /// A group that falls behind is reported once its oldest unread record is this old (seconds).
 const BEHIND_SECONDS: f64 = 120.0;
-/// Unread records are reported once one part in this many is left of their retention time, as in `cluster status`.
-const NEARLY_LOST: f64 = 4.0;
 /// A deletion that is further away is not mentioned (seconds).
 const MENTIONED_SECONDS: f64 = 365.0 * 86_400.0;
 
-/// Groups that have lost records, then those that are about to.
+/// Groups that have lost records, then those that `cluster status` finds about to.
 pub(super) fn losing(overview: &Overview) -> Vec<Problem> {
     let mut lost: Vec<&GroupRow> = overview.symptoms.lagging.iter().filter(|group| group.lost > 0).collect();
     lost.sort_by_key(|group| Reverse(group.lost));
     let lost = lost.into_iter().take(NAMED_MAX).map(|group| {
-        (
-            group,
-            format!(
-                "Group {} has lost {} records: they were deleted before it read them.",
-                group.group,
-                count(group.lost)
-            ),
-        )
-    });
-    let soon = by_urgency(overview).into_iter().filter_map(|group| {
-        let seconds = loses_in(group)?;
-        let when = if seconds <= 0.0 {
-            "any minute now".to_owned()
-        } else {
-            format!("at {}", at(overview.symptoms.now, seconds))
-        };
-        Some((
-            group,
-            format!(
-                "Group {} will lose records {when}: retention reaches its lag of {}.",
-                group.group,
-                count(group.lag)
-            ),
-        ))
-    });
-    lost.chain(soon.take(NAMED_MAX)).map(|(group, what)| problem(overview, group, what)).collect()
-}
-
-pub(super) fn falling_behind(overview: &Overview) -> Vec<Problem> {
-    // An unknown age is not a young one: recent records are in memory.
-    let behind = by_urgency(overview).into_iter().filter(|group| {
-        matches!(LagTrend::of(group), LagTrend::FallingBehind(_))
-            && group.age_seconds.is_none_or(|age| age >= BEHIND_SECONDS)
-            && loses_in(group).is_none()
-    });
-    let problems = behind.take(NAMED_MAX).map(|group| {
-        let oldest = group.age_seconds.map(|age| format!(" ({})", duration(age))).unwrap_or_default();
-        let kept = group.kept_seconds.filter(|kept| *kept < MENTIONED_SECONDS);
-        let deletion = kept
-            .map(|kept| format!(" Retention deletes the oldest unread record at {}.", at(overview.symptoms.now, kept)));
-        let (name, trend, lag) = (&group.group, LagTrend::of(group).text(), count(group.lag));
+        let (name, records) = (&group.group, count(group.lost));
         problem(
             overview,
             group,
-            format!("Group {name} {trend}: its lag is {lag}{oldest}.{}", deletion.unwrap_or_default()),
+            format!("Group {name} has lost {records} records: they were deleted before it read them."),
+        )
+    });
+    let rows: HashMap<&str, &GroupRow> =
+        overview.symptoms.lagging.iter().map(|row| (row.group.as_str(), row)).collect();
+    let mut soon: Vec<(&Cause, GroupRow)> = Vec::new();
+    for cause in about_to_lose(overview) {
+        let unlisted = || GroupRow { group: cause.name.clone(), ..GroupRow::default() };
+        soon.push((cause, rows.get(cause.name.as_str()).map_or_else(unlisted, |row| GroupRow::clone(row))));
+    }
+    soon.sort_by(|(_, a), (_, b)| by_urgency(a, b));
+    let soon = soon.iter().take(NAMED_MAX);
+    let soon = soon
+        .map(|(cause, group)| problem(overview, group, sentence(&cause.message) + deletion(overview, group).as_str()));
+    lost.chain(soon).collect()
+}
+
+pub(super) fn falling_behind(overview: &Overview) -> Vec<Problem> {
+    let losing: HashSet<&str> = about_to_lose(overview).map(|cause| cause.name.as_str()).collect();
+    // An unknown age is not a young one: recent records are in memory.
+    let behind = overview.symptoms.lagging.iter().filter(|group| {
+        matches!(trend(group), LagTrend::FallingBehind(_))
+            && group.age_seconds.is_none_or(|age| age >= BEHIND_SECONDS)
+            && !losing.contains(group.group.as_str())
+    });
+    let mut behind: Vec<&GroupRow> = behind.collect();
+    behind.sort_by(|a, b| by_urgency(a, b));
+    let problems = behind.into_iter().take(NAMED_MAX).map(|group| {
+        let oldest = group.age_seconds.map(|age| format!(" ({})", duration(age))).unwrap_or_default();
+        let (name, trend, lag) = (&group.group, trend_text(group), count(group.lag));
+        problem(
+            overview,
+            group,
+            format!("Group {name} {trend}: its lag is {lag}{oldest}.{}", deletion(overview, group)),
         )
     });
     problems.collect()
@@ -79,19 +75,23 @@ pub(super) fn frequent_rebalances(overview: &Overview) -> Vec<Problem> {
     problems.collect()
 }
 
-/// The nearest deletion first, then the largest lag.
-fn by_urgency(overview: &Overview) -> Vec<&GroupRow> {
-    let mut groups: Vec<&GroupRow> = overview.symptoms.lagging.iter().filter(|group| group.lag > 0).collect();
-    let kept = |group: &GroupRow| group.kept_seconds.unwrap_or(f64::MAX);
-    groups.sort_by(|a, b| kept(a).total_cmp(&kept(b)).then(b.lag.cmp(&a.lag)));
-    groups
+fn about_to_lose(overview: &Overview) -> impl Iterator<Item = &Cause> {
+    overview.symptoms.causes.iter().filter(|cause| cause.kind == ABOUT_TO_LOSE)
 }
 
-/// The seconds until retention deletes an unread record, if that is soon and the group will not catch up first.
-fn loses_in(group: &GroupRow) -> Option<f64> {
-    let (kept, age) = (group.kept_seconds?, group.age_seconds.unwrap_or(0.0));
-    let is_done_before = matches!(LagTrend::of(group), LagTrend::CatchingUp(seconds) if seconds < kept);
-    (kept <= (kept.max(0.0) + age) / NEARLY_LOST && !is_done_before).then_some(kept)
+/// The nearest deletion first, then the largest lag.
+fn by_urgency(a: &GroupRow, b: &GroupRow) -> Ordering {
+    let kept = |group: &GroupRow| group.kept_seconds.unwrap_or(f64::MAX);
+    kept(a).total_cmp(&kept(b)).then(b.lag.cmp(&a.lag))
+}
+
+/// A further sentence about when unread records are deleted, if that is known.
+fn deletion(overview: &Overview, group: &GroupRow) -> String {
+    match group.kept_seconds.filter(|kept| *kept < MENTIONED_SECONDS) {
+        Some(kept) if kept <= 0.0 => " Retention may delete unread records at any minute.".to_owned(),
+        Some(kept) => format!(" Retention deletes the oldest unread record at {}.", at(overview.symptoms.now, kept)),
+        None => String::new(),
+    }
 }
 
 fn problem(overview: &Overview, GroupRow { group, state, .. }: &GroupRow, what: String) -> Problem {

@@ -78,14 +78,22 @@ fn groups_that_lose_records_come_before_those_that_fall_behind() {
         group("dead", 6.0 * DAY, Some(DAY), 0.0),
         group("late", 6.0 * DAY, Some(-60.0), 1.0),
         GroupRow { age_seconds: None, ..group("cold", 0.0, None, 1.0) },
-        group("quick", 6.0 * DAY, Some(DAY), -1.0),
+        group("quick", DAY, Some(6.0 * DAY), -1.0),
         group("kept", 60.0 * DAY, None, 0.0),
     ];
+    let cause = |name: &str| Cause {
+        kind: groups::ABOUT_TO_LOSE.into(),
+        name: name.into(),
+        message: format!("group {name} is about to lose records"),
+        effects: Vec::new(),
+        stops_partitions: false,
+    };
     assert_eq!(
-        sentences(Symptoms { lagging, ..Symptoms::default() }),
+        sentences(Symptoms { lagging, causes: ["dead", "late", "unlisted"].map(cause).into(), ..Symptoms::default() }),
         [
-            "Group late will lose records any minute now: retention reaches its lag of 12,400.",
-            "Group dead will lose records at 2026-11-22 11:23 UTC, in 24 h: retention reaches its lag of 12,400.",
+            "Group late is about to lose records. Retention may delete unread records at any minute.",
+            "Group dead is about to lose records. Retention deletes the oldest unread record at 2026-11-22 11:23 UTC, in 24 h.",
+            "Group unlisted is about to lose records.",
             "Group slow is falling behind by 300 records a minute: its lag is 12,400 (23 min). Retention deletes the oldest unread record at 2026-11-27 11:23 UTC, in 6 d.",
             "Group cold is falling behind by 60 records a minute: its lag is 12,400.",
         ]

@@ -8,6 +8,7 @@ use stream_http::console::{Content, Refused};
 use stream_schema::registry::{Registry, Subject};
 use stream_schema::{KeyField, MessageType, Named, SchemaType, Validator, Violation, unframe};
 
+use crate::console::decoder::Part;
 use crate::partitions::TopicValidation;
 use crate::schemas::Schemas;
 
@@ -16,8 +17,7 @@ pub(super) struct Serializer<'a> {
     pub(super) schemas: &'a Schemas,
     pub(super) registry: Arc<Registry>,
     pub(super) subject: Subject,
-    /// `key` or `value`.
-    pub(super) part: &'static str,
+    pub(super) part: Part,
     /// The header that names the schema in place of a prefix.
     pub(super) header: Option<&'a [u8]>,
 }
@@ -32,7 +32,7 @@ pub(super) struct Serialized {
 impl Serializer<'_> {
     /// The type of the subject's latest schema.
     pub(super) fn latest_type(&self) -> Option<SchemaType> {
-        self.registry.schema_type(&self.subject, self.registry.judged_by(&self.subject, Named::No)?)
+        self.registry.schema_type(&self.subject, self.registry.payload_schema(&self.subject, Named::No)?)
     }
 
     pub(super) fn serialize(&self, content: &Content, message: Option<&str>) -> Result<Serialized, Refused> {
@@ -47,8 +47,16 @@ impl Serializer<'_> {
     }
 
     fn with_latest(&self, json: &str, message: Option<&str>) -> Result<Serialized, Refused> {
+        // Consumers would follow the header, and take the prefix for data.
+        if unframe(&[], self.header).0 != Named::No {
+            let (part, subject) = (self.part.name(), &self.subject);
+            let why = format!(
+                "The header __{part}_schema_id already names a schema. Remove it to use the latest one of {subject}."
+            );
+            return Err(why.into());
+        }
         let no_schema = || format!("Subject {} has no schema. Register one, or choose the format Text.", self.subject);
-        let id = self.registry.judged_by(&self.subject, Named::No).ok_or_else(no_schema)?;
+        let id = self.registry.payload_schema(&self.subject, Named::No).ok_or_else(no_schema)?;
         let (schema_type, validator) = self.validator(id)?;
         let message = message.map_or(MessageType::First, MessageType::Named);
         let payload = validator.encode(json, message).or_else(|violation| match schema_type {
@@ -64,7 +72,7 @@ impl Serializer<'_> {
     /// With the schema, the message type and the framing of `original`.
     fn like(&self, json: &str, original: &[u8]) -> Result<Serialized, Refused> {
         let (named, payload) = unframe(original, self.header);
-        let unknown = || format!("The schema of the original {} is not in the registry.", self.part);
+        let unknown = || format!("The schema of the original {} is not in the registry.", self.part.name());
         let id = self.id_of(named).ok_or_else(unknown)?;
         let (schema_type, validator) = self.validator(id)?;
         let example = validator.with_message_indexes(payload, self.header);
@@ -76,20 +84,13 @@ impl Serializer<'_> {
         Ok(Serialized { bytes, format: Some(format_name(schema_type, id)) })
     }
 
-    /// The JSON of bytes that name a schema and match it.
-    pub(super) fn decode(&self, bytes: &[u8]) -> Option<String> {
-        let (named, payload) = unframe(bytes, self.header);
-        let (_, validator) = self.validator(self.id_of(named)?).ok()?;
-        validator.json(&validator.with_message_indexes(payload, self.header)).ok()
-    }
-
     /// Validates as the leader will, which would acknowledge a record that it turns into a dead letter.
     pub(super) fn validate(&self, validation: &TopicValidation, record: &ProducerRecord) -> Result<(), Refused> {
         let Some(value) = &record.value else { return Ok(()) };
         let (named, payload) = unframe(value, self.header);
         let unknown =
             || format!("The topic validates records, and subject {} has no schema for this one.", self.subject);
-        let id = self.registry.judged_by(&self.subject, named).ok_or_else(unknown)?;
+        let id = self.registry.payload_schema(&self.subject, named).ok_or_else(unknown)?;
         let (_, validator) = self.validator(id)?;
         let field = validation.key.as_deref().map(KeyField::new);
         let payload = validator.with_message_indexes(payload, self.header);
@@ -101,7 +102,7 @@ impl Serializer<'_> {
         match named {
             Named::No => None,
             Named::Id(id) => Some(id),
-            Named::Guid(_) => self.registry.judged_by(&self.subject, named),
+            Named::Guid(_) => self.registry.payload_schema(&self.subject, named),
         }
     }
 
@@ -112,7 +113,7 @@ impl Serializer<'_> {
 
     fn mismatch(&self, id: i32, Violation { path, message, .. }: &Violation) -> Refused {
         let place = if path.is_empty() { String::new() } else { format!(" at {path}") };
-        format!("The {} does not match schema {id} of {}{place}: {message}.", self.part, self.subject).into()
+        format!("The {} does not match schema {id} of {}{place}: {message}.", self.part.name(), self.subject).into()
     }
 }
 

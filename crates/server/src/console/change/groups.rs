@@ -53,7 +53,7 @@ pub(super) fn reset_offsets(
     let effect = effect(&plan);
     if executes {
         if let Some(missing) = effect.missing.first() {
-            return Err(format!("No offset was reset. {}", missing.what).into());
+            return Err(Refused::unavailable(format!("No offset was reset. {}", missing.what)));
         }
         commit(pages, &reset, &plan)?;
     }
@@ -141,7 +141,7 @@ pub(super) fn delete(pages: &Pages, group: &str, executes: bool) -> Result<Effec
         return match try_run(pages.client_within(CHANGE_WAIT_MAX).delete_group(group))? {
             Ok(()) => Ok(Effect { says: vec![format!("Deleted group {group}.")], ..Effect::default() }),
             Err(error) if is_in_doubt(&error) => {
-                Err(format!("{} The group may have been deleted.", refusal(error).why).into())
+                Err(Refused::unavailable(format!("{} The group may have been deleted.", refusal(error).why)))
             }
             Err(error) => Err(refusal(error)),
         };

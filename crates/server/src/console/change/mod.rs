@@ -15,7 +15,7 @@ use std::time::Duration;
 use stream_cli::{CliError, LettersToReplay};
 use stream_client::ClientError;
 use stream_codec::Str;
-use stream_http::console::{Change, Effect, Refused};
+use stream_http::console::{Change, Effect, Failure, Refused};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 use stream_wire::api::Request;
@@ -66,13 +66,13 @@ fn authorize(pages: &Pages, operation: Operation, kind: ResourceType, name: &str
     }
     let kind = if kind == ResourceType::Group { "group" } else { "topic" };
     let why = format!("Authorization denied: {} lacks {operation} on {kind} {name}.", pages.session.principal);
-    Err(Refused { is_forbidden: true, why })
+    Err(Refused { failure: Failure::Forbidden, why })
 }
 
 /// Sends a request to this broker's handler. Blocks: not for tasks.
 fn call<R: Request>(pages: &Pages, version: i16, request: &R) -> Result<R::Response, Refused> {
     let response = Handle::current().block_on(ask(&pages.broker, &pages.session, version, request));
-    response.map_err(|reason| Refused::from(format!("The request failed: {reason}.")))
+    response.map_err(|reason| Refused::unavailable(format!("The request failed: {reason}.")))
 }
 
 /// The controller's result for one resource of a response.
@@ -81,7 +81,7 @@ fn check(what: &str, result: Option<(i16, Option<&Str>)>, executes: bool) -> Res
     if code == ErrorCode::RequestTimedOut.code() {
         let doubt = if executes { " The change may still be applied." } else { "" };
         let why = format!("{what}: the controller did not respond (REQUEST_TIMED_OUT).{doubt} Check the overview");
-        return Err(sentence(&why).into());
+        return Err(Refused::unavailable(sentence(&why)));
     }
     ClientError::check(what, code, message.map(Str::as_str)).map_err(refusal)
 }
@@ -93,18 +93,21 @@ fn run<T>(work: impl Future<Output = Result<T, ClientError>>) -> Result<T, Refus
 
 /// As [`run`], for callers that look at the error. The outer one is the timeout.
 fn try_run<T>(work: impl Future<Output = T>) -> Result<T, Refused> {
-    remote::block_on(TOTAL_WAIT_MAX, Box::pin(async { Ok::<T, String>(work.await) })).map_err(Refused::from)
+    remote::block_on(TOTAL_WAIT_MAX, Box::pin(async { Ok::<T, String>(work.await) })).map_err(Refused::unavailable)
 }
 
 fn refusal(error: ClientError) -> Refused {
     use ErrorCode::{ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed};
-    let is_forbidden =
-        matches!(error.code(), Some(TopicAuthorizationFailed | GroupAuthorizationFailed | ClusterAuthorizationFailed));
-    Refused { is_forbidden, why: sentence(&error.to_string()) }
+    let failure = match error.code() {
+        Some(TopicAuthorizationFailed | GroupAuthorizationFailed | ClusterAuthorizationFailed) => Failure::Forbidden,
+        _ if error.is_unreachable() || error.is_retriable() => Failure::Unavailable,
+        _ => Failure::Invalid,
+    };
+    Refused { failure, why: sentence(&error.to_string()) }
 }
 
 /// Without the advice about commands that the command line adds.
-fn cli_refusal(error: CliError) -> Refused {
+pub(super) fn cli_refusal(error: CliError) -> Refused {
     match error {
         CliError::Cluster { error, .. } => refusal(*error),
         other => Refused::from(sentence(&other.to_string())),

@@ -8,20 +8,18 @@ use stream_client::{
 };
 use stream_codec::batch::{RecordHeader, RecordView};
 use stream_http::console::{Content, Effect, NewRecord, Refused, StoredPayload, StoredRecord};
-use stream_metadata::ConfigResource;
-use stream_schema::registry::Subject;
-use stream_schema::{Named, SchemaType, VALUE_SCHEMA_HEADER, indented, unframe};
+use stream_schema::{Named, SchemaType, indented, unframe};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::limits;
 use tokio::sync::mpsc;
 
 use super::encode::{Serialized, Serializer};
 use super::{Pages, authorize, is_in_doubt, no_topic, refusal, run, try_run};
+use crate::console::decoder::{Decoded, Decoder, Part};
 use crate::partitions::TopicSettings;
 use crate::registry::catch_up;
 use crate::schemas::Freshness;
 
-const KEY_SCHEMA_HEADER: &[u8] = b"__key_schema_id";
 /// How long a record is retried, as during a leader election.
 const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(15);
 /// Decoded JSON that would be longer is not indented (bytes).
@@ -58,7 +56,7 @@ pub(super) fn produce(pages: &Pages, name: &str, new: &NewRecord, executes: bool
         return Err(format!("Topic {name} has no partition {index}.").into());
     };
     if partition.leader < 0 {
-        return Err(format!("Partition {name}-{index} is offline: LEADER_NOT_AVAILABLE.").into());
+        return Err(Refused::unavailable(format!("Partition {name}-{index} is offline: LEADER_NOT_AVAILABLE.")));
     }
     let record = ProducerRecord { partition: Some(index), key, value, headers: headers.clone(), timestamp: None };
     if let Some(validation) = &validation {
@@ -77,22 +75,24 @@ fn await_schemas(pages: &Pages) -> Result<(), Refused> {
     match try_run(catch_up(&pages.broker, false))? {
         Freshness::Current => Ok(()),
         Freshness::Unknown if pages.broker.schemas.replayed().topic.is_some() => Ok(()),
-        _ => Err("The schema registry is unavailable. Retry, or choose the format Text.".to_owned().into()),
+        _ => Err(Refused::unavailable("The schema registry is unavailable. Retry, or choose the format Text.")),
     }
 }
 
 /// For keys and for values.
 fn serializers<'a>(pages: &'a Pages, topic: &str, headers: &'a [RecordHeader]) -> Result<[Serializer<'a>; 2], Refused> {
     let (schemas, image) = (&pages.broker.schemas, pages.broker.image());
-    let configured = image.configs().value(&ConfigResource::topic(topic), "hanzo.validation.subject");
-    let configured = configured.and_then(|subject| Subject::parse(&subject.replace("{topic}", topic)).ok());
-    let serializer = |part: &'static str, subject: Option<Subject>, header: &[u8]| {
-        let subject = subject.map_or_else(|| Subject::parse(&format!("{topic}-{part}")), Ok);
-        let subject = subject.map_err(|error| Refused::from(error.message))?;
-        let header = headers.iter().find(|found| found.key == header).and_then(|found| found.value.as_deref());
-        Ok::<_, Refused>(Serializer { schemas, registry: schemas.registry(), subject, part, header })
+    let serializer = |part: Part| {
+        let subject = part.subject(&image, topic).map_err(|error| Refused::from(error.message))?;
+        Ok::<_, Refused>(Serializer {
+            schemas,
+            registry: schemas.registry(),
+            subject,
+            part,
+            header: part.header(headers),
+        })
     };
-    Ok([serializer("key", None, KEY_SCHEMA_HEADER)?, serializer("value", configured, VALUE_SCHEMA_HEADER)?])
+    Ok([serializer(Part::Key)?, serializer(Part::Value)?])
 }
 
 /// Whether the topic's producers write JSON without a schema id, which their consumers then could not parse. Decided by the newest
@@ -151,10 +151,11 @@ fn deliver(pages: &Pages, topic: &str, partition: i32, record: ProducerRecord) -
         }
         Err(error) if is_in_doubt(&error) => {
             audit("unconfirmed");
-            Err(format!("{} The record may have been written: check before you retry.", refusal(error).why).into())
+            let why = refusal(error).why;
+            Err(Refused::unavailable(format!("{why} The record may have been written: check before you retry.")))
         }
         Err(ClientError::Connect { reason, .. }) => {
-            Err(format!("The leader of partition {topic}-{partition} is unavailable: {reason}.").into())
+            Err(Refused::unavailable(format!("The leader of partition {topic}-{partition} is unavailable: {reason}.")))
         }
         Err(error) => Err(refusal(error)),
     }
@@ -175,9 +176,9 @@ pub(in crate::console) fn stored_record(
     let record = if is_written { run(record_at(&client, name, partition, offset))? } else { None };
     let record = record.ok_or_else(|| format!("Partition {name}-{partition} has no record at offset {offset}."))?;
     try_run(catch_up(&pages.broker, false))?;
-    let [keys, values] = serializers(pages, name, &record.headers)?;
-    let payload = |serializer: &Serializer<'_>, bytes: &Bytes, is_indented: bool| {
-        let json = serializer.decode(bytes).map(|json| {
+    let mut decoder = Decoder::new(&pages.broker.schemas, &pages.broker.image(), name);
+    let payload = |decoded: Result<Option<Decoded>, String>, bytes: &Bytes, is_indented: bool| {
+        let json = decoded.ok().flatten().map(|Decoded { json, .. }| {
             let lines = indented(json.as_bytes(), INDENTED_BYTES_MAX).filter(|_| is_indented);
             lines.and_then(|lines| String::from_utf8(lines).ok()).unwrap_or(json)
         });
@@ -187,8 +188,8 @@ pub(in crate::console) fn stored_record(
     let header = |header: &RecordHeader| (header.key.to_vec(), header.value.as_deref().map(<[u8]>::to_vec));
     Ok(StoredRecord {
         partition: (!is_default).then_some(partition),
-        key: record.key.as_ref().map(|key| payload(&keys, key, false)),
-        value: record.value.as_ref().map(|value| payload(&values, value, true)),
+        key: record.key.as_ref().map(|key| payload(decoder.key(&record), key, false)),
+        value: record.value.as_ref().map(|value| payload(decoder.value(&record), value, true)),
         headers: record.headers.iter().map(header).collect(),
     })
 }

@@ -3,7 +3,6 @@
 use stream_cli::{LossCounter, LossEstimate, Retention};
 use stream_client::{Client, ConfigResource, OffsetSpec, Topic};
 use stream_http::console::{Effect, Missing, Refused};
-use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_security::acl::{Operation, ResourceType};
 use stream_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use stream_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
@@ -77,13 +76,15 @@ pub(super) fn purge(pages: &Pages, name: &str, partition: Option<i32>, executes:
             return Err(format!("Topic {name} cannot be purged: its cleanup.policy does not include delete.").into());
         }
     }
+    let is_offline = topic.partitions.iter().any(|partition| partition.leader < 0);
     if executes {
-        try_run(stream_cli::purge(&pages.client_within(CHANGE_WAIT_MAX), &topic))?.map_err(cli_refusal)?;
+        let purged = try_run(stream_cli::purge(&pages.client_within(CHANGE_WAIT_MAX), &topic))?.map_err(cli_refusal);
+        purged.map_err(|refused| if is_offline { Refused::unavailable(refused.why) } else { refused })?;
         return Ok(Effect { says: vec![format!("Purged {what}.")], ..Effect::default() });
     }
     let estimate = run(LossCounter::new(&client).of(&topic, Retention::default(), Retention::NOTHING))?;
     let mut warnings = vec![format!("Purging {what} deletes {}. This cannot be undone.", lost(&estimate))];
-    if topic.partitions.iter().any(|partition| partition.leader < 0) {
+    if is_offline {
         warnings.push("The purge fails while a partition is offline. Wait for it, or purge single partitions.".into());
     }
     Ok(Effect {
@@ -98,7 +99,8 @@ pub(super) fn delete(pages: &Pages, name: &str, executes: bool) -> Result<Effect
     if !pages.broker.would_let_on_cluster(&pages.session, Operation::Delete) {
         authorize(pages, Operation::Delete, ResourceType::Topic, name)?;
     }
-    if pages.broker.image().topic(name).ok_or_else(|| no_topic(name))?.is_internal() || name == SCHEMAS_TOPIC {
+    pages.broker.image().topic(name).ok_or_else(|| no_topic(name))?;
+    if stream_cli::holds_cluster_state(name) {
         return Err(format!("Topic {name} is internal, and cannot be deleted in the console.").into());
     }
     if !executes {

@@ -11,8 +11,8 @@ use stream_codec::compression::Compression;
 use stream_http::console::{Fault, MessageQuery};
 use stream_schema::{FieldPath, MissHint, Where, parse_json};
 
-use super::decoder::Decoder;
 use super::select::Location;
+use crate::console::decoder::Decoder;
 
 /// Larger values are not parsed for a JSON path: the tree takes many times their size (bytes).
 const JSON_BYTES_MAX: usize = 1024 * 1024;
@@ -162,7 +162,7 @@ impl Filter {
         let Some(wanted) = &self.key else { return true };
         let Some(key) = &record.key else { return false };
         let is_wanted = |json: &str| json == wanted || parse_json(json.as_bytes()).is_some_and(|key| key == *wanted);
-        key == wanted || (self.decodes && decoder.key(key).ok().flatten().is_some_and(|key| is_wanted(&key.json)))
+        key == wanted || (self.decodes && decoder.key(record).ok().flatten().is_some_and(|key| is_wanted(&key.json)))
     }
 
     fn has_text(&self, record: &RecordView, decoder: &mut Decoder<'_>) -> bool {

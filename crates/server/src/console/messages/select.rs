@@ -4,9 +4,9 @@ use bytes::Bytes;
 use stream_codec::batch::RecordView;
 use stream_http::console::{Message, MessageQuery, Payload, Rendering, View};
 
-use super::decoder::{Decoded, Decoder};
 use super::filter::Filter;
 use super::lines::line;
+use crate::console::decoder::{Decoded, Decoder};
 
 /// Headers shown of each record in a list, and the bytes of each. A single record gets `SINGLE_FACTOR` times as much.
 const HEADERS_MAX: usize = 20;
@@ -72,7 +72,7 @@ impl Selector<'_> {
         });
         let decodes = rendering.view == View::Decoded;
         let key = record.key.as_ref().map(|key| {
-            let decoded = if decodes { self.decoder.key(key) } else { Ok(None) };
+            let decoded = if decodes { self.decoder.key(record) } else { Ok(None) };
             payload(key, decoded, Rendering { is_indented: false, ..rendering })
         });
         let value = record.value.as_ref().map(|value| {

@@ -232,10 +232,10 @@ struct Large {
     records: Bytes,
 }
 
-/// How many bytes of a request's batches may still be opened, and judged, on the connection's thread.
+/// How many bytes of a request's batches may still be opened, and validated, on the connection's thread.
 struct Budget {
     opened: usize,
-    judged: usize,
+    validated: usize,
 }
 
 /// What came of the first look at a batch.
@@ -255,7 +255,8 @@ impl Submission {
         let (image, now) = (broker.image(), broker.clock.monotonic());
         let mut places = Vec::with_capacity(body.topic_data.len());
         let mut slot = 0;
-        let mut budget = Budget { opened: limits::OPENED_AT_ONCE_BYTES_MAX, judged: limits::JUDGED_AT_ONCE_BYTES_MAX };
+        let mut budget =
+            Budget { opened: limits::OPENED_AT_ONCE_BYTES_MAX, validated: limits::VALIDATED_AT_ONCE_BYTES_MAX };
         for topic in body.topic_data {
             let known =
                 if self.version >= 13 { image.topics().by_id(topic.topic_id) } else { image.topic(&topic.name) };
@@ -342,8 +343,8 @@ impl Submission {
         };
         let is_fine = partition.validation().is_none_or(|rules| {
             let bytes = batch.size().max(opened_before - budget.opened);
-            let Some(left) = budget.judged.checked_sub(bytes) else { return false };
-            budget.judged = left;
+            let Some(left) = budget.validated.checked_sub(bytes) else { return false };
+            budget.validated = left;
             validation::fits_at_once(&self.broker, &rules, &batch)
         });
         Ok(if is_fine { Look::Checked(batch) } else { Look::Large(records) })

@@ -1,12 +1,12 @@
-//! What whoever judges records asks: which schema counts for a payload.
+//! Which schema of a subject describes a payload.
 
 use super::{Registry, RegistryError, Subject};
 use crate::{Named, Schema, SchemaType};
 
 impl Registry {
-    /// The id of the schema that a payload of this subject is judged by; none where the subject has no such schema.
+    /// The id of the schema that a payload of this subject is validated and decoded with; none where the subject has no such schema.
     #[must_use]
-    pub fn judged_by(&self, subject: &Subject, named: Named) -> Option<i32> {
+    pub fn payload_schema(&self, subject: &Subject, named: Named) -> Option<i32> {
         let context = self.contexts.get(subject.context())?;
         // What was written before a version was deleted stays good.
         let is_used = |id: &i32| context.is_used_by(*id, subject);

@@ -34,7 +34,7 @@ impl fmt::Display for Fault {
 }
 
 /// Why nothing can be said of a batch.
-pub(super) struct Unjudged(pub(super) String);
+pub(super) struct Unvalidated(pub(super) String);
 
 /// The schema of the records before: most batches need one.
 struct Last {
@@ -43,25 +43,25 @@ struct Last {
     validator: Arc<Validator>,
 }
 
-/// Whether somebody waits for the thread that judges.
+/// Whether somebody waits for the thread that validates.
 #[derive(Clone, Copy)]
 pub(super) enum Pace {
-    /// Only schemas that are at hand and quick are used: others leave the batch unjudged.
+    /// Only schemas that are at hand and quick are used: others leave the batch unvalidated.
     AtOnce,
     InItsTime,
 }
 
 /// The records that do not fit, in their order.
-pub(super) fn judge(
+pub(super) fn validate(
     schemas: &Schemas,
     validation: &TopicValidation,
     batch: &CheckedBatch,
     pace: Pace,
-) -> Result<Vec<Fault>, Unjudged> {
+) -> Result<Vec<Fault>, Unvalidated> {
     let registry = schemas.registry();
     let field = validation.key.as_deref().map(KeyField::new);
     let mut last: Option<Last> = None;
-    let (mut faults, mut unjudged) = (Vec::new(), None);
+    let (mut faults, mut unvalidated) = (Vec::new(), None);
     let walked = batch.each(|record| {
         let Some(value) = &record.value else { return Ok(true) };
         let header = record.headers.iter().find(|header| header.key == VALUE_SCHEMA_HEADER);
@@ -75,7 +75,7 @@ pub(super) fn judge(
                     return Ok(true);
                 }
                 Err(problem) => {
-                    unjudged = Some(problem);
+                    unvalidated = Some(problem);
                     return Ok(false);
                 }
             }
@@ -88,9 +88,9 @@ pub(super) fn judge(
         }
         Ok(true)
     });
-    match (unjudged, walked) {
-        (Some(problem), _) => Err(Unjudged(problem)),
-        (None, Err(error)) => Err(Unjudged(error.to_string())),
+    match (unvalidated, walked) {
+        (Some(problem), _) => Err(Unvalidated(problem)),
+        (None, Err(error)) => Err(Unvalidated(error.to_string())),
         (None, Ok(())) => Ok(faults),
     }
 }
@@ -103,22 +103,22 @@ fn find(
     pace: Pace,
 ) -> Result<Option<Last>, String> {
     let subject = &validation.subject;
-    let Some(id) = registry.judged_by(subject, named) else {
-        if registry.judged_by(subject, Named::No).is_none() {
+    let Some(id) = registry.payload_schema(subject, named) else {
+        if registry.payload_schema(subject, Named::No).is_none() {
             return Err(format!(
                 "the topic validates records against subject {subject}, which has no registered schema"
             ));
         }
         return Ok(None);
     };
-    let judge = match pace {
+    let found = match pace {
         Pace::AtOnce => {
             schemas.known(registry, subject, id).filter(|(_, validator)| validator.is_quick()).ok_or_else(String::new)
         }
         Pace::InItsTime => schemas.validator(registry, subject, id),
     };
     let (_, validator) =
-        judge.map_err(|error| format!("the schema {id} of {subject} cannot be used for validation: {error}"))?;
+        found.map_err(|error| format!("the schema {id} of {subject} cannot be used for validation: {error}"))?;
     Ok(Some(Last { named, id, validator }))
 }
 
