@@ -192,6 +192,7 @@ impl Log {
             transactions,
             synced: parts.synced,
             generation: 0,
+            compactions: 0,
             ends: VecDeque::new(),
             tail: Tail::new(config.tail_cache_bytes_max),
             epochs: parts.epochs,

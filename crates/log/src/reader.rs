@@ -67,6 +67,8 @@ pub(crate) struct View {
     pub(crate) synced: Offset,
     /// See [`LogReader::generation`].
     pub(crate) generation: u64,
+    /// See [`LogReader::compactions`].
+    pub(crate) compactions: u64,
     /// Ends of appends above the high watermark, oldest first.
     pub(crate) ends: VecDeque<Place>,
     pub(crate) tail: Tail,
@@ -266,6 +268,11 @@ impl LogReader {
     /// Changes when truncation removes committed records. State that was replayed from them has to be built again.
     pub fn generation(&self) -> u64 {
         self.view.read().generation
+    }
+
+    /// Changes when compaction replaces segments. Reads before and after that do not add up to a state that the log ever had.
+    pub fn compactions(&self) -> u64 {
+        self.view.read().compactions
     }
 
     /// The newest leader epoch that wrote to the log.

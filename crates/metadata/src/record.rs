@@ -15,8 +15,9 @@ use stream_codec::stored::metadata::{
     EndTransactionRecord, FeatureLevelRecord, FenceBrokerRecord, NoOpRecord, PartitionChangeRecord, PartitionRecord,
     PartitionRecoveryRecord, ProducerIdsRecord, RegisterBrokerRecord, RegisterControllerRecord,
     RemoveAccessControlEntryRecord, RemoveConsoleSessionRecord, RemoveDelegationTokenRecord, RemoveTopicRecord,
-    RemoveUserScramCredentialRecord, TieredManifestRecord, TieredTopicRemovalRecord, TopicRecord, UnfenceBrokerRecord,
-    UnregisterBrokerRecord, UnregisterControllerRecord, UserScramCredentialRecord, ZkMigrationStateRecord,
+    RemoveUserScramCredentialRecord, StoreGenerationRecord, TieredManifestRecord, TieredTopicRemovalRecord,
+    TopicRecord, UnfenceBrokerRecord, UnregisterBrokerRecord, UnregisterControllerRecord, UserScramCredentialRecord,
+    ZkMigrationStateRecord,
 };
 
 macro_rules! metadata_records {
@@ -107,6 +108,7 @@ metadata_records! {
     10200 PartitionRecovery(PartitionRecoveryRecord)
     10300 ConsoleSession(ConsoleSessionRecord)
     10301 RemoveConsoleSession(RemoveConsoleSessionRecord)
+    10600 StoreGeneration(StoreGenerationRecord)
 }
 
 /// The bytes of one Raft entry: the records of one decision in their order.

@@ -1,1 +1,3 @@
 //! What is kept in the object store, and the state machines that decide what to upload and delete. No I/O.
+
+pub mod backup;

@@ -1,5 +1,7 @@
 //! The object store client, and the tasks that run the state machines of `stream-remote` against it.
 
+pub mod backup;
+
 mod config;
 mod error;
 mod owner;

@@ -34,7 +34,7 @@ pub(super) fn record(bytes: Bytes) -> String {
             ClientQuotaRecord ProducerIdsRecord BrokerRegistrationChangeRecord AccessControlEntryRecord
             RemoveAccessControlEntryRecord NoOpRecord ZkMigrationStateRecord RemoveUserScramCredentialRecord
             BeginTransactionRecord EndTransactionRecord AbortTransactionRecord RemoveDelegationTokenRecord
-            RegisterControllerRecord UnregisterControllerRecord ClearElrRecord DeclaredAclsRecord
+            RegisterControllerRecord UnregisterControllerRecord ClearElrRecord DeclaredAclsRecord StoreGenerationRecord
             PartitionRecoveryRecord ConsoleSessionRecord RemoveConsoleSessionRecord)
     });
     read.unwrap_or_else(|error| format!("unreadable: {error}"))

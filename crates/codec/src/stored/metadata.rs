@@ -272,6 +272,11 @@ messages! {
         max_expiry: i64;
     }
 
+    /// Ours: how often the cluster was restored from its object store.
+    StoreGenerationRecord, versions 0..=0, flexible 0 {
+        generation: i64;
+    }
+
     /// Ours: a console session has ended.
     RemoveConsoleSessionRecord, versions 0..=0, flexible 0 {
         id: Str;
@@ -335,4 +340,5 @@ metadata_records! {
     10200 PartitionRecoveryRecord;
     10300 ConsoleSessionRecord;
     10301 RemoveConsoleSessionRecord;
+    10600 StoreGenerationRecord;
 }

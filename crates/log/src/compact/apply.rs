@@ -84,6 +84,7 @@ impl Log {
             view.segments.splice(index..index + group.old.len(), [new]);
         }
         view.forget_places();
+        view.compactions += 1;
         drop(view);
         groups.iter().flat_map(|group| &group.old).for_each(|segment| segment.retire());
         self.reader.forget_hints();

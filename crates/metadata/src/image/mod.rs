@@ -44,6 +44,7 @@ pub struct MetadataImage {
     pub(crate) features: Arc<BTreeMap<String, i16>>,
     pub(crate) security: Arc<SecurityImage>,
     pub(crate) next_producer_id: i64,
+    pub(crate) store_generation: u64,
     pub(crate) broker_epoch_highest: i64,
     pub(crate) deleted_topics: Arc<VecDeque<Uuid>>,
 }
@@ -132,6 +133,11 @@ impl MetadataImage {
     /// The first producer id that no broker was given yet.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
+    }
+
+    /// The generation that the last restore from the object store recorded there; 0 if there was none.
+    pub fn store_generation(&self) -> u64 {
+        self.store_generation
     }
 
     /// The largest broker epoch ever given out; the next registration gets a larger one.

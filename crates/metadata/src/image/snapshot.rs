@@ -8,7 +8,7 @@ use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::{
     BrokerEndpoint, BrokerFeature, ClientQuotaRecord, ConfigRecord, ControllerEndpoint, ControllerFeature,
     DeclaredAclsRecord, EntityData, FeatureLevelRecord, PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord,
-    RegisterControllerRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
+    RegisterControllerRecord, RemoveTopicRecord, StoreGenerationRecord, TopicRecord, UnregisterBrokerRecord,
 };
 
 /// The broker id of a record that only says which broker epochs are used up.
@@ -51,6 +51,9 @@ impl MetadataImage {
         if self.next_producer_id > 0 {
             let ids = ProducerIdsRecord { next_producer_id: self.next_producer_id, ..Default::default() };
             records.push(ids.into());
+        }
+        if self.store_generation > 0 {
+            records.push(StoreGenerationRecord { generation: self.store_generation.cast_signed() }.into());
         }
         records
     }

@@ -15,6 +15,7 @@ use arc_swap::ArcSwap;
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_store::Store;
+use stream_store::backup::BackupStatus;
 use stream_types::{ErrorCode, NodeId, PartitionIndex, Uuid};
 
 use crate::audit::AuditTrail;
@@ -74,6 +75,7 @@ pub(crate) struct Broker {
     pub(crate) audit: AuditTrail,
     pub(crate) authorization: Authorization,
     pub(crate) producer_ids: ProducerIds,
+    pub(crate) backups: BackupStatus,
     pub(crate) fetch_sessions: FetchSessions,
     pub(crate) tokens: Arc<DelegationTokens>,
     pub(crate) quotas: ClientQuotas,

@@ -37,6 +37,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.allow.unsecured",
     "hanzo.archive.url",
     "hanzo.audit.topic",
+    "hanzo.backup.interval.ms",
     "hanzo.catalog.enforce",
     "hanzo.catalog.file",
     "hanzo.cluster.id",

@@ -297,6 +297,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         authorizer: authorizer::resolve(reader)?,
         allow_unsecured: reader.bool("hanzo.allow.unsecured")?,
         start_wait: millis(reader, "hanzo.start.wait.ms")?,
+        backup_interval: backup_interval(reader)?,
         flush_policy: flush_policy(reader),
         memory_bytes: reader.long("hanzo.memory.bytes")? as u64,
         set_aside_bytes_max: reader.long("hanzo.set.aside.max.bytes")? as u64,
@@ -498,6 +499,11 @@ fn log_settings(reader: Reader<'_>) -> Result<LogSettings, ConfigError> {
         cleaner_backoff: millis(reader, "log.cleaner.backoff.ms")?,
         producer_id_expiration: millis(reader, "producer.id.expiration.ms")?,
     })
+}
+
+fn backup_interval(reader: Reader<'_>) -> Result<Option<Duration>, ConfigError> {
+    let is_tiered = reader.text("remote.log.storage.system.enable").is_some_and(|on| on.eq_ignore_ascii_case("true"));
+    Ok(Some(millis(reader, "hanzo.backup.interval.ms")?).filter(|interval| is_tiered && !interval.is_zero()))
 }
 
 fn millis(reader: Reader<'_>, key: &str) -> Result<Duration, ConfigError> {

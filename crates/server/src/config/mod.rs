@@ -281,6 +281,8 @@ pub struct ServerConfig {
     pub allow_unsecured: bool,
     /// `hanzo.start.wait.ms`
     pub start_wait: Duration,
+    /// `hanzo.backup.interval.ms`; `None` if it is 0, or tiered storage is off.
+    pub backup_interval: Option<Duration>,
     /// `hanzo.http.listener`; none for off.
     pub http_listener: Option<HttpListener>,
     /// `hanzo.console`

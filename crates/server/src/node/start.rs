@@ -18,6 +18,7 @@ use stream_metadata::config_def::StaticConfig;
 use stream_metadata::controller::RegisterBroker;
 use stream_partition::Shared;
 use stream_quorum::NodeConfig;
+use stream_store::backup::BackupStatus;
 use stream_types::limits;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -163,6 +164,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
         current_epoch: AtomicI64::new(-1),
         authorization: Authorization::new(config.authorizer.clone()),
         producer_ids: ProducerIds::default(),
+        backups: BackupStatus::default(),
         fetch_sessions: FetchSessions::new(config.network.fetch_sessions_max),
         admission: Arc::new(Admission::new(clock, config.network.connections.clone(), config.quotas.window)),
         tokens,

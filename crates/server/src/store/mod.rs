@@ -56,8 +56,8 @@ fn set_owner(broker: &Broker, store: &Store) {
 }
 
 /// How often the cluster was restored from the store.
-fn generation(_image: &MetadataImage) -> u64 {
-    0
+fn generation(image: &MetadataImage) -> u64 {
+    image.store_generation()
 }
 
 /// Whether a partition depends on objects in the store.

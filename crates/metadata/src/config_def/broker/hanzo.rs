@@ -18,6 +18,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
              the server log."
         )
         .note("Created if it is missing, and no client may write to it (docs/security.md)."),
+    long("hanzo.backup.interval.ms", "60000")
+        .from(0)
+        .honoured()
+        .doc("How often a broker with tiered storage uploads a backup; 0 turns backups off.")
+        .note("See docs/backup.md."),
     string("hanzo.catalog.enforce", "off")
         .one_of(&["off", "names", "registered"])
         .honoured()

@@ -1,0 +1,214 @@
+//! The moment that a backup shows: a metadata image, and the high watermarks of the partitions that this broker leads.
+//!
+//! The image is taken first, so the tiered part of a log never ends above its high watermark. The high watermarks are read again until
+//! those of `__transaction_state` are the same before and after. Then every marker in the backup has its prepare record, and every
+//! prepared transaction has all its records.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use stream_log::{LogReader, ReadBound};
+use stream_types::{LeaderEpoch, NodeId, Offset, TopicPartition, Uuid, WallMillis};
+
+use super::manifest::PartitionId;
+
+/// How often the high watermarks are read before a cut is accepted as inconsistent.
+const ATTEMPTS_MAX: usize = 64;
+/// The size of one read from a log.
+const READ_BYTES: usize = 1 << 20;
+
+/// A metadata image.
+#[derive(Clone, Debug)]
+pub struct Metadata {
+    /// The cluster.
+    pub cluster_id: String,
+    /// Its newest entry.
+    pub offset: i64,
+    /// Its records.
+    pub image: Bytes,
+    /// The topics that are known to have been deleted.
+    pub deleted_topics: BTreeSet<Uuid>,
+}
+
+/// A partition of that image.
+#[derive(Clone, Debug)]
+pub struct Source {
+    /// Its id.
+    pub id: PartitionId,
+    /// Its name, for messages.
+    pub name: TopicPartition,
+    /// What is backed up of it.
+    pub contents: Contents,
+    /// Who leads it.
+    pub leader: Leader,
+}
+
+/// What is backed up of a partition, in the order in which high watermarks are read.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Contents {
+    /// All of `__transaction_state`.
+    Transactions,
+    /// All of `__consumer_offsets`, before the records that its offsets refer to.
+    Offsets,
+    /// The records from this offset on.
+    Records(Offset),
+    /// All of `_schemas`, after the records that refer to its ids.
+    Schemas,
+    /// Only the log start and end.
+    Bounds,
+}
+
+/// The leader of a partition.
+#[derive(Clone, Debug)]
+pub enum Leader {
+    /// This broker, in this epoch.
+    Local(LeaderEpoch, Arc<LogReader>),
+    /// This broker, but its log is not open, or its high watermark is not known yet.
+    Unavailable,
+    /// Another broker, or none.
+    Other(Option<NodeId>),
+}
+
+/// What one round backs up.
+#[derive(Debug)]
+pub struct Cut {
+    pub(super) time: WallMillis,
+    pub(super) metadata: Metadata,
+    pub(super) is_consistent: bool,
+    pub(super) partitions: Vec<PartitionCut>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct PartitionCut {
+    pub(super) id: PartitionId,
+    pub(super) name: TopicPartition,
+    pub(super) state: State,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum State {
+    Led(LogCut),
+    Unavailable,
+    Other(Option<NodeId>),
+}
+
+/// A log at the time of the cut. The records `from..end` are backed up.
+#[derive(Clone, Debug)]
+pub(super) struct LogCut {
+    /// Weak, so that a round that waits for the store does not keep a deleted log's files open.
+    log: Weak<LogReader>,
+    version: LogVersion,
+    pub(super) leader_epoch: LeaderEpoch,
+    pub(super) log_start: Offset,
+    pub(super) from: Offset,
+    pub(super) end: Offset,
+    pub(super) tombstone_horizon: Offset,
+}
+
+/// Changes when committed records are truncated or compacted.
+type LogVersion = (u64, u64);
+
+/// Batches that were read from a log.
+#[derive(Debug)]
+pub(super) struct Chunk {
+    pub(super) from: Offset,
+    pub(super) end: Offset,
+    pub(super) last_epoch: Option<LeaderEpoch>,
+    pub(super) bytes: Vec<u8>,
+}
+
+impl Cut {
+    /// Reads the high watermarks. `sources` are all partitions of the image. Does not touch the disk.
+    pub fn take(time: WallMillis, metadata: Metadata, mut sources: Vec<Source>) -> Cut {
+        sources.sort_by_key(|source| source.contents);
+        let logs: Vec<(Contents, &LogReader)> = sources.iter().filter_map(Source::local_log).collect();
+        let versions: Vec<LogVersion> = logs.iter().map(|(_, log)| version(log)).collect();
+        let (ends, is_consistent) = high_watermarks(&logs);
+        let mut facts = versions.into_iter().zip(ends);
+        let mut partitions = Vec::with_capacity(sources.len());
+        for Source { id, name, contents, leader } in sources {
+            let state = match leader {
+                Leader::Local(leader_epoch, log) => {
+                    let (version, end) = facts.next().expect("one for each local log, in the same order");
+                    State::Led(LogCut::new(&log, version, leader_epoch, contents, end))
+                }
+                Leader::Unavailable => State::Unavailable,
+                Leader::Other(node) => State::Other(node),
+            };
+            partitions.push(PartitionCut { id, name, state });
+        }
+        Cut { time, metadata, is_consistent, partitions }
+    }
+}
+
+impl Source {
+    fn local_log(&self) -> Option<(Contents, &LogReader)> {
+        let Leader::Local(_, log) = &self.leader else { return None };
+        Some((self.contents, log))
+    }
+}
+
+impl LogCut {
+    fn new(log: &Arc<LogReader>, version: LogVersion, epoch: LeaderEpoch, contents: Contents, end: Offset) -> LogCut {
+        let log_start = log.log_start().min(end);
+        let from = match contents {
+            Contents::Transactions | Contents::Offsets | Contents::Schemas => log_start,
+            Contents::Records(from) => from.clamp(log_start, end),
+            Contents::Bounds => end,
+        };
+        let tombstone_horizon = log.tombstone_horizon();
+        LogCut { log: Arc::downgrade(log), version, leader_epoch: epoch, log_start, from, end, tombstone_horizon }
+    }
+
+    pub(super) fn open(&self) -> Result<Arc<LogReader>, String> {
+        self.log.upgrade().ok_or_else(|| "its log was closed".to_owned())
+    }
+
+    /// Reads and verifies about `bytes_max` bytes from `from`. The error says why the log no longer shows this cut.
+    pub(super) fn read(&self, from: Offset, bytes_max: usize) -> Result<Chunk, String> {
+        let log = self.open()?;
+        let mut chunk = Chunk { from, end: from, last_epoch: None, bytes: Vec::new() };
+        while chunk.end < self.end && chunk.bytes.len() < bytes_max {
+            let (offset, size) = (chunk.end, READ_BYTES.min(bytes_max - chunk.bytes.len()));
+            for batch in log.read_batches(offset, size, ReadBound::LogEnd).map_err(|error| error.to_string())? {
+                let header = batch.header();
+                if header.base_offset >= self.end {
+                    chunk.end = self.end;
+                    break;
+                }
+                stream_codec::batch::check_checksum(batch.bytes(), header)
+                    .map_err(|error| format!("the batch at offset {} is damaged: {error}", header.base_offset))?;
+                chunk.from = chunk.from.min(header.base_offset);
+                chunk.end = header.next_offset();
+                chunk.bytes.extend_from_slice(batch.bytes());
+            }
+            if chunk.end <= offset || chunk.end > self.end {
+                return Err(format!("its log has no batch that ends at offset {}", self.end));
+            }
+        }
+        chunk.last_epoch = log.epoch_of(chunk.end.plus(-1));
+        // Compaction may have removed a value that only a record above the cut supersedes.
+        if version(&log) == self.version { Ok(chunk) } else { Err("it was compacted or truncated".to_owned()) }
+    }
+}
+
+fn version(log: &LogReader) -> LogVersion {
+    (log.generation(), log.compactions())
+}
+
+/// The high watermarks of logs that are sorted by their contents, and whether they are consistent.
+fn high_watermarks(logs: &[(Contents, &LogReader)]) -> (Vec<Offset>, bool) {
+    let (with_records, others) = logs.split_at(logs.partition_point(|(contents, _)| *contents < Contents::Bounds));
+    let (mut ends, mut is_consistent) = (Vec::new(), false);
+    for _ in 0..ATTEMPTS_MAX {
+        ends = with_records.iter().map(|(_, log)| log.high_watermark()).collect();
+        let mut states = with_records.iter().zip(&ends).take_while(|((kind, _), _)| *kind == Contents::Transactions);
+        is_consistent = states.all(|((_, log), end)| log.high_watermark() == *end);
+        if is_consistent {
+            break;
+        }
+    }
+    ends.extend(others.iter().map(|(_, log)| log.high_watermark()));
+    (ends, is_consistent)
+}

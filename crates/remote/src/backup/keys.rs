@@ -1,0 +1,89 @@
+//! The names of a backup's objects. Manifests have a directory of their own, so that restore needs only a short listing.
+//!
+//! ```text
+//! backup/manifests/{generation}/{node}/latest.json.gz
+//! backup/manifests/{generation}/{node}/{id}.json.gz
+//! backup/data/{generation}/{node}/{id}-{number}
+//! ```
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use stream_types::{NodeId, WallMillis};
+
+pub(super) const ROOT: &str = "backup";
+/// The directory of all brokers' manifests.
+pub const MANIFESTS: &str = "backup/manifests";
+const DATA: &str = "backup/data";
+const SUFFIX: &str = ".json.gz";
+
+/// A broker, in one generation of its cluster.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct Writer {
+    /// Rises with each restore.
+    pub generation: u64,
+    /// The broker.
+    pub node: NodeId,
+}
+
+/// Orders the backups of a broker: the time in milliseconds, unless the clock went back, and 16 bits that identify the process.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+pub struct BackupId(pub u64);
+
+/// One object. Keys sort in the order in which they may be deleted.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Key {
+    /// Names the newest manifest, and when it was last found to be current.
+    Latest(Writer),
+    /// A manifest.
+    Manifest(Writer, BackupId),
+    /// The metadata image, or pieces of logs.
+    Data(Writer, BackupId, u32),
+}
+
+impl Writer {
+    pub(super) fn manifest_directory(self) -> String {
+        format!("{MANIFESTS}/{}/{}", self.generation, self.node)
+    }
+}
+
+impl BackupId {
+    pub(super) fn next(self, now: WallMillis, run: u16) -> BackupId {
+        let millis = u64::try_from(now.0).unwrap_or(0).max((self.0 >> 16) + 1);
+        BackupId(millis.min(u64::MAX >> 16) << 16 | u64::from(run))
+    }
+}
+
+impl Key {
+    /// `None` for an object that no backup has written.
+    pub fn parse(text: &str) -> Option<Key> {
+        let [_, _, generation, node, name] = text.split('/').collect::<Vec<_>>()[..] else { return None };
+        let writer = Writer { generation: generation.parse().ok()?, node: NodeId(node.parse().ok()?) };
+        let key = match (name.strip_suffix(SUFFIX), name.split_once('-')) {
+            (Some("latest"), _) => Key::Latest(writer),
+            (Some(id), _) => Key::Manifest(writer, BackupId(id.parse().ok()?)),
+            (None, Some((id, number))) => Key::Data(writer, BackupId(id.parse().ok()?), number.parse().ok()?),
+            (None, None) => return None,
+        };
+        (key.to_string() == text).then_some(key)
+    }
+
+    /// The broker that wrote it.
+    pub fn writer(self) -> Writer {
+        match self {
+            Key::Latest(writer) | Key::Manifest(writer, _) | Key::Data(writer, ..) => writer,
+        }
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Key::Latest(writer) => write!(f, "{}/latest{SUFFIX}", writer.manifest_directory()),
+            Key::Manifest(writer, id) => write!(f, "{}/{:020}{SUFFIX}", writer.manifest_directory(), id.0),
+            Key::Data(Writer { generation, node }, id, number) => {
+                write!(f, "{DATA}/{generation}/{node}/{:020}-{number}", id.0)
+            }
+        }
+    }
+}

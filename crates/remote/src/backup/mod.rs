@@ -1,0 +1,156 @@
+//! Incremental backups of the metadata image, of compacted topics, and of the records of tiered topics that are not tiered yet.
+//!
+//! Each broker backs up the partitions that it leads, under keys of its own. A round takes a [`Cut`], and [`Backup`] turns it into
+//! requests to the store. Restore combines the brokers' manifests with [`select`].
+//!
+//! Invariants:
+//! - A manifest is written after the objects that it names, and deleted before them.
+//! - Nothing is deleted that one of the broker's last two manifests names.
+//! - A broker keeps a partition that it no longer leads until the new leader's backup has it.
+//! - No key is written with two different contents, except `latest`.
+
+mod collect;
+mod cut;
+mod keys;
+mod load;
+mod manifest;
+mod round;
+mod select;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use stream_types::{NodeId, WallMillis};
+
+pub use cut::{Contents, Cut, Leader, Metadata, Source};
+pub use keys::{BackupId, Key, MANIFESTS, Writer};
+pub use manifest::{Blob, Entry, FormatError, Latest, Manifest, PartitionId, Piece, decompress_image};
+pub use select::{Selection, select};
+
+/// Sizes and periods.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// A piece ends at the first batch that reaches this size.
+    pub piece_bytes: usize,
+    /// Smaller pieces share an object, which is closed at this size.
+    pub pack_bytes: usize,
+    /// How often the store is compared with the manifests (milliseconds).
+    pub sweep_interval_ms: i64,
+}
+
+impl Limits {
+    /// Those of a broker.
+    pub const BROKER: Limits = Limits { piece_bytes: 8 << 20, pack_bytes: 1 << 20, sweep_interval_ms: 3_600_000 };
+}
+
+/// What the driver does next.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Action {
+    /// Sends this request once, and passes the result to [`Backup::respond`].
+    Request(Request),
+    /// The backup is complete. The round continues with deletions.
+    Completed {
+        /// The time of its cut.
+        time: WallMillis,
+        /// Why a partition that this broker leads kept its earlier state, if one did.
+        omitted: Option<String>,
+    },
+    /// The store holds the backups of an earlier cluster with the same id. The round has ended without a write.
+    Refused,
+    /// The round has ended.
+    Done,
+}
+
+/// A request to the store.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Request {
+    /// Reads an object.
+    Get(String),
+    /// Writes an object.
+    Put(String, Bytes),
+    /// Lists everything below a directory.
+    List(String),
+    /// Deletes an object, which need not exist.
+    Delete(String),
+}
+
+/// The result of a [`Request`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Response {
+    /// Of `Put` and `Delete`.
+    Done,
+    /// Of `Get`; `None` if there is no such object.
+    Object(Option<Bytes>),
+    /// Of `List`.
+    Keys(Vec<String>),
+    /// The request may or may not take effect.
+    Failed,
+}
+
+/// The backups of one broker.
+#[derive(Debug)]
+pub struct Backup {
+    writer: Writer,
+    /// Differs between processes.
+    run: u16,
+    limits: Limits,
+    /// The last two manifests, newest first.
+    kept: Vec<Manifest>,
+    /// The image that the newest of them names, unless an earlier process wrote it.
+    image: Option<Bytes>,
+    /// The time of the last completed backup.
+    completed_at: Option<WallMillis>,
+    /// The highest id that this broker is known to have used.
+    last_id: BackupId,
+    /// Objects that the kept manifests name, and that the last sweep did not find.
+    missing: BTreeSet<Key>,
+    swept_at: Option<WallMillis>,
+    steps: VecDeque<Step>,
+    /// The ids of manifests that an earlier process left, while they are being loaded.
+    candidates: BTreeSet<BackupId>,
+    round: Option<collect::Round>,
+}
+
+/// What remains of a round, in order. A step that makes a request stays first until it has a response.
+#[derive(Clone, Debug)]
+enum Step {
+    ListManifests,
+    GetLatest(NodeId),
+    GetManifest(NodeId, BackupId),
+    LoadNext,
+    Plan,
+    Collect,
+    Put(Key, Bytes),
+    /// The manifest is stored.
+    Keep(Box<Manifest>),
+    Complete,
+    Sweep,
+    Delete(Key),
+}
+
+impl Backup {
+    /// A machine that first loads what earlier processes of this broker have left. `random` should differ between processes.
+    pub fn new(writer: Writer, limits: Limits, random: u64) -> Backup {
+        Backup {
+            writer,
+            run: random as u16,
+            limits,
+            kept: Vec::new(),
+            image: None,
+            completed_at: None,
+            last_id: BackupId::default(),
+            missing: BTreeSet::new(),
+            swept_at: None,
+            steps: VecDeque::from([Step::ListManifests, Step::GetLatest(writer.node), Step::LoadNext]),
+            candidates: BTreeSet::new(),
+            round: None,
+        }
+    }
+
+    /// The time of the last completed backup, which may be that of an earlier process.
+    pub fn completed_at(&self) -> Option<WallMillis> {
+        self.completed_at
+    }
+}

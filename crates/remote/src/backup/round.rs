@@ -1,0 +1,186 @@
+//! The order of a round: load, plan, upload, manifest, `latest`, delete.
+//!
+//! A failed upload is repeated with the same key and content. Deletions and the sweep are given up instead, and retried after the next
+//! backup: a store that denies them must not prevent backups.
+
+use std::collections::BTreeSet;
+
+use stream_types::planted;
+
+use super::collect::{Previous, Round};
+use super::cut::Cut;
+use super::keys::{Key, ROOT};
+use super::load::KEPT;
+use super::manifest::{Latest, Manifest, VERSION, compress};
+use super::{Action, Backup, Request, Response, Step};
+
+impl Backup {
+    /// Begins a round. The previous one must have ended.
+    pub fn begin(&mut self, cut: Cut) {
+        assert!(self.round.is_none(), "one round at a time");
+        self.round = Some(Round::new(cut, self.writer, self.limits));
+        self.steps.push_back(Step::Plan);
+    }
+
+    /// What to do next. A request is returned again until it has a response. Reads the logs, so it may block.
+    pub fn poll(&mut self) -> Action {
+        loop {
+            if let Some(request) = self.steps.front().and_then(|step| self.request_of(step)) {
+                return Action::Request(request);
+            }
+            match self.steps.pop_front() {
+                Some(Step::LoadNext) => self.load_next(),
+                Some(Step::Plan) if self.is_foreign() => {
+                    self.round = None;
+                    return Action::Refused;
+                }
+                Some(Step::Plan) => self.plan(),
+                Some(Step::Collect) => self.collect(),
+                Some(Step::Keep(manifest)) => self.keep(*manifest),
+                Some(Step::Complete) => return self.complete(),
+                Some(step) => unreachable!("{step:?} is a request"),
+                None => {
+                    self.round = None;
+                    return Action::Done;
+                }
+            }
+        }
+    }
+
+    /// Passes the result of the request that [`Backup::poll`] returned last.
+    pub fn respond(&mut self, response: Response) {
+        let step = self.steps.pop_front().expect("a request is under way");
+        match (step, response) {
+            (Step::ListManifests, Response::Keys(keys)) => self.note_manifests(&keys),
+            (Step::GetLatest(node), Response::Object(Some(bytes))) => self.note_latest(node, &bytes),
+            (Step::GetManifest(node, id), Response::Object(Some(bytes))) => self.note_manifest(node, id, &bytes),
+            (Step::GetLatest(_) | Step::GetManifest(..), Response::Object(None)) => {}
+            (Step::GetLatest(node) | Step::GetManifest(node, _), _) if node != self.writer.node => {}
+            (Step::Put(..) | Step::Delete(_), Response::Done) => {}
+            (Step::Put(Key::Data(..), _), _) if planted::is("a-manifest-does-not-wait-for-its-objects") => {}
+            (Step::Sweep, Response::Keys(keys)) => self.sweep(&keys),
+            (Step::Sweep | Step::Delete(_), _) => {
+                self.steps.clear();
+                self.swept_at = None;
+            }
+            (step, _) => self.steps.push_front(step),
+        }
+    }
+
+    fn request_of(&self, step: &Step) -> Option<Request> {
+        Some(match step {
+            Step::ListManifests => Request::List(self.writer.manifest_directory()),
+            Step::GetLatest(node) => Request::Get(Key::Latest(self.writer_of(*node)).to_string()),
+            Step::GetManifest(node, id) => Request::Get(Key::Manifest(self.writer_of(*node), *id).to_string()),
+            Step::Put(key, bytes) => Request::Put(key.to_string(), bytes.clone()),
+            Step::Sweep => Request::List(ROOT.to_owned()),
+            Step::Delete(key) => Request::Delete(key.to_string()),
+            Step::LoadNext | Step::Plan | Step::Collect | Step::Keep(_) | Step::Complete => return None,
+        })
+    }
+
+    fn plan(&mut self) {
+        let successors = self.successors();
+        self.steps.extend(successors.into_iter().map(Step::GetLatest));
+        self.steps.push_back(Step::Collect);
+        let round = self.round.as_mut().expect("a round is under way");
+        self.last_id = self.last_id.next(round.cut.time, self.run);
+        round.id = self.last_id;
+    }
+
+    fn collect(&mut self) {
+        let round = self.round.as_mut().expect("a round is under way");
+        let previous =
+            Previous { manifest: self.kept.first(), completed_at: self.completed_at, missing: &self.missing };
+        match round.next_object(previous) {
+            Some((key, bytes)) => self.steps.extend([Step::Put(key, bytes), Step::Collect]),
+            None => self.commit(),
+        }
+    }
+
+    /// Writes the image and the manifest if they have changed, and then `latest`.
+    fn commit(&mut self) {
+        let round = self.round.as_mut().expect("a round is under way");
+        let metadata = round.cut.metadata.clone();
+        let is_stored = |key: Key| !self.missing.contains(&key);
+        let with_image = self
+            .kept
+            .first()
+            .filter(|newest| self.image.as_ref() == Some(&metadata.image) && is_stored(newest.image.key(self.writer)));
+        let unchanged = with_image.filter(|newest| {
+            newest.metadata_offset == metadata.offset
+                && newest.partitions.iter().eq(round.entries.values())
+                && is_stored(Key::Manifest(self.writer, newest.id))
+        });
+        let latest = Latest { id: unchanged.map_or(round.id, |newest| newest.id), time: round.cut.time };
+        if unchanged.is_none() {
+            let image = with_image.map(|newest| newest.image).unwrap_or_else(|| {
+                let (blob, (key, bytes)) = round.own_object(compress(&metadata.image));
+                self.steps.push_back(Step::Put(key, bytes));
+                blob
+            });
+            let manifest = Manifest {
+                version: VERSION,
+                cluster_id: metadata.cluster_id,
+                writer: self.writer,
+                id: round.id,
+                time: round.cut.time,
+                is_consistent: round.cut.is_consistent,
+                metadata_offset: metadata.offset,
+                image,
+                partitions: std::mem::take(&mut round.entries).into_values().collect(),
+            };
+            self.steps.push_back(Step::Put(Key::Manifest(self.writer, round.id), manifest.encode()));
+            self.steps.push_back(Step::Keep(Box::new(manifest)));
+        }
+        self.steps.extend([Step::Put(Key::Latest(self.writer), latest.encode()), Step::Complete]);
+    }
+
+    fn keep(&mut self, manifest: Manifest) {
+        let round = self.round.as_mut().expect("a round is under way");
+        self.image = Some(round.cut.metadata.image.clone());
+        self.kept.insert(0, manifest);
+        let count = if planted::is("only-the-newest-backup-is-kept") { 1 } else { KEPT };
+        let dropped = self.kept.split_off(count.min(self.kept.len()));
+        round.touched.extend(dropped.iter().flat_map(Manifest::keys));
+    }
+
+    fn complete(&mut self) -> Action {
+        let named = self.named_keys();
+        let round = self.round.as_mut().expect("a round is under way");
+        let time = round.cut.time;
+        self.completed_at = Some(time);
+        self.steps.extend(round.touched.difference(&named).copied().map(Step::Delete));
+        if self.swept_at.is_none_or(|at| time.0.abs_diff(at.0) >= self.limits.sweep_interval_ms.unsigned_abs()) {
+            // The sweep after an incomplete backup may have to leave earlier generations in place.
+            self.swept_at = Some(time).filter(|_| round.omitted.is_empty());
+            self.steps.push_back(Step::Sweep);
+        }
+        let omitted = round.omitted.first().map(|first| match round.omitted.len() - 1 {
+            0 => first.clone(),
+            more => format!("{first} (and {more} more partitions)"),
+        });
+        Action::Completed { time, omitted }
+    }
+
+    /// Deletes what crashes, late writes and earlier generations have left, and notes what is missing, so that it is uploaded again.
+    fn sweep(&mut self, keys: &[String]) {
+        let listed: BTreeSet<Key> = keys.iter().filter_map(|key| Key::parse(key)).collect();
+        let named = self.named_keys();
+        self.missing = named.difference(&listed).copied().collect();
+        let round = self.round.as_ref().expect("a round is under way");
+        let has_every_partition = self
+            .kept
+            .first()
+            .is_some_and(|newest| round.cut.partitions.iter().all(|partition| newest.entry(partition.id).is_some()));
+        let is_garbage = |key: &Key| match key.writer() {
+            writer if writer == self.writer => !named.contains(key) && *key != Key::Latest(writer),
+            writer => writer.generation < self.writer.generation && has_every_partition,
+        };
+        self.steps.extend(listed.into_iter().filter(is_garbage).map(Step::Delete));
+    }
+
+    fn named_keys(&self) -> BTreeSet<Key> {
+        self.kept.iter().flat_map(Manifest::keys).collect()
+    }
+}

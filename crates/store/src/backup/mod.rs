@@ -1,0 +1,9 @@
+//! Runs the backup machine of `stream_remote::backup` against the store, and reads backups for `restore`.
+
+mod find;
+mod status;
+mod task;
+
+pub use find::{Backups, Found, read_blob};
+pub use status::BackupStatus;
+pub use task::{Host, run};
