@@ -10,14 +10,14 @@ use stream_codec::{DecodeError, Decoder, EncodeError, Encoder, Message};
 
 use crate::error::MetadataError;
 use stream_codec::stored::metadata::{
-    AbortTransactionRecord, AccessControlEntryRecord, BeginTransactionRecord, BrokerRegistrationChangeRecord,
-    ClearElrRecord, ClientQuotaRecord, ConfigRecord, ConsoleSessionRecord, DeclaredAclsRecord, DelegationTokenRecord,
-    EndTransactionRecord, FeatureLevelRecord, FenceBrokerRecord, NoOpRecord, PartitionChangeRecord, PartitionRecord,
-    PartitionRecoveryRecord, ProducerIdsRecord, RegisterBrokerRecord, RegisterControllerRecord,
-    RemoveAccessControlEntryRecord, RemoveConsoleSessionRecord, RemoveDelegationTokenRecord, RemoveTopicRecord,
-    RemoveUserScramCredentialRecord, StoreGenerationRecord, TieredManifestRecord, TieredTopicRemovalRecord,
-    TopicRecord, UnfenceBrokerRecord, UnregisterBrokerRecord, UnregisterControllerRecord, UserScramCredentialRecord,
-    ZkMigrationStateRecord,
+    AbortTransactionRecord, AccessControlEntryRecord, ArchiveProgressRecord, BeginTransactionRecord,
+    BrokerRegistrationChangeRecord, ClearElrRecord, ClientQuotaRecord, ConfigRecord, ConsoleSessionRecord,
+    DeclaredAclsRecord, DelegationTokenRecord, EndTransactionRecord, FeatureLevelRecord, FenceBrokerRecord, NoOpRecord,
+    PartitionChangeRecord, PartitionRecord, PartitionRecoveryRecord, ProducerIdsRecord, RegisterBrokerRecord,
+    RegisterControllerRecord, RemoveAccessControlEntryRecord, RemoveConsoleSessionRecord, RemoveDelegationTokenRecord,
+    RemoveTopicRecord, RemoveUserScramCredentialRecord, StoreGenerationRecord, TieredManifestRecord,
+    TieredTopicRemovalRecord, TopicRecord, UnfenceBrokerRecord, UnregisterBrokerRecord, UnregisterControllerRecord,
+    UserScramCredentialRecord, ZkMigrationStateRecord,
 };
 
 macro_rules! metadata_records {
@@ -108,6 +108,7 @@ metadata_records! {
     10200 PartitionRecovery(PartitionRecoveryRecord)
     10300 ConsoleSession(ConsoleSessionRecord)
     10301 RemoveConsoleSession(RemoveConsoleSessionRecord)
+    10500 ArchiveProgress(ArchiveProgressRecord)
     10600 StoreGeneration(StoreGenerationRecord)
 }
 

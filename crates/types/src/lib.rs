@@ -3,6 +3,7 @@
 //! Every other crate may use these; this crate uses nothing. What can be swapped by mistake
 //! (an offset for a sequence, a topic id for a cluster id) is a type of its own here.
 
+mod archive;
 mod error_code;
 mod id;
 mod tiered;
@@ -14,6 +15,7 @@ pub mod limits;
 pub mod planted;
 pub mod recovery;
 
+pub use archive::ArchiveProgress;
 pub use error_code::ErrorCode;
 pub use id::{
     LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TopicPartition,

@@ -33,6 +33,7 @@ pub(super) fn record(bytes: Bytes) -> String {
             FenceBrokerRecord UnfenceBrokerRecord RemoveTopicRecord DelegationTokenRecord FeatureLevelRecord
             ClientQuotaRecord ProducerIdsRecord BrokerRegistrationChangeRecord AccessControlEntryRecord
             RemoveAccessControlEntryRecord NoOpRecord ZkMigrationStateRecord RemoveUserScramCredentialRecord
+            ArchiveProgressRecord
             BeginTransactionRecord EndTransactionRecord AbortTransactionRecord RemoveDelegationTokenRecord
             RegisterControllerRecord UnregisterControllerRecord ClearElrRecord DeclaredAclsRecord StoreGenerationRecord
             PartitionRecoveryRecord ConsoleSessionRecord RemoveConsoleSessionRecord)

@@ -272,6 +272,14 @@ messages! {
         max_expiry: i64;
     }
 
+    /// Ours: how far the archive of a partition has come. A day of -1 means that no object is claimed.
+    ArchiveProgressRecord, versions 0..=0, flexible 0 {
+        topic_id: Uuid;
+        partition_id: i32;
+        offset: i64;
+        claimed_day: i64;
+    }
+
     /// Ours: how often the cluster was restored from its object store.
     StoreGenerationRecord, versions 0..=0, flexible 0 {
         generation: i64;
@@ -340,5 +348,6 @@ metadata_records! {
     10200 PartitionRecoveryRecord;
     10300 ConsoleSessionRecord;
     10301 RemoveConsoleSessionRecord;
+    10500 ArchiveProgressRecord;
     10600 StoreGenerationRecord;
 }

@@ -60,6 +60,19 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("The follower replicas that are throttled during a reassignment, as partition:broker, or * for all.")
         .note("The rate is each broker's `follower.replication.throttled.rate`."),
+    string("hanzo.archive", "off")
+        .one_of(&["off", "jsonl"])
+        .honoured()
+        .doc("Whether committed records are written to the object store as gzip JSON lines.")
+        .note("Retention and compaction wait for the archive (docs/archive.md)."),
+    string("hanzo.archive.group", "hanzo-archive")
+        .check(Check::NonEmpty)
+        .honoured()
+        .doc("The group whose committed offsets report the archive's progress."),
+    long("hanzo.archive.interval.ms", "300000")
+        .from(1)
+        .honoured()
+        .doc("How long a record waits for others before they are archived as one object."),
     string("hanzo.dead.letter.topic", "dead_letter")
         .honoured()
         .doc("The dead-letter topic for records that fail validation; {topic} stands for the source topic's name."),

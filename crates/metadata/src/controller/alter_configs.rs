@@ -269,6 +269,7 @@ impl Controller {
             check_topic_relations(&after).map_err(|message| ApiError::new(ErrorCode::InvalidConfig, message))?;
             dead_letters::check(&resource.name, &after)?;
             records.extend(self.change_tiering(&resource.name, &after)?);
+            self.check_archive(&resource.name, &after)?;
             if resource.name == SCHEMAS_TOPIC && changes.contains_key(CLEANUP_POLICY) && !is_compact_only(&after) {
                 let message =
                     "cleanup.policy of _schemas stays compact: schemas would be deleted that records still need";

@@ -118,6 +118,7 @@ impl Controller {
         self.check_new_name(&topic.name, names)?;
         let configs = checked_configs(topic)?;
         self.change_tiering(&topic.name, &configs)?;
+        self.check_archive(&topic.name, &configs)?;
         let partitions = self.new_partitions_of(random, topic, *partitions_left)?;
         *partitions_left -= partitions.len();
         let topic_id = self.new_topic_id(random);

@@ -13,6 +13,7 @@ mod alter_configs;
 mod alter_partition;
 mod alter_partition_reassignments;
 mod alter_user_scram_credentials;
+mod commit_archive;
 mod console_sessions;
 mod create_acls;
 mod create_partitions;
@@ -61,6 +62,7 @@ pub use alter_partition_reassignments::{
     AlterPartitionReassignments, AlterPartitionReassignmentsReply, PartitionReassignment,
 };
 pub use alter_user_scram_credentials::{AlterUserScramCredentials, AlterUserScramCredentialsReply, ScramUpsertion};
+pub use commit_archive::CommitArchive;
 pub use console_sessions::{AlterConsoleSession, CONSOLE_SESSIONS_MAX, ConsoleSession};
 pub use create_acls::{CreateAcls, CreateAclsReply};
 pub use create_partitions::{CreatePartitions, CreatePartitionsReply, NewPartitions};
@@ -142,6 +144,7 @@ pub enum Command {
     IncrementalAlterConfigs(IncrementalAlterConfigs),
     AllocateProducerIds(AllocateProducerIds),
     ElectLeaders(ElectLeaders),
+    CommitArchive(CommitArchive),
     DeclareAcls(DeclareAcls),
     CreateAcls(CreateAcls),
     DeleteAcls(DeleteAcls),
@@ -180,6 +183,7 @@ pub enum Reply {
     IncrementalAlterConfigs(AlterConfigsReply),
     AllocateProducerIds(Result<ProducerIdBlock, ApiError>),
     ElectLeaders(ElectLeadersReply),
+    CommitArchive(Result<(), ApiError>),
     DeclareAcls(DeclareAclsReply),
     CreateAcls(CreateAclsReply),
     DeleteAcls(DeleteAclsReply),
@@ -264,6 +268,7 @@ impl Controller {
                 self.alter_user_scram_credentials(c).map(Reply::AlterUserScramCredentials)
             }
             Command::ElectLeaders(c) => self.elect_leaders(now, c).map(Reply::ElectLeaders),
+            Command::CommitArchive(c) => self.commit_archive(c).map(Reply::CommitArchive),
             Command::DeclareAcls(c) => self.declare_acls(random, c).map(Reply::DeclareAcls),
             Command::CreateAcls(c) => self.create_acls(random, c).map(Reply::CreateAcls),
             Command::DeleteAcls(c) => self.delete_acls(c).map(Reply::DeleteAcls),

@@ -7,6 +7,7 @@
 //! - a partition has as many directories as replicas;
 //! - no broker's epoch is above `broker_epoch_highest`.
 
+mod archive;
 mod changes;
 mod cluster;
 mod configs;
@@ -22,6 +23,8 @@ use std::sync::Arc;
 
 use stream_types::{NodeId, Uuid};
 
+pub(crate) use archive::archive_record;
+pub use archive::{ARCHIVE_GROUP_KEY, ARCHIVE_INTERVAL_KEY, ARCHIVE_KEY, ArchiveSettings};
 pub use changes::TopicChanges;
 pub(crate) use cluster::holds;
 pub use cluster::{BrokerRegistration, ControllerRegistration, Endpoint, SecurityProtocol, SupportedVersions};
@@ -41,6 +44,7 @@ pub struct MetadataImage {
     pub(crate) topics: Arc<TopicsImage>,
     pub(crate) tiered: Arc<tiered::TieredImage>,
     pub(crate) configs: Arc<ConfigsImage>,
+    pub(crate) archive: Arc<archive::ArchiveImage>,
     pub(crate) features: Arc<BTreeMap<String, i16>>,
     pub(crate) security: Arc<SecurityImage>,
     pub(crate) next_producer_id: i64,

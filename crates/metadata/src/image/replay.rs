@@ -57,6 +57,7 @@ impl MetadataImage {
             MetadataRecord::ClearElr(record) => self.replay_clear_elr(&record.topic_name),
             MetadataRecord::TieredManifest(record) => self.replay_tiered_manifest(record)?,
             MetadataRecord::TieredTopicRemoval(record) => self.replay_tiered_topic_removal(record),
+            MetadataRecord::ArchiveProgress(record) => self.replay_archive_progress(record)?,
             MetadataRecord::Config(record) => self.replay_config(record)?,
             MetadataRecord::FeatureLevel(record) => {
                 let features = Arc::make_mut(&mut self.features);
@@ -258,6 +259,7 @@ impl MetadataImage {
             deleted.pop_front();
         }
         self.remove_tiered_topic(&topic);
+        self.remove_archive_progress(topic_id);
         let resource = ConfigResource::topic(&topic.name);
         if self.configs.get(&resource).is_some() {
             Arc::make_mut(&mut self.configs).remove(&resource);
