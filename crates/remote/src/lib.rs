@@ -1,3 +1,4 @@
 //! What is kept in the object store, and the state machines that decide what to upload and delete. No I/O.
 
+pub mod archive;
 pub mod backup;

@@ -4,6 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use stream_types::planted;
 
+use crate::archive::Archive;
 use crate::broker::{self, Broker};
 use crate::cluster::{self, Cluster};
 use crate::replication::Replication;
@@ -34,6 +35,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "cluster", seeds: 28, run: run_cluster },
     Scenario { name: "elections", seeds: 20, run: run_elections },
     Scenario { name: "broker", seeds: 60, run: run_broker },
+    Scenario { name: "archive", seeds: 200, run: run_archive },
     Scenario { name: "replication", seeds: 500, run: run_replication },
     Scenario { name: "transactions", seeds: 200, run: run_transactions },
     Scenario { name: "consumers", seeds: 100, run: run_consumers },
@@ -98,6 +100,10 @@ fn run_elections(seed: u64, trace: &mut Trace) -> Checked {
 
 fn run_broker(seed: u64, trace: &mut Trace) -> Checked {
     Broker::new(seed, broker::Config::of_seed(seed)).run(trace)
+}
+
+fn run_archive(seed: u64, trace: &mut Trace) -> Checked {
+    Archive::new(seed, trace).run()
 }
 
 fn run_consumers(seed: u64, trace: &mut Trace) -> Checked {

@@ -46,6 +46,8 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("a-discarded-replica-rejoins-the-isr", "replication", 1_500),
     ("a-fenced-follower-gets-records", "replication", 40),
     ("a-partition-is-owned-by-two-members", "consumers", 10),
+    ("an-archive-offset-is-committed-before-its-object", "archive", 10),
+    ("an-archive-object-is-not-claimed", "archive", 200),
     ("journal-reused-before-segment-sync", "broker", 60),
     ("acknowledged-before-journal-sync", "broker", 60),
     ("journal-replayed-across-truncation", "replication", 200),

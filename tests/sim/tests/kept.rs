@@ -68,6 +68,12 @@ fn a_broker_keeps_its_promises() {
 }
 
 #[test]
+fn the_archive_has_each_record_exactly_once() {
+    let aims = stream_sim::archive::OUTCOMES.iter().chain(stream_sim::store::OUTCOMES);
+    assert_reached(&run("archive"), aims.copied());
+}
+
+#[test]
 fn brokers_that_replicate_keep_their_promises() {
     assert_reached(&run("replication"), replication::OUTCOMES.iter().copied());
 }

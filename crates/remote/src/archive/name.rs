@@ -1,0 +1,56 @@
+//! Object names: `{topic}/date=YYYY-MM-DD/{topic id}-{partition}-{first offset, 20 digits}.jsonl.gz`.
+
+use stream_types::{Offset, PartitionIndex, Uuid};
+use time::OffsetDateTime;
+
+const SUFFIX: &str = ".jsonl.gz";
+const DAY_SECONDS: i64 = 86_400;
+
+/// A partition, as its objects name it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ArchivedPartition {
+    /// The topic's name.
+    pub topic: String,
+    /// Tells a topic from an earlier one of the same name.
+    pub topic_id: Uuid,
+    /// The partition's number.
+    pub partition: PartitionIndex,
+}
+
+impl ArchivedPartition {
+    /// The key of the object that begins at `first`, on this UTC day (days since 1970).
+    pub fn key(&self, first: Offset, day: u32) -> String {
+        let midnight = OffsetDateTime::from_unix_timestamp(i64::from(day) * DAY_SECONDS);
+        let date = date(midnight.unwrap_or(OffsetDateTime::UNIX_EPOCH));
+        format!("{}/date={date}/{}-{}-{:020}{SUFFIX}", self.topic, self.topic_id, self.partition, first.get())
+    }
+
+    /// The partition and first offset in a key; `None` if it is no object of this topic.
+    pub fn parse_key(topic_id: Uuid, key: &str) -> Option<(PartitionIndex, Offset)> {
+        let name = key.rsplit('/').next()?.strip_suffix(SUFFIX)?;
+        let (partition, first) = name.strip_prefix(&format!("{topic_id}-"))?.split_once('-')?;
+        Some((PartitionIndex(partition.parse().ok()?), Offset(first.parse().ok()?)))
+    }
+}
+
+/// `None` for a record without a timestamp, or with one after the year 9999.
+fn utc(timestamp_ms: i64) -> Option<OffsetDateTime> {
+    let time = OffsetDateTime::from_unix_timestamp(timestamp_ms / 1000).ok()?;
+    (timestamp_ms >= 0 && time.year() <= 9999).then_some(time)
+}
+
+/// Days since 1970; 0 for a timestamp that has no date.
+pub(super) fn day_of(timestamp_ms: i64) -> u32 {
+    utc(timestamp_ms).map_or(0, |time| (time.unix_timestamp() / DAY_SECONDS) as u32)
+}
+
+/// RFC 3339 in UTC, with milliseconds.
+pub(super) fn timestamp_text(timestamp_ms: i64) -> Option<String> {
+    let time = utc(timestamp_ms)?;
+    let (hour, minute, second) = time.to_hms();
+    Some(format!("{}T{hour:02}:{minute:02}:{second:02}.{:03}Z", date(time), timestamp_ms % 1000))
+}
+
+fn date(time: OffsetDateTime) -> String {
+    format!("{:04}-{:02}-{:02}", time.year(), u8::from(time.month()), time.day())
+}
