@@ -28,7 +28,13 @@ topics:
   billing_events:
     {partitions: 4, retention: 30d, key: org_id, schema: schemas/billing_events.json, validation: dead_letter}
   audit_log:
-    {partitions: 4, retention: 90d, key: org_id, schema: schemas/audit_log.json, validation: dead_letter}
+    partitions: 4
+    retention: 90d
+    key: org_id
+    schema: schemas/audit_log.json
+    validation: dead_letter
+    # Where the brokers have hanzo.store.url, they write it to the object store themselves (docs/archive.md).
+    archive: {group: audit-archive, optional: true}
   agent_rpc_metering:
     {partitions: 8, retention: 7d, key: agent_id, schema: schemas/agent_rpc_metering.json, validation: dead_letter}
   dead_letter: {partitions: 1, retention: 30d, key: source_topic}

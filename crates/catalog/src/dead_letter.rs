@@ -125,6 +125,7 @@ impl DeadLetter {
             compatibility: None,
             validation: Validation::Off,
             is_validation_declared: false,
+            archive: None,
             dead_letter_topic: None,
             has_dead_letters: true,
         }

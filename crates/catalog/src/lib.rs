@@ -7,6 +7,7 @@
 
 mod access;
 mod acl;
+mod archive;
 mod catalog;
 mod config;
 mod credential;
@@ -25,6 +26,7 @@ mod yaml;
 
 pub use access::{AccessResource, DeclaredAcl, DeclaredOperation};
 pub use acl::AclDeclaration;
+pub use archive::ArchiveDeclaration;
 pub use catalog::Catalog;
 pub use config::{is_group_setting, is_topic_setting};
 pub use credential::{Credential, PasswordSource};

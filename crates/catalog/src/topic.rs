@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use stream_metadata::config_def::topic_keys;
+use stream_metadata::image::ARCHIVE_KEY;
 
+use crate::archive::ArchiveDeclaration;
 use crate::config::config;
 use crate::dead_letter::dead_letter_retention_ms;
 use crate::error::CatalogError;
@@ -53,6 +55,8 @@ pub struct TopicDeclaration {
     pub validation: Validation,
     /// Whether the file has `validation`, even if it is `off`.
     pub is_validation_declared: bool,
+    /// How it is archived, if the file says so.
+    pub archive: Option<ArchiveDeclaration>,
     /// Where such events go, if the file says so. [`crate::Catalog::all_topics`] knows it.
     pub dead_letter_topic: Option<String>,
     /// Whether it takes the dead letters of others. [`crate::Catalog::all_topics`] knows it.
@@ -135,6 +139,7 @@ impl TopicDeclaration {
             "references",
             "compatibility",
             "validation",
+            "archive",
         ];
         let fields = Fields::of(node, "a topic", KEYS)?;
         let place = |key: &str| fields.node(key).map_or(at, |node| node.at);
@@ -168,6 +173,7 @@ impl TopicDeclaration {
             let problem = format!("retention and {RETENTION_KEY} are the same; keep one");
             return Err(CatalogError::new(place("config"), problem));
         }
+        let archive = archive(fields, &config)?;
         Ok(TopicDeclaration {
             at,
             name: name.to_owned(),
@@ -181,6 +187,7 @@ impl TopicDeclaration {
             compatibility,
             validation,
             is_validation_declared: fields.node("validation").is_some(),
+            archive,
             dead_letter_topic: None,
             has_dead_letters: false,
         })
@@ -203,7 +210,8 @@ impl TopicDeclaration {
         let key = self.key.clone().filter(|_| mode.is_some()).map(|key| (KEY_FIELD_KEY.to_owned(), key));
         let letters = self.dead_letter_topic.clone().filter(|topic| topic != DEFAULT_DEAD_LETTER_TOPIC);
         let letters = letters.map(|topic| (DEAD_LETTER_KEY.to_owned(), topic));
-        self.config.clone().into_iter().chain(retention).chain(mode).chain(key).chain(letters).collect()
+        let archive = self.archive.iter().flat_map(ArchiveDeclaration::settings);
+        self.config.clone().into_iter().chain(retention).chain(mode).chain(key).chain(letters).chain(archive).collect()
     }
 
     /// [`settings`](TopicDeclaration::settings) for a topic that exists. Values that change nothing on a new topic, such as
@@ -215,6 +223,7 @@ impl TopicDeclaration {
             (VALIDATION_KEY, is_off.then_some("off")),
             (KEY_FIELD_KEY, self.key.as_deref().filter(|_| is_off)),
             (DEAD_LETTER_KEY, self.dead_letter_topic.as_deref()),
+            (ARCHIVE_KEY, self.archive.as_ref().filter(|archive| archive.is_off).map(|_| "off")),
         ] {
             if let Some(value) = value.filter(|_| has_key(key)) {
                 settings.entry(key.to_owned()).or_insert_with(|| value.to_owned());
@@ -237,6 +246,15 @@ impl TopicDeclaration {
             settings.insert(RETENTION_KEY.to_owned(), dead_letter_retention_ms(&self.name).to_string());
         }
         settings
+    }
+}
+
+/// `archive`, whose keys `config` must not have too.
+fn archive(fields: Fields<'_>, config: &BTreeMap<String, String>) -> Result<Option<ArchiveDeclaration>, CatalogError> {
+    let Some(node) = fields.node("archive") else { return Ok(None) };
+    match config.keys().find(|key| key.starts_with(ARCHIVE_KEY)) {
+        Some(key) => Err(CatalogError::new(node.at, format!("archive and {key} in config are the same; keep one"))),
+        None => ArchiveDeclaration::parse(node).map(Some),
     }
 }
 

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::{Map, Value, json};
-use stream_catalog::{Catalog, RETENTION_KEY, format_millis, is_group_setting, is_topic_setting};
+use stream_catalog::{ArchiveDeclaration, Catalog, RETENTION_KEY, format_millis, is_group_setting, is_topic_setting};
 use stream_client::{AclFilter, Client, ClientQuotas, Topic};
 use stream_types::ErrorCode;
 use stream_types::limits::CATALOG_BYTES_MAX;
@@ -125,16 +125,21 @@ fn declaration(name: &str, topic: &Existing, remarks: &mut Vec<String>) -> Value
     declared.insert("partitions".to_owned(), topic.partitions.into());
     declared.insert("replication".to_owned(), topic.replication.last().copied().unwrap_or(1).into());
     let mut config = Map::new();
-    for (key, setting) in topic.configs.iter().filter(|(_, setting)| setting.is_own) {
-        let value = readable(key, &setting.value);
-        match setting.value.parse::<i64>() {
+    let own = topic.configs.iter().filter(|(_, setting)| setting.is_own);
+    let mut own = own.map(|(key, setting)| (key.clone(), setting.value.clone())).collect();
+    if let Some(declaration) = ArchiveDeclaration::take_from(&mut own) {
+        declared.insert("archive".to_owned(), archive(declaration));
+    }
+    for (key, stored) in &own {
+        let value = readable(key, stored);
+        match stored.parse::<i64>() {
             Ok(-1) if key == RETENTION_KEY => {
                 declared.insert("retention".to_owned(), "forever".into());
             }
             Ok(1..) if key == RETENTION_KEY => {
                 declared.insert("retention".to_owned(), value.into());
             }
-            _ if is_topic_setting(key, &setting.value) => {
+            _ if is_topic_setting(key, stored) => {
                 config.insert(key.clone(), value.into());
             }
             _ => remarks.push(format!("Omitted unknown key: {key} of topic {name}.")),
@@ -144,6 +149,13 @@ fn declaration(name: &str, topic: &Existing, remarks: &mut Vec<String>) -> Value
         declared.insert("config".to_owned(), Value::Object(config));
     }
     Value::Object(declared)
+}
+
+fn archive(declaration: ArchiveDeclaration) -> Value {
+    let fields = [("group", declaration.group), ("interval", declaration.interval_ms.map(format_millis))];
+    let fields: Map<_, _> =
+        fields.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?.into()))).collect();
+    if fields.is_empty() { "jsonl".into() } else { Value::Object(fields) }
 }
 
 /// A value as people write it: `7d` where Kafka has milliseconds.

@@ -3,6 +3,7 @@
 //! - Partitions only ever grow. Topics in which the cluster or its tools keep their own state are left alone.
 //! - A key that the file does not have and somebody set by hand is undeclared, as a whole topic is.
 
+mod archive;
 mod dead_letters;
 mod difference;
 
@@ -52,7 +53,10 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
             return Err(CliError::usage(format!("{} {}: {problem}", context.path.display(), topic.at)));
         }
     }
-    let brokers = client.describe_cluster().await.tried(|| "counting brokers".to_owned())?.brokers.len();
+    let brokers = client.describe_cluster().await.tried(|| "counting brokers".to_owned())?.brokers;
+    let notes =
+        archive::drop_optional(client, brokers.first().map_or(0, |broker| broker.id), &mut declared, &read).await?;
+    let brokers = brokers.len();
     if let Some(topic) = difference::too_replicated(&declared, &read, brokers) {
         let (replicas, plural) = (topic.replication.unwrap_or_default(), if brokers == 1 { "" } else { "s" });
         return Err(CliError::refused(
@@ -71,6 +75,7 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
         ));
     }
     let mut comparison = difference::compare(&declared, &read);
+    comparison.notes.extend(notes);
     let mut losses = LossCounter::new(client);
     for change in &mut comparison.changes {
         let (Work::Topic(work), Some(settings)) = (&change.work, read.get(&change.name)) else { continue };
