@@ -37,6 +37,7 @@ mod record;
 mod schemas;
 mod site;
 mod topic;
+mod topic_archive;
 mod topics;
 mod transactions;
 
@@ -73,6 +74,7 @@ pub use prefix::parse_path_prefix;
 pub use record::{Fault, FileFormat, Message, MessageQuery, Messages, Order, Payload, Rendering, SearchFilter, View};
 pub use schemas::{Schema, Subject};
 pub(crate) use site::router;
+pub use topic_archive::TopicArchive;
 
 /// What somebody would see.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

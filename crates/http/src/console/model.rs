@@ -215,6 +215,8 @@ pub struct Topic {
     pub partition_list: Vec<Partition>,
     /// Every key, those that were set first.
     pub configuration: Vec<Setting>,
+    /// None if it is not archived.
+    pub archive: Option<super::TopicArchive>,
     /// Groups that have committed offsets in it.
     pub readers: Vec<Reader>,
     /// Records that failed schema validation since the brokers started.

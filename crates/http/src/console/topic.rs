@@ -12,6 +12,7 @@ use super::parts::missing::banner;
 use super::parts::table::{Column, choose, plain, table};
 use super::parts::text::foreign;
 use super::parts::time::time;
+use super::topic_archive::archive_figure;
 use super::topics::{state, total};
 use super::{Action, Asked};
 
@@ -184,6 +185,7 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
             (figure("Records in", &format!("{}/s", per_second(row.messages_in)), &html! { a href=(history) { "History" } }))
             (figure("Size", &total(row, size(row.bytes)), &html! { "per replica; replication factor " (row.replicas) }))
             (figure("Partitions", &count(row.partitions as u64), &state(row)))
+            @if let Some(archive) = &topic.archive { (archive_figure(archive)) }
         }
         h2 { "Consumer groups" }
         @if topic.readers.is_empty() {

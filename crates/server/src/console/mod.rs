@@ -2,6 +2,7 @@
 //! (`gather`); records and changes go through a Kafka client in the user's name (`remote`).
 
 mod access;
+mod archive;
 mod auth;
 mod change;
 mod client_listener;

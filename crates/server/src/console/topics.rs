@@ -10,7 +10,7 @@ use stream_security::acl::{Operation, ResourceType};
 use stream_types::{NodeId, PartitionIndex};
 
 use super::gather::{Gaps, Reports, gather};
-use super::{Pages, groups};
+use super::{Pages, archive, groups};
 use crate::health::min_isr::is_under_min_isr;
 use crate::reports::{GroupScope, LedPartition, Query, Report, TopicScope};
 
@@ -69,6 +69,12 @@ pub(super) fn one(pages: &Pages, name: &str) -> Option<Topic> {
     Some(Topic {
         row,
         id: topic.id.to_string(),
+        archive: archive::of(
+            pages,
+            &reports,
+            topic,
+            partitions.clone().map(|row| row.log.map(|log| (log.start, log.end))),
+        ),
         partition_list: partitions.collect(),
         configuration,
         readers: readers(pages, &reports),
