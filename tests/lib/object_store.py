@@ -169,6 +169,10 @@ class Bucket(ObjectStore):
         """Accepts requests and never responds."""
         self._gateway.hangs = True
 
+    def hang_after_storing(self, containing: str) -> None:
+        """Works until a PUT whose path contains the text is stored, and hangs before it responds to that."""
+        self._gateway.start(hangs_after=containing)
+
     def ignore_if_none_match(self) -> None:
         """Lets every create replace the object."""
         self._gateway.ignores_if_none_match = True

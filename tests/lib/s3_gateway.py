@@ -50,15 +50,18 @@ class Gateway:
         self.ignores_if_none_match = False
         # For each PUT that is to be stored and answered with 500: a text that its path contains.
         self.false_failures: list[str] = []
+        # The first PUT whose path contains this is stored. It and all later requests hang.
+        self.hangs_after: str | None = None
         self.lock = threading.Lock()
         self.connections: set[socket.socket] = set()
         self.hung: set[socket.socket] = set()
         self._server: _Server | None = None
 
-    def start(self) -> None:
-        """Listens, and ends every fault. The connections of hung requests are closed."""
+    def start(self, hangs_after: str | None = None) -> None:
+        """Listens, and ends every earlier fault. The connections of hung requests are closed."""
         with self.lock:
             self.hangs, self.ignores_if_none_match, self.false_failures = False, False, []
+            self.hangs_after = hangs_after
             _disconnect(self.hung)
         if self._server is None:
             self._server = _Server(self)
@@ -71,6 +74,13 @@ class Gateway:
             self._server = None
         with self.lock:
             _disconnect(self.connections)
+
+    def begins_to_hang(self, path: str, connection: socket.socket) -> bool:
+        with self.lock:
+            if begins := self.hangs_after is not None and self.hangs_after in path:
+                self.hangs = True
+                self.hung.add(connection)
+            return begins
 
     def takes_false_failure(self, path: str) -> bool:
         with self.lock:
@@ -129,6 +139,10 @@ class _Handler(BaseHTTPRequestHandler):
         response, content = exchange(gateway.upstream_port, self.command, self.path, headers, body)
         if self.command == "PUT" and response.status == 200 and gateway.takes_false_failure(self.path):
             self.respond(500, [("content-length", "0")], b"")
+            return
+        if self.command == "PUT" and response.status == 200 and gateway.begins_to_hang(self.path, self.connection):
+            self.rfile.read()
+            self.close_connection = True
             return
         kept = [(name, text) for name, text in response.getheaders() if name.lower() not in ("connection", "transfer-encoding")]
         self.respond(response.status, kept + ([("content-length", str(len(content)))] if response.chunked else []), content)

@@ -24,6 +24,8 @@ const IDLE_CONNECTIONS_MAX: usize = 4;
 pub(crate) enum Traffic {
     /// Requests for the backlogs of groups.
     Lag,
+    /// Requests for the coordinator of an archive's group.
+    ArchiveGroup,
     /// The broker's own records, such as dead letters, which wait for their commit.
     Produce,
     /// Transaction markers, which wait for their commit.

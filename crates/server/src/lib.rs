@@ -21,6 +21,7 @@ pub fn load_config(arguments: &Arguments) -> Result<Loaded, ConfigError> {
     ServerConfig::load(arguments, net::check_tls)
 }
 
+mod archive_status;
 mod audit;
 mod audit_records;
 mod bearer_keys;

@@ -1,5 +1,6 @@
 //! The object store client, and the tasks that run the state machines of `stream-remote` against it.
 
+pub mod archive;
 pub mod backup;
 
 mod config;

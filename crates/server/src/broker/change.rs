@@ -12,10 +12,12 @@ impl Broker {
     ///
     /// # Errors
     /// As [`crate::controller::ControllerHandle::submit`].
-    pub(crate) async fn change(&self, session: &Session, command: Command) -> Result<Reply, ErrorCode> {
+    pub(crate) async fn change(&self, session: &Session, mut command: Command) -> Result<Reply, ErrorCode> {
+        let refused = self.check_archive_keys(session, &mut command).await;
         let asked = command.clone();
-        let reply = self.controller.submit_within(command, LEADERLESS_MAX).await?;
+        let mut reply = self.controller.submit_within(command, LEADERLESS_MAX).await?;
         self.audit.changed_by_command(session, &asked, &reply);
+        refused.add_to(&mut reply);
         Ok(reply)
     }
 }

@@ -1,5 +1,7 @@
 //! What everybody shares who serves clients. `node` makes it, starts it and stops it.
 
+mod archive_group;
+mod archive_keys;
 mod authorization;
 mod change;
 mod dead_letter_target;
@@ -18,6 +20,7 @@ use stream_store::Store;
 use stream_store::backup::BackupStatus;
 use stream_types::{ErrorCode, NodeId, PartitionIndex, Uuid};
 
+use crate::archive_status::ArchiveStatus;
 use crate::audit::AuditTrail;
 use crate::broker_links::BrokerLinks;
 use crate::clients::Clients;
@@ -40,6 +43,7 @@ use crate::stopping::Stopping;
 use crate::telemetry::metrics::Metrics;
 use crate::unread::UnreadRecords;
 
+pub(crate) use archive_group::ArchiveGroupRequest;
 pub(crate) use authorization::Authorization;
 pub(crate) use producer_ids::ProducerIds;
 
@@ -72,6 +76,7 @@ pub(crate) struct Broker {
     pub(crate) metrics: Metrics,
     pub(crate) history: History,
     pub(crate) clients: Clients,
+    pub(crate) archive: ArchiveStatus,
     pub(crate) audit: AuditTrail,
     pub(crate) authorization: Authorization,
     pub(crate) producer_ids: ProducerIds,

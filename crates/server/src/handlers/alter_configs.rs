@@ -5,6 +5,7 @@
 //!   IncrementalAlterConfigs since 2.3.
 //! - Needs AlterConfigs on the topic or group, on the cluster for everything else.
 //! - A new `hanzo.dead.letter.topic` needs Write on that topic, and Create if it does not exist.
+//! - The archive keys need Read on the topic and on the archive's group.
 //! - Each resource has its own outcome; `validate_only` decides and changes nothing.
 //! - The answer leaves when this broker works with the change.
 

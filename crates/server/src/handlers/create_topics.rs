@@ -2,6 +2,7 @@
 //!
 //! - Needs Create on the cluster or on each topic; DescribeConfigs to be told its configuration.
 //! - A new `hanzo.dead.letter.topic` needs Write on that topic, and Create if it does not exist.
+//! - The archive keys need Read on the topic and on the archive's group.
 //! - Each topic has its own outcome; a bad one does not stop the others.
 //! - -1 partitions or replicas take the broker's default (KIP-464); a manual assignment needs both.
 //! - POLICY_VIOLATION for a name that `hanzo.catalog.enforce` does not allow.

@@ -4,6 +4,7 @@
 //!   OFFSET_OUT_OF_RANGE. The answer has the partition's first offset.
 //! - Needs Delete on each topic.
 //! - POLICY_VIOLATION where `cleanup.policy` has no `delete`, INVALID_TOPIC_EXCEPTION for Kafka's own topics.
+//! - POLICY_VIOLATION also for records of an archived topic that are not archived yet.
 //! - The new start is noted durably, then readers see it, then the answer leaves. Where it cannot be noted, the answer is
 //!   KAFKA_STORAGE_ERROR and the records stay. Segments wholly below the start go with the next look at retention.
 //! - The response waits until every replica that can be elected has stored the new start; REQUEST_TIMED_OUT after `timeout_ms`, though
@@ -143,6 +144,9 @@ async fn delete(
     for (partition, start) in asked {
         // A stopping worker answers nothing.
         match start.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)) {
+            Ok(start) if skips_archive(&broker, &partition, start) => {
+                outcomes.insert(partition.id.clone(), Err(ErrorCode::PolicyViolation));
+            }
             Ok(start) => starts.push((partition, start)),
             Err(error) => drop(outcomes.insert(partition.id.clone(), Err(error))),
         }
@@ -162,6 +166,12 @@ async fn delete(
         outcomes.insert(partition.id.clone(), start);
     }
     Ok(outcomes)
+}
+
+/// Whether the log would lose records that its archive still needs.
+fn skips_archive(broker: &Broker, partition: &Partition, start: Offset) -> bool {
+    let limit = broker.image().archive_limit(&partition.id.topic, partition.id.partition);
+    limit.zip(partition.reader()).is_some_and(|(limit, reader)| start > limit.max(reader.log_start()))
 }
 
 type Starts = Vec<(Arc<Partition>, Offset)>;

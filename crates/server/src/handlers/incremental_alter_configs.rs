@@ -4,6 +4,7 @@
 //!   (KIP-339).
 //! - Needs AlterConfigs on the topic or group, on the cluster for everything else.
 //! - A new `hanzo.dead.letter.topic` needs Write on that topic, and Create if it does not exist.
+//! - The archive keys need Read on the topic and on the archive's group.
 //! - Each resource has its own outcome; `validate_only` decides and changes nothing.
 //! - Keys that this broker cannot change while it runs are refused, as Kafka refuses its read-only ones; DescribeConfigs
 //!   calls the same keys read-only.

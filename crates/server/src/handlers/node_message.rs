@@ -4,7 +4,7 @@
 //!   decides, and what that knows of the quorum. Not advertised.
 //! - Needs ClusterAction on the cluster; the health report for `cluster status` needs Describe.
 //! - The lost records of a group, for `groups describe`, need Describe on the group and on each topic.
-//! - Listeners for clients take only these, backlogs, registry requests and audit events: a broker that is no controller may lead their topics.
+//! - Listeners for clients take only these, backlogs, archive offsets, registry requests and audit events: a broker that is no controller may lead their topics.
 //! - A request that a console forwards is authorized for the original principal (`forwarding`).
 //! - A change is answered with the entry of the metadata log that holds it: whoever asked waits until it has that entry too.
 
@@ -26,7 +26,7 @@ use tokio::time::{sleep, timeout};
 use super::inside;
 use super::request::Request;
 use crate::audit_records;
-use crate::broker::Broker;
+use crate::broker::{ArchiveGroupRequest, Broker};
 use crate::forwarding;
 use crate::health::{self, known_nodes};
 use crate::lag;
@@ -76,6 +76,16 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             Pending::later(async move {
                 let appended = audit_records::append_forwarded(broker, &listener.name, sender, body.content).await;
                 responder.respond(&appended.map_or_else(refused, |()| NodeMessageResponse::default()))
+            })
+        }
+        ArchiveGroupRequest::MESSAGE_KIND => {
+            let Ok(asked) = serde_json::from_slice::<ArchiveGroupRequest>(&body.content) else {
+                return request.ready(&refused(ErrorCode::InvalidRequest));
+            };
+            let (broker, responder) = (Arc::clone(broker), request.responder);
+            Pending::later(async move {
+                let served = broker.serve_archive_group(&asked).await;
+                responder.respond(&served.map_or_else(refused, |()| NodeMessageResponse::default()))
             })
         }
         _ => from_peer(broker, request, body),

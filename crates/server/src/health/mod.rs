@@ -1,5 +1,6 @@
 //! What this broker reports to `cluster status`: one finding for each cause, one file for each source. And its readiness.
 
+mod archive;
 pub(crate) mod coordinators;
 mod feature_level;
 mod hung_disk;
@@ -33,6 +34,7 @@ const SOURCES: &[Source] = &[
     store::findings,
     coordinators::findings,
     open_transactions::findings,
+    archive::findings,
     feature_level::findings,
 ];
 

@@ -1,5 +1,6 @@
 //! What operators ask the broker: metrics, health and readiness over HTTP.
 
+mod archive;
 mod collector;
 mod entities;
 mod families;

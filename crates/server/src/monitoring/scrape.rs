@@ -58,6 +58,8 @@ pub(crate) struct ClusterState {
     pub(crate) refused_connections: Vec<(&'static str, u64)>,
     /// Records that did not fit their schema, by topic.
     pub(crate) misfits: Vec<(Arc<str>, u64)>,
+    /// The archived topics.
+    pub(crate) archives: Vec<super::archive::ArchivedTopic>,
     /// What the audit trail has seen.
     pub(crate) audit: AuditCount,
     /// What the broker's memory is used for now.

@@ -30,6 +30,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         topics: image.topics().iter().map(|topic| ((&*topic.name).into(), topic.partitions.len())).collect(),
         refused_connections: broker.admission.refused().collect(),
         misfits: broker.problems.counts(),
+        archives: super::archive::take(broker, &image),
         audit: broker.audit.count(),
         memory: memory(broker),
         offline_log_dirs: broker.log_dirs.offline().len() + broker.log_dirs.missing().len(),

@@ -148,6 +148,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
         groups: GroupCoordinator::start(clock, &config, &group_metadata, cores),
         group_metadata,
         transactions: TransactionCoordinator::start(clock, &config, cores),
+        archive: Default::default(),
         schemas: Schemas::default(),
         problems: Problems::default(),
         links: BrokerLinks::default(),

@@ -2,6 +2,9 @@
 //!
 //! All of them run on the store's runtime. Neither a start nor a stop waits for the store.
 
+mod archive;
+mod archive_offsets;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +25,8 @@ pub(crate) fn start(broker: &Arc<Broker>) {
 
 fn start_tasks(broker: &Arc<Broker>, store: &Store) {
     spawn(broker, store, check(Arc::clone(broker), store.clone()));
+    archive::start(broker, store);
+    tokio::spawn(archive_offsets::report(Arc::clone(broker)));
 }
 
 /// Runs a task on the store's runtime until the broker stops.

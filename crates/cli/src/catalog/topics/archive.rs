@@ -25,10 +25,11 @@ pub(super) async fn drop_optional(
     if !topics.iter().any(is_optional) {
         return Ok(Vec::new());
     }
-    let is_denied = match client.describe_configs(&ConfigResource::broker(broker_id), false).await {
+    let entries = client.describe_configs(&ConfigResource::broker(broker_id), false).await;
+    let is_denied = match entries.tried(|| format!("reading {STORE_KEY} of broker {broker_id}")) {
         Err(error) if error.is_denied() => true,
         entries => {
-            let entries = entries.tried(|| format!("reading {STORE_KEY} of broker {broker_id}"))?;
+            let entries = entries?;
             let url = entries.iter().find(|entry| entry.name == STORE_KEY).and_then(|entry| entry.value.as_deref());
             if url.is_some_and(|url| !url.trim().is_empty()) {
                 return Ok(Vec::new());

@@ -1,0 +1,59 @@
+//! Performs the steps of one upload.
+
+use stream_remote::archive::{ArchiveError, ObjectLimits, Step, Upload, Uploaded};
+use stream_types::Offset;
+
+use super::{ArchiveHost, Led};
+use crate::{Created, Store, StoreError};
+
+/// Uploads the next object, with records below `end`. `None` if the metadata has changed or could not be changed: neither is a
+/// fault of the archive.
+pub(super) async fn upload(
+    host: &impl ArchiveHost,
+    store: &Store,
+    led: &Led,
+    end: Offset,
+) -> Result<Option<Uploaded>, StoreError> {
+    // First, so that an outage costs no compression.
+    store.check_owner().await?;
+    let (mut upload, mut step) = Upload::begin(led.partition.clone(), ObjectLimits::BROKER, led.progress, end);
+    loop {
+        (upload, step) = match step {
+            Step::Read(offset) => {
+                let Some(batches) = host.read(led, offset, end).await.map_err(StoreError::Other)? else {
+                    return Ok(None);
+                };
+                compute(upload, move |upload| upload.on_read(&batches)).await?
+            }
+            Step::Commit { from, to } => {
+                if !host.commit(led, from, to).await {
+                    return Ok(None);
+                }
+                let step = upload.on_committed();
+                (upload, step)
+            }
+            Step::Create { key, bytes } => {
+                let existing = match store.create(&key, bytes).await? {
+                    Created::Stored => None,
+                    Created::Exists(existing) => Some(existing),
+                };
+                let log_end = led.log_end;
+                compute(upload, move |upload| upload.on_created(existing.as_deref(), log_end)).await?
+            }
+            Step::Done(uploaded) => return Ok(Some(uploaded)),
+        };
+    }
+}
+
+/// Runs a step that compresses or decompresses on a thread that may block.
+async fn compute(
+    mut upload: Upload,
+    work: impl FnOnce(&mut Upload) -> Result<Step, ArchiveError> + Send + 'static,
+) -> Result<(Upload, Step), StoreError> {
+    let done = tokio::task::spawn_blocking(move || work(&mut upload).map(|step| (upload, step))).await;
+    done.map_err(other)?.map_err(other)
+}
+
+pub(super) fn other(error: impl ToString) -> StoreError {
+    StoreError::Other(error.to_string())
+}
