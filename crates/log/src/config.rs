@@ -1,5 +1,7 @@
 //! What a log is told about its topic.
 
+use crate::tiered::LocalRetention;
+
 /// A partition's settings; complete, without defaults: those are in the configuration table.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LogConfig {
@@ -21,6 +23,8 @@ pub struct LogConfig {
     pub retention_ms: Option<i64>,
     /// `retention.bytes`; `None` for -1.
     pub retention_bytes: Option<u64>,
+    /// Replaces those two on the disk while segments are uploaded; `None` if they are not.
+    pub local_retention: Option<LocalRetention>,
     /// `delete.retention.ms`: how long a tombstone stays after it was first compacted.
     pub delete_retention_ms: i64,
     /// `producer.id.expiration.ms`.

@@ -148,6 +148,12 @@ impl LogCopy {
                 self.write(file.name, file.get().to_string().as_bytes())?;
             }
         }
+        let (log_start, local_start) = (log.reader.log_start(), log.reader.local_start());
+        if log_start < local_start {
+            self.write(name::REMOTE_START, log_start.to_string().as_bytes())?;
+        } else {
+            remove_if_there(&*self.disk, &self.dir.join(name::REMOTE_START))?;
+        }
         partition_metadata::write(&*self.disk, &self.dir, log.reader.topic_id)?;
         partition_metadata::open(&*self.disk, &self.dir)?.sync_data().context("sync a file in", &self.dir)?;
         self.disk.sync_dir(&self.dir).context("sync", &self.dir)?;

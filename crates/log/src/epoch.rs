@@ -81,6 +81,10 @@ impl Epochs {
         true
     }
 
+    pub(crate) fn entries(&self) -> &[EpochStart] {
+        &self.0
+    }
+
     pub(crate) fn latest(&self) -> Option<LeaderEpoch> {
         self.0.last().map(|last| last.epoch)
     }

@@ -269,6 +269,14 @@ pub enum ReadError {
         /// The offset after the last.
         log_end: Offset,
     },
+    /// The offset is in the log, but only in its remote tier.
+    #[error("offset {offset} is in tiered storage; the local log starts at {local_start}")]
+    Tiered {
+        /// The requested offset.
+        offset: Offset,
+        /// First offset on this disk.
+        local_start: Offset,
+    },
     /// The disk refused.
     #[error(transparent)]
     Disk(#[from] DiskError),

@@ -30,6 +30,7 @@ use crate::segment::{MaxTimestamp, Segment};
 use crate::set_aside::SetAside;
 use crate::sync::Dirty;
 use crate::tail::Tail;
+use crate::tiered::RemoteTier;
 use crate::transaction::Transactions;
 
 /// The writer's half of a log.
@@ -196,6 +197,7 @@ impl Log {
             ends: VecDeque::new(),
             tail: Tail::new(config.tail_cache_bytes_max),
             epochs: parts.epochs,
+            remote: RemoteTier::default(),
             offline: None,
             is_deleted: false,
             dir: Arc::clone(&parts.dir),

@@ -29,6 +29,10 @@ pub(crate) const MOVES: &str = "hanzo-moves";
 pub(crate) const TOMBSTONE_HORIZON: &str = "hanzo-tombstone-horizon";
 /// Gaps between segments up to this offset are left by compaction, though no checkpoint says so.
 pub(crate) const COMPACTED_END: &str = "hanzo-compacted-end";
+/// The log starts before its first segment; see `tiered/start_file.rs`.
+pub(crate) const REMOTE_START: &str = "hanzo-remote-start";
+/// No log gets that far; and so no sum of offsets overflows.
+pub(crate) const OFFSET_MAX: Offset = Offset(i64::MAX / 2);
 
 pub(crate) fn path(dir: &Path, offset: Offset, suffix: &str) -> PathBuf {
     dir.join(file(offset, suffix))
@@ -44,8 +48,7 @@ pub(crate) fn parse(name: &str) -> Option<(Offset, &str)> {
     if !digits.bytes().all(|byte| byte.is_ascii_digit()) || !suffix.starts_with('.') {
         return None;
     }
-    // No log gets that far; and so no sum of offsets overflows.
-    let offset: i64 = digits.parse().ok().filter(|offset| *offset <= i64::MAX / 2)?;
+    let offset: i64 = digits.parse().ok().filter(|offset| *offset <= OFFSET_MAX.0)?;
     Some((Offset(offset), suffix))
 }
 

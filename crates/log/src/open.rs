@@ -46,6 +46,8 @@ struct Contents {
     /// Where the log ended when it was last restored from a backup.
     restored_at: Offset,
     tombstone_horizon: Offset,
+    /// See `tiered/start_file.rs`.
+    remote_start: Option<Offset>,
 }
 
 /// What a recovery has cut off: a batch that is not whole was not reached by any sync, and nothing after it was.
@@ -77,6 +79,7 @@ struct Opening<'a> {
     cut: Option<Cut>,
     topic_id: Uuid,
     compacted_end: Offset,
+    remote_start: Option<Offset>,
     set_aside: Option<SetAside>,
 }
 
@@ -98,7 +101,11 @@ impl Log {
         tombstone_horizon.load(&*disk, dir)?;
         let contents =
             Contents { tombstone_horizon: tombstone_horizon.get(), ..list(&*disk, dir, recovery, &compacted_end)? };
+        let has_start_file = contents.remote_start.is_some();
         let mut log = Log::open_contents(disk, dir, topic_id, config, recovery, contents, now)?;
+        if has_start_file {
+            log.resume_start_file()?;
+        }
         compacted_end.lower_to(&**log.disk(), log.dir(), log.log_end())?;
         log.compacted_end = compacted_end;
         if !recovery.clean || !had_topic_id {
@@ -153,6 +160,7 @@ impl Log {
             cut: None,
             topic_id,
             compacted_end: contents.compacted_end,
+            remote_start: contents.remote_start,
             set_aside: None,
         };
         let log = opening.finish(contents.restored_at)?;
@@ -217,14 +225,13 @@ impl Opening<'_> {
                 recovery_point: self.recovery.recovery_point,
             });
         }
-        let first = self.segments.first().map_or(Offset::ZERO, |segment| segment.base_offset);
         self.replay.producers.abandon_before(abandoned_end);
         if is_rebuilt || self.replay.producers.open_transactions(true).next().is_some() {
             self.record_migration(log_end)?;
         }
         self.replay.producers.forget_before(restored_at);
         let synced = if active.is_some() { self.recovery.recovery_point.min(log_end) } else { log_end };
-        let log_start = self.recovery.log_start.max(first).min(log_end);
+        let log_start = self.log_start().min(log_end);
         // The epoch checkpoint may be older than the log start.
         self.epochs.truncate_start(log_start);
         let mut log = Log::from_parts(
@@ -249,6 +256,11 @@ impl Opening<'_> {
             log.resume_recovered(active, self.dirty);
         }
         Ok(log)
+    }
+
+    fn log_start(&self) -> Offset {
+        let first = self.segments.first().map_or(Offset::ZERO, |segment| segment.base_offset);
+        self.recovery.log_start.max(self.remote_start.map_or(first, |start| start.min(first)))
     }
 
     /// The log's end after a clean shutdown; `None` if the directory does not look like that.
@@ -354,8 +366,7 @@ impl Opening<'_> {
             }
         }
         // When all records are deleted, the last epoch starts at the log's end. Elections still compare it.
-        let oldest = self.segments.first().map_or(Offset::ZERO, |segment| segment.base_offset);
-        let is_all_deleted = next_offset > Offset::ZERO && next_offset == self.recovery.log_start.max(oldest);
+        let is_all_deleted = next_offset > Offset::ZERO && next_offset == self.log_start();
         self.epochs.truncate_end(next_offset.plus(i64::from(is_all_deleted)));
         let active = active.expect("there is at least one segment, and the first is always walked");
         Ok((next_offset, active))
@@ -545,7 +556,13 @@ fn list(disk: &dyn Disk, dir: &Path, recovery: Recovery, compacted_end: &OffsetF
         compacted_end,
         restored_at: Offset::ZERO,
         tombstone_horizon: Offset::ZERO,
+        remote_start: None,
     };
+    if names.iter().any(|name| name == name::REMOTE_START) {
+        let file = OffsetFile::new(name::REMOTE_START);
+        file.load(disk, dir)?;
+        contents.remote_start = Some(file.get());
+    }
     for (offset, suffix) in names.iter().filter_map(|name| name::parse(name)) {
         match suffix {
             name::LOG => contents.segments.push(offset),

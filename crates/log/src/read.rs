@@ -167,6 +167,10 @@ impl LogReader {
         if offset < view.log_start || offset > view.end.offset {
             return Err(ReadError::OffsetOutOfRange { offset, log_start: view.log_start, log_end: view.end.offset });
         }
+        let local_start = view.local_start();
+        if offset < local_start {
+            return Err(ReadError::Tiered { offset, local_start });
+        }
         view.tail.note_reader();
         let limit = view.bound(bound);
         if offset >= limit.offset() {

@@ -24,6 +24,7 @@ use crate::producer::{ActiveProducer, Producers, Verdict};
 use crate::read::Hint;
 use crate::segment::Segment;
 use crate::tail::Tail;
+use crate::tiered::RemoteTier;
 use crate::transaction::Transactions;
 
 /// Ends of appends that are remembered until the high watermark has passed them.
@@ -73,6 +74,7 @@ pub(crate) struct View {
     pub(crate) ends: VecDeque<Place>,
     pub(crate) tail: Tail,
     pub(crate) epochs: Epochs,
+    pub(crate) remote: RemoteTier,
     pub(crate) offline: Option<String>,
     /// The topic was deleted: segments are still listed, but their files can no longer be opened.
     pub(crate) is_deleted: bool,
@@ -187,7 +189,7 @@ impl View {
     }
 
     pub(crate) fn set_high_watermark(&mut self, offset: Offset) -> Offset {
-        let offset = offset.clamp(self.log_start.min(self.end.offset), self.end.offset);
+        let offset = offset.clamp(self.local_start().min(self.end.offset), self.end.offset);
         while self.ends.front().is_some_and(|place| place.offset < offset) {
             self.ends.pop_front();
         }
@@ -213,7 +215,7 @@ impl LogReader {
         self.topic_id
     }
 
-    /// The first offset that may be read.
+    /// The first offset that may be read, from this disk or from tiered storage.
     pub fn log_start(&self) -> Offset {
         self.view.read().log_start
     }
@@ -260,7 +262,7 @@ impl LogReader {
         view.synced = view.synced.max(up_to.min(view.end.offset));
     }
 
-    /// Moves the high watermark, within log start and log end; returns where it is now.
+    /// Moves the high watermark, within local start and log end; returns where it is now.
     pub fn set_high_watermark(&self, offset: Offset) -> Offset {
         self.view.write().set_high_watermark(offset)
     }

@@ -5,12 +5,14 @@
 //! - `retention.ms`: while the largest timestamp of the oldest segment is older. If that is true of the
 //!   active segment too, a new one is begun first.
 //!
+//! A tiered log has local limits instead, keeps its log start, and deletes only closed segments that are uploaded (`tiered/`).
+//!
 //! The wall clock decides, but when it has jumped since the last check, compared with the monotonic
 //! one, nothing goes by age this time.
 
 use std::io;
 
-use stream_types::{Now, Offset};
+use stream_types::{Now, Offset, WallMillis};
 
 use crate::empty_offsets::Expiry;
 use crate::error::{Context, LogError};
@@ -105,7 +107,8 @@ impl Log {
         let (segments, log_start, log_end) = (view.segments.clone(), view.log_start, view.end.offset);
         drop(view);
         let ends = segments.iter().skip(1).map(|segment| segment.base_offset).chain([log_end]);
-        let mut excess = match self.config.retention_bytes.filter(|_| self.config.delete) {
+        let (limits, tiered_limit) = (self.local_limits(), self.tiered_limit());
+        let mut excess = match limits.bytes {
             Some(limit) => segments.iter().map(|segment| segment.size()).sum::<u64>().saturating_sub(limit),
             None => 0,
         };
@@ -117,7 +120,10 @@ impl Log {
             }
             let is_below_start = !is_active && end <= log_start;
             let is_excess = excess > 0 && segment.size() <= excess;
-            if !(is_below_start || is_excess || (may_age && self.is_expired(segment, now)?)) {
+            if !is_below_start && tiered_limit.is_some_and(|limit| is_active || end > limit) {
+                break;
+            }
+            if !(is_below_start || is_excess || (may_age && self.is_expired(segment, limits.ms, now.wall)?)) {
                 break;
             }
             excess = excess.saturating_sub(segment.size());
@@ -126,12 +132,15 @@ impl Log {
         Ok(count)
     }
 
-    fn is_expired(&self, segment: &Segment, now: Now) -> Result<bool, LogError> {
-        let Some(retention_ms) = self.config.retention_ms.filter(|_| self.config.delete) else {
-            return Ok(false);
-        };
+    pub(crate) fn is_expired(
+        &self,
+        segment: &Segment,
+        retention_ms: Option<i64>,
+        now: WallMillis,
+    ) -> Result<bool, LogError> {
+        let Some(retention_ms) = retention_ms else { return Ok(false) };
         let max_timestamp = segment.max_timestamp().context("read", &segment.log_path())?;
-        let age = now.wall.0.saturating_sub(max_timestamp.map_or(self.active.created.0, |max| max.timestamp));
+        let age = now.0.saturating_sub(max_timestamp.map_or(self.active.created.0, |max| max.timestamp));
         Ok(age > retention_ms)
     }
 
@@ -139,15 +148,16 @@ impl Log {
     fn take_out(&mut self, count: usize) -> Result<Removal, LogError> {
         // Before anything changes, because there may be too many open files.
         let dir = (count > 0).then(|| HeldDir::open(&**self.disk(), self.dir())).transpose()?;
+        let first = self.reader.view.read().segments.get(count).expect("the active segment stays").base_offset;
+        let start = if count > 0 { self.prepare_local_deletion(first)? } else { Offset::ZERO };
         let taken: Vec<_> = {
             let mut view = self.reader.view.write();
-            assert!(count < view.segments.len(), "the active segment stays");
             let taken: Vec<_> = view.segments.drain(..count).collect();
-            let first = view.segments.first().map_or(view.log_start, |segment| segment.base_offset);
-            view.log_start = view.log_start.max(first);
+            view.log_start = view.log_start.max(start);
+            view.follow_remote_start();
             view.transactions.aborted.remove(Offset::ZERO..first);
-            let log_start = view.log_start;
-            view.set_high_watermark_at_least(log_start);
+            let (log_start, local_start) = (view.log_start, view.local_start());
+            view.set_high_watermark_at_least(local_start);
             self.dirty.epochs_changed |= view.epochs.truncate_start(log_start);
             taken
         };

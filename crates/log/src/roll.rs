@@ -61,14 +61,14 @@ impl Log {
     }
 
     /// Rolls an active segment that has records older than `segment.ms`, so that it can be compacted
-    /// or deleted though nobody writes to it. Whether it did.
+    /// or deleted though nobody writes to it, or one that is past local retention. Whether it did.
     pub fn roll_if_due(&mut self, now: WallMillis) -> Result<bool, LogError> {
         self.check_online()?;
         if self.active.segment.size() == 0 {
             return Ok(false);
         }
         self.activate().map_err(|error| self.storage_failed(error))?;
-        let is_due = self.is_too_old(now.0, now);
+        let is_due = self.is_too_old(now.0, now) || self.is_past_local_retention(now)?;
         if is_due {
             self.roll_now(now)?;
         }

@@ -74,6 +74,15 @@ impl Dirty {
         self.epochs |= std::mem::take(&mut self.epochs_changed);
     }
 
+    /// Up to which segment boundary the epochs and the producer snapshots are durable, in a log that is synced up to `synced`. A roll
+    /// leaves them to the next sync.
+    pub(crate) fn durable_state_end(&self, synced: Offset) -> Offset {
+        if self.epochs_waiting.load(Ordering::Relaxed) {
+            return Offset::ZERO;
+        }
+        if self.is_rest_clean() && !self.in_flight { synced } else { synced.plus(-1) }
+    }
+
     fn is_clean(&self) -> bool {
         !self.active && self.is_rest_clean()
     }

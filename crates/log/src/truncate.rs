@@ -74,8 +74,8 @@ impl Log {
         self.prepare_truncation()?;
         let boundary = self.boundary(offset).map_err(|error| self.fail(error))?;
         let reason = self.reason_to_keep(&boundary, leader_start, election_epoch);
-        if boundary.index == 0 && boundary.position == 0 {
-            return self.reset(boundary.end.min(offset), reason, now, lower_checkpoints);
+        if let Some(start) = self.restart_offset(&boundary, offset) {
+            return self.reset(start, reason, now, lower_checkpoints);
         }
         let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
         let begin = |reason| SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, boundary.end);
@@ -105,7 +105,7 @@ impl Log {
         self.check_online()?;
         self.prepare_truncation()?;
         let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
-        let begin = |reason| SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, self.reader.log_start());
+        let begin = |reason| SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, self.reader.local_start());
         let mut writer = reason.map(begin).transpose()?;
         // A crash may leave any prefix of the log.
         self.forget_synced(Offset::ZERO);
@@ -142,6 +142,17 @@ impl Log {
         Ok(Boundary { index, segment, position: scanner.position(), end, first_removed })
     }
 
+    /// Where the log begins again, if a truncation to `offset` leaves nothing of it.
+    fn restart_offset(&self, boundary: &Boundary, offset: Offset) -> Option<Offset> {
+        let view = self.reader.view.read();
+        match boundary.index == 0 && boundary.position == 0 {
+            false => None,
+            true if !view.has_remote_part() => Some(boundary.end.min(offset)),
+            // Its producers are not known at any remote offset. Starting there would also hide the records before it.
+            true => (offset < boundary.end).then(|| view.log_start.min(offset)),
+        }
+    }
+
     fn reason_to_keep(
         &self,
         boundary: &Boundary,
@@ -161,7 +172,7 @@ impl Log {
         (first_whole.base_offset.max(first) < unknown_end).then_some(SetAsideReason::Diverged)
     }
 
-    fn fail(&mut self, error: LogError) -> LogError {
+    pub(crate) fn fail(&mut self, error: LogError) -> LogError {
         self.set_offline(&error.to_string());
         error
     }
@@ -175,6 +186,7 @@ impl Log {
         // The first segment goes last, or a crash could leave a log that looks complete and lacks its beginning.
         self.remove_segments(1, writer)?;
         self.remove_segments(0, writer)?;
+        self.remove_start_file()?;
         self.dirty.files.clear();
         let path = name::path(self.dir(), offset, name::LOG);
         let segment = Segment::create(self.disk(), self.dir(), offset).context("create", &path)?;
@@ -184,12 +196,17 @@ impl Log {
         self.reader.view.write().segments.push(segment);
         self.reader.view.write().log_start = offset;
         self.reader.view.write().transactions.aborted.remove(Offset::ZERO..offset);
-        // The old log's snapshots would bring back transactions whose markers this log skips.
+        self.remove_snapshots()?;
+        self.settle(offset, now)
+    }
+
+    /// The old log's snapshots would bring back transactions whose markers this log skips.
+    pub(crate) fn remove_snapshots(&self) -> Result<(), LogError> {
         for snapshot in producer::list_snapshots(&**self.disk(), self.dir())? {
             let path = name::path(self.dir(), snapshot, name::SNAPSHOT);
             self.disk().remove(&path).context("remove", &path)?;
         }
-        self.settle(offset, now)
+        Ok(())
     }
 
     fn cut(
@@ -266,7 +283,7 @@ impl Log {
     }
 
     /// Makes all else agree with the log's new end.
-    fn settle(&mut self, end: Offset, now: WallMillis) -> Result<(), LogError> {
+    pub(crate) fn settle(&mut self, end: Offset, now: WallMillis) -> Result<(), LogError> {
         let dir = Arc::clone(self.dir());
         self.remove_swaps()?;
         self.reader.tombstone_horizon.lower_to(&**self.disk(), &dir, end)?;
@@ -295,7 +312,7 @@ impl Log {
             view.log_start = view.log_start.min(end);
             view.synced = view.synced.min(end);
             view.generation += u64::from(end < view.high_watermark.offset());
-            let high_watermark = view.high_watermark.offset().clamp(view.log_start, end);
+            let high_watermark = view.high_watermark.offset().clamp(view.local_start(), end);
             view.high_watermark = Mark::Offset(high_watermark);
             view.transactions.truncate(end, transactions, open);
             view.transactions.advance_high_watermark(high_watermark);

@@ -41,6 +41,9 @@ pub enum FollowError {
     /// The log cannot be cut where the leader's differs.
     #[error("cannot truncate the log to match the leader's: {0}")]
     Cut(#[from] LogError),
+    /// The follower needs the object store, and has none.
+    #[error("it has moved records to tiered storage, and hanzo.store.url is not set on this broker")]
+    NoStore,
 }
 
 impl<Token> Replica<Token> {

@@ -21,6 +21,7 @@ mod reject;
 mod replica;
 mod role;
 mod sync;
+mod tiered;
 mod transaction;
 
 pub use append::{Acks, Append, Appender, Outcome, Refusal};
@@ -30,4 +31,5 @@ pub use open::{OpenPlan, Opened, Shared, Unsynced};
 pub use reject::{EarlyRejections, TopicRef};
 pub use replica::{Effects, Replica, Writer};
 pub use role::Assignment;
+pub use tiered::RemoteStart;
 pub use transaction::{TransactionProtocol, Verification};

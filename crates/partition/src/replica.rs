@@ -158,7 +158,12 @@ impl<Token> Replica<Token> {
         let reader = log.reader();
         let mut place = self.log.lock();
         let mut standing = self.standing.lock();
-        standing.apply_missed_deletion(terms.node, place.insert(log));
+        let log = place.insert(log);
+        if let Some(range) = standing.remote {
+            reader.set_remote(range);
+        }
+        standing.resume_after_remote(terms.node, log);
+        standing.apply_missed_deletion(terms.node, log);
         standing.open(now, terms, &reader, synced);
         self.note_role(&standing);
         assert!(self.reader.set(reader).is_ok(), "a replica is opened once");

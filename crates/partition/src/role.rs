@@ -5,7 +5,7 @@
 
 use std::sync::atomic::Ordering as Memory;
 
-use stream_log::LogReader;
+use stream_log::{LogReader, RemoteRange};
 use stream_replica::{EpochEnd, FlushPolicy, Follower, Leader, SyncNeed};
 use stream_types::recovery::Election;
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch};
@@ -75,11 +75,13 @@ pub(crate) struct Standing<Token> {
     replicas_min: usize,
     terms: Option<Terms>,
     pub(crate) role: Role<Token>,
+    /// The committed remote range, once it is known.
+    pub(crate) remote: Option<Option<RemoteRange>>,
 }
 
 impl<Token> Standing<Token> {
     pub(crate) fn new(assignment: Assignment) -> Standing<Token> {
-        Standing { assignment, replicas_min: 1, terms: None, role: Role::Idle }
+        Standing { assignment, replicas_min: 1, terms: None, role: Role::Idle, remote: None }
     }
 
     pub(crate) fn is_in_sync(&self, node: NodeId) -> bool {
@@ -228,6 +230,7 @@ impl<Token> Writer<'_, Token> {
         standing.assignment = assignment;
         let Some(log) = self.log.as_mut() else { return Effects::default() };
         if let Some(terms) = standing.terms {
+            standing.resume_after_remote(terms.node, log);
             standing.apply_missed_deletion(terms.node, log);
         }
         let reader = log.reader();

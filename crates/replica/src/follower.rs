@@ -134,6 +134,11 @@ impl Follower {
         })
     }
 
+    /// Whether neither the leader nor the log has changed since the fetch at `position`.
+    pub fn is_at(&self, position: FetchPosition) -> bool {
+        self.next_fetch() == Some(FetchPosition { log_start: Offset::NONE, ..position })
+    }
+
     /// Judges an answer to the fetch at `position`. `local` is this log's largest epoch not above
     /// the one that the leader named, if it named one.
     pub fn answered(
@@ -142,8 +147,7 @@ impl Follower {
         answer: FetchAnswer,
         local: Option<EpochEnd>,
     ) -> FollowerAction {
-        let current = self.next_fetch() == Some(FetchPosition { log_start: Offset::NONE, ..position });
-        if !current {
+        if !self.is_at(position) {
             // The leader or the log has changed since; the answer is about another situation.
             return FollowerAction::BackOff;
         }

@@ -25,7 +25,7 @@ impl Log {
     /// Whether this log may hold values whose tombstones or markers are gone from a leader with this horizon and log start.
     pub fn has_missed_tombstones(&self, leader_horizon: Offset, leader_start: Offset) -> bool {
         let end = self.log_end();
-        let has_records = end > leader_start.max(self.reader.log_start());
+        let has_records = end > leader_start.max(self.reader.local_start());
         leader_horizon > end.max(self.reader.tombstone_horizon.get())
             && (has_records || self.reader.oldest_open_transaction().is_some())
     }

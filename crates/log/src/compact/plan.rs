@@ -71,11 +71,21 @@ impl CompactionPlan {
                 kept = index;
             }
         }
-        for segment in self.segments.drain(kept..).rev() {
+        Ok(self.keep_first(kept))
+    }
+
+    /// Leaves out the segments that reach above `offset`, which is not archived yet. Whether something to compact is left.
+    pub fn leave_from(&mut self, offset: Offset) -> bool {
+        let holding = self.segments.partition_point(|segment| segment.base_offset <= offset).saturating_sub(1);
+        self.keep_first(if offset < self.end { holding } else { self.segments.len() })
+    }
+
+    fn keep_first(&mut self, count: usize) -> bool {
+        for segment in self.segments.drain(count..).rev() {
             self.dirty_bytes = self.dirty_bytes.saturating_sub(segment.size());
             self.end = segment.base_offset;
         }
-        Ok(self.end > self.first_dirty)
+        self.end > self.first_dirty
     }
 
     /// Whether a segment that was not compacted before begins with a batch from before `earliest`
@@ -115,7 +125,7 @@ impl Log {
         let pairs = view.segments.iter().zip(ends).take_while(|(_, end)| *end <= limit);
         let (segments, ends): (Vec<_>, Vec<_>) = pairs.map(|(segment, end)| (Arc::clone(segment), end)).unzip();
         let end = *ends.last()?;
-        let first_dirty = first_dirty.max(view.log_start);
+        let first_dirty = first_dirty.max(view.local_start());
         if first_dirty >= end {
             return None;
         }

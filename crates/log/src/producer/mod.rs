@@ -20,6 +20,7 @@ use crate::transaction::{AbortedTransaction, Ended, IndexEntry, OpenState, OpenT
 pub(crate) use check::Verdict;
 pub(crate) use entry::{BatchRecord, Entry};
 pub(crate) use load::{Replay, Snapshots, list_snapshots};
+pub(crate) use snapshot::check_snapshot;
 pub use verification::VerificationGuard;
 
 /// A producer as DescribeProducers shows it.

@@ -156,6 +156,11 @@ impl Snapshot {
     }
 }
 
+/// Whether these bytes are an intact snapshot file.
+pub(crate) fn check_snapshot(bytes: &[u8]) -> bool {
+    Snapshot::parse(bytes, Path::new("")).is_ok()
+}
+
 fn read_entry(fields: &mut Fields<'_>) -> Option<(ProducerId, Entry, Option<BatchRecord>)> {
     let id = ProducerId(fields.long()?);
     let epoch = ProducerEpoch(fields.take().map(i16::from_be_bytes)?);

@@ -54,6 +54,7 @@ pub fn config() -> LogConfig {
         compact: false,
         retention_ms: Some(7 * 24 * 3600 * 1000),
         retention_bytes: None,
+        local_retention: None,
         delete_retention_ms: 24 * 3600 * 1000,
         producer_id_expiration_ms: 24 * 3600 * 1000,
         tail_cache_bytes_max: 1 << 20,

@@ -22,6 +22,7 @@ const CONFIG: LogConfig = LogConfig {
     compact: false,
     retention_ms: None,
     retention_bytes: None,
+    local_retention: None,
     delete_retention_ms: i64::MAX,
     producer_id_expiration_ms: i64::MAX,
     tail_cache_bytes_max: 0,

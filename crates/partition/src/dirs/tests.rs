@@ -65,6 +65,7 @@ pub(crate) fn config() -> LogConfig {
         compact: false,
         retention_ms: None,
         retention_bytes: None,
+        local_retention: None,
         delete_retention_ms: 0,
         producer_id_expiration_ms: i64::MAX,
         tail_cache_bytes_max: 0,

@@ -77,6 +77,8 @@ pub(crate) fn read_error(partition: &TopicPartition, error: &ReadError) -> Error
     match error {
         ReadError::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         ReadError::Deleted => ErrorCode::UnknownTopicOrPartition,
+        // For a caller that cannot read the remote tier. OFFSET_OUT_OF_RANGE would make a consumer skip these records.
+        ReadError::Tiered { .. } => ErrorCode::KafkaStorageError,
         // That the directory is offline was said once.
         ReadError::Offline { .. } => ErrorCode::KafkaStorageError,
         ReadError::Disk(_) | ReadError::Corrupt { .. } => {

@@ -143,6 +143,7 @@ fn log_config(config: &ServerConfig, producer_id_expiration_ms: i64, topic: &Top
         compact: topic.cleanup_policy.compact,
         retention_ms: (topic.retention_ms >= 0).then_some(topic.retention_ms),
         retention_bytes: u64::try_from(topic.retention_bytes).ok(),
+        local_retention: None,
         delete_retention_ms: topic.delete_retention_ms,
         producer_id_expiration_ms,
         tail_cache_bytes_max: limits::TAIL_CACHE_BYTES_PER_PARTITION_MAX,

@@ -259,6 +259,7 @@ pub(crate) fn log_config(id: &TopicPartition) -> LogConfig {
         compact: !is_data,
         retention_ms: None,
         retention_bytes: (is_data && id.partition.get() > 0).then_some(RETENTION_BYTES),
+        local_retention: None,
         delete_retention_ms: 24 * 3600 * 1000,
         producer_id_expiration_ms: 24 * 3600 * 1000,
         tail_cache_bytes_max: 700,

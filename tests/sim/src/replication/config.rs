@@ -128,6 +128,7 @@ impl Partition {
             delete: !self.is_compacted(),
             compact: self.is_compacted(),
             retention_bytes: (self == Partition::Events).then_some(RETENTION_BYTES),
+            local_retention: None,
             delete_retention_ms: 100,
             ..log_config(&self.id())
         }

@@ -1,0 +1,177 @@
+//! The epochs and producers before an offset: all that a log needs to continue there without the batches.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use stream_types::{LeaderEpoch, Offset, Uuid, WallMillis};
+
+use crate::config::LogConfig;
+use crate::disk::Disk;
+use crate::epoch::{EpochStart, Epochs};
+use crate::error::{Context, LogError, ReadError};
+use crate::log::{Active, Log};
+use crate::name;
+use crate::producer::{Snapshots, check_snapshot, list_snapshots};
+use crate::reader::{LogReader, Mark, Place};
+use crate::segment::Segment;
+
+/// What the batches before an offset leave behind.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct LogState {
+    /// The offset of the next batch.
+    pub offset: Offset,
+    /// The epochs that begin below it, oldest first.
+    pub epochs: Vec<EpochStart>,
+    /// The content of a `.snapshot` file; empty for no producers.
+    pub producers: Bytes,
+}
+
+impl LogState {
+    /// Validates the state, which comes from the object store; the epochs of a log in `dir` that starts at `log_start`.
+    fn check(&self, dir: &Path, log_start: Offset) -> Result<Epochs, LogError> {
+        let malformed = |reason: &str| LogError::Malformed {
+            path: dir.to_owned(),
+            reason: format!("the remote state at offset {} is invalid: {reason}", self.offset),
+        };
+        if log_start < Offset::ZERO || !(log_start..=name::OFFSET_MAX).contains(&self.offset) {
+            return Err(malformed(&format!("the log starts at {log_start}")));
+        }
+        let mut epochs = Epochs::default();
+        let mut earliest = Offset::ZERO;
+        for EpochStart { epoch, start_offset } in self.epochs.iter().copied() {
+            if !(earliest..=self.offset).contains(&start_offset) || !epochs.assign(epoch, start_offset) {
+                return Err(malformed("its leader epochs are out of order"));
+            }
+            earliest = start_offset;
+        }
+        epochs.truncate_start(log_start);
+        if !self.producers.is_empty() && !check_snapshot(&self.producers) {
+            return Err(malformed("its producer snapshot is damaged"));
+        }
+        Ok(epochs)
+    }
+}
+
+impl LogReader {
+    /// The leader epochs from the log start on, oldest first.
+    pub fn epochs(&self) -> Vec<EpochStart> {
+        self.view.read().epochs.entries().to_vec()
+    }
+
+    /// The state before the batch at `offset`, which is committed and on this disk. Reads a snapshot, and the batches since if `offset`
+    /// is within a segment.
+    pub fn state_at(&self, offset: Offset, now: WallMillis) -> Result<LogState, ReadError> {
+        loop {
+            let (segments, dir, mut epochs) = {
+                let view = self.view.read();
+                self.check_readable(&view)?;
+                let first = view.segments.first().map_or(view.log_start, |first| first.base_offset);
+                let log_end = view.high_watermark.offset();
+                if !(first..=log_end).contains(&offset) {
+                    return Err(ReadError::OffsetOutOfRange { offset, log_start: first, log_end });
+                }
+                (view.segments.clone(), Arc::clone(&view.dir), view.epochs.entries().to_vec())
+            };
+            let (disk, tombstone_horizon) = (&*self.disk, self.tombstone_horizon.get());
+            let replay = list_snapshots(disk, &dir).and_then(|offsets| {
+                Snapshots { disk, dir: &dir, offsets: &offsets, tombstone_horizon }.load(&segments, offset, now)
+            });
+            // Snapshots go with their segments, and without one the state would silently lack producers.
+            if segments.iter().any(|segment| segment.is_retired()) {
+                continue;
+            }
+            let replay = replay.map_err(|error| match error {
+                LogError::Disk(error) => ReadError::Disk(error),
+                other => ReadError::Offline { reason: other.to_string() },
+            })?;
+            epochs.retain(|entry| entry.start_offset < offset);
+            return Ok(LogState { offset, epochs, producers: replay.to_snapshot().into() });
+        }
+    }
+}
+
+impl Log {
+    /// Durably creates a log in `dir` whose records from `log_start` to the state's offset are remote.
+    pub fn create_tiered(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        topic_id: Uuid,
+        config: LogConfig,
+        log_start: Offset,
+        state: &LogState,
+        now: WallMillis,
+    ) -> Result<Log, LogError> {
+        let epochs = state.check(dir, log_start)?;
+        let mut log = Log::create_at(disk, dir, topic_id, config, log_start, now)?;
+        log.sync_now()?;
+        log.skip_to(state, epochs, now)?;
+        log.sync_now()?;
+        Ok(log)
+    }
+
+    /// Replaces the log by one as [`Log::create_tiered`] makes it; otherwise as [`Log::reset`]. An invalid state changes nothing.
+    pub fn reset_tiered(
+        &mut self,
+        log_start: Offset,
+        state: &LogState,
+        now: WallMillis,
+        lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
+        let epochs = state.check(self.dir(), log_start)?;
+        self.reset(log_start, None, now, lower_checkpoints)?;
+        self.skip_to(state, epochs, now).map_err(|error| self.fail(error))
+    }
+
+    /// Lets an empty log that is about to lead continue after the remote records, which it would otherwise contradict. Of their epochs
+    /// it then knows only the last, and it knows no producers. Other logs stay as they are.
+    pub fn resume_after_remote(&mut self) -> Result<(), LogError> {
+        let (log_start, remote) = {
+            let view = self.reader.view.read();
+            let is_empty = matches!(&view.segments[..], [only] if only.size() == 0);
+            (view.log_start, view.remote_records().filter(|range| is_empty && range.end > view.end.offset))
+        };
+        let Some(range) = remote else { return Ok(()) };
+        self.check_online()?;
+        let last = EpochStart { epoch: range.last_epoch, start_offset: range.end.plus(-1) };
+        let epochs = [last].into_iter().filter(|last| last.epoch != LeaderEpoch::NONE).collect();
+        let state = LogState { offset: range.end, epochs, producers: Bytes::new() };
+        let skipped = state.check(self.dir(), log_start).and_then(|epochs| {
+            self.remove_snapshots()?;
+            self.skip_to(&state, epochs, self.active.created)
+        });
+        skipped.map_err(|error| self.fail(error))
+    }
+
+    /// Moves the end of an empty log. Renaming its segment is the one step that counts: after a crash before it, recovery drops the
+    /// snapshot and the epochs, which are beyond the log's end.
+    fn skip_to(&mut self, state: &LogState, epochs: Epochs, now: WallMillis) -> Result<(), LogError> {
+        let (disk, dir, empty) = (Arc::clone(self.disk()), Arc::clone(self.dir()), Arc::clone(&self.active.segment));
+        assert_eq!(self.reader.size().bytes, 0, "only an empty log skips offsets");
+        let offset = state.offset;
+        if !state.producers.is_empty() {
+            let path = name::path(&dir, offset, name::SNAPSHOT);
+            disk.replace(&path, &state.producers).context("replace", &path)?;
+        }
+        let path = dir.join(name::EPOCH_CHECKPOINT);
+        disk.replace(&path, epochs.to_text().as_bytes()).context("replace", &path)?;
+        if offset > empty.base_offset {
+            self.write_start_file(self.reader.log_start())?;
+            let segment = Arc::new(Segment::without_indexes(&disk, &dir, offset, 0));
+            // First, so that a sync under way does not take the missing name for a failure.
+            empty.retire();
+            disk.rename(&empty.log_path(), &segment.log_path()).context("rename", &empty.log_path())?;
+            disk.sync_dir(&dir).context("sync", &dir)?;
+            self.active = Active::new(segment, now);
+        }
+        {
+            let mut view = self.reader.view.write();
+            view.segments = vec![Arc::clone(&self.active.segment)];
+            view.end = Place { offset, segment: offset, position: 0 };
+            view.high_watermark = Mark::Offset(offset);
+            view.epochs = epochs;
+            view.follow_remote_start();
+        }
+        self.settle(offset, now)
+    }
+}
