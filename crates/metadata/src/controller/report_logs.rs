@@ -192,7 +192,11 @@ impl Controller {
             }
         } else {
             after.leader_recovery_state = LeaderRecoveryState::Recovering;
-            let (leader_epoch, end_offset) = (after.leader_epoch, position.end_offset);
+            // A leader without a log continues after the tiered records.
+            let is_wiped = position.end_offset == Offset::ZERO;
+            let tiered = self.image.tiered(topic.id, index).filter(|range| is_wiped && range.start < range.end);
+            let (leader_epoch, end_offset) =
+                (after.leader_epoch, tiered.map_or(position.end_offset, |range| range.end));
             after.recovery.loss = Some(RecordLoss { leader_epoch, end_offset, timestamp: now.wall });
         }
         let missed_start = Some(comparison.deleted_below).filter(|start| *start > position.start_offset);

@@ -174,13 +174,20 @@ impl Undo {
     }
 }
 
-/// What the directories themselves say about going back.
+/// What the directories and their topics say about going back.
 fn judge(dirs: &[KafkaDir], image: &MetadataImage, way: &mut WayBack) {
     for dir in dirs.iter().filter(|dir| !dir.clean) {
         way.changed.push(format!(
             "hanzo-stream did not stop cleanly in {}: its logs are recovered first, and incomplete writes are \
              truncated",
             dir.path.display()
+        ));
+    }
+    for topic in image.topics().iter().filter(|topic| image.is_tiered(&topic.name)) {
+        way.refused.push(format!(
+            "topic {} keeps records in tiered storage, which Apache Kafka cannot read; delete it, or set \
+             remote.storage.enable=false and remote.log.delete.on.disable=true, which deletes those records",
+            topic.name
         ));
     }
     let held: BTreeSet<&TopicPartition> = dirs.iter().flat_map(|dir| &dir.partitions).map(|(place, _)| place).collect();

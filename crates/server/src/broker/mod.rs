@@ -53,6 +53,8 @@ pub(crate) struct Broker {
     pub(crate) config: ServerConfig,
     pub(crate) static_config: Arc<StaticConfig>,
     pub(crate) clock: Clock,
+    /// Identifies this process in its registration.
+    pub(crate) incarnation_id: Uuid,
     pub(crate) partitions: PartitionTable,
     pub(crate) log_dirs: Arc<LogDirs>,
     pub(crate) replication: Replication,

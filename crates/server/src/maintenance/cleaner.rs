@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use stream_log::{Compacted, CompactionError, CompactionPlan, LogError};
 use stream_metadata::config_def::{self, TopicConfig};
-use stream_types::{Monotonic, Now, PartitionIndex, Uuid, WallMillis, planted};
+use stream_types::{Monotonic, Now, Offset, PartitionIndex, Uuid, WallMillis, planted};
 
 use super::maintainer::StopSignal;
 use super::retention::has_jumped;
@@ -150,7 +150,8 @@ impl Work {
             return Ok(Outcome::NothingToDo);
         };
         plan.keep_tombstones_from(partition.tombstone_removal_limit(self.broker.clock.monotonic()));
-        let outcome = match is_wanted(&topic, &mut plan, wall) {
+        let archive_limit = self.broker.image().archive_limit(&partition.id.topic, partition.id.partition);
+        let outcome = match is_wanted(&topic, &mut plan, wall, archive_limit) {
             Ok(true) => self.run(partition, &plan),
             Ok(false) => {
                 abandon(partition);
@@ -192,13 +193,17 @@ impl Work {
     }
 }
 
-/// Takes out of the plan what is too young, and says whether the rest is worth a compaction. Without a wall clock, nothing is
+/// Takes out of the plan what is too young or not archived, and says whether the rest is worth a compaction. Without a wall clock, nothing is
 /// known to be old.
 fn is_wanted(
     topic: &TopicConfig,
     plan: &mut CompactionPlan,
     wall: Option<WallMillis>,
+    archive_limit: Option<Offset>,
 ) -> Result<bool, CompactionError> {
+    if archive_limit.is_some_and(|limit| !plan.leave_from(limit)) {
+        return Ok(false);
+    }
     let ago = |lag_ms: i64| wall.map(|now| WallMillis(now.0.saturating_sub(lag_ms)));
     if topic.min_compaction_lag_ms > 0 && !planted::is("young-records-are-compacted") {
         let Some(latest) = ago(topic.min_compaction_lag_ms) else { return Ok(false) };

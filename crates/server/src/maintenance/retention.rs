@@ -1,4 +1,4 @@
-//! Old segments go: by age, by size, and below what DeleteRecords has left.
+//! Old segments go: by age, by size, and below what DeleteRecords has left. Those that are not archived yet stay.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,12 +20,14 @@ pub(super) fn has_jumped(last: Now, now: Now) -> bool {
     (wall - monotonic).unsigned_abs() > CLOCK_JUMP.as_millis()
 }
 
-/// Rolls aged segments and removes what need not be kept; whether a log begins later than before. Waits for the logs' own
+/// Rolls aged segments and removes what need not be kept; whether a local log begins later than before. Waits for the logs' own
 /// threads and for the disk.
 pub(crate) fn expire(broker: &Broker, partitions: &[Arc<Partition>]) -> bool {
-    let clock = broker.clock;
+    let (clock, image) = (broker.clock, broker.image());
     let mut moved = false;
-    let work = move |_: &Arc<Partition>, log: &mut Log| plan(log, clock.now());
+    let work = move |partition: &Arc<Partition>, log: &mut Log| {
+        plan(log, clock.now(), image.archive_limit(&partition.id.topic, partition.id.partition))
+    };
     on_each_log(partitions, work, |partition, planned| {
         match planned.and_then(|expiry| expiry.map_or(Ok(false), |expiry| delete(broker, partition, &expiry))) {
             Ok(has_moved) => moved |= has_moved,
@@ -37,7 +39,7 @@ pub(crate) fn expire(broker: &Broker, partitions: &[Arc<Partition>]) -> bool {
     moved
 }
 
-fn plan(log: &mut Log, now: Now) -> Result<Option<Expiry>, LogError> {
+fn plan(log: &mut Log, now: Now, archive_limit: Option<Offset>) -> Result<Option<Expiry>, LogError> {
     match log.roll_if_due(now.wall) {
         // Without space for a new segment, old ones can go all the same.
         Err(LogError::Disk(error)) if error.is_no_space() => {}
@@ -45,24 +47,26 @@ fn plan(log: &mut Log, now: Now) -> Result<Option<Expiry>, LogError> {
             rolled?;
         }
     }
-    let high_watermark = log.reader().high_watermark();
-    let expiry = log.plan_expiry(now, high_watermark)?;
+    let reader = log.reader();
+    let high_watermark = reader.high_watermark();
+    let limit = archive_limit.map_or(high_watermark, |limit| limit.max(reader.log_start()).min(high_watermark));
+    let expiry = log.plan_expiry(now, limit)?;
     if expiry.is_none() {
         // No segment is due, but producer state may be.
-        let _empty = log.expire(now, high_watermark)?;
+        let _empty = log.expire(now, limit)?;
     }
     Ok(expiry)
 }
 
-/// Deletes the planned segments; whether the log start has moved.
+/// Deletes the planned segments; whether the local start has moved.
 fn delete(broker: &Broker, partition: &Arc<Partition>, expiry: &Expiry) -> Result<bool, LogError> {
     let saved = expiry.save_empty_offsets();
     let (clock, end) = (broker.clock, expiry.end);
     let expired = on_log(partition, move |log| {
         let reader = log.reader();
-        let before = reader.log_start();
+        let before = reader.local_start();
         let removal = log.expire(clock.now(), end.min(reader.high_watermark()));
-        (removal, reader.log_start() > before)
+        (removal, reader.local_start() > before)
     });
     let Some((removal, has_moved)) = expired else { return Ok(false) };
     if has_moved {
@@ -81,10 +85,12 @@ fn delete(broker: &Broker, partition: &Arc<Partition>, expiry: &Expiry) -> Resul
 
 fn remove(partition: &Partition, removal: &Removal) {
     if removal.segment_count > 0 {
-        let log_start = partition.reader().map_or(Offset::ZERO, |reader| reader.log_start());
+        let (log_start, local_start) =
+            partition.reader().map(|reader| (reader.log_start(), reader.local_start())).unwrap_or_default();
+        let local = if local_start > log_start { format!(", on this disk at {local_start}") } else { String::new() };
         tracing::info!(
             partition = %partition.id,
-            "deleted {} segments, {} bytes; the log starts at {log_start}",
+            "deleted {} segments, {} bytes; the log starts at {log_start}{local}",
             removal.segment_count,
             removal.bytes,
         );

@@ -16,6 +16,7 @@ mod patience;
 mod publish;
 mod register;
 mod relocate;
+mod remote_ranges;
 mod repair;
 mod report_logs;
 mod start;

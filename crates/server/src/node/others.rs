@@ -50,6 +50,7 @@ pub(super) fn replication(
         response_bytes_max: config.cluster.response_bytes_max,
         disk_space: Arc::clone(disk_space),
         throttle: Arc::default(),
+        remote_starts: config.store.is_some().then(Arc::default),
     };
     Replication::new(clock, settings, Arc::clone(log_dirs))
 }

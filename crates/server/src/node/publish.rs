@@ -17,6 +17,7 @@ use stream_types::{TopicPartition, Uuid};
 use tokio::sync::{mpsc, oneshot};
 
 use super::open_logs::Opening;
+use super::remote_ranges;
 use crate::broker::Broker;
 use crate::config::ConnectionLimits;
 use crate::controller::Published;
@@ -72,6 +73,7 @@ impl Publisher {
         let image = &published.image;
         let before = self.broker.image();
         let changes = image.topics_changed_since(&before);
+        remote_ranges::follow(&self.broker, &before, image);
         if !before.shares_topics_with(image) {
             self.remove_gone(&changes).await;
             let opening = self.change_partitions(image, &changes);
@@ -244,6 +246,7 @@ impl Publisher {
                 Arc::clone(&traffic),
                 assignment(&self.broker, assigned),
             ));
+            remote_ranges::set(&self.broker, image, &partition);
             opening.extend(self.open(image, topic, Arc::clone(&partition), are_many));
             partitions.push(Some(partition));
         }

@@ -7,11 +7,10 @@ use std::time::Duration;
 use stream_metadata::controller::{DeclareAcls, DeclareAclsReply, RegisterBroker};
 use stream_metadata::{Command, Endpoint, Reply, features};
 use stream_partition::RunFacts;
-use stream_types::{ErrorCode, Uuid};
+use stream_types::ErrorCode;
 
 use super::start::{StartError, storage, surroundings};
 use crate::broker::Broker;
-use crate::clock;
 use crate::config::FlushPolicy;
 use crate::data_dir::{DataDir, boot_id, file_id};
 
@@ -45,7 +44,7 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
     let command = RegisterBroker {
         broker_id: config.node_id,
         cluster_id: data_dir.cluster_id.clone(),
-        incarnation_id: Uuid::from_random(clock::random_16()),
+        incarnation_id: broker.incarnation_id,
         endpoints,
         rack: config.rack.clone(),
         features: features::supported(),

@@ -19,7 +19,7 @@ use stream_metadata::controller::RegisterBroker;
 use stream_partition::Shared;
 use stream_quorum::NodeConfig;
 use stream_store::backup::BackupStatus;
-use stream_types::limits;
+use stream_types::{Uuid, limits};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
@@ -33,7 +33,7 @@ use crate::bearer_keys::BearerKeys;
 use crate::broker::{Authorization, Broker, ProducerIds};
 use crate::broker_links::BrokerLinks;
 use crate::clients::Clients;
-use crate::clock::Clock;
+use crate::clock::{self, Clock};
 use crate::config::{FlushPolicy, Listener, ServerConfig, TlsSettings};
 use crate::controller::{self, ControllerStart};
 use crate::coordinator::{GroupCoordinator, GroupMetadata, TransactionCoordinator};
@@ -137,6 +137,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     let group_metadata = Arc::new(GroupMetadata::new(&static_config));
     let broker = Arc::new(Broker {
         clock,
+        incarnation_id: Uuid::from_random(clock::random_16()),
         partitions: PartitionTable::default(),
         log_dirs,
         replication,

@@ -39,7 +39,7 @@ impl Partition {
     }
 
     /// Says why the partition's leader cannot be followed.
-    pub(super) fn could_not_follow(&self, now: Monotonic, error: &FollowError) {
+    pub(crate) fn could_not_follow(&self, now: Monotonic, error: &FollowError) {
         if let FollowError::Append(AppendError::Damaged { reason }) = error {
             return self.found_damaged(reason);
         }

@@ -8,7 +8,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering as Memory};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
 use stream_log::{CheckRules, Cut, Log, LogError, LogReader, SyncWork};
-use stream_partition::{Answered, Assignment, Effects, FollowError, OpenPlan, Pace, Relocation, Replica, Unsynced};
+use stream_partition::{
+    Answered, Assignment, Effects, FollowError, OpenPlan, Pace, Relocation, RemoteStart, Replica, Unsynced,
+};
 use stream_replica::{EpochEnd, FetchPosition};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Now, TopicPartition, Uuid};
 
@@ -238,6 +240,25 @@ impl Partition {
         drop(writer);
         let (pace, effects) = followed?;
         Ok((pace, self.carry_out(effects)))
+    }
+
+    /// Restarts a follower's log with the state from the object store; whether it could be done now. Waits for the disk, and holds up
+    /// the partition's worker only if that needs this log meanwhile.
+    ///
+    /// # Errors
+    /// When the state is invalid, or the disk refuses.
+    pub(crate) fn restart_tiered(
+        self: &Arc<Self>,
+        now: Now,
+        start: &RemoteStart,
+        log_dirs: &LogDirs,
+    ) -> Result<bool, LogError> {
+        let is_done = self.writer().restart_tiered(now, start, |end| log_dirs.write_end(self, end))?;
+        if is_done {
+            // Under `always` a follower fetches only once its log is synced.
+            self.sync_at_once();
+        }
+        Ok(is_done)
     }
 
     /// Gives up a log that is damaged, to copy its leader's from the start; whether it could be done now.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stream_codec::batch::TimestampType;
 use stream_codec::compression::Compression;
-use stream_log::{CheckRules, LogConfig};
+use stream_log::{CheckRules, LocalRetention, LogConfig};
 use stream_metadata::config_def::{self, CompressionType, StaticConfig, TopicConfig};
 use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage};
 use stream_schema::registry::Subject;
@@ -143,12 +143,22 @@ fn log_config(config: &ServerConfig, producer_id_expiration_ms: i64, topic: &Top
         compact: topic.cleanup_policy.compact,
         retention_ms: (topic.retention_ms >= 0).then_some(topic.retention_ms),
         retention_bytes: u64::try_from(topic.retention_bytes).ok(),
-        local_retention: None,
+        local_retention: local_retention(topic),
         delete_retention_ms: topic.delete_retention_ms,
         producer_id_expiration_ms,
         tail_cache_bytes_max: limits::TAIL_CACHE_BYTES_PER_PARTITION_MAX,
         disk_reserve_bytes: config.disk_reserve_bytes,
     }
+}
+
+/// `None` unless segments are uploaded. A broker's default may be above the topic's total retention, which then applies.
+fn local_retention(topic: &TopicConfig) -> Option<LocalRetention> {
+    let tiering = topic.tiering.filter(|tiering| !tiering.is_copy_disabled)?;
+    let lowest = |limits: [i64; 2]| limits.into_iter().filter(|limit| *limit >= 0).min();
+    Some(LocalRetention {
+        ms: lowest([tiering.local_retention_ms, topic.retention_ms]),
+        bytes: lowest([tiering.local_retention_bytes, topic.retention_bytes]).map(i64::unsigned_abs),
+    })
 }
 
 fn check_rules(topic: &TopicConfig) -> CheckRules {

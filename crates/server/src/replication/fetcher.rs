@@ -8,8 +8,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stream_client::{ClientError, Connection};
 use stream_log::LogError;
-use stream_partition::{Answered, Pace};
-use stream_replica::{EpochEnd, FetchAnswer};
+use stream_partition::{Answered, FollowError, Pace};
+use stream_replica::{EpochEnd, FetchAnswer, FetchPosition};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex};
 use stream_wire::fetch::{FetchRequest, FetchResponse, PartitionData};
 use tokio::sync::{Notify, oneshot};
@@ -214,6 +214,11 @@ impl Fetcher {
             for data in topic.partitions {
                 let key = (topic.topic_id, PartitionIndex(data.partition_index));
                 let (Some(partition), Some(position)) = (partitions.get(&key), asked.position(key)) else { continue };
+                if data.error_code == ErrorCode::OffsetMovedToTieredStorage.code() {
+                    self.request_remote_start(partition, position, Offset(data.log_start_offset));
+                    asked.again(key, Some(self.clock.monotonic().plus(REST)));
+                    continue;
+                }
                 let answer = answer(&data);
                 let records = data.records.and_then(|records| records.to_bytes()).unwrap_or_default();
                 if self.settings.is_slowed(partition) {
@@ -239,6 +244,13 @@ impl Fetcher {
         }
         if !unsaved.is_empty() {
             self.save_log_starts(asked, unsaved).await;
+        }
+    }
+
+    fn request_remote_start(&self, partition: &Arc<Partition>, position: FetchPosition, log_start: Offset) {
+        match &self.settings.remote_starts {
+            Some(starts) => starts.request(partition, position, log_start),
+            None => partition.could_not_follow(self.clock.monotonic(), &FollowError::NoStore),
         }
     }
 

@@ -3,6 +3,7 @@
 //! What an answer means is decided in `stream_partition`; each partition takes it in on its log's own thread.
 
 mod fetcher;
+mod remote_starts;
 mod request;
 mod throttle;
 
@@ -22,6 +23,7 @@ use crate::broker_links::address_of;
 use crate::clock::Clock;
 use crate::partitions::{DiskSpace, LogDirs, Partition, PartitionTable};
 use fetcher::Fetcher;
+pub(crate) use remote_starts::{RemoteStarts, StartRequest};
 pub(crate) use throttle::Throttle;
 
 /// Partitions whose in-sync replicas may wait to be looked at.
@@ -57,6 +59,8 @@ pub(crate) struct FetchSettings {
     pub(crate) disk_space: Arc<DiskSpace>,
     /// `follower.replication.throttled.rate`
     pub(crate) throttle: Arc<Throttle>,
+    /// For partitions that are below their leader's local start; `None` on a broker without an object store.
+    pub(crate) remote_starts: Option<Arc<RemoteStarts>>,
 }
 
 impl FetchSettings {
@@ -121,6 +125,11 @@ impl Replication {
             relocation_throttle: Throttle::default(),
         };
         (replication, to_review)
+    }
+
+    /// The followers that need their state from the object store.
+    pub(crate) fn remote_starts(&self) -> Option<&RemoteStarts> {
+        self.settings.remote_starts.as_deref()
     }
 
     /// Has somebody look at who is in sync. What is lost here is looked at with all others.
