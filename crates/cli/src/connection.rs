@@ -97,6 +97,19 @@ pub(crate) fn client(
     client_with(bootstrap_server, properties, timeout)
 }
 
+/// The client configuration for the flags `--bootstrap-server` and `--command-config`, with the defaults of every client command.
+///
+/// # Errors
+/// If the file or an address is invalid.
+pub fn client_config(
+    bootstrap_server: Option<String>,
+    command_config: Option<PathBuf>,
+) -> Result<ClientConfig, CliError> {
+    let arguments =
+        ConnectionArguments { bootstrap_server, command_config, profile: None, timeout: None, output: Format::Table };
+    Ok(arguments.silent_client()?.config().clone())
+}
+
 /// As [`client`], with properties that were read already.
 pub(crate) fn client_with(
     bootstrap_server: &str,

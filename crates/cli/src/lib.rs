@@ -40,6 +40,7 @@ mod watch;
 pub use cluster::{ClusterFacts, Diagnosis, Unread};
 pub use command::{Command, run};
 pub use completions::answer_shell;
+pub use connection::client_config;
 pub use consume::record_format::as_json as record_as_json;
 pub use dead_letters::{LetterCount, LettersToReplay, REPLAY_GROUP, Replayed, count_letters, replay_letters};
 pub use error::CliError;

@@ -19,6 +19,6 @@ mod serve;
 pub use backend::{Access, Backend, Caller, Credentials, Readiness, Resource, Tls};
 pub use body::BodyCharge;
 pub use listen::{BindError, Sockets, is_not_there_yet, listen, unresolved};
-pub use proxy::Network;
+pub use proxy::{Network, forwarded_for};
 pub use registry::{Arrival, RegistryRefusal, RegistrySession, SchemaRegistry};
 pub use serve::{Site, serve};

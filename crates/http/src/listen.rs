@@ -115,6 +115,11 @@ impl Sockets {
         Ok(Sockets { listeners })
     }
 
+    /// For a server of another crate.
+    pub fn into_listeners(self) -> Vec<TcpListener> {
+        self.listeners
+    }
+
     /// The addresses that were bound, with the ports that the operating system chose.
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect()

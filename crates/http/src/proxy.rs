@@ -83,6 +83,11 @@ impl Forwarded {
     }
 }
 
+/// The entries of `X-Forwarded-For`, from the right; `None` for one that is not an address.
+pub fn forwarded_for(headers: &HeaderMap) -> impl Iterator<Item = Option<IpAddr>> {
+    entries_from_last(headers, "x-forwarded-for").map(|entry| Some(parse_address(entry)?.ip()))
+}
+
 /// The comma-separated entries of every line of a header. One that is not UTF-8 is empty.
 fn entries_from_last<'a>(headers: &'a HeaderMap, name: &'static str) -> impl Iterator<Item = &'a str> {
     let lines = headers.get_all(name).into_iter().rev();

@@ -33,5 +33,5 @@ pub use indent::indented;
 pub use json::KeyField;
 pub use outline::FieldChanges;
 pub use schema::{Dependency, Schema, SchemaType};
-pub use surrogates::parse_json;
+pub use surrogates::{parse_json, replace_lone as replace_lone_surrogates};
 pub use validator::{MessageType, Validator, Violation};

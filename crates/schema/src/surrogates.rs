@@ -12,7 +12,8 @@ pub fn parse_json(text: &[u8]) -> Option<Value> {
 }
 
 /// A copy of the same length without lone surrogates; none if the text has none.
-pub(crate) fn replace_lone(text: &[u8]) -> Option<Vec<u8>> {
+#[must_use]
+pub fn replace_lone(text: &[u8]) -> Option<Vec<u8>> {
     let (mut copy, mut at) = (None::<Vec<u8>>, 0_usize);
     while let Some(byte) = text.get(at) {
         let next = at + REPLACEMENT.len();

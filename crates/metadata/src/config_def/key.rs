@@ -73,6 +73,8 @@ pub enum Check {
     ThrottledReplicas,
     /// `earliest`, `latest` or `by_duration:` with an ISO 8601 duration (KIP-932).
     OffsetReset,
+    /// A list of `token:team_id`, with each token once.
+    Tokens,
 }
 
 /// Where a broker key may be changed while the broker runs.
@@ -207,6 +209,7 @@ impl ConfigKey {
             Check::ListOf(texts) | Check::SomeOf(texts) => format!("list of {}", texts.join(", ")),
             Check::ThrottledReplicas => "list of partition:broker, or *".to_owned(),
             Check::OffsetReset => "earliest, latest, by_duration:PnDTnHnMn.nS".to_owned(),
+            Check::Tokens => "list of token:team_id".to_owned(),
             Check::Endpoints => "list of host:port".to_owned(),
             Check::Any | Check::NonEmpty => kind.to_owned(),
         }

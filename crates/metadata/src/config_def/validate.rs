@@ -93,6 +93,7 @@ fn check_text(key: &ConfigKey, value: &str) -> Result<(), String> {
         Check::ThrottledReplicas if !is_throttled_replicas(value) => {
             Err("it must be * or a list of partition:broker".to_owned())
         }
+        Check::Tokens => check_tokens(value),
         Check::OffsetReset
             if !matches!(value, "earliest" | "latest")
                 && !value.strip_prefix("by_duration:").is_some_and(is_duration) =>
@@ -115,6 +116,20 @@ fn check_entries(value: &str) -> Result<(), String> {
         }
         if !seen.insert(entry) {
             return Err(format!("{entry} is listed twice"));
+        }
+    }
+    Ok(())
+}
+
+fn check_tokens(value: &str) -> Result<(), String> {
+    let mut tokens = BTreeSet::new();
+    for entry in list_items(value) {
+        let pair = entry.split_once(':').map(|(token, team)| (token.trim(), team.trim()));
+        let Some((token, _)) = pair.filter(|(token, team)| !token.is_empty() && !team.is_empty()) else {
+            return Err("it must be a list of token:team_id, such as phc_abc:team_1".to_owned());
+        };
+        if !tokens.insert(token) {
+            return Err(format!("the token {token} is listed twice"));
         }
     }
     Ok(())

@@ -1,6 +1,6 @@
 //! Our own keys; docs/configuration.md tells them at length.
 
-use super::super::key::{ConfigKey, ConfigType, boolean, list, long, string, unset};
+use super::super::key::{Check, ConfigKey, ConfigType, boolean, list, long, string, unset};
 
 pub(super) static KEYS: &[ConfigKey] = &[
     boolean("hanzo.allow.unsecured", "false")
@@ -23,6 +23,31 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("How often a broker with tiered storage uploads a backup; 0 turns backups off.")
         .note("See docs/backup.md."),
+    string("hanzo.capture.dead.letter.topic", "dead_letter")
+        .honoured()
+        .doc("The topic for captured events that are invalid.")
+        .note("Created if it is missing and capture's user has the permission."),
+    long("hanzo.capture.linger.ms", "5")
+        .range(0, 1000)
+        .honoured()
+        .doc("How long captured events wait for those of other requests; 500 events end the wait."),
+    string("hanzo.capture.listener", "")
+        .honoured()
+        .doc("The address for events from PostHog's SDKs, with https:// before it for TLS; empty turns capture off.")
+        .note("By convention port 3000 (docs/capture.md)."),
+    list("hanzo.capture.tokens", "")
+        .check(Check::Tokens)
+        .cluster_wide()
+        .live()
+        .doc("The tokens that capture accepts, each with the team that owns its events."),
+    string("hanzo.capture.topic", "events_plugin_ingestion")
+        .honoured()
+        .doc("The topic for captured events.")
+        .note("Capture never creates it."),
+    long("hanzo.capture.trusted.proxies", "0")
+        .range(0, 100)
+        .honoured()
+        .doc("How many entries of X-Forwarded-For, from the right, capture trusts for the client's address."),
     string("hanzo.catalog.enforce", "off")
         .one_of(&["off", "names", "registered"])
         .honoured()
