@@ -16,8 +16,8 @@ use crate::peers::join_address;
 
 const DIAL_MAX: Duration = Duration::from_secs(2);
 const CLIENT_ID: &str = "hanzo-stream-broker";
-/// Connections to one broker that are kept for later forwarded requests.
-const IDLE_CONNECTIONS_MAX: usize = 4;
+/// Connections to one broker that are kept for later forwarded requests. Capture uses one for each partition that it writes.
+const IDLE_CONNECTIONS_MAX: usize = 32;
 
 /// Requests that share a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

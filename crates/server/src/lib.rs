@@ -27,6 +27,7 @@ mod audit_records;
 mod bearer_keys;
 mod broker;
 mod broker_links;
+mod capture;
 mod clients;
 mod console;
 mod controller;

@@ -27,6 +27,9 @@ enum Command {
     /// Run a broker; without options, a single-node cluster on localhost.
     #[command(after_help = SERVER_EXAMPLES)]
     Server(ServerArguments),
+    /// Accept events from PostHog's SDKs, and produce them to a cluster
+    #[command(after_help = CAPTURE_EXAMPLES)]
+    Capture(CaptureArguments),
     /// Take over the data directory of a stopped Apache Kafka node (3.7 to 4.x, KRaft)
     #[command(after_help = ADOPT_EXAMPLES)]
     Adopt(AdoptCommand),
@@ -60,6 +63,16 @@ Later sources win: the file, the environment (KAFKA_CFG_NUM_PARTITIONS=8 or
 KAFKA_NUM_PARTITIONS=8), --set.
 
 Exit status: 0 stopped on request, 2 wrong usage or configuration, 4 the storage failed.";
+
+const CAPTURE_EXAMPLES: &str = "\
+Examples:
+  hanzo-stream capture --set hanzo.capture.tokens=phc_abc:team_1
+      from http://localhost:3000 to the topic events_plugin_ingestion at localhost:9092
+  hanzo-stream capture --bootstrap-server kafka:9092 \\
+      --command-config client.properties --config capture.properties
+      with a login; changes to hanzo.capture.tokens in the file apply while it runs
+
+Exit status: 0 stopped on request, 2 wrong usage or configuration.";
 
 const ADOPT_EXAMPLES: &str = "\
 Examples:
@@ -138,6 +151,25 @@ struct StoppedNodeArguments {
 }
 
 #[derive(Args)]
+struct CaptureArguments {
+    /// Bootstrap brokers, separated by commas [default: as for the client commands]
+    #[arg(long, value_name = "HOST:PORT")]
+    bootstrap_server: Option<String>,
+
+    /// Read Kafka client properties, such as TLS and SASL, from a file
+    #[arg(long, value_name = "FILE")]
+    command_config: Option<PathBuf>,
+
+    /// Read hanzo.capture.* and other keys from a .properties file
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+
+    /// Set a key, overriding the file and the environment; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
+    set: Vec<(String, String)>,
+}
+
+#[derive(Args)]
 struct AdoptCommand {
     /// All of the node's log.dirs
     #[arg(value_name = "DIR", required = true)]
@@ -207,6 +239,10 @@ fn main() -> ExitCode {
     let command_line = parsed.unwrap_or_else(|error| refuse(&error));
     match command_line.command {
         Command::Server(arguments) => server(arguments),
+        Command::Capture(CaptureArguments { bootstrap_server, command_config, config, set }) => {
+            let arguments = Arguments { config_file: config, set, ..Arguments::default() };
+            node::run_capture(arguments, bootstrap_server, command_config)
+        }
         Command::Adopt(AdoptCommand { dirs, dry_run, undo, config, output }) => {
             let format = match output {
                 OutputFormat::Table => ReportFormat::Table,

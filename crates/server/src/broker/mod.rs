@@ -67,6 +67,8 @@ pub(crate) struct Broker {
     pub(crate) transactions: TransactionCoordinator,
     pub(crate) unread: Arc<UnreadRecords>,
     pub(crate) schemas: Schemas,
+    /// Set when capture starts.
+    pub(crate) capture: std::sync::OnceLock<stream_capture::Capture>,
     pub(crate) problems: Problems,
     pub(crate) links: BrokerLinks,
     /// None without `hanzo.store.url`.

@@ -22,8 +22,8 @@ use super::settings::{Settings, Source};
 use super::{
     FlushPolicy, GroupSettings, Listener, LogFormat, LogSettings, MetricsSettings, NetworkSettings, OffsetsSettings,
     QuotaSettings, SaslSettings, ServerConfig, TlsSettings, TokenSettings, TopicSettings, TransactionSettings, Warning,
-    authorizer, classify, cluster, connections, http, image, listener, login_file, network, placeholders, properties,
-    registry, relied_on, sasl, security, ssl,
+    authorizer, capture, classify, cluster, connections, http, image, listener, login_file, network, placeholders,
+    properties, registry, relied_on, sasl, security, ssl,
 };
 
 /// What the command line says about the configuration.
@@ -169,8 +169,7 @@ impl ServerConfig {
                 declared.open_files.push(path);
             }
         }
-        let memory = (machine.memory_bytes / 4).max(MEMORY_BYTES_MIN).to_string();
-        settings.infer("hanzo.memory.bytes", &memory, "a quarter of this machine's or container's memory");
+        infer_memory(&mut settings, machine);
         let mut config = build(settings, machine, declared)?;
         config.is_ephemeral = arguments.ephemeral;
         (config.store, config.archive_url) =
@@ -185,6 +184,11 @@ impl ServerConfig {
         warnings.extend(image_tls.and_then(|image_tls| image_tls.warning(&config.settings, &config.tls)));
         Ok(Loaded { config, warnings })
     }
+}
+
+pub(super) fn infer_memory(settings: &mut Settings, machine: &Machine) {
+    let memory = (machine.memory_bytes / 4).max(MEMORY_BYTES_MIN).to_string();
+    settings.infer("hanzo.memory.bytes", &memory, "a quarter of this machine's or container's memory");
 }
 
 /// Whether a file has certificates and no key: the Bitnami image's directory holds both, and certificates are for everybody.
@@ -218,7 +222,7 @@ fn of_file(path: &Path, bytes: &[u8]) -> Result<Settings, ConfigError> {
     Ok(settings)
 }
 
-fn layer(
+pub(super) fn layer(
     arguments: &Arguments,
     file: Option<&[u8]>,
     environment: Environment,
@@ -251,12 +255,7 @@ fn layer(
 fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Result<ServerConfig, ConfigError> {
     let reader = Reader { settings: &settings };
     let network = network::resolve(&settings, machine)?;
-    declared.check_listeners(network.uses_sasl())?;
-    let sasl = sasl_settings(&settings, &network)?;
-    declared.check_logins(&sasl)?;
-    if declared.users.is_empty() {
-        sasl.check_somebody_can_log_in(&network.listeners)?;
-    }
+    let sasl = sasl_settings(&settings, &network, &declared)?;
     let connections_and_requests = network_settings(reader, &network.listeners)?;
     let all_listeners: Vec<_> = network.listeners.iter().chain(&network.controller_listeners).collect();
     let mut tls = ssl::resolve(&settings, &all_listeners, network.controllers.as_ref())?;
@@ -267,7 +266,8 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
     let (http_listener, http_tls) = http::resolve(&settings, &network.listeners, &tls)?.unzip();
     let image_http = http_listener.as_ref().filter(|_| machine.is_image);
     let (registry_listener, registry_tls) = registry::resolve(reader, &network.listeners, image_http)?.unzip();
-    tls.extend([http_tls, registry_tls].into_iter().flatten().flatten());
+    let (capture, capture_tls) = capture::resolve(reader, &network.listeners)?.filter(|_| network.roles.broker).unzip();
+    tls.extend([http_tls, registry_tls, capture_tls].into_iter().flatten().flatten());
     Ok(ServerConfig {
         tls,
         node_id: network.node_id,
@@ -283,6 +283,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         http_listener,
         console: http::console(&settings),
         registry_listener,
+        capture,
         log_dirs: log_dirs(reader)?,
         topics: topic_settings(reader)?,
         offsets: offsets_settings(reader)?,
@@ -328,7 +329,12 @@ fn flush_policy(reader: Reader<'_>) -> FlushPolicy {
     }
 }
 
-fn sasl_settings(settings: &Settings, network: &network::Network) -> Result<SaslSettings, ConfigError> {
+fn sasl_settings(
+    settings: &Settings,
+    network: &network::Network,
+    declared: &DeclaredAccess,
+) -> Result<SaslSettings, ConfigError> {
+    declared.check_listeners(network.uses_sasl())?;
     let listeners = || network.listeners.iter().chain(&network.controller_listeners);
     sasl::check_listener_names(settings, listeners().map(|listener| listener.name.as_str()))?;
     let sasl = sasl::resolve(settings, listeners())?;
@@ -336,6 +342,10 @@ fn sasl_settings(settings: &Settings, network: &network::Network) -> Result<Sasl
     sasl::check_own_mechanism(settings, "sasl.mechanism.inter.broker.protocol", own)?;
     let controllers = network.controller_listener_names.first().and_then(|name| sasl.listeners.get(name));
     sasl::check_own_mechanism(settings, "sasl.mechanism.controller.protocol", controllers)?;
+    declared.check_logins(&sasl)?;
+    if declared.users.is_empty() {
+        sasl.check_somebody_can_log_in(&network.listeners)?;
+    }
     Ok(sasl)
 }
 
@@ -379,11 +389,11 @@ fn audit_topic(reader: Reader<'_>) -> Result<Option<String>, ConfigError> {
     }
 }
 
-fn log_format(reader: Reader<'_>) -> LogFormat {
+pub(super) fn log_format(reader: Reader<'_>) -> LogFormat {
     if reader.text_or_default("hanzo.log.format") == "json" { LogFormat::Json } else { LogFormat::Text }
 }
 
-fn log_level(reader: Reader<'_>) -> Result<String, ConfigError> {
+pub(super) fn log_level(reader: Reader<'_>) -> Result<String, ConfigError> {
     const KEY: &str = "hanzo.log.level";
     let text = reader.text_or_default(KEY);
     // A word alone that is no level would be taken for a target.

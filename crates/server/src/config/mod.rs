@@ -8,6 +8,7 @@ mod authorizer;
 mod bitnami_tls;
 #[cfg(test)]
 mod brought;
+mod capture;
 mod check;
 mod classify;
 mod cluster;
@@ -49,6 +50,8 @@ use stream_security::quota::QuotaWindow;
 use stream_store::{StoreConfig, StoreUrl};
 use stream_types::NodeId;
 
+pub use capture::{CaptureProcessConfig, CaptureSettings};
+pub(crate) use capture::{NAME as CAPTURE_LISTENER, TOKENS as CAPTURE_TOKENS};
 pub use classify::Warning;
 pub use cluster::{ClusterSettings, OutgoingTls};
 pub use connections::{ConnectionLimits, ListenerLimits};
@@ -289,6 +292,8 @@ pub struct ServerConfig {
     pub console: ConsoleMode,
     /// `hanzo.registry.listener`; none for off.
     pub registry_listener: Option<RegistryListener>,
+    /// `hanzo.capture.*`; none for off.
+    pub capture: Option<CaptureSettings>,
     /// `hanzo.flush.policy`
     pub flush_policy: FlushPolicy,
     /// `hanzo.memory.bytes`

@@ -29,7 +29,7 @@ pub(crate) const CIPHER_SUITES: &[&str] = &[
 ];
 
 /// `hanzo.http.listener` and `hanzo.registry.listener`, which have no entries in `listeners`.
-const HTTP_LISTENERS: [&str; 2] = ["http", "registry"];
+const HTTP_LISTENERS: &[&str] = &["capture", "http", "registry"];
 const TLS_1_2: &str = "TLSv1.2";
 const TLS_1_3: &str = "TLSv1.3";
 /// What the table calls the default is Kafka's; this broker's is the newest alone.

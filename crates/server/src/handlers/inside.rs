@@ -1,11 +1,12 @@
-//! Requests in the name of a user who is already authenticated: from this broker's console over a connection without a socket, or
-//! forwarded by the console of another broker.
+//! Requests in the name of a user who is already authenticated: from this broker's console or capture over a connection without a
+//! socket, or forwarded by another broker.
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use stream_client::{Client, ClientConfig, Link, Security};
 use stream_codec::Decoder;
 use stream_log::disk::read_up_to;
 use stream_types::{NodeId, limits};
@@ -19,28 +20,56 @@ use tokio::task::spawn_blocking;
 use super::ask::settle;
 use super::request::{Request, Responder};
 use crate::broker::Broker;
+use crate::broker_links::address_of;
 use crate::forwarding::{self, Envelope};
 use crate::net::{Answer, ListenerInfo, OutputSegment, Pending, Session};
 use crate::reports::{self, Query};
 
 /// What one side may have written before the other one reads it (bytes).
 const BUFFER_BYTES: usize = 64 * 1024;
+/// Stands for this broker until a client has metadata.
+const BOOTSTRAP: &str = "this broker";
 const DISK_HANGS: &str = "it is fenced because its disk hangs";
 
 /// Limits the threads that compute reports for other brokers.
 static REPORT_PERMITS: Semaphore = Semaphore::const_new(4);
+
+/// A client of the whole cluster in the name of `session`, with `wait` for each operation. It reaches this broker in process, and
+/// others through `forwarding`.
+pub(crate) fn client(broker: &Arc<Broker>, session: Session, client_id: &str, wait: Duration) -> Client {
+    let broker = Arc::clone(broker);
+    let link = Link::new(move |address| {
+        let (broker, session, node) = (Arc::clone(&broker), session.clone(), node_at(&broker, address));
+        async move {
+            let unknown = || io::Error::new(io::ErrorKind::Unsupported, "no broker is registered at this address");
+            connect(broker, session, node.ok_or_else(unknown)?, wait).await
+        }
+    });
+    Client::new(ClientConfig {
+        bootstrap: vec![BOOTSTRAP.to_owned()],
+        client_id: client_id.to_owned(),
+        timeout: wait,
+        request_timeout: wait,
+        security: Security::by(link),
+    })
+}
+
+fn node_at(broker: &Broker, address: &str) -> Option<NodeId> {
+    if address == BOOTSTRAP {
+        return Some(broker.node_id());
+    }
+    let (image, listener) = (broker.image(), &broker.config.inter_broker_listener_name);
+    // A fenced broker may still be registered with an address that another one has taken over.
+    let found = image.brokers().filter(|known| address_of(&image, known.id, listener).is_ok_and(|at| at == address));
+    found.min_by_key(|known| known.fenced).map(|known| known.id)
+}
 
 /// The client's end of a connection to `node`. Requests are served in the name of `session`, one after another; another broker gets
 /// `wait` for each.
 ///
 /// # Errors
 /// If `node` is another broker, and does not accept forwarded requests.
-pub(crate) async fn connect(
-    broker: Arc<Broker>,
-    session: Session,
-    node: NodeId,
-    wait: Duration,
-) -> io::Result<DuplexStream> {
+async fn connect(broker: Arc<Broker>, session: Session, node: NodeId, wait: Duration) -> io::Result<DuplexStream> {
     if node != broker.node_id() {
         forwarding::forward(&broker, node, &session, forwarding::MESSAGE_KIND, &[], wait).await?;
     }
@@ -49,7 +78,7 @@ pub(crate) async fn connect(
         if let Err(error) = serve(&mut far, &broker, &session, node, wait).await
             && error.kind() != io::ErrorKind::UnexpectedEof
         {
-            tracing::debug!("the console's connection to broker {node} ended: {error}");
+            tracing::debug!("an in-process connection to broker {node} ended: {error}");
         }
     });
     Ok(near)

@@ -102,7 +102,7 @@ use crate::telemetry::metrics::Metrics;
 use request::{Request, Responder};
 
 pub(crate) use ask::ask;
-pub(crate) use inside::connect;
+pub(crate) use inside::client;
 pub(crate) use node_message::probe_overdue_brokers;
 
 impl Service for Broker {

@@ -1,6 +1,7 @@
 //! What this broker reports to `cluster status`: one finding for each cause, one file for each source. And its readiness.
 
 mod archive;
+mod capture;
 pub(crate) mod coordinators;
 mod feature_level;
 mod hung_disk;
@@ -35,6 +36,7 @@ const SOURCES: &[Source] = &[
     coordinators::findings,
     open_transactions::findings,
     archive::findings,
+    capture::findings,
     feature_level::findings,
 ];
 

@@ -32,6 +32,9 @@ impl Collector for BrokerCollector {
         let state = state::take(&self.broker);
         let mut families = Families::default();
         scrape::write(&mut families, &self.broker.metrics, &state, self.broker.config.metrics);
+        if let Some(capture) = self.broker.capture.get() {
+            super::capture::write(&mut families, &capture.stats());
+        }
         families.into_vec()
     }
 }

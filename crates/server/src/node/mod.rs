@@ -1,6 +1,7 @@
 //! One node: how it starts and stops, and what it does with committed metadata. It alone knows everybody.
 
 mod audit_topic;
+mod capture_process;
 mod check;
 mod dir_failures;
 mod expired_tokens;
@@ -22,5 +23,6 @@ mod report_logs;
 mod start;
 mod stop;
 
+pub use capture_process::run_capture;
 pub use check::check_data;
 pub use start::{missing_log_dirs, run};

@@ -95,6 +95,9 @@ impl Publisher {
             self.broker.admission.follow(&before, image);
         }
         self.broker.current_image.store(Arc::clone(image));
+        if !before.shares_configs_with(image) {
+            crate::capture::update_tokens(&self.broker);
+        }
         self.broker.replication.follow(&self.broker.partitions, image, &changes);
         let was_active = |id| before.broker(id).is_some_and(|broker| broker.is_active());
         if image.brokers().any(|broker| broker.is_active() && !was_active(broker.id)) {

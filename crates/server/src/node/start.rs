@@ -32,6 +32,7 @@ use crate::audit::AuditTrail;
 use crate::bearer_keys::BearerKeys;
 use crate::broker::{Authorization, Broker, ProducerIds};
 use crate::broker_links::BrokerLinks;
+use crate::capture;
 use crate::clients::Clients;
 use crate::clock::{self, Clock};
 use crate::config::{FlushPolicy, Listener, ServerConfig, TlsSettings};
@@ -47,7 +48,7 @@ use crate::history::History;
 use crate::maintenance::Maintenance;
 use crate::monitoring::http;
 use crate::net::{self, Admission, BoundListener, ListenerInfo, ListenerTls, Memory};
-use crate::partitions::{DiskSpace, Flusher, LogDirs, PartitionTable, WorkerContext, Workers};
+use crate::partitions::{DiskSpace, Flusher, LogDirs, Partition, PartitionTable, WorkerContext, Workers};
 use crate::problems::Problems;
 use crate::quotas::ClientQuotas;
 use crate::registry;
@@ -114,7 +115,7 @@ pub fn run(config: ServerConfig) -> ExitCode {
     }
 }
 
-fn report(error: StartError) -> ExitCode {
+pub(super) fn report(error: StartError) -> ExitCode {
     logging::last_words(error.text);
     ExitCode::from(error.code)
 }
@@ -124,12 +125,12 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     let patience = Patience::new(clock, config.start_wait);
     let bearer_keys = BearerKeys::load(&config).map_err(surroundings)?;
     let (listeners, certificates) = bind_all(&mut config, &patience).await?;
-    let (http_sockets, registry_sockets) = bind_http(&config, &patience).await?;
+    let http_sockets = bind_http(&config, &patience).await?;
     let data_dir = open_data_dir(&config, &patience).await?;
     let (disk_watch, disk) = DiskWatch::new(Arc::new(FileDisk), data_dir.paths());
     let (log_dirs, disk_space) = load_log_dirs(&config, &disk, &data_dir)?;
     let (replication, to_review) = others::replication(&config, clock, &log_dirs, &disk_space);
-    let static_config = registry::static_config(registry_sockets.as_ref(), &config);
+    let static_config = registry::static_config(http_sockets.registry.as_ref(), &config);
     let (controller, images) = start_controller(&config, &data_dir, &static_config, &disk, clock)?;
     let (metrics, memory) = (Metrics::new(), memory(&config));
     let workers = start_workers(&config, clock, disk, &metrics, memory.budget(), cores)?;
@@ -151,6 +152,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
         transactions: TransactionCoordinator::start(clock, &config, cores),
         archive: Default::default(),
         schemas: Schemas::default(),
+        capture: Default::default(),
         problems: Problems::default(),
         links: BrokerLinks::default(),
         store: config.store.clone().map(stream_store::Store::open),
@@ -176,7 +178,20 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
         config,
     });
     let publishing = follow(&broker, images);
-    let health = http::start(http_sockets, &broker, registry::url(registry_sockets.as_ref(), &broker.config));
+    join_and_serve(broker, data_dir, (listeners, http_sockets), publishing, to_review, orphaned).await
+}
+
+/// Joins the cluster, opens the ports, and serves until the broker is told to stop.
+async fn join_and_serve(
+    broker: Arc<Broker>,
+    data_dir: DataDir,
+    (listeners, http_sockets): (Vec<BoundListener>, HttpSockets),
+    publishing: JoinHandle<Publisher>,
+    to_review: mpsc::Receiver<Arc<Partition>>,
+    orphaned: impl Future<Output = ()>,
+) -> Result<(), StartError> {
+    let health =
+        http::start(http_sockets.console, &broker, registry::url(http_sockets.registry.as_ref(), &broker.config));
     let listeners = others::meet(&broker, listeners);
     let Some(registration) = register(&broker, &data_dir).await? else { return Ok(()) };
     let (publishing, maintenance) = start_maintenance(&broker, publishing).await?;
@@ -186,8 +201,9 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     broker.credentials.start(&broker.stopping);
     others::join(&broker, &data_dir, registration, to_review).await;
     health.set_serving();
-    registry::start(registry_sockets, &broker, &listeners);
+    registry::start(http_sockets.registry, &broker, &listeners);
     listeners.into_iter().for_each(|listener| listener.start(&broker));
+    capture::start(http_sockets.capture, &broker);
     announce(&broker, &data_dir);
     signals.wait(orphaned, broker.config.is_ephemeral).await;
     stop::stop(&broker, publishing, maintenance).await.map_err(storage)
@@ -305,15 +321,21 @@ fn load_log_dirs(
     Ok((Arc::new(log_dirs), Arc::new(DiskSpace::new(&data_dir.paths(), config.disk_reserve_bytes))))
 }
 
-/// Binds the ports of HTTP: that of metrics and health, and that of the schema registry.
-async fn bind_http(
-    config: &ServerConfig,
-    patience: &Patience,
-) -> Result<(Option<Sockets>, Option<Sockets>), StartError> {
-    let metrics = patience.keep_trying(BindError::may_pass, async || http::bind(config).await).await;
-    let metrics = metrics.map_err(surroundings)?;
-    let schemas = patience.keep_trying(BindError::may_pass, async || registry::bind(config).await).await;
-    Ok((metrics, schemas.map_err(surroundings)?))
+/// The HTTP ports that are on.
+struct HttpSockets {
+    /// With metrics and health.
+    console: Option<Sockets>,
+    registry: Option<Sockets>,
+    capture: Option<Sockets>,
+}
+
+async fn bind_http(config: &ServerConfig, patience: &Patience) -> Result<HttpSockets, StartError> {
+    let console = patience.keep_trying(BindError::may_pass, async || http::bind(config).await).await;
+    let console = console.map_err(surroundings)?;
+    let registry = patience.keep_trying(BindError::may_pass, async || registry::bind(config).await).await;
+    let registry = registry.map_err(surroundings)?;
+    let capture = patience.keep_trying(BindError::may_pass, async || capture::bind(config).await).await;
+    Ok(HttpSockets { console, registry, capture: capture.map_err(surroundings)? })
 }
 
 /// Opens the key stores, binds every listener, and notes in the configuration which ports they got.
@@ -447,7 +469,7 @@ fn abort_when_an_owner_panics() {
 }
 
 /// A core would hold passwords and keys. 1 instead of 0: the kernel then hands none to a program either.
-fn leave_no_core() {
+pub(super) fn leave_no_core() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Core);
     let most = limit.maximum.map_or(1, |maximum| maximum.min(1));
@@ -457,7 +479,7 @@ fn leave_no_core() {
 }
 
 /// Every connection and open segment is a descriptor: take what the system allows, and let logs know how much that is.
-fn raise_file_limit() {
+pub(super) fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
     if limit.current != limit.maximum {

@@ -102,6 +102,7 @@ pub(super) async fn stop(
     publishing: JoinHandle<Publisher>,
     maintenance: Maintenance,
 ) -> Result<(), LogError> {
+    crate::capture::stop(broker).await;
     membership::hand_over(broker).await;
     broker.stopping.ask();
     broker.replication.stop();

@@ -2,6 +2,7 @@
 
 mod acl;
 mod batch;
+mod capture;
 mod request;
 mod sasl;
 
@@ -31,6 +32,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "sasl", run: sasl::exchange, memory_base: 256 * KIB, memory_per_byte: 16 },
     Target { name: "jaas", run: sasl::jaas, memory_base: 64 * KIB, memory_per_byte: 64 },
     Target { name: "acl", run: acl::decide, memory_base: 64 * KIB, memory_per_byte: 256 },
+    Target { name: "capture", run: capture::body, memory_base: 4 * MIB, memory_per_byte: 8 },
 ];
 
 /// Inputs to begin with: target, name, bytes.

@@ -1,0 +1,214 @@
+//! Commits the records of many HTTP requests with acks=all, and reports the outcome of each record.
+//!
+//! Every partition that is being written has a task with its own idempotent producer and connections (`partition`). So an offline
+//! partition or a rejected record affects no other partition. Topics are never created by writing.
+
+mod partition;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use stream_client::clock::random_u64;
+use stream_client::{Client, ClientError, ProducerRecord, partition_for_key};
+use stream_types::ErrorCode;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, timeout_at};
+
+use crate::memory::Charge;
+use partition::{PartitionWriter, Submission};
+
+/// After this, a topic's partition count is refreshed in the background.
+const METADATA_AGE_MAX: Duration = Duration::from_secs(5);
+/// Partitions that one writer writes at a time.
+const PARTITIONS_MAX: usize = 1024;
+/// Requests that wait for one partition.
+const QUEUE_MAX: usize = 32 * 1024;
+
+/// Writes records in the name of one client. Clones share everything.
+#[derive(Clone, Debug)]
+pub struct Writer(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    client: Client,
+    linger: Duration,
+    /// Partition counts, and when they were last requested.
+    topics: Mutex<HashMap<String, (i32, Instant)>>,
+    /// One metadata request at a time for topics that are not cached.
+    lookup: tokio::sync::Mutex<()>,
+    queues: Mutex<HashMap<(String, i32), mpsc::Sender<Submission>>>,
+}
+
+/// What became of one record.
+pub type Outcome = Result<Written, WriteError>;
+
+/// A committed record.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Written {
+    /// Its partition.
+    pub partition: i32,
+    /// Its offset; -1 if the broker recognized a duplicate without naming the offset.
+    pub offset: i64,
+}
+
+/// Why a record is not known to be committed.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum WriteError {
+    /// The cluster refused or cannot be reached.
+    #[error("{0}")]
+    Client(Arc<ClientError>),
+    /// It may still be committed.
+    #[error("no commit in time")]
+    TimedOut,
+    /// It was not sent.
+    #[error("too many requests or partitions are waiting")]
+    Overloaded,
+}
+
+impl From<ClientError> for WriteError {
+    fn from(error: ClientError) -> WriteError {
+        WriteError::Client(Arc::new(error))
+    }
+}
+
+impl WriteError {
+    /// The nearest of Kafka's errors.
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            WriteError::Client(error) => error.code().unwrap_or(ErrorCode::NetworkException),
+            WriteError::TimedOut | WriteError::Overloaded => ErrorCode::RequestTimedOut,
+        }
+    }
+
+    /// Whether the broker rejects the record itself, so that a retry cannot help.
+    pub fn is_rejection(&self) -> bool {
+        matches!(self.code(), ErrorCode::InvalidRecord | ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge)
+    }
+}
+
+impl Writer {
+    /// Records wait up to `linger` for those of other requests.
+    pub fn new(client: Client, linger: Duration) -> Writer {
+        let (topics, lookup, queues) = Default::default();
+        Writer(Arc::new(Shared { client, linger, topics, lookup, queues }))
+    }
+
+    /// Writes `records`, and returns their outcomes in the same order. Those without a partition or a key share a random partition.
+    /// `charge` is kept until they have left the queue, even if this future is dropped.
+    ///
+    /// # Errors
+    /// If the topic is missing or denied, or its metadata is unavailable. Nothing was sent then.
+    pub async fn write(
+        &self,
+        topic: &str,
+        records: Vec<ProducerRecord>,
+        charge: &Arc<Charge>,
+        deadline: Instant,
+    ) -> Result<Vec<Outcome>, WriteError> {
+        let highest = records.iter().filter_map(|record| record.partition).max().unwrap_or(0);
+        let count = self.partition_count(topic, highest, deadline).await?;
+        let mut outcomes: Vec<Outcome> = vec![Err(WriteError::TimedOut); records.len()];
+        let mut by_partition = BTreeMap::<i32, (Vec<usize>, Vec<ProducerRecord>)>::new();
+        let mut keyless = None;
+        for (index, mut record) in records.into_iter().enumerate() {
+            let partition = match (record.partition, &record.key) {
+                (Some(partition), _) => partition,
+                (None, Some(key)) => partition_for_key(key, count),
+                (None, None) => *keyless.get_or_insert_with(|| (random_u64() % count as u64) as i32),
+            };
+            record.partition = Some(partition);
+            let (indexes, records) = by_partition.entry(partition).or_default();
+            indexes.push(index);
+            records.push(record);
+        }
+        let mut pending = Vec::with_capacity(by_partition.len());
+        for (partition, (indexes, records)) in by_partition {
+            let (reply, replied) = oneshot::channel();
+            let submission =
+                Submission { records, arrived: Instant::now(), deadline, reply, _charge: Arc::clone(charge) };
+            let submitted = if (0..count).contains(&partition) {
+                self.submit(topic, partition, submission)
+            } else {
+                let what = format!("partition {topic}-{partition}");
+                Err(ClientError::refused(what, ErrorCode::UnknownTopicOrPartition).into())
+            };
+            match submitted {
+                Ok(()) => pending.push((indexes, replied)),
+                Err(error) => indexes.into_iter().for_each(|index| outcomes[index] = Err(error.clone())),
+            }
+        }
+        for (indexes, replied) in pending {
+            if let Ok(Ok(results)) = timeout_at(deadline, replied).await {
+                indexes.into_iter().zip(results).for_each(|(index, outcome)| outcomes[index] = outcome);
+            }
+        }
+        Ok(outcomes)
+    }
+
+    pub(crate) fn client(&self) -> &Client {
+        &self.0.client
+    }
+
+    /// At least 1. A cached count is used if it includes `partition`.
+    pub(crate) async fn partition_count(
+        &self,
+        topic: &str,
+        partition: i32,
+        deadline: Instant,
+    ) -> Result<i32, WriteError> {
+        let cached = || self.cached_count(topic).filter(|count| partition < *count);
+        if let Some(count) = cached() {
+            return Ok(count);
+        }
+        let look_up = async {
+            let _turn = self.0.lookup.lock().await;
+            match cached() {
+                Some(count) => Ok(count),
+                None => self.0.refresh(topic).await,
+            }
+        };
+        Ok(timeout_at(deadline, Box::pin(look_up)).await.map_err(|_| WriteError::TimedOut)??)
+    }
+
+    fn cached_count(&self, topic: &str) -> Option<i32> {
+        let mut topics = self.0.topics.lock();
+        let (count, requested) = topics.get_mut(topic)?;
+        if requested.elapsed() > METADATA_AGE_MAX {
+            *requested = Instant::now();
+            let (shared, topic) = (Arc::clone(&self.0), topic.to_owned());
+            tokio::spawn(async move { shared.refresh(&topic).await });
+        }
+        Some(*count)
+    }
+
+    fn submit(&self, topic: &str, partition: i32, submission: Submission) -> Result<(), WriteError> {
+        // A task removes its queue under this lock, so it cannot miss a submission.
+        let mut queues = self.0.queues.lock();
+        let key = (topic.to_owned(), partition);
+        if queues.get(&key).is_none_or(mpsc::Sender::is_closed) {
+            if queues.len() >= PARTITIONS_MAX {
+                return Err(WriteError::Overloaded);
+            }
+            let (sender, queue) = mpsc::channel(QUEUE_MAX);
+            tokio::spawn(PartitionWriter::new(Arc::clone(&self.0), key.clone()).run(queue));
+            queues.insert(key.clone(), sender);
+        }
+        queues.get(&key).and_then(|queue| queue.try_send(submission).ok()).ok_or(WriteError::Overloaded)
+    }
+}
+
+impl Shared {
+    async fn refresh(&self, topic: &str) -> Result<i32, ClientError> {
+        let found = self.client.topic(topic).await;
+        let count = found.map(|found| i32::try_from(found.partitions.len()).unwrap_or(i32::MAX).max(1));
+        match &count {
+            Ok(count) => drop(self.topics.lock().insert(topic.to_owned(), (*count, Instant::now()))),
+            Err(error) if error.code().is_some() => drop(self.topics.lock().remove(topic)),
+            // An unreachable cluster says nothing about the topic.
+            Err(_) => {}
+        }
+        count
+    }
+}
