@@ -18,6 +18,7 @@ use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_store::Store;
 use stream_store::backup::BackupStatus;
+use stream_store::tier::TierStatus;
 use stream_types::{ErrorCode, NodeId, PartitionIndex, Uuid};
 
 use crate::archive_status::ArchiveStatus;
@@ -78,6 +79,7 @@ pub(crate) struct Broker {
     pub(crate) certificates: Vec<Arc<ListenerTls>>,
     pub(crate) memory: Arc<Memory>,
     pub(crate) metrics: Metrics,
+    pub(crate) tiering: TierStatus,
     pub(crate) history: History,
     pub(crate) clients: Clients,
     pub(crate) archive: ArchiveStatus,

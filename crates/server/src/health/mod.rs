@@ -15,6 +15,7 @@ mod recovery;
 mod set_aside;
 mod store;
 mod strays;
+mod tiering;
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
@@ -34,6 +35,7 @@ const SOURCES: &[Source] = &[
     journal::findings,
     store::findings,
     coordinators::findings,
+    tiering::findings,
     open_transactions::findings,
     archive::findings,
     capture::findings,

@@ -28,6 +28,7 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     };
     write_lags(&mut series, &lags);
     write_groups(&mut series, state);
+    state.tiering.write(&mut series);
     super::archive::write(&mut series, &state.archives);
     let mut topics = BTreeSet::new();
     let blockers = state.open_transactions.iter();

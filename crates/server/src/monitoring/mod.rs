@@ -13,3 +13,4 @@ mod scrape;
 mod series;
 mod state;
 mod store;
+mod tiering;

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use super::families::{Families, Kind};
 use super::health::HealthGauges;
 use super::store::StoreMetrics;
+use super::tiering::TieringMetrics;
 use super::{entities, process};
 use crate::audit::AuditCount;
 use crate::config::MetricsSettings;
@@ -28,6 +29,8 @@ pub(crate) struct ClusterState {
     pub(crate) store: StoreMetrics,
     /// Topics of the cluster, and how many partitions they have.
     pub(crate) topics: Vec<(Box<str>, usize)>,
+    /// Uploads to tiered storage.
+    pub(crate) tiering: TieringMetrics,
     /// Versions of schemas in the registry.
     pub(crate) schemas: usize,
     /// Partitions that this broker leads and that have fewer in-sync replicas than replicas.

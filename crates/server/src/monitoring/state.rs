@@ -10,6 +10,7 @@ use stream_types::{NodeId, Offset};
 use super::health::HealthGauges;
 use super::scrape::{ClusterState, LogDirState, MemoryUse, PartitionState, QuorumState};
 use super::store::StoreMetrics;
+use super::tiering::TieringMetrics;
 use crate::broker::Broker;
 use crate::coordinator::Census;
 use crate::health::open_transactions;
@@ -26,6 +27,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         health: HealthGauges::take(broker, &image),
         store: StoreMetrics::take(broker),
         open_transactions: open_transactions::blockers(broker, &image),
+        tiering: TieringMetrics::take(broker),
         schemas: broker.schemas.registry().schema_count(),
         topics: image.topics().iter().map(|topic| ((&*topic.name).into(), topic.partitions.len())).collect(),
         refused_connections: broker.admission.refused().collect(),

@@ -151,6 +151,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
         group_metadata,
         transactions: TransactionCoordinator::start(clock, &config, cores),
         archive: Default::default(),
+        tiering: Default::default(),
         schemas: Schemas::default(),
         capture: Default::default(),
         problems: Problems::default(),

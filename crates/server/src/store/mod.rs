@@ -4,6 +4,7 @@
 
 mod archive;
 mod archive_offsets;
+mod tier;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +26,7 @@ pub(crate) fn start(broker: &Arc<Broker>) {
 
 fn start_tasks(broker: &Arc<Broker>, store: &Store) {
     spawn(broker, store, check(Arc::clone(broker), store.clone()));
+    tier::start(broker, store);
     archive::start(broker, store);
     tokio::spawn(archive_offsets::report(Arc::clone(broker)));
 }
@@ -66,6 +68,6 @@ fn generation(image: &MetadataImage) -> u64 {
 }
 
 /// Whether a partition depends on objects in the store.
-fn has_remote_data(_image: &MetadataImage) -> bool {
-    false
+fn has_remote_data(image: &MetadataImage) -> bool {
+    image.tiered_partitions().any(|(_, _, range)| range.segments > 0)
 }

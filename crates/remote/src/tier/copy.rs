@@ -1,0 +1,122 @@
+//! Reading a segment from the local log for its upload. Every call may block on the disk.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use stream_codec::batch::{BatchError, BatchIter, check_checksum};
+use stream_log::{LogReader, ReadBound, ReadError};
+use stream_types::{LeaderEpoch, Offset, WallMillis};
+
+use super::{RemoteSegment, SegmentId, SegmentIndex, SegmentState};
+
+/// Why a segment cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum CopyError {
+    /// The records were deleted or truncated meanwhile.
+    #[error("the log changed during the upload")]
+    LogChanged,
+    /// The log refuses the read.
+    #[error(transparent)]
+    Log(ReadError),
+    /// The disk refuses it.
+    #[error("the local segment cannot be read: {0}")]
+    Disk(#[from] io::Error),
+    /// A damaged batch is never uploaded: the intact replicas would then delete theirs.
+    #[error("the local batch at offset {offset} is damaged: {source}")]
+    Damaged {
+        /// Where the batch was expected.
+        offset: Offset,
+        /// What is wrong with it.
+        source: BatchError,
+    },
+}
+
+impl From<ReadError> for CopyError {
+    fn from(error: ReadError) -> CopyError {
+        match error {
+            ReadError::OffsetOutOfRange { .. } | ReadError::Tiered { .. } => CopyError::LogChanged,
+            other => CopyError::Log(other),
+        }
+    }
+}
+
+/// A segment whose `.log` object has been read to its end.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct CopiedSegment {
+    /// Its entry in the manifest.
+    pub segment: RemoteSegment,
+    /// Its `.index` object.
+    pub index: Bytes,
+    /// Its `.state` object.
+    pub state: Bytes,
+}
+
+/// Yields the content of a `.log` object, verifying and indexing each batch.
+#[derive(Debug)]
+pub struct SegmentCopy {
+    log: Arc<LogReader>,
+    generation: u64,
+    id: SegmentId,
+    next_offset: Offset,
+    size: u64,
+    max_timestamp: i64,
+    index: SegmentIndex,
+}
+
+impl SegmentCopy {
+    /// Starts at `id.base`, which may be in the middle of a local segment.
+    pub fn new(log: Arc<LogReader>, id: SegmentId) -> SegmentCopy {
+        let (generation, index) = (log.generation(), SegmentIndex::default());
+        SegmentCopy { log, generation, id, next_offset: id.base, size: 0, max_timestamp: -1, index }
+    }
+
+    /// The next whole batches, about `max_bytes` of them; `None` at the end.
+    pub fn next_chunk(&mut self, max_bytes: usize) -> Result<Option<Bytes>, CopyError> {
+        if self.next_offset >= self.id.end {
+            return Ok(None);
+        }
+        let bytes = self.log.read(self.next_offset, max_bytes, ReadBound::LastStable, true)?.to_bytes()?;
+        let mut length = 0;
+        for batch in BatchIter::new(bytes.clone()) {
+            let offset = self.next_offset;
+            let damaged = |source| CopyError::Damaged { offset, source };
+            let batch = batch.map_err(damaged)?;
+            let header = batch.header();
+            if header.base_offset >= self.id.end {
+                self.next_offset = self.id.end;
+                return Ok(Some(bytes.slice(..length)));
+            }
+            check_checksum(batch.bytes(), header).map_err(damaged)?;
+            // The checksum does not cover the base offset.
+            if !(offset..self.id.end).contains(&header.last_offset()) {
+                let text = format!("the batch at offset {offset} claims offset {}", header.base_offset);
+                return Err(io::Error::new(io::ErrorKind::InvalidData, text).into());
+            }
+            self.index.add(header, self.size, self.max_timestamp);
+            self.max_timestamp = self.max_timestamp.max(header.max_timestamp);
+            self.next_offset = header.next_offset();
+            self.size += header.size() as u64;
+            length += header.size();
+        }
+        if length == 0 { Err(CopyError::LogChanged) } else { Ok(Some(bytes.slice(..length))) }
+    }
+
+    /// Collects the rest, after the last chunk.
+    pub fn finish(mut self, now: WallMillis) -> Result<CopiedSegment, CopyError> {
+        let SegmentCopy { id, size, max_timestamp, .. } = self;
+        assert!(self.next_offset >= id.end, "every batch was read");
+        self.index.aborted = self.log.aborted_between(id.base, id.end);
+        let last_epoch = self.log.epoch_of(id.end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
+        let state = self.log.state_at(id.end, now)?;
+        if self.log.generation() != self.generation {
+            return Err(CopyError::LogChanged);
+        }
+        let retention_timestamp = if max_timestamp >= 0 { max_timestamp } else { now.0 };
+        Ok(CopiedSegment {
+            segment: RemoteSegment { id, end: id.end, size, max_timestamp, last_epoch, retention_timestamp },
+            index: self.index.encode(&id),
+            state: SegmentState { epochs: state.epochs, producers: state.producers }.encode(&id),
+        })
+    }
+}

@@ -1,0 +1,82 @@
+//! Reading a committed manifest, one object at a time.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use stream_types::{ManifestId, TieredRange};
+
+use super::manifest::{Page, decode_page, decode_root};
+use super::{FormatError, Manifest, PartitionKey};
+
+/// Says which object it needs next, until the manifest is complete.
+#[derive(Debug)]
+pub struct ManifestLoader {
+    key: PartitionKey,
+    range: TieredRange,
+    manifest: Manifest,
+    known_pages: BTreeMap<ManifestId, Arc<Page>>,
+    /// `None` until the root is read.
+    missing_pages: Option<VecDeque<ManifestId>>,
+}
+
+impl ManifestLoader {
+    /// Loads the manifest of `range`. Pages that `previous` has are not read again.
+    pub fn new(key: PartitionKey, range: TieredRange, previous: Option<&Manifest>) -> ManifestLoader {
+        let pages = previous.iter().flat_map(|previous| &previous.pages);
+        ManifestLoader {
+            key,
+            range,
+            manifest: Manifest { end: range.end, ..Manifest::empty(range.manifest, range.start, range.last_epoch) },
+            known_pages: pages.map(|page| (page.id, Arc::clone(page))).collect(),
+            missing_pages: (range.segments == 0).then(VecDeque::new),
+        }
+    }
+
+    /// The range that it loads.
+    pub fn range(&self) -> TieredRange {
+        self.range
+    }
+
+    /// The key of the next object; `None` when the manifest is complete.
+    pub fn next_key(&self) -> Option<String> {
+        match &self.missing_pages {
+            None => Some(self.key.manifest(&self.range.manifest)),
+            Some(pages) => pages.front().map(|id| self.key.page(id)),
+        }
+    }
+
+    /// Takes the object that [`ManifestLoader::next_key`] named. After an error it needs the same one again.
+    pub fn accept(&mut self, object: &[u8]) -> Result<(), FormatError> {
+        let mut missing = match self.missing_pages.as_ref().and_then(VecDeque::front) {
+            Some(id) => {
+                self.known_pages.insert(*id, Arc::new(decode_page(object, *id)?));
+                self.missing_pages.take().unwrap_or_default()
+            }
+            None => {
+                let (pages, tail) = decode_root(object, &self.range.manifest)?;
+                self.manifest.tail = tail;
+                pages.into()
+            }
+        };
+        while let Some(page) = missing.front().and_then(|id| self.known_pages.get(id)) {
+            self.manifest.pages.push(Arc::clone(page));
+            missing.pop_front();
+        }
+        self.missing_pages = Some(missing);
+        Ok(())
+    }
+
+    /// The manifest, validated against the range.
+    pub fn finish(self) -> Result<Manifest, FormatError> {
+        let manifest = self.manifest;
+        let all = || manifest.pages.iter().flat_map(|page| &page.segments).chain(&manifest.tail);
+        let is_sorted = all().is_sorted_by(|a, b| a.end <= b.id.base)
+            && all().all(|segment| segment.id.base < segment.end && segment.end <= segment.id.end)
+            && manifest.pages.iter().all(|page| !page.segments.is_empty());
+        let end = manifest.segments().next_back().map_or(manifest.start, |last| last.end);
+        if !is_sorted || end != self.range.end || manifest.range() != self.range {
+            return Err(FormatError::Malformed("its segments are not those that were committed".to_owned()));
+        }
+        Ok(manifest)
+    }
+}

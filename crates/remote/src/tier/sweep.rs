@@ -1,0 +1,119 @@
+//! Deleting objects that nothing refers to.
+//!
+//! A sweep lists a directory, picks the garbage by name, waits until no kept backup can refer to it, and deletes it. It keeps no durable
+//! state: whatever a crash interrupts, the next listing finds again. An object that a listing lacks is merely deleted later.
+
+use std::time::Duration;
+
+use stream_types::{Monotonic, Uuid, planted};
+
+use super::key::ObjectName;
+use super::{Action, Manifest, Outcome, PartitionKey, topic_directory};
+
+/// The backups that must complete before garbage is deleted: one that may have been running, and the two that are kept.
+pub const BACKUPS_BEFORE_DELETION: u64 = 3;
+/// The pause after a listing, for each object in it. This keeps a partition below one request of 1,000 keys in 20 seconds.
+const PAUSE_PER_OBJECT: Duration = Duration::from_millis(20);
+/// How long the former leaders of a deleted topic may still complete a write.
+const REMOVAL_GRACE: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Default)]
+pub(super) struct Sweep {
+    garbage: Vec<String>,
+    /// The count of completed backups when the garbage was found.
+    backups_then: Option<u64>,
+    /// Whether there may be garbage that has not been listed.
+    is_wanted: bool,
+    next_listing: Monotonic,
+}
+
+impl Sweep {
+    pub(super) fn request(&mut self) {
+        self.is_wanted = true;
+    }
+
+    pub(super) fn next(&mut self, now: Monotonic, directory: String, backups: Option<u64>) -> Option<Action> {
+        let Some(key) = self.garbage.last() else {
+            return (self.is_wanted && now >= self.next_listing).then_some(Action::List(directory));
+        };
+        let is_needed =
+            backups.is_some_and(|count| count < *self.backups_then.get_or_insert(count) + BACKUPS_BEFORE_DELETION);
+        (!is_needed || planted::is("garbage-is-deleted-under-a-backup")).then(|| Action::Delete(key.clone()))
+    }
+
+    /// Returns whether the action succeeded.
+    pub(super) fn complete(&mut self, now: Monotonic, outcome: Outcome, is_garbage: impl Fn(&str) -> bool) -> bool {
+        match outcome {
+            Outcome::Keys(mut keys) => {
+                let pause = PAUSE_PER_OBJECT.saturating_mul(u32::try_from(keys.len()).unwrap_or(u32::MAX));
+                keys.retain(|key| is_garbage(key));
+                keys.shrink_to_fit();
+                *self = Sweep { garbage: keys, next_listing: now.plus(pause), ..Sweep::default() };
+            }
+            Outcome::Done => drop(self.garbage.pop()),
+            _ => return false,
+        }
+        true
+    }
+}
+
+/// Whether neither the committed manifest nor a later one can need the object. `manifest` is `None` after tiering was disabled.
+pub(super) fn is_garbage(partition: &PartitionKey, sequence: i64, manifest: Option<&Manifest>, key: &str) -> bool {
+    match partition.parse(key) {
+        None => false,
+        // A manifest stays as long as any of its segments, for metadata that is restored from a volume snapshot.
+        Some(ObjectName::Listing { sequence: written_for }) => {
+            let oldest = manifest.and_then(|manifest| manifest.segments().next());
+            written_for < oldest.map_or(sequence + 1, |oldest| oldest.id.sequence)
+        }
+        Some(ObjectName::Segment(id)) => {
+            // An unlisted segment may have the only copy of records that restored metadata does not know of.
+            let is_replaced = |manifest: &Manifest| {
+                manifest.segment_from(id.base).is_none_or(|listed| listed.id != id) && manifest.covers(id.base, id.end)
+            };
+            id.sequence <= sequence && manifest.is_none_or(is_replaced)
+        }
+    }
+}
+
+/// Deletes every object of a deleted topic.
+#[derive(Debug)]
+pub struct TopicRemoval {
+    topic_id: Uuid,
+    sweep: Sweep,
+    grace_end: Monotonic,
+    is_empty: bool,
+    is_round_over: bool,
+}
+
+impl TopicRemoval {
+    /// Starts with a listing.
+    pub fn new(now: Monotonic, topic_id: Uuid) -> TopicRemoval {
+        let sweep = Sweep { is_wanted: true, ..Sweep::default() };
+        TopicRemoval { topic_id, sweep, grace_end: now.plus(REMOVAL_GRACE), is_empty: false, is_round_over: false }
+    }
+
+    /// Whether a listing was empty after the last write that a former leader may have completed.
+    pub fn is_complete(&self) -> bool {
+        self.is_empty
+    }
+
+    /// What to do next; `None` ends a round. `backups` is as in [`TierPolicy`](super::TierPolicy).
+    pub fn next(&mut self, now: Monotonic, backups: Option<u64>) -> Option<Action> {
+        if std::mem::take(&mut self.is_round_over) || self.is_empty {
+            return None;
+        }
+        self.sweep.next(now, topic_directory(self.topic_id), backups)
+    }
+
+    /// Takes the outcome of the last action.
+    pub fn complete(&mut self, now: Monotonic, outcome: Outcome) {
+        let was_empty = matches!(&outcome, Outcome::Keys(keys) if keys.is_empty());
+        self.is_round_over = !self.sweep.complete(now, outcome, |_| true);
+        self.sweep.request();
+        if was_empty {
+            self.is_empty = now >= self.grace_end;
+            self.sweep.next_listing = self.grace_end;
+        }
+    }
+}

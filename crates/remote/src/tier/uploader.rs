@@ -1,0 +1,341 @@
+//! The state machine of a tiered partition's leader, for one leader epoch.
+//!
+//! The driver calls [`Uploader::next`], performs the action, and reports its outcome. A round ends when `next` has nothing to do. What
+//! fails is retried in the next round, and does not hold up other kinds of work in this one.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use stream_types::{LeaderEpoch, ManifestId, Now, Offset, TieredRange, WallMillis, planted};
+
+use super::sweep::{Sweep, is_garbage};
+use super::{
+    CopiedSegment, FormatError, Manifest, ManifestLoader, PartitionKey, PartitionView, RemoteSegment, SegmentId,
+};
+
+/// A backlog of small segments is committed in batches of at most this many.
+const BATCH_SEGMENTS_MAX: usize = 16;
+/// A batch is committed once it has this size.
+const BATCH_BYTES: u64 = 64 * 1024 * 1024;
+/// The steps that a sweep may take between two commits while uploads are due.
+const SWEEP_STEPS_PER_COMMIT: usize = 128;
+
+/// A request to the store or the controller.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Action {
+    /// Read an object: [`Outcome::Object`].
+    Get(String),
+    /// Store the `.log` object that a [`SegmentCopy`](super::SegmentCopy) yields: [`Outcome::Copied`].
+    Copy(SegmentId),
+    /// Store an object: [`Outcome::Done`].
+    Put(String, Bytes),
+    /// Send the manifest to the controller: [`Outcome::Done`] or [`Outcome::Refused`].
+    Commit(TieredRange),
+    /// List a directory: [`Outcome::Keys`].
+    List(String),
+    /// Delete an object: [`Outcome::Done`].
+    Delete(String),
+}
+
+/// The result of an [`Action`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[allow(missing_docs)]
+pub enum Outcome {
+    Done,
+    Object(Bytes),
+    Copied(CopiedSegment),
+    Keys(Vec<String>),
+    Refused,
+    /// The action may or may not have taken effect, and may still do so.
+    Failed,
+}
+
+/// What stops a partition's uploads until an operator acts.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum TierProblem {
+    /// The committed manifest cannot be read.
+    #[error("the object {key} is damaged: {source}")]
+    Damaged {
+        /// The manifest or one of its pages.
+        key: String,
+        /// What is wrong with it.
+        source: FormatError,
+    },
+    /// The leader's disk was replaced. Following its log would delete the only copy of the tiered records.
+    #[error(
+        "the leader's log does not continue the tiered records, which end at offset {end}; they are kept and nothing is \
+         uploaded. Elect another replica, or discard them by disabling remote.storage.enable and enabling it again"
+    )]
+    UnrelatedLog {
+        /// The end of the manifest.
+        end: Offset,
+    },
+}
+
+/// The closed segments that are due and not committed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Backlog {
+    /// Their number.
+    pub segments: usize,
+    /// Their size.
+    pub bytes: u64,
+    /// When the oldest of them became due.
+    pub since: Option<WallMillis>,
+}
+
+/// Decides what the leader uploads, commits and deletes.
+#[derive(Debug)]
+pub struct Uploader {
+    key: PartitionKey,
+    leader_epoch: LeaderEpoch,
+    page_segments: usize,
+    /// The last commit that is known, from the metadata or from the controller's response.
+    sequence: i64,
+    committed: Committed,
+    draft: Draft,
+    sweep: Sweep,
+    round: Round,
+    problem: Option<TierProblem>,
+    /// For each group of due segments, its end and when it became due.
+    due_since: VecDeque<(Offset, WallMillis)>,
+}
+
+#[derive(Debug)]
+enum Committed {
+    Nothing,
+    Loading(ManifestLoader),
+    Loaded(Manifest),
+}
+
+/// The work towards the next commit.
+#[derive(Debug, Default)]
+struct Draft {
+    segments: Vec<RemoteSegment>,
+    /// What has to be stored before the next segment or the commit.
+    objects: VecDeque<(String, Bytes)>,
+    /// Unchanged until the controller has decided: an earlier attempt may still be committed.
+    proposal: Option<Manifest>,
+}
+
+#[derive(Debug, Default)]
+struct Round {
+    step: Option<Step>,
+    has_copy_failed: bool,
+    has_manifest_failed: bool,
+    is_sweep_paused: bool,
+    sweep_steps: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Step {
+    Load,
+    Copy,
+    Put,
+    Commit,
+    Sweep,
+}
+
+impl Uploader {
+    /// The uploader of a leader whose metadata includes its own election. `page_segments` is [`PAGE_SEGMENTS`](super::PAGE_SEGMENTS).
+    pub fn new(key: PartitionKey, leader_epoch: LeaderEpoch, page_segments: usize) -> Uploader {
+        assert!(page_segments > 0);
+        Uploader {
+            key,
+            leader_epoch,
+            page_segments,
+            sequence: 0,
+            committed: Committed::Nothing,
+            draft: Draft::default(),
+            sweep: Sweep::default(),
+            round: Round::default(),
+            problem: None,
+            due_since: VecDeque::new(),
+        }
+    }
+
+    /// What to do next; `None` ends the round.
+    pub fn next(&mut self, now: Now, view: &PartitionView) -> Option<Action> {
+        assert!(self.round.step.is_none(), "the last action has an outcome");
+        self.follow_metadata(view);
+        let is_sweep_due = self.round.sweep_steps < SWEEP_STEPS_PER_COMMIT;
+        let next = (if is_sweep_due { self.sweep_step(now, view) } else { None })
+            .or_else(|| self.manifest_step(now.wall, view))
+            .or_else(|| self.sweep_step(now, view));
+        let Some((step, action)) = next else {
+            self.round = Round::default();
+            return None;
+        };
+        self.round.step = Some(step);
+        Some(action)
+    }
+
+    /// Takes the outcome of the last action.
+    pub fn complete(&mut self, now: Now, outcome: Outcome) {
+        match (self.round.step.take().expect("an action was requested"), outcome) {
+            (Step::Load, Outcome::Object(object)) => self.load(&object),
+            (Step::Copy, Outcome::Copied(CopiedSegment { segment, index, state })) => {
+                self.draft.objects.extend([(self.key.index(&segment.id), index), (self.key.state(&segment.id), state)]);
+                self.draft.segments.push(segment);
+            }
+            (Step::Copy, _) => self.round.has_copy_failed = true,
+            (Step::Put, Outcome::Done) => drop(self.draft.objects.pop_front()),
+            (Step::Put, _) if planted::is("a-failed-write-counts-as-stored") => drop(self.draft.objects.pop_front()),
+            (Step::Commit, Outcome::Done) => {
+                let manifest = self.draft.proposal.take().expect("a proposal was sent");
+                self.advance(manifest.id.sequence, Committed::Loaded(manifest));
+            }
+            (Step::Commit, Outcome::Refused) => (self.draft, self.round.has_manifest_failed) = (Draft::default(), true),
+            (Step::Load | Step::Put | Step::Commit, _) => self.round.has_manifest_failed = true,
+            (Step::Sweep, outcome) => {
+                let manifest = if let Committed::Loaded(manifest) = &self.committed { Some(manifest) } else { None };
+                let is_garbage = |key: &str| is_garbage(&self.key, self.sequence, manifest, key);
+                self.round.is_sweep_paused = !self.sweep.complete(now.monotonic, outcome, is_garbage);
+                self.round.sweep_steps += 1;
+            }
+        }
+    }
+
+    /// Why the partition needs an operator, as of the last round.
+    pub fn problem(&self) -> Option<&TierProblem> {
+        self.problem.as_ref()
+    }
+
+    /// Measures the backlog. It may be called while an action is under way.
+    pub fn backlog(&mut self, now: WallMillis, view: &PartitionView) -> Backlog {
+        let is_unrelated = matches!(self.problem, Some(TierProblem::UnrelatedLog { .. }));
+        let end = view.policy.committed.filter(|_| !is_unrelated).map_or(Offset::ZERO, |range| range.end);
+        let due = view.due_segments(now, end);
+        let (Some(first), Some(last)) = (due.first(), due.last()) else {
+            self.due_since.clear();
+            return Backlog::default();
+        };
+        self.due_since.retain(|(end, _)| *end >= first.end);
+        if self.due_since.back().is_none_or(|(end, _)| *end < last.end) {
+            self.due_since.push_back((last.end, now));
+        }
+        let since = self.due_since.front().map(|(_, since)| *since);
+        Backlog { segments: due.len(), bytes: due.iter().map(|segment| segment.size).sum(), since }
+    }
+
+    fn follow_metadata(&mut self, view: &PartitionView) {
+        if view.policy.sequence <= self.sequence {
+            return;
+        }
+        let committed = match (view.policy.committed, self.draft.proposal.take()) {
+            (None, _) => Committed::Nothing,
+            (Some(range), Some(proposal)) if proposal.id == range.manifest => Committed::Loaded(proposal),
+            (Some(range), _) => Committed::Loading(ManifestLoader::new(self.key, range, None)),
+        };
+        self.advance(view.policy.sequence, committed);
+        self.finish_loading();
+    }
+
+    fn advance(&mut self, sequence: i64, committed: Committed) {
+        assert!(sequence > self.sequence);
+        (self.sequence, self.committed, self.draft, self.problem) = (sequence, committed, Draft::default(), None);
+        self.round.sweep_steps = 0;
+        self.sweep.request();
+    }
+
+    fn load(&mut self, object: &[u8]) {
+        let Committed::Loading(loader) = &mut self.committed else { return };
+        match loader.accept(object) {
+            Ok(()) => self.finish_loading(),
+            Err(source) => {
+                self.problem = loader.next_key().map(|key| TierProblem::Damaged { key, source });
+                self.round.has_manifest_failed = true;
+            }
+        }
+    }
+
+    fn finish_loading(&mut self) {
+        let Committed::Loading(loader) = &mut self.committed else { return };
+        if loader.next_key().is_some() {
+            return;
+        }
+        let range = loader.range();
+        match std::mem::replace(loader, ManifestLoader::new(self.key, range, None)).finish() {
+            Ok(manifest) => (self.committed, self.problem) = (Committed::Loaded(manifest), None),
+            Err(source) => {
+                self.problem = Some(TierProblem::Damaged { key: self.key.manifest(&range.manifest), source });
+                self.round.has_manifest_failed = true;
+            }
+        }
+    }
+
+    fn sweep_step(&mut self, now: Now, view: &PartitionView) -> Option<(Step, Action)> {
+        if self.round.is_sweep_paused || matches!(self.committed, Committed::Loading(_)) {
+            return None;
+        }
+        let action = self.sweep.next(now.monotonic, self.key.directory(), view.policy.backups)?;
+        Some((Step::Sweep, action))
+    }
+
+    fn manifest_step(&mut self, now: WallMillis, view: &PartitionView) -> Option<(Step, Action)> {
+        if self.round.has_manifest_failed {
+            return None;
+        }
+        if self.draft.objects.is_empty()
+            && self.draft.proposal.is_none()
+            && let Some(step) = self.plan(now, view)
+        {
+            return Some(step);
+        }
+        match (self.draft.objects.front(), &self.draft.proposal) {
+            (Some((key, object)), _) => Some((Step::Put, Action::Put(key.clone(), object.clone()))),
+            (None, proposal) => proposal.as_ref().map(|proposal| (Step::Commit, Action::Commit(proposal.range()))),
+        }
+    }
+
+    /// Returns the next read or copy. If there is none, it proposes the manifest that should follow the committed one.
+    fn plan(&mut self, now: WallMillis, view: &PartitionView) -> Option<(Step, Action)> {
+        let unnamed = ManifestId { sequence: self.sequence, ..ManifestId::default() };
+        let empty_at = |offset| Manifest::empty(unnamed, offset, LeaderEpoch::NONE);
+        let mut next = match &self.committed {
+            Committed::Nothing => empty_at(Offset::ZERO),
+            // DeleteRecords also ends a manifest that cannot be read.
+            Committed::Loading(loader) if loader.range().end <= view.log_start => {
+                return self.propose(empty_at(view.log_start));
+            }
+            Committed::Loading(loader) => return loader.next_key().map(|key| (Step::Load, Action::Get(key))),
+            Committed::Loaded(manifest) => manifest.clone(),
+        };
+        if let Some(end) = view.divergence(&next).filter(|_| !planted::is("a-diverged-manifest-is-kept")) {
+            if view.has_no_history_of(&next) {
+                self.problem = Some(TierProblem::UnrelatedLog { end: next.end });
+                return None;
+            }
+            next.trim_end(end, view.epoch_before(end));
+            return self.propose(next);
+        }
+        if let Some(id) = self.next_segment(now, view, next.end) {
+            return Some((Step::Copy, Action::Copy(id)));
+        }
+        self.draft.segments.iter().for_each(|segment| next.push(*segment));
+        match view.retained_start(now, &next) {
+            Some(start) => next.trim_start(start),
+            None if self.draft.segments.is_empty() => return None,
+            None => {}
+        }
+        self.propose(next)
+    }
+
+    /// Replicas roll at different offsets, so a new leader's first upload is only the rest of a segment.
+    fn next_segment(&self, now: WallMillis, view: &PartitionView, committed_end: Offset) -> Option<SegmentId> {
+        let batch = &self.draft.segments;
+        let bytes: u64 = batch.iter().map(|segment| segment.size).sum();
+        if self.round.has_copy_failed || batch.len() >= BATCH_SEGMENTS_MAX || bytes >= BATCH_BYTES {
+            return None;
+        }
+        let from = batch.last().map_or(committed_end, |last| last.end);
+        let end = view.due_segments(now, from).first()?.end;
+        let base = from.max(view.local_start);
+        Some(SegmentId { base, end, leader_epoch: self.leader_epoch, sequence: self.sequence + 1 })
+    }
+
+    fn propose(&mut self, mut next: Manifest) -> Option<(Step, Action)> {
+        self.draft.objects = next.seal(&self.key, self.leader_epoch, self.page_segments).into();
+        self.draft.proposal = Some(next);
+        None
+    }
+}

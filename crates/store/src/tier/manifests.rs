@@ -1,0 +1,73 @@
+//! Reads manifests, indexes and states. The newest manifest of each partition in use stays in memory.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use stream_remote::tier::{FormatError, Manifest, ManifestLoader, PartitionKey, SegmentId, SegmentIndex, SegmentState};
+use stream_types::TieredRange;
+use tokio::time::Instant;
+
+use crate::{Store, StoreError};
+
+/// A manifest that was not used for this long is dropped at the next load.
+const IDLE_MAX: Duration = Duration::from_secs(600);
+
+/// Clones share the cache.
+#[derive(Clone, Debug)]
+pub struct Manifests {
+    store: Store,
+    cache: Arc<Mutex<BTreeMap<PartitionKey, Cached>>>,
+}
+
+#[derive(Debug)]
+struct Cached {
+    manifest: Arc<Manifest>,
+    used: Instant,
+}
+
+impl Manifests {
+    /// An empty cache.
+    pub fn new(store: Store) -> Manifests {
+        Manifests { store, cache: Arc::default() }
+    }
+
+    /// The manifest of a committed range. Only its root and new pages are read.
+    pub async fn get(&self, key: PartitionKey, range: TieredRange) -> Result<Arc<Manifest>, StoreError> {
+        let previous = self.cache.lock().get_mut(&key).map(|cached| {
+            cached.used = Instant::now();
+            Arc::clone(&cached.manifest)
+        });
+        if let Some(manifest) = previous.as_ref().filter(|manifest| manifest.id() == range.manifest) {
+            return Ok(Arc::clone(manifest));
+        }
+        let mut loader = ManifestLoader::new(key, range, previous.as_deref());
+        while let Some(next) = loader.next_key() {
+            loader.accept(&self.store.get(&next).await?).map_err(damaged(next))?;
+        }
+        let manifest = Arc::new(loader.finish().map_err(damaged(key.manifest(&range.manifest)))?);
+        let mut cache = self.cache.lock();
+        cache.retain(|_, cached| cached.used.elapsed() < IDLE_MAX);
+        if cache.get(&key).is_none_or(|cached| cached.manifest.id() < range.manifest) {
+            cache.insert(key, Cached { manifest: Arc::clone(&manifest), used: Instant::now() });
+        }
+        Ok(manifest)
+    }
+
+    /// Reads a segment's index.
+    pub async fn index(&self, key: PartitionKey, id: &SegmentId) -> Result<SegmentIndex, StoreError> {
+        let key = key.index(id);
+        SegmentIndex::decode(&self.store.get(&key).await?, id).map_err(damaged(key))
+    }
+
+    /// Reads the log's state at the end of a segment.
+    pub async fn state(&self, key: PartitionKey, id: &SegmentId) -> Result<SegmentState, StoreError> {
+        let key = key.state(id);
+        SegmentState::decode(&self.store.get(&key).await?, id).map_err(damaged(key))
+    }
+}
+
+fn damaged(key: String) -> impl FnOnce(FormatError) -> StoreError {
+    move |error| StoreError::Damaged { key, reason: error.to_string() }
+}

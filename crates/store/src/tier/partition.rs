@@ -1,0 +1,96 @@
+//! The task of one leadership of a tiered partition.
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use stream_log::LogReader;
+use stream_remote::tier::{Action, Outcome, PAGE_SEGMENTS, PartitionView, TierProblem, Uploader};
+
+use super::perform::{Context, blocking};
+use super::{LedPartition, TierHost};
+use crate::{StoreError, Task};
+
+struct PartitionTask<H> {
+    context: Arc<Context<H>>,
+    led: LedPartition,
+    subject: String,
+    uploader: Uploader,
+}
+
+/// Runs until it is dropped.
+pub(super) async fn run<H: TierHost>(context: Arc<Context<H>>, led: LedPartition) {
+    let uploader = Uploader::new(led.key, led.leader_epoch, PAGE_SEGMENTS);
+    let mut task = PartitionTask { context, subject: led.name.to_string(), led, uploader };
+    let mut failed_rounds = 0u32;
+    loop {
+        failed_rounds = if task.round().await { 0 } else { failed_rounds.saturating_add(1) };
+        tokio::time::sleep(task.context.pause(failed_rounds)).await;
+    }
+}
+
+impl<H: TierHost> PartitionTask<H> {
+    /// Returns whether everything succeeded.
+    async fn round(&mut self) -> bool {
+        let mut is_healthy = true;
+        loop {
+            let Some((log, view)) = self.observe().await else { return false };
+            let Some(action) = self.uploader.next(self.context.host.now(), &view) else { break };
+            let is_commit = matches!(action, Action::Commit(_));
+            let outcome = self.perform(log, action).await.unwrap_or_else(|error| {
+                self.context.store.failed(Task::Tier, &self.subject, &error);
+                Outcome::Failed
+            });
+            is_healthy &= !matches!(outcome, Outcome::Failed | Outcome::Refused);
+            if is_commit && is_healthy {
+                // The round after an outage can take long.
+                self.context.store.succeeded(Task::Tier, &self.subject);
+            }
+            self.uploader.complete(self.context.host.now(), outcome);
+        }
+        let error = match self.uploader.problem().cloned() {
+            Some(TierProblem::Damaged { key, source }) => StoreError::Damaged { key, reason: source.to_string() },
+            Some(problem) => StoreError::Other(problem.to_string()),
+            None => {
+                if is_healthy {
+                    self.context.store.succeeded(Task::Tier, &self.subject);
+                }
+                return is_healthy;
+            }
+        };
+        self.context.store.failed(Task::Tier, &self.subject, &error);
+        false
+    }
+
+    /// Keeps the backlog current while the action is slow or hangs.
+    async fn perform(&mut self, log: Arc<LogReader>, action: Action) -> Result<Outcome, StoreError> {
+        let context = Arc::clone(&self.context);
+        let performing = Box::pin(context.perform(self.led.key, log, action));
+        let observing = pin!(async {
+            loop {
+                tokio::time::sleep(context.interval).await;
+                self.observe().await;
+            }
+        });
+        tokio::select! {
+            outcome = performing => outcome,
+            never = observing => never,
+        }
+    }
+
+    /// `None` if the log cannot be read. The broker reports that by itself.
+    async fn observe(&mut self) -> Option<(Arc<LogReader>, PartitionView)> {
+        let (log, policy) = self.context.host.partition(&self.led)?;
+        let (view, log) = blocking(move || (PartitionView::of(&log, policy), log)).await;
+        let view = view.ok()?;
+        let backlog = self.uploader.backlog(self.context.host.now().wall, &view);
+        self.context.status.0.backlogs.lock().insert(self.led.clone(), backlog);
+        Some((log, view))
+    }
+}
+
+impl<H> Drop for PartitionTask<H> {
+    fn drop(&mut self) {
+        self.context.status.0.backlogs.lock().remove(&self.led);
+        self.context.store.succeeded(Task::Tier, &self.subject);
+    }
+}

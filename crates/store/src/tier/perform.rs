@@ -1,0 +1,127 @@
+//! Performs the actions of the state machines.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use stream_log::LogReader;
+use stream_remote::tier::{Action, CopyError, Outcome, PartitionKey, SegmentCopy, SegmentId};
+use tokio::sync::Semaphore;
+
+use super::throttle::Throttle;
+use super::{CommitError, TierHost, TierStatus};
+use crate::{Store, StoreError, backoff};
+
+/// Segments that a broker uploads at a time. Each holds up to three parts in memory.
+const COPIES_MAX: usize = 4;
+/// Other requests that tiering has under way at a time.
+const REQUESTS_MAX: usize = 16;
+/// Read from the log at once.
+const CHUNK_BYTES: usize = 1024 * 1024;
+
+/// What all tiering tasks of a broker share.
+#[derive(Debug)]
+pub(super) struct Context<H> {
+    pub(super) host: H,
+    pub(super) store: Store,
+    pub(super) status: TierStatus,
+    pub(super) interval: Duration,
+    copies: Semaphore,
+    requests: Semaphore,
+    throttle: Throttle,
+}
+
+impl<H: TierHost> Context<H> {
+    pub(super) fn new(host: H, store: Store, status: TierStatus, interval: Duration) -> Context<H> {
+        let (copies, requests) = (Semaphore::new(COPIES_MAX), Semaphore::new(REQUESTS_MAX));
+        Context { host, store, status, interval, copies, requests, throttle: Throttle::new() }
+    }
+
+    /// The pause before the next round.
+    pub(super) fn pause(&self, failed_rounds: u32) -> Duration {
+        if failed_rounds == 0 { self.interval } else { backoff(failed_rounds) }
+    }
+
+    /// Performs an action of a partition's uploader.
+    pub(super) async fn perform(
+        &self,
+        key: PartitionKey,
+        log: Arc<LogReader>,
+        action: Action,
+    ) -> Result<Outcome, StoreError> {
+        match action {
+            Action::Copy(id) => self.copy(key, log, id).await,
+            Action::Commit(range) => Ok(match self.host.commit(key, range).await {
+                Ok(()) => Outcome::Done,
+                Err(error) => {
+                    tracing::debug!("{}: {error}", key.directory());
+                    if matches!(error, CommitError::Refused(_)) { Outcome::Refused } else { Outcome::Failed }
+                }
+            }),
+            other => self.request(other).await,
+        }
+    }
+
+    /// Performs an action that is one request to the store.
+    pub(super) async fn request(&self, action: Action) -> Result<Outcome, StoreError> {
+        let _permit = self.requests.acquire().await;
+        self.store.check_owner().await?;
+        match action {
+            Action::Get(key) => self.store.get(&key).await.map(Outcome::Object),
+            Action::Put(key, object) => self.store.put(&key, object).await.map(|()| Outcome::Done),
+            Action::List(directory) => {
+                Ok(Outcome::Keys(self.store.list(&directory).await?.into_iter().map(|object| object.key).collect()))
+            }
+            Action::Delete(key) => {
+                self.store.delete(&key).await?;
+                self.status.0.deleted_objects.fetch_add(1, Ordering::Relaxed);
+                Ok(Outcome::Done)
+            }
+            Action::Copy(_) | Action::Commit(_) => unreachable!("only an uploader copies and commits"),
+        }
+    }
+
+    async fn copy(&self, key: PartitionKey, log: Arc<LogReader>, id: SegmentId) -> Result<Outcome, StoreError> {
+        let _permit = self.copies.acquire().await;
+        self.store.check_owner().await?;
+        let mut upload = self.store.upload(&key.log(&id));
+        let mut copy = SegmentCopy::new(log, id);
+        loop {
+            let read = blocking(move || Ok::<_, CopyError>((copy.next_chunk(CHUNK_BYTES)?, copy))).await;
+            let chunk;
+            (chunk, copy) = match read {
+                Ok(read) => read,
+                Err(error) => return copy_failed(error),
+            };
+            let Some(chunk) = chunk else { break };
+            self.throttle.acquire(chunk.len(), || self.host.copy_bytes_per_second()).await;
+            upload.write(chunk).await?;
+        }
+        let now = self.host.now().wall;
+        let copied = match blocking(move || copy.finish(now)).await {
+            Ok(copied) => copied,
+            Err(error) => return copy_failed(error),
+        };
+        upload.finish().await?;
+        self.status.0.uploaded_bytes.fetch_add(copied.segment.size, Ordering::Relaxed);
+        Ok(Outcome::Copied(copied))
+    }
+}
+
+/// DeleteRecords during an upload is no error: the next round starts at the new log start.
+fn copy_failed(error: CopyError) -> Result<Outcome, StoreError> {
+    match error {
+        CopyError::LogChanged => Ok(Outcome::Failed),
+        other => Err(StoreError::Other(other.to_string())),
+    }
+}
+
+/// Runs work that reads the disk.
+pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match tokio::task::spawn_blocking(work).await.map_err(tokio::task::JoinError::try_into_panic) {
+        Ok(result) => result,
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        // The runtime is shutting down.
+        Err(Err(_)) => std::future::pending().await,
+    }
+}
