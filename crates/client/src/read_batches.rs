@@ -70,12 +70,14 @@ impl Client {
             ..FetchRequest::default()
         };
         let what = format!("partition {topic}-{partition}");
-        self.on_leader(topic, partition, |leader| self.read_at(leader, &request, &offsets, &what)).await
+        self.on_leader(topic, partition, |leader| self.read_at(leader, (topic, partition), &request, &offsets, &what))
+            .await
     }
 
     async fn read_at(
         &self,
         leader: i32,
+        (topic, partition): (&str, i32),
         request: &FetchRequest,
         offsets: &Range<i64>,
         what: &str,
@@ -92,6 +94,9 @@ impl Client {
             let read = read.map_err(|reason| ClientError::Records { what: what.to_owned(), reason })?;
             if read.next_offset > offsets.start {
                 return Ok(read);
+            }
+            if offsets.start < data.last_stable_offset {
+                self.check_not_tiered(topic, partition, offsets.start).await?;
             }
             high_watermark = data.high_watermark;
         }

@@ -54,6 +54,7 @@ mod quotas;
 mod registry;
 #[cfg(test)]
 mod released_messages;
+mod remote_reads;
 mod replication;
 mod reports;
 mod schemas;

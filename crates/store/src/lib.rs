@@ -2,6 +2,7 @@
 
 pub mod archive;
 pub mod backup;
+pub mod read;
 pub mod tier;
 
 mod config;

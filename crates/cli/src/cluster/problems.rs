@@ -133,13 +133,13 @@ fn leaderless(quorum: &Result<Quorum, ClientError>) -> Option<Problem> {
     Some(Problem::new("no-quorum-leader", String::new(), message))
 }
 
-/// The size of each partition's log (bytes).
+/// The size of each partition's log in both tiers (bytes).
 pub(crate) type Sizes = BTreeMap<(String, i32), i64>;
 
 pub(crate) fn add_sizes(dirs: &[LogDir], sizes: &mut Sizes) {
     for replica in dirs.iter().flat_map(|dir| &dir.replicas).filter(|replica| !replica.is_future) {
         let size = sizes.entry((replica.topic.clone(), replica.partition)).or_default();
-        *size = replica.size_bytes.max(*size);
+        *size = replica.total_bytes.max(*size);
     }
 }
 

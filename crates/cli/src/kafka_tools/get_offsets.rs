@@ -31,7 +31,7 @@ pub(super) struct GetOffsets {
     /// Topics and partitions: orders:0,pay.*:0-3,audit:5-
     #[arg(long, value_name = "TOPIC:N,...")]
     topic_partitions: Option<String>,
-    /// latest or -1, earliest or -2, max-timestamp or -3, or seconds or milliseconds since 1970
+    /// latest, earliest, max-timestamp, earliest-local, latest-tiered, earliest-pending-upload (-1 to -6), or seconds or milliseconds since 1970
     #[arg(long, value_name = "TIME", default_value = "latest", allow_negative_numbers = true)]
     time: String,
     /// Leave out topics in which the cluster keeps its own state
@@ -59,8 +59,6 @@ impl KafkaTool for GetOffsets {
             let indexes = topic.partitions.iter().map(|partition| partition.index);
             let partitions: Vec<i32> = indexes.filter(|index| is_meant(&topic.name, *index)).collect();
             is_any_meant |= !partitions.is_empty();
-            // Nothing here is kept elsewhere.
-            let Some(spec) = spec else { continue };
             for (partition, found) in offsets(&client, topic, &partitions, spec).await? {
                 if found.offset >= 0 {
                     let line = format!("{}:{partition}:{}\n", topic.name, found.offset);
@@ -174,13 +172,14 @@ impl GetOffsets {
         Ok(vec![Rule { topics, partitions }])
     }
 
-    /// What is looked for; none for what only tiered storage has.
-    fn spec(&self) -> Result<Option<OffsetSpec>, ToolError> {
-        Ok(Some(match self.time.as_str() {
+    fn spec(&self) -> Result<OffsetSpec, ToolError> {
+        Ok(match self.time.as_str() {
             "latest" | "-1" => OffsetSpec::Latest,
-            "earliest" | "-2" | "earliest-local" | "-4" => OffsetSpec::Earliest,
+            "earliest" | "-2" => OffsetSpec::Earliest,
             "max-timestamp" | "-3" => OffsetSpec::MaxTimestamp,
-            "latest-tiered" | "-5" | "earliest-pending-upload" | "-6" => return Ok(None),
+            "earliest-local" | "-4" => OffsetSpec::EarliestLocal,
+            "latest-tiered" | "-5" => OffsetSpec::LatestTiered,
+            "earliest-pending-upload" | "-6" => OffsetSpec::EarliestPendingUpload,
             text => match text.parse() {
                 Ok(time) if time >= 0 => OffsetSpec::At(epoch_millis(time).map_err(failed)?),
                 _ => {
@@ -189,7 +188,7 @@ impl GetOffsets {
                     )));
                 }
             },
-        }))
+        })
     }
 }
 

@@ -108,7 +108,15 @@ mod tests {
 
     #[test]
     fn the_json_has_kafkas_keys_in_kafkas_order() {
-        let replica = LogDirReplica { topic: "t".into(), partition: 0, size_bytes: 5, offset_lag: 1, is_future: false };
+        let replica = LogDirReplica {
+            topic: "t".into(),
+            partition: 0,
+            size_bytes: 5,
+            remote_bytes: 0,
+            total_bytes: 5,
+            offset_lag: 1,
+            is_future: false,
+        };
         let dir = |error_code, replicas| LogDir {
             path: "/a \"b\"".into(),
             error_code,

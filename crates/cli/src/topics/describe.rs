@@ -7,6 +7,7 @@ use stream_client::{ConfigEntry, ConfigResource, Partition, Topic};
 use stream_types::ErrorCode;
 
 use super::names::{self, Named};
+use super::tiers::{TierSizes, tier_sizes};
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
@@ -53,8 +54,11 @@ pub(crate) async fn run(arguments: DescribeArguments) -> Result<(), CliError> {
         configs.retain(|config| config.source.is_own());
         described.push((topic, configs));
     }
+    let tiers = tier_sizes(&client, &described).await;
     if arguments.connection.is_json() {
-        return print_json(&described.iter().map(|(topic, configs)| as_json(topic, configs, &moving)).collect());
+        let json =
+            |(topic, configs): &(Topic, Vec<ConfigEntry>)| as_json(topic, configs, &moving, tiers.get(&topic.name));
+        return print_json(&described.iter().map(json).collect());
     }
     if described.is_empty() {
         return print("no topics; 'hanzo-stream topics create NAME' creates one\n");
@@ -62,6 +66,9 @@ pub(crate) async fn run(arguments: DescribeArguments) -> Result<(), CliError> {
     for (place, (topic, configs)) in described.iter().enumerate() {
         let gap = if place > 0 { "\n" } else { "" };
         print(&format!("{gap}{}\n", summary(topic, configs)))?;
+        if let Some(sizes) = tiers.get(&topic.name) {
+            print(&format!("  {}\n", sizes.text()))?;
+        }
         partitions(topic, &moving).print_or("the topic has no partitions")?;
     }
     Ok(())
@@ -104,7 +111,7 @@ fn partitions(topic: &Topic, moving: &Moving) -> Rows {
     rows
 }
 
-fn as_json(topic: &Topic, configs: &[ConfigEntry], moving: &Moving) -> Value {
+fn as_json(topic: &Topic, configs: &[ConfigEntry], moving: &Moving, sizes: Option<&TierSizes>) -> Value {
     let partition = |partition: &Partition| {
         json!({
             "partition": partition.index,
@@ -117,11 +124,15 @@ fn as_json(topic: &Topic, configs: &[ConfigEntry], moving: &Moving) -> Value {
         })
     };
     let configs: Map<String, Value> = configs.iter().map(|config| (config.name.clone(), json!(config.value))).collect();
-    json!({
+    let mut object = json!({
         "name": topic.name,
         "id": topic.id.to_string(),
         "internal": topic.is_internal,
         "configs": configs,
         "partitions": topic.partitions.iter().map(partition).collect::<Vec<_>>(),
-    })
+    });
+    if let Some(sizes) = sizes {
+        object["tiered_storage"] = sizes.json();
+    }
+    object
 }

@@ -10,6 +10,7 @@ pub(crate) mod names;
 mod offsets;
 mod problems;
 pub(crate) mod purge;
+mod tiers;
 
 use clap::Subcommand;
 

@@ -37,6 +37,8 @@ struct Row {
     latest: i64,
     /// Offset and timestamp of the first record at the time, if there is one.
     at: Option<(i64, i64)>,
+    /// The local start and the last offset in the object store, if the partition has tiered records.
+    tiered: Option<(i64, i64)>,
     /// Why it is offline, if it is.
     error: Option<String>,
 }
@@ -57,6 +59,11 @@ pub(crate) async fn run(arguments: OffsetsArguments) -> Result<(), CliError> {
         Some(time) => ask(&online, OffsetSpec::At(time)).await?,
         None => FoundOffsets::default(),
     };
+    // Brokers before Apache Kafka 3.9 refuse this lookup.
+    let last_tiered = ask(&online, OffsetSpec::LatestTiered).await.unwrap_or_default();
+    let tiered: Vec<i32> =
+        last_tiered.found.iter().filter(|(_, found)| found.offset >= 0).map(|(index, _)| *index).collect();
+    let local_start = ask(&tiered, OffsetSpec::EarliestLocal).await?;
     let offset = |offsets: &FoundOffsets, partition| offsets.found.get(&partition).map_or(-1, |found| found.offset);
     let row = |partition: i32| Row {
         partition,
@@ -67,12 +74,16 @@ pub(crate) async fn run(arguments: OffsetsArguments) -> Result<(), CliError> {
             .get(&partition)
             .filter(|found| found.offset >= 0)
             .map(|found| (found.offset, found.timestamp)),
+        tiered: local_start.found.get(&partition).map(|start| (start.offset, offset(&last_tiered, partition))),
         error: earliest.offline.get(&partition).or(latest.offline.get(&partition)).map(short_reason),
     };
     let rows: Vec<Row> = all.into_iter().map(row).collect();
     for row in &rows {
         if let Some(error) = &row.error {
             warn_offline(name, row.partition, error);
+        } else if let Some(error) = at_time.offline.get(&row.partition) {
+            let (partition, reason) = (row.partition, short_reason(error));
+            eprintln!("hanzo-stream: warning: the lookup by time failed in partition {name}-{partition}: {reason}");
         }
     }
     if arguments.connection.is_json() {
@@ -82,8 +93,15 @@ pub(crate) async fn run(arguments: OffsetsArguments) -> Result<(), CliError> {
 }
 
 fn as_rows(rows: &[Row], with_time: bool) -> Rows {
-    let headings = ["PARTITION", "EARLIEST", "LATEST", "RECORDS", "AT", "TIMESTAMP"];
-    let mut table = Rows::new(if with_time { &headings } else { &headings[..4] });
+    let with_tiers = rows.iter().any(|row| row.tiered.is_some());
+    let mut headings = vec!["PARTITION", "EARLIEST", "LATEST", "RECORDS"];
+    if with_tiers {
+        headings.extend(["EARLIEST-LOCAL", "LATEST-TIERED"]);
+    }
+    if with_time {
+        headings.extend(["AT", "TIMESTAMP"]);
+    }
+    let mut table = Rows::new(&headings);
     for row in rows {
         let is_known = row.error.is_none();
         let mut cells = vec![
@@ -92,6 +110,10 @@ fn as_rows(rows: &[Row], with_time: bool) -> Rows {
             cell(is_known.then_some(row.latest)),
             cell(is_known.then(|| row.latest - row.earliest)),
         ];
+        if with_tiers {
+            cells.push(cell(row.tiered.map(|(local_start, _)| local_start).or(is_known.then_some(row.earliest))));
+            cells.push(cell(row.tiered.map(|(_, last)| last)));
+        }
         if with_time {
             cells.push(cell(row.at.map(|(offset, _)| offset)));
             cells.push(cell(row.at.map(|(_, time)| format_moment(time))));
@@ -103,6 +125,10 @@ fn as_rows(rows: &[Row], with_time: bool) -> Rows {
 
 fn as_json(row: &Row, with_time: bool) -> Value {
     let mut object = json!({"partition": row.partition, "earliest": row.earliest, "latest": row.latest});
+    if let Some((local_start, last)) = row.tiered {
+        object["earliest_local"] = json!(local_start);
+        object["latest_tiered"] = json!(last);
+    }
     if with_time {
         object["at"] = json!(row.at.map(|(offset, _)| offset));
         object["timestamp"] = json!(row.at.map(|(_, time)| time));

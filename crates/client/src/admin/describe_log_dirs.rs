@@ -29,6 +29,10 @@ pub struct LogDirReplica {
     pub partition: i32,
     /// Its segments' size (bytes).
     pub size_bytes: i64,
+    /// The size of the partition's segments in the object store; 0 without any, and in Apache Kafka.
+    pub remote_bytes: i64,
+    /// What `retention.bytes` limits: both tiers, each segment once.
+    pub total_bytes: i64,
     /// How far it is behind the high watermark.
     pub offset_lag: i64,
     /// Whether it is moving here from another directory.
@@ -52,6 +56,12 @@ impl Client {
                     topic: topic.name.to_string(),
                     partition: partition.partition_index,
                     size_bytes: partition.partition_size,
+                    remote_bytes: partition.remote_size,
+                    total_bytes: if partition.remote_size > 0 {
+                        partition.total_size
+                    } else {
+                        partition.partition_size
+                    },
                     offset_lag: partition.offset_lag,
                     is_future: partition.is_future_key,
                 }));

@@ -24,6 +24,12 @@ pub enum OffsetSpec {
     MaxTimestamp,
     /// The first record at or after a time (milliseconds since 1970).
     At(i64),
+    /// The first record on the leader's disk. Earlier ones are only in tiered storage.
+    EarliestLocal,
+    /// The last record in tiered storage; -1 if there is none.
+    LatestTiered,
+    /// The first record that tiered storage lacks; -1 if the topic is not tiered.
+    EarliestPendingUpload,
 }
 
 impl OffsetSpec {
@@ -37,6 +43,9 @@ impl OffsetSpec {
             OffsetSpec::Latest | OffsetSpec::LastStable => -1,
             OffsetSpec::Earliest => -2,
             OffsetSpec::MaxTimestamp => -3,
+            OffsetSpec::EarliestLocal => -4,
+            OffsetSpec::LatestTiered => -5,
+            OffsetSpec::EarliestPendingUpload => -6,
             OffsetSpec::At(time) => time.max(0),
         }
     }
@@ -133,6 +142,18 @@ impl Client {
             }
         }
         Ok(offsets)
+    }
+
+    /// For a Fetch that returned nothing below the last stable offset. That means that the offsets have no batches, unless they are
+    /// tiered: then the download was too slow, which is returned as a retriable error.
+    pub(crate) async fn check_not_tiered(&self, topic: &str, partition: i32, offset: i64) -> Result<(), ClientError> {
+        match self.list_offsets(topic, &[(partition, OffsetSpec::EarliestLocal)]).await {
+            Ok(found) if found.get(&partition).is_some_and(|local_start| offset < local_start.offset) => {
+                Err(ClientError::refused(format!("partition {topic}-{partition}"), ErrorCode::KafkaStorageError))
+            }
+            Err(error) if error.code() != Some(ErrorCode::UnsupportedVersion) => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Asks for each partition until it answers, or for `patience`.

@@ -36,8 +36,8 @@ impl Client {
                 topics: vec![FetchTopic { topic: topic.into(), partitions: vec![fetch], ..FetchTopic::default() }],
                 ..FetchRequest::default()
             };
-            let what = format!("partition {topic}-{partition}");
-            let data = self.on_leader(topic, partition, |leader| self.fetch_one(leader, &request, &what)).await?;
+            let fetch_one = |leader| self.fetch_one(leader, (topic, partition, from), &request);
+            let data = self.on_leader(topic, partition, fetch_one).await?;
             let (aborted, started) = (Aborted::of(&data), from);
             let records = data.records.and_then(|records| records.to_bytes()).unwrap_or_default();
             for batch in BatchIter::new(records).map_while(Result::ok) {
@@ -54,11 +54,20 @@ impl Client {
         Ok(Some(from))
     }
 
-    async fn fetch_one(&self, leader: i32, request: &FetchRequest, what: &str) -> Result<PartitionData, ClientError> {
+    async fn fetch_one(
+        &self,
+        leader: i32,
+        (topic, partition, offset): (&str, i32, i64),
+        request: &FetchRequest,
+    ) -> Result<PartitionData, ClientError> {
+        let what = &format!("partition {topic}-{partition}");
         let response = self.call_versioned(Target::Node(leader), BY_ID - 1, |_| request.clone()).await?;
         ClientError::check(what, response.error_code, None)?;
         let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
         ClientError::check(what, data.error_code, None)?;
+        if offset < data.last_stable_offset && data.records.as_ref().is_none_or(|records| records.is_empty()) {
+            self.check_not_tiered(topic, partition, offset).await?;
+        }
         Ok(data)
     }
 }

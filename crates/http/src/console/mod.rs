@@ -66,7 +66,7 @@ pub use messages::{Cursor, CursorPosition};
 pub use model::{
     Address as ClientAddress, BrokerRow, Cause, Certificate, Cluster, DirState, Group, GroupRow, InvalidRecord,
     InvalidTopic, Log, LogDir, Member, OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember,
-    Reader, Setting, Symptoms, Topic, TopicRow, Transaction,
+    Reader, Setting, Symptoms, TieredLog, Topic, TopicRow, Transaction,
 };
 pub use new_record::{Content, NewRecord, StoredPayload, StoredRecord};
 pub use parts::missing::{Missing, Partial};

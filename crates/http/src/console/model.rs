@@ -197,8 +197,10 @@ pub struct TopicRow {
     pub unknown_partitions: usize,
     /// Offsets from the log start to the high watermark, summed over its partitions.
     pub records: u64,
-    /// The size of the leaders' logs.
+    /// The size of the logs on the leaders' disks.
     pub bytes: u64,
+    /// The size of the segments in the object store.
+    pub remote_bytes: u64,
     /// Records produced (per second, over the last minute).
     pub messages_in: f64,
 }
@@ -270,8 +272,29 @@ pub struct Log {
     pub start: i64,
     /// The offset after the last record that is committed.
     pub end: i64,
-    /// Its size.
+    /// Its size on the replica's disk.
     pub bytes: u64,
+    /// Absent if it has no segments in the object store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tiered: Option<TieredLog>,
+}
+
+/// The part of a log that is in the object store.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
+pub struct TieredLog {
+    /// The first offset on the replica's disk.
+    pub local_start: i64,
+    /// The size of the segments in the object store.
+    pub remote_bytes: u64,
+    /// The size of both tiers, each segment once.
+    pub total_bytes: u64,
+}
+
+impl Log {
+    /// What `retention.bytes` limits.
+    pub fn retained_bytes(&self) -> u64 {
+        self.tiered.map_or(self.bytes, |tiered| tiered.total_bytes)
+    }
 }
 
 /// A key of a configuration.

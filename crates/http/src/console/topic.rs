@@ -13,7 +13,7 @@ use super::parts::table::{Column, choose, plain, table};
 use super::parts::text::foreign;
 use super::parts::time::time;
 use super::topic_archive::archive_figure;
-use super::topics::{state, total};
+use super::topics::{remote_size, state, total};
 use super::{Action, Asked};
 
 const PARTITIONS: &[Column<Partition>] = &[
@@ -37,7 +37,7 @@ const PARTITIONS: &[Column<Partition>] = &[
         title: "Size",
         is_number: true,
         order: |a, b| a.log.map(|log| log.bytes).cmp(&b.log.map(|log| log.bytes)),
-        cell: |row| html! { @if let Some(log) = row.log { (size(log.bytes)) } @else { "–" } },
+        cell: |row| html! { @if let Some(log) = row.log { (size(log.bytes)) (remote_size(log.tiered.map_or(0, |tiered| tiered.remote_bytes))) } @else { "–" } },
     },
     Column {
         key: "start",
@@ -184,6 +184,9 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
             (figure("Records", &total(row, count(row.records)), &Markup::default()))
             (figure("Records in", &format!("{}/s", per_second(row.messages_in)), &html! { a href=(history) { "History" } }))
             (figure("Size", &total(row, size(row.bytes)), &html! { "per replica; replication factor " (row.replicas) }))
+            @if row.remote_bytes > 0 {
+                (figure("Remote size", &total(row, size(row.remote_bytes)), &html! { "in the object store" }))
+            }
             (figure("Partitions", &count(row.partitions as u64), &state(row)))
             @if let Some(archive) = &topic.archive { (archive_figure(archive)) }
         }

@@ -34,7 +34,7 @@ const COLUMNS: &[Column<TopicRow>] = &[
         title: "Size",
         is_number: true,
         order: |a, b| a.bytes.cmp(&b.bytes),
-        cell: |row| html! { (total(row, size(row.bytes))) },
+        cell: |row| html! { (total(row, size(row.bytes))) (remote_size(row.remote_bytes)) },
     },
     Column {
         key: "partitions",
@@ -71,6 +71,11 @@ pub(super) fn total(row: &TopicRow, sum: String) -> String {
         unknown if unknown == row.partitions => "unknown".to_owned(),
         _ => format!("at least {sum}"),
     }
+}
+
+/// Follows a local size.
+pub(super) fn remote_size(bytes: u64) -> Markup {
+    html! { @if bytes > 0 { " " span.note { "local, " (size(bytes)) " remote" } } }
 }
 
 pub(super) fn answer(asked: &Asked) -> Response {

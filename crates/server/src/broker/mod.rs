@@ -38,6 +38,7 @@ use crate::net::{Admission, ListenerTls, Memory};
 use crate::partitions::{DiskSpace, LogDirs, Partition, PartitionTable, Workers};
 use crate::problems::Problems;
 use crate::quotas::ClientQuotas;
+use crate::remote_reads::RemoteReads;
 use crate::replication::Replication;
 use crate::schemas::Schemas;
 use crate::stopping::Stopping;
@@ -74,6 +75,7 @@ pub(crate) struct Broker {
     pub(crate) links: BrokerLinks,
     /// None without `hanzo.store.url`.
     pub(crate) store: Option<Store>,
+    pub(crate) remote_reads: RemoteReads,
     pub(crate) credentials: Arc<Credentials>,
     /// Of the listeners that speak TLS.
     pub(crate) certificates: Vec<Arc<ListenerTls>>,

@@ -111,7 +111,7 @@ pub(super) fn unread(pages: &Pages, reports: &Reports, lags: &[GroupLag]) -> Vec
             group: lag.group.to_string(),
             topic: lag.topic.to_string(),
             offsets: GroupOffsets { committed: lag.committed, log_start, end },
-            log_bytes: log.map_or(0, |log| log.bytes),
+            log_bytes: log.map_or(0, |log| log.retained_bytes()),
             retention_bytes: retention.bytes,
             is_old: ages.is_some_and(|(seconds, old_ms)| seconds * 1e3 > old_ms as f64),
         })

@@ -149,6 +149,7 @@ fn row(pages: &Pages, reports: &Reports, topic: &TopicImage, gaps: &mut Gaps) ->
         if let Some(log) = state.log {
             row.records += u64::try_from(log.end - log.start).unwrap_or(0);
             row.bytes += log.bytes;
+            row.remote_bytes += log.tiered.map_or(0, |tiered| tiered.remote_bytes);
         } else {
             row.unknown_partitions += 1;
             gaps.add(topic, index.get());

@@ -3,6 +3,7 @@
 //! - Each log directory with the partitions that it holds and their sizes; null topics: all (KIP-113). A partition that
 //!   is not here is left out.
 //! - v4: size and free space of the directory's file system (KIP-827). v5: whether it takes new partitions (KIP-1066).
+//! - Sizes are local. Two tagged fields of our own add the size in the object store and that of both tiers.
 //! - A directory that is offline: KAFKA_STORAGE_ERROR, and nothing of what it holds.
 //! - A partition that moves to another directory (AlterReplicaLogDirs) is there a second time, as a future one, with how far it lags
 //!   behind itself.
@@ -22,6 +23,7 @@ use super::request::Request;
 use crate::broker::Broker;
 use crate::net::{Answer, Pending};
 use crate::partitions::{Partition, Space};
+use crate::remote_reads::TieredSize;
 
 /// Describes the log directories of this broker.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -112,14 +114,18 @@ fn held<'a>(broker: &'a Broker, wanted: Option<&[DescribableLogDirTopic]>) -> BT
         let key = (partition.id.topic.as_str(), partition.id.partition.get());
         wanted.as_ref().is_none_or(|wanted| wanted.contains(&key))
     };
+    let image = broker.image();
     for partition in broker.partitions.all().iter().filter(|partition| is_wanted(partition)) {
         let Some(reader) = partition.reader() else { continue };
+        let tiered = TieredSize::of(&image, reader, partition.id.partition);
+        let size = |of: fn(TieredSize) -> u64| i64::try_from(tiered.map_or(0, of)).unwrap_or(i64::MAX);
         let described = DescribeLogDirsPartition {
             partition_index: partition.id.partition.get(),
             partition_size: i64::try_from(reader.size().bytes).unwrap_or(i64::MAX),
             offset_lag: 0,
             is_future_key: false,
-            ..Default::default()
+            remote_size: size(|tiered| tiered.remote_bytes),
+            total_size: size(|tiered| tiered.total_bytes),
         };
         add(partition, reader.dir().parent(), described);
     }

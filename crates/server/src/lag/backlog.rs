@@ -14,6 +14,7 @@ use stream_types::lag::GroupOffsets;
 use stream_types::limits::OPEN_TRANSACTION_REPORT_MILLIS;
 use stream_types::{Offset, PartitionIndex, Uuid, WallMillis};
 
+use super::tiered::{self, Oldest};
 use crate::broker::Broker;
 use crate::unread::Unread;
 
@@ -72,7 +73,8 @@ impl Backlog {
     }
 }
 
-/// The backlog at each position; `None` where this broker has no online replica. Waits for no disk.
+/// The backlog at each position; `None` where this broker has no online replica. Waits for no disk, and only briefly for the
+/// object store.
 pub(super) fn measure(broker: &Broker, positions: &[Position]) -> Vec<Option<Backlog>> {
     let (image, now) = (broker.image(), broker.clock.now());
     broker.unread.expire(now.monotonic);
@@ -80,17 +82,26 @@ pub(super) fn measure(broker: &Broker, positions: &[Position]) -> Vec<Option<Bac
     let mut held: Vec<(usize, (Backlog, Unread))> = held.collect();
     held.sort_by_key(|(_, (backlog, _))| Reverse(backlog.lag));
     let (mut backlogs, mut cold, mut retentions) = (vec![None; positions.len()], Vec::new(), HashMap::new());
-    for (index, (mut backlog, unread)) in held {
+    let oldest = tiered::oldest(broker, &image, held.iter_mut().map(|(_, (_, unread))| unread).collect());
+    let age = |timestamp: Option<i64>| timestamp.map(|written| seconds_between(written, now.wall.0).max(0.0));
+    for ((index, (mut backlog, unread)), oldest) in held.into_iter().zip(oldest) {
         let retention = retentions.entry(unread.reader.topic_id());
         let retention = *retention.or_insert_with_key(|topic_id| Retention::of(broker, &image, *topic_id));
         let may_read = broker.clock.monotonic().since(now.monotonic) < READING_MAX;
+        if let Oldest::Remote { timestamp, kept } = oldest {
+            backlog.age_seconds = age(timestamp);
+            retention.set_margins(&mut backlog, kept, now.wall);
+        }
         let read = without_waiting(|| {
             if may_read || unread.deleted.is_empty() {
                 backlog.lost = Some(unread.reader.deleted_records(unread.deleted.clone())?);
             }
+            if !matches!(oldest, Oldest::Local) {
+                return Ok(());
+            }
             match broker.unread.first(&unread, may_read).transpose()? {
                 Some(Some(first)) => {
-                    backlog.age_seconds = first.timestamp.map(|written| seconds_between(written, now.wall.0).max(0.0));
+                    backlog.age_seconds = age(first.timestamp);
                     retention.set_margins(&mut backlog, unread.reader.kept(first.offset)?, now.wall);
                 }
                 Some(None) => backlog.age_seconds = Some(0.0),

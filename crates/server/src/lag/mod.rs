@@ -6,6 +6,7 @@
 
 mod backlog;
 pub(crate) mod remote;
+mod tiered;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};

@@ -8,6 +8,7 @@ mod families;
 mod health;
 pub(crate) mod http;
 mod process;
+mod remote_reads;
 mod sampler;
 mod scrape;
 mod series;

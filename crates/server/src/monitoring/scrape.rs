@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use stream_store::read::ReadStats;
+
 use super::families::{Families, Kind};
 use super::health::HealthGauges;
 use super::store::StoreMetrics;
 use super::tiering::TieringMetrics;
-use super::{entities, process};
+use super::{entities, process, remote_reads};
 use crate::audit::AuditCount;
 use crate::config::MetricsSettings;
 use crate::health::open_transactions::Blocker;
@@ -27,6 +29,8 @@ pub(crate) struct ClusterState {
     pub(crate) health: HealthGauges,
     /// Errors and lag of the object store.
     pub(crate) store: StoreMetrics,
+    /// Downloads from tiered storage.
+    pub(crate) remote_reads: ReadStats,
     /// Topics of the cluster, and how many partitions they have.
     pub(crate) topics: Vec<(Box<str>, usize)>,
     /// Uploads to tiered storage.
@@ -143,6 +147,7 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     write_cluster(families, state);
     state.health.write(families);
     state.store.write(families);
+    remote_reads::write(families, &state.remote_reads);
     write_quorum(families, &state.quorum);
     write_log_dirs(families, state);
     entities::write(families, metrics, state, settings);

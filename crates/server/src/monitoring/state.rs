@@ -26,6 +26,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         brokers: image.unfenced_brokers().count(),
         health: HealthGauges::take(broker, &image),
         store: StoreMetrics::take(broker),
+        remote_reads: broker.remote_reads.stats(),
         open_transactions: open_transactions::blockers(broker, &image),
         tiering: TieringMetrics::take(broker),
         schemas: broker.schemas.registry().schema_count(),

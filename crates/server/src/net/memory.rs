@@ -59,6 +59,8 @@ enum Purpose {
     Opening,
     /// The keys of a log that is compacted.
     Keys,
+    /// Tiered records and indexes. Their cache bounds them, and shrinks while others wait.
+    Download,
 }
 
 impl Memory {
@@ -160,6 +162,11 @@ impl Memory {
         self.take_room(Purpose::Keys, 0).expect("keys wait for nobody")
     }
 
+    /// Room for a download from the object store, which waits for nobody.
+    pub(crate) fn room_for_download(self: &Arc<Self>, bytes: usize) -> Room {
+        self.take_room(Purpose::Download, bytes).expect("downloads wait for nobody")
+    }
+
     fn try_room(self: &Arc<Self>, purpose: Purpose, bytes: usize) -> Option<Room> {
         if self.is_awaited() { None } else { self.take_room(purpose, bytes) }
     }
@@ -187,7 +194,7 @@ impl Memory {
         let is_alone = match purpose {
             Purpose::Answer => self.others() <= bytes_max / OTHERS_PART,
             Purpose::Opening => *opening == 0,
-            Purpose::Keys => true,
+            Purpose::Keys | Purpose::Download => true,
         };
         if !is_alone && self.budget.lent() + bytes > bytes_max {
             return None;

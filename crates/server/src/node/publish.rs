@@ -85,6 +85,7 @@ impl Publisher {
             self.change_configs(&before, image);
             self.warn_of_no_use(&before, image);
             self.broker.replication.throttle(&self.broker.static_config, image);
+            self.broker.remote_reads.configure(&self.broker.static_config, image);
             let (config, listeners) = (&self.broker.static_config, &self.broker.config.listeners);
             self.broker.admission.limit(ConnectionLimits::effective(config, image, listeners));
         }

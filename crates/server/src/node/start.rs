@@ -52,6 +52,7 @@ use crate::partitions::{DiskSpace, Flusher, LogDirs, Partition, PartitionTable, 
 use crate::problems::Problems;
 use crate::quotas::ClientQuotas;
 use crate::registry;
+use crate::remote_reads::RemoteReads;
 use crate::schemas::Schemas;
 use crate::stopping::Stopping;
 use crate::telemetry::logging;
@@ -136,6 +137,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     let workers = start_workers(&config, clock, disk, &metrics, memory.budget(), cores)?;
     let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
     let group_metadata = Arc::new(GroupMetadata::new(&static_config));
+    let store = config.store.clone().map(stream_store::Store::open);
     let broker = Arc::new(Broker {
         clock,
         incarnation_id: Uuid::from_random(clock::random_16()),
@@ -156,7 +158,8 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
         capture: Default::default(),
         problems: Problems::default(),
         links: BrokerLinks::default(),
-        store: config.store.clone().map(stream_store::Store::open),
+        remote_reads: RemoteReads::new(store.as_ref(), &memory, &static_config),
+        store,
         unread: Arc::default(),
         certificates,
         memory,

@@ -1,13 +1,14 @@
 //! The partitions that this broker leads, its traffic, and the invalid records that it has seen.
 
 use serde::{Deserialize, Serialize};
-use stream_http::console::{InvalidRecord, Log};
+use stream_http::console::{InvalidRecord, Log, TieredLog};
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
 
 use super::{Report, Reporter, TopicScope};
 use crate::health::min_isr::is_under_min_isr;
 use crate::problems::REDACTED;
+use crate::remote_reads::TieredSize;
 use crate::telemetry::metrics::RateValues;
 
 /// Invalid records count as recent for this long (milliseconds).
@@ -91,6 +92,11 @@ impl Reporter<'_> {
                     start: reader.log_start().get(),
                     end: reader.high_watermark().get(),
                     bytes: reader.size().bytes,
+                    tiered: TieredSize::of(image, reader, *index).map(|size| TieredLog {
+                        local_start: reader.local_start().get(),
+                        remote_bytes: size.remote_bytes,
+                        total_bytes: size.total_bytes,
+                    }),
                 }),
                 is_offline: replica.online_reader().is_err(),
                 is_under_min_isr: is_under_min_isr(self.broker, image, &topic.name, partition),

@@ -11,6 +11,7 @@ use stream_metadata::{Command, MetadataImage, Reply, TopicImage};
 use stream_remote::archive::{ArchivedPartition, Backlog, Batches, Uploaded};
 use stream_store::Store;
 use stream_store::archive::{ArchiveHost, Led};
+use stream_store::read::{RemoteRead, RemoteRecords};
 use stream_types::{ArchiveProgress, LeaderEpoch, Now, Offset};
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
@@ -61,6 +62,15 @@ impl Host {
         partition.check_leader_epoch(led.leader_epoch).ok()?;
         partition.online_reader().ok().cloned()
     }
+
+    /// Reads records that are only in tiered storage. `None` if the metadata does not show them yet.
+    async fn read_remote(&self, led: &Led, offset: Offset) -> Result<Option<RemoteRead>, String> {
+        let partition = self.broker.partitions.get(led.partition.topic_id, led.partition.partition);
+        let source = partition.and_then(|partition| self.broker.remote_reads.source(&self.broker.image(), &partition));
+        let Some((reader, source)) = source.filter(|(_, source)| offset < source.range.end) else { return Ok(None) };
+        let read = reader.read_wait(&source, offset, READ_BYTES).await;
+        read.map(Some).map_err(|error| format!("the tiered records at offset {offset} cannot be read: {error}"))
+    }
 }
 
 impl ArchiveHost for Host {
@@ -100,6 +110,18 @@ impl ArchiveHost for Host {
         let Some(reader) = self.reader(led).filter(|reader| reader.last_stable_offset() >= end) else {
             return Ok(None);
         };
+        let log_start = reader.log_start();
+        let mut offset = offset.max(log_start);
+        if offset < reader.local_start() {
+            match self.read_remote(led, offset).await? {
+                Some(RemoteRead::Records(RemoteRecords { parts, aborted, .. })) => {
+                    let batches = parts.into_iter().flat_map(BatchIter::new).map_while(Result::ok).collect();
+                    return Ok(Some(Batches { log_start, batches, aborted }));
+                }
+                Some(RemoteRead::Local(next)) => offset = next,
+                None => return Ok(None),
+            }
+        }
         let read = spawn_blocking(move || read_local(&reader, offset)).await.map_err(|error| error.to_string())?;
         // A replica that has become a follower may have truncated its log.
         if self.reader(led).is_none() {
@@ -129,15 +151,15 @@ impl ArchiveHost for Host {
 fn backlog(reader: &LogReader, archived: Offset) -> Backlog {
     let (start, last_stable) = (reader.log_start(), reader.last_stable_offset());
     let count = |from: Offset, end: Offset| u64::try_from(end.get() - from.get()).unwrap_or(0);
-    let record_bytes = reader.size().bytes / count(start, reader.log_end()).max(1);
+    let record_bytes = reader.size().bytes / count(reader.local_start(), reader.log_end()).max(1);
     Backlog { archived, last_stable, bytes: record_bytes.saturating_mul(count(archived.max(start), last_stable)) }
 }
 
-/// `None` if the log start has just moved.
+/// `None` if the log start or the local start has just moved.
 fn read_local(reader: &LogReader, offset: Offset) -> Result<Option<Batches>, Box<dyn std::error::Error + Send + Sync>> {
     let log_start = reader.log_start();
     let (slice, aborted) = match reader.read_committed(offset.max(log_start), READ_BYTES, true) {
-        Err(ReadError::OffsetOutOfRange { .. }) => return Ok(None),
+        Err(ReadError::OffsetOutOfRange { .. } | ReadError::Tiered { .. }) => return Ok(None),
         read => read?,
     };
     let batches: Vec<_> = BatchIter::new(slice.to_bytes()?).collect::<Result<_, _>>()?;

@@ -172,6 +172,8 @@ mod tests {
             topic: "t".to_owned(),
             partition: 0,
             size_bytes: 0,
+            remote_bytes: 0,
+            total_bytes: 0,
             offset_lag: 0,
             is_future: *is_future,
         };

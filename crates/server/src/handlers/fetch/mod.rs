@@ -14,12 +14,14 @@
 //!   how far the two are the same (KIP-595's diverging epoch).
 //! - Who is above `consumer_byte_rate` gets an empty answer that says how long to pause (KIP-219).
 //! - What is not cached and trusted is read and verified on a thread that may wait for the disk, and sent from memory then.
+//! - Consumers read tiered records through `remote`; a follower gets OFFSET_MOVED_TO_TIERED_STORAGE for them (KIP-405).
 //! - A large request does not wait for bytes while others need its memory.
 //! - An empty partition has an empty record set, never a null one (librdkafka 2.0.2).
 
 mod closest;
 mod following;
 mod readable;
+mod remote;
 mod wait;
 
 use std::sync::Arc;
@@ -27,7 +29,7 @@ use std::time::Duration;
 
 use stream_codec::{RecordPart, Records, Str};
 use stream_log::disk::file::without_waiting;
-use stream_log::{LogSlice, ReadBound, ReadError, SlicePart};
+use stream_log::{LogReader, LogSlice, ReadBound, ReadError, SlicePart};
 use stream_replica::EpochEnd;
 use stream_security::quota::QuotaType;
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset, limits};
@@ -41,6 +43,7 @@ use tokio::sync::Semaphore;
 use self::closest::{CLOSEST_VERSION, closest};
 use self::following::Follower;
 use self::readable::Readable;
+use self::remote::RemoteWait;
 use super::leaders::{LeaderEndpoint, Leaders};
 use super::request::{FileRange, Request, Responder};
 use crate::broker::Broker;
@@ -102,6 +105,8 @@ struct Pass {
     failed: bool,
     /// Something was not read, because it would have had to be waited for.
     is_cold: bool,
+    /// Some partition waits for the object store.
+    remote: Option<RemoteWait>,
 }
 
 /// What was read of one partition.
@@ -116,6 +121,19 @@ struct Read {
 enum ReadFailure {
     Answer(ErrorCode),
     WouldWait,
+    Remote(RemoteWait),
+}
+
+impl ReadFailure {
+    fn of(partition: &Partition, error: &ReadError) -> ReadFailure {
+        if error.would_wait() {
+            return ReadFailure::WouldWait;
+        }
+        if let ReadError::Corrupt { .. } = error {
+            partition.found_damaged(&error.to_string());
+        }
+        ReadFailure::Answer(error_map::read_error(&partition.id, error))
+    }
 }
 
 /// Reads from partitions, waiting for more where the client wants it.
@@ -138,8 +156,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             return request.ready(&response);
         }
     };
-    if let Some(pass) = plan.pass_now()
-        && (pass.failed || pass.available_bytes >= plan.bytes_min || plan.has_no_time())
+    if let Some(pass) = plan.pass_now(broker)
+        && (plan.is_complete(&pass) || (plan.has_no_time() && !pass.awaits_download()))
     {
         return Pending::Ready(plan.answer(broker, pass));
     }
@@ -232,27 +250,32 @@ pub(super) fn follower(version: i16, body: &FetchRequest) -> Option<NodeId> {
 }
 
 impl Plan {
+    /// Whether a pass is the response, however much time is left.
+    fn is_complete(&self, pass: &Pass) -> bool {
+        pass.failed || (pass.available_bytes >= self.bytes_min && !pass.awaits_download())
+    }
+
     /// Reads every partition once, if nobody has to wait for the disk: connections share their threads.
-    fn pass_now(&self) -> Option<Pass> {
-        let pass = without_waiting(|| self.pass());
+    fn pass_now(&self, broker: &Broker) -> Option<Pass> {
+        let pass = without_waiting(|| self.pass(broker));
         (!pass.is_cold && pass.files.iter().all(is_trusted)).then_some(pass)
     }
 
     /// Reads every partition once; what is not in memory, on a thread that may wait.
-    async fn pass_in_time(self: &Arc<Plan>) -> Pass {
-        if let Some(pass) = self.pass_now() {
+    async fn pass_in_time(self: &Arc<Plan>, broker: &Arc<Broker>) -> Pass {
+        if let Some(pass) = self.pass_now(broker) {
             return pass;
         }
         // The semaphore is never closed.
         let _permit = COLD_FETCHES.acquire().await;
-        let plan = Arc::clone(self);
+        let (plan, shared) = (Arc::clone(self), Arc::clone(broker));
         let read = tokio::task::spawn_blocking(move || {
-            let mut pass = plan.pass();
+            let mut pass = plan.pass(&shared);
             plan.verify_files(&mut pass);
             pass
         });
         // The thread gives no pass only where the runtime ends.
-        read.await.unwrap_or_else(|_| self.pass())
+        read.await.unwrap_or_else(|_| self.pass(broker))
     }
 
     /// Verifies the untrusted file ranges. Where another broker has the records that the disk has changed here, the client goes there.
@@ -270,7 +293,7 @@ impl Plan {
     }
 
     /// Reads every partition once.
-    fn pass(&self) -> Pass {
+    fn pass(&self, broker: &Broker) -> Pass {
         let mut pass = Pass {
             results: Vec::with_capacity(self.wanted.len()),
             files: Vec::new(),
@@ -278,6 +301,7 @@ impl Plan {
             available_bytes: 0,
             failed: false,
             is_cold: false,
+            remote: None,
         };
         for wanted in &self.wanted {
             if let Some(diverging) = wanted.diverging {
@@ -299,7 +323,7 @@ impl Plan {
             }
             let room = self.bytes_max.saturating_sub(pass.bytes);
             let bytes_max = usize::try_from(wanted.asked.partition.partition_max_bytes).unwrap_or(0);
-            let data = match self.read(wanted, room.min(bytes_max), pass.bytes == 0) {
+            let data = match self.read(broker, wanted, room.min(bytes_max), pass.bytes == 0) {
                 Ok((Read { slice, aborted }, partition)) => {
                     pass.bytes += slice.len;
                     let available = if slice.has_more { slice.len.max(bytes_max) } else { slice.len };
@@ -310,6 +334,11 @@ impl Plan {
                 Err((ReadFailure::WouldWait, _)) => {
                     pass.is_cold = true;
                     return pass;
+                }
+                Err((ReadFailure::Remote(wait), partition)) => {
+                    pass.remote = Some(pass.remote.map_or(wait, |earlier| earlier.and(wait)));
+                    let error = if wait.has_failed { ErrorCode::KafkaStorageError } else { ErrorCode::None };
+                    failed_data(wanted, error, partition)
                 }
                 Err((ReadFailure::Answer(error), partition)) => {
                     pass.failed = true;
@@ -324,6 +353,7 @@ impl Plan {
     #[allow(clippy::type_complexity)]
     fn read<'a>(
         &self,
+        broker: &Broker,
         wanted: &'a Wanted,
         bytes_max: usize,
         first: bool,
@@ -343,21 +373,19 @@ impl Plan {
         };
         checked.map_err(|error| (ReadFailure::Answer(error), Some(&**partition)))?;
         let offset = Offset(asked.fetch_offset);
-        let read = match self.bound {
+        let read = self.read_local(reader, offset, bytes_max, first).or_else(|error| match error {
+            ReadError::Tiered { .. } => self.read_remote(broker, partition, offset, (bytes_max, first)),
+            error => Err(ReadFailure::of(partition, &error)),
+        });
+        read.map(|read| (read, &**partition)).map_err(|failure| (failure, Some(&**partition)))
+    }
+
+    fn read_local(&self, reader: &LogReader, offset: Offset, bytes_max: usize, first: bool) -> Result<Read, ReadError> {
+        match self.bound {
             ReadBound::LastStable => reader
                 .read_committed(offset, bytes_max, first)
                 .map(|(slice, aborted)| Read { slice, aborted: Some(aborted.into_iter().map(to_wire).collect()) }),
             bound => reader.read(offset, bytes_max, bound, first).map(|slice| Read { slice, aborted: None }),
-        };
-        match read {
-            Ok(read) => Ok((read, partition)),
-            Err(error) if error.would_wait() => Err((ReadFailure::WouldWait, None)),
-            Err(error) => {
-                if let ReadError::Corrupt { .. } = error {
-                    partition.found_damaged(&error.to_string());
-                }
-                Err((ReadFailure::Answer(error_map::read_error(&partition.id, &error)), Some(partition)))
-            }
         }
     }
 

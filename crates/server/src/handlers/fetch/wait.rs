@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use stream_types::Offset;
 
+use super::remote::RemoteWait;
 use super::{Plan, Wanted};
 use crate::broker::Broker;
 use crate::net::Answer;
@@ -16,22 +17,31 @@ const MEMORY_CHECK: Duration = Duration::from_secs(1);
 
 impl Plan {
     /// Waits until enough bytes are there or the time is over.
-    pub(super) async fn wait_for_bytes(self: Arc<Plan>, broker: &Broker, deadline: tokio::time::Instant) -> Answer {
+    pub(super) async fn wait_for_bytes(
+        self: Arc<Plan>,
+        broker: &Arc<Broker>,
+        deadline: tokio::time::Instant,
+    ) -> Answer {
+        let began = deadline - self.wait;
         loop {
             let waiter = Arc::new(FetchWaiter::with_min_bytes(self.bytes_min as u64));
             // After the deadline any commit may be the one that is owed.
             let counts_bytes = self.follower.is_none() && self.bytes_min > 1 && !broker.clock.has_passed(deadline);
             let registered = Registered::new(&self, &waiter, counts_bytes, &broker.metrics.waiting_fetches);
             // Read again after registering: news between the last pass and now wakes nobody.
-            let pass = self.pass_in_time().await;
+            let pass = self.pass_in_time(broker).await;
+            let (deadline, remote) = (pass.deadline(broker, began, deadline), pass.remote);
             let is_in_the_way = self.is_large && broker.memory.is_full();
             // What was acknowledged is worth a little more time: its sync wakes this.
             let until = if self.is_owed() { deadline + SYNC_WAIT_MAX } else { deadline };
             let over = broker.clock.has_passed(until) || broker.stopping.is_asked() || is_in_the_way;
-            if pass.failed || pass.available_bytes >= self.bytes_min || over || self.has_news_for_follower() {
+            if self.is_complete(&pass) || over || self.has_news_for_follower() {
                 return self.answer(broker, pass);
             }
-            waiter.count(pass.available_bytes as u64);
+            // With `min_bytes` 0, counting would wake this at once.
+            if pass.available_bytes < self.bytes_min {
+                waiter.count(pass.available_bytes as u64);
+            }
             drop(pass);
             let until = if counts_bytes { deadline } else { until };
             let until = if self.is_large { until.min(broker.clock.deadline(MEMORY_CHECK)) } else { until };
@@ -39,6 +49,7 @@ impl Plan {
             tokio::select! {
                 _ = tokio::time::timeout_at(until, waiter.woken()) => {}
                 () = broker.stopping.asked() => {}
+                () = RemoteWait::over(remote, broker) => {}
             }
             drop(registered);
         }

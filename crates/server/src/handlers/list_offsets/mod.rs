@@ -2,7 +2,9 @@
 //!
 //! - Timestamp -1 is the end (last stable offset for read_committed), -2 the start, -3 (v7) the
 //!   record with the largest timestamp, -4 (v8) the earliest on this disk, -5 (v9) the latest in
-//!   tiered storage: there is none, so -1; -6 (v11) the earliest not yet in it, which is nothing without it.
+//!   tiered storage, -6 (v11) the earliest not yet in it. The last two are -1 without tiered storage.
+//! - Lookups by time cover both tiers: KAFKA_STORAGE_ERROR if the store is needed and fails, REQUEST_TIMED_OUT after the request's
+//!   timeout (v10) or `remote.list.offsets.request.timeout.ms`.
 //! - A time of zero or more gives the first record at or after it, found inside batches too; none:
 //!   offset -1, timestamp -1.
 //! - OFFSET_NOT_AVAILABLE while the result depends on records that a new leader does not know to be committed (KIP-207).
@@ -13,18 +15,22 @@
 //! - Lookups that need the disk run one after the other within a request, and few of them at a time in the
 //!   whole broker: each may have to open a batch that grows. None is begun for a client that has left.
 
+mod remote;
+
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use stream_log::{LogReader, ReadBound};
 use stream_security::acl::{Operation, ResourceType};
-use stream_types::{ErrorCode, LeaderEpoch, Offset, limits};
+use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, limits};
 use stream_wire::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopicResponse,
 };
 use tokio::sync::Semaphore;
 
+use self::remote::Tiered;
 use super::request::Request;
 use crate::broker::Broker;
 use crate::clock::Clock;
@@ -38,6 +44,8 @@ const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
+/// Offset, timestamp and leader epoch where no record is found.
+const NOTHING: (i64, i64, LeaderEpoch) = (-1, -1, LeaderEpoch::NONE);
 
 /// Finds offsets by time.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -49,15 +57,14 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         body.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| !is_in_memory(partition.timestamp));
     let responder = request.responder;
     let mut lookups = lookups(broker, &request.session, responder.version, &body);
-    let memory = Arc::clone(&broker.memory);
     if !needs_disk && !lookups.iter().any(Lookup::is_too_early) {
         lookups.iter_mut().for_each(Lookup::run);
         return Pending::Ready(responder.respond(&answer(&body, lookups)));
     }
-    let clock = broker.clock;
+    let broker = Arc::clone(broker);
     Pending::later(async move {
         for lookup in lookups.iter_mut().filter(|lookup| lookup.is_too_early()) {
-            lookup.wait(clock).await;
+            lookup.wait(broker.clock).await;
         }
         for lookup in &mut lookups {
             if lookup.partition.is_err() || is_in_memory(lookup.wanted.timestamp) {
@@ -65,7 +72,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
                 continue;
             }
             let turn = TURNS.acquire().await.expect("the turns of lookups are never closed");
-            let room = memory.room_to_open().await;
+            let room = broker.memory.room_to_open().await;
             let mut blocking = lookup.clone();
             // Looking into segments may wait for the disk: not on a thread that serves connections.
             let found = tokio::task::spawn_blocking(move || {
@@ -79,6 +86,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
                 Err(error) => return Answer::Close(format!("the offset lookup ended without a response: {error}")),
             }
         }
+        let requested = u64::try_from(body.timeout_ms).ok().filter(|millis| *millis > 0).map(Duration::from_millis);
+        remote::search(&broker, &mut lookups, requested.unwrap_or(broker.remote_reads.lookup_timeout())).await;
         responder.respond(&answer(&body, lookups))
     })
 }
@@ -93,13 +102,16 @@ struct Lookup {
     bound: ReadBound,
     wanted: ListOffsetsPartition,
     partition: Result<Arc<Partition>, ErrorCode>,
+    /// `None` unless the topic is tiered and the lookup is for its uploads.
+    tiered: Option<Tiered>,
     found: ListOffsetsPartitionResponse,
 }
 
 impl Lookup {
     /// Whether the answer depends on records that are written and not yet to be read.
     fn is_too_early(&self) -> bool {
-        let asks_for_start = matches!(self.wanted.timestamp, EARLIEST | EARLIEST_LOCAL);
+        let asks_for_start =
+            matches!(self.wanted.timestamp, EARLIEST | EARLIEST_LOCAL | LATEST_TIERED | EARLIEST_PENDING_UPLOAD);
         !asks_for_start && self.partition.as_ref().is_ok_and(|partition| partition.is_ahead())
     }
 
@@ -113,18 +125,18 @@ impl Lookup {
 
     fn run(&mut self) {
         let located = match &self.partition {
-            Ok(partition) => locate(partition, self.version, self.bound, &self.wanted),
+            Ok(partition) => locate(partition, self.version, self.bound, &self.wanted, self.tiered),
             Err(error) => Err(*error),
         };
-        match located {
-            Ok((offset, timestamp, epoch)) => {
-                self.found.offset = offset;
-                self.found.timestamp = timestamp;
-                if self.version >= 4 {
-                    self.found.leader_epoch = epoch.get();
-                }
-            }
-            Err(error) => self.found.error_code = error.code(),
+        self.set(located);
+    }
+
+    fn set(&mut self, located: Result<(i64, i64, LeaderEpoch), ErrorCode>) {
+        let (offset, timestamp, epoch) = located.unwrap_or(NOTHING);
+        (self.found.offset, self.found.timestamp) = (offset, timestamp);
+        self.found.error_code = located.err().unwrap_or(ErrorCode::None).code();
+        if self.version >= 4 {
+            self.found.leader_epoch = epoch.get();
         }
     }
 }
@@ -152,7 +164,12 @@ fn lookups(broker: &Broker, session: &Session, version: i16, body: &ListOffsetsR
                 known.ok_or(ErrorCode::UnknownTopicOrPartition).and_then(|known| broker.partition(known, index))
             };
             let found = ListOffsetsPartitionResponse { partition_index: index, ..Default::default() };
-            lookups.push(Lookup { version, bound, wanted: wanted.clone(), partition, found });
+            let is_for_uploads = matches!(wanted.timestamp, LATEST_TIERED | EARLIEST_PENDING_UPLOAD);
+            let tiered = known.filter(|known| is_for_uploads && image.is_tiered(&known.name)).map(|known| {
+                let range = image.tiered(known.id, PartitionIndex(index)).filter(|range| range.segments > 0);
+                Tiered { end: range.map(|range| range.end) }
+            });
+            lookups.push(Lookup { version, bound, wanted: wanted.clone(), partition, tiered, found });
         }
     }
     lookups
@@ -185,10 +202,11 @@ fn locate(
     version: i16,
     bound: ReadBound,
     wanted: &ListOffsetsPartition,
+    tiered: Option<Tiered>,
 ) -> Result<(i64, i64, LeaderEpoch), ErrorCode> {
     let reader = partition.online_reader()?;
     partition.check_leader_epoch(LeaderEpoch(wanted.current_leader_epoch))?;
-    let nothing = (-1, -1, LeaderEpoch::NONE);
+    let at = |offset: Offset| (offset.get(), -1, epoch_at(reader, offset));
     // Read before the high watermark is.
     let is_settled = partition.is_settled();
     Ok(match wanted.timestamp {
@@ -202,19 +220,21 @@ fn locate(
             };
             (end.get(), -1, partition.leader_epoch())
         }
-        EARLIEST => (reader.log_start().get(), -1, epoch_at(reader, reader.log_start())),
-        EARLIEST_LOCAL if version >= 8 => (reader.log_start().get(), -1, epoch_at(reader, reader.log_start())),
-        LATEST_TIERED if version >= 9 => nothing,
-        EARLIEST_PENDING_UPLOAD if version >= 11 => nothing,
+        EARLIEST => at(reader.log_start()),
+        EARLIEST_LOCAL if version >= 8 => at(reader.local_start()),
+        LATEST_TIERED if version >= 9 => tiered.and_then(Tiered::latest).map_or(NOTHING, at),
+        EARLIEST_PENDING_UPLOAD if version >= 11 => {
+            tiered.map_or(NOTHING, |tiered| at(tiered.earliest_pending(reader)))
+        }
         MAX_TIMESTAMP if version >= 7 => match reader.max_timestamp(bound) {
             Ok(Some(found)) => (found.offset.get(), found.timestamp, found.leader_epoch),
-            Ok(None) => nothing,
+            Ok(None) => NOTHING,
             Err(error) => return Err(error_map::read_error(&partition.id, &error)),
         },
         time if time >= 0 => match reader.offset_for_time(time, bound) {
             Ok(None) if !is_settled => return Err(ErrorCode::OffsetNotAvailable),
             Ok(Some(found)) => (found.offset.get(), found.timestamp, found.leader_epoch),
-            Ok(None) => nothing,
+            Ok(None) => NOTHING,
             Err(error) => return Err(error_map::read_error(&partition.id, &error)),
         },
         _ => return Err(ErrorCode::UnsupportedVersion),

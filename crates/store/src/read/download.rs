@@ -1,0 +1,104 @@
+//! The requests of the reader: manifests, indexes and ranges of segments. Each is one attempt.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use stream_remote::tier::{Manifest, RemoteSegment, SegmentIndex};
+use stream_types::Offset;
+use tokio::time::Instant;
+
+use super::chunk::{Chunk, Span};
+use super::indexes::index_bytes;
+use super::{Charge, RemoteReader, Source};
+use crate::{OBJECT_BYTES_MAX, StoreError};
+
+/// Downloaded bytes, charged until the last response that has a part of them is sent.
+struct Charged {
+    bytes: Bytes,
+    _charge: Charge,
+}
+
+impl AsRef<[u8]> for Charged {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl RemoteReader {
+    pub(super) async fn manifest(&self, source: &Source) -> Result<Arc<Manifest>, StoreError> {
+        self.0.manifests.get(source.key, source.range).await
+    }
+
+    pub(super) async fn index(
+        &self,
+        source: &Source,
+        segment: &RemoteSegment,
+    ) -> Result<Arc<SegmentIndex>, StoreError> {
+        let (cache_key, began) = ((source.key, segment.id), Instant::now());
+        if let Some(index) = self.0.state.lock().indexes.get(&cache_key, began) {
+            return Ok(index);
+        }
+        let key = source.key.index(&segment.id);
+        let bytes = self.0.store.get(&key).await?;
+        self.count(began, bytes.len());
+        let index = SegmentIndex::decode(&bytes, &segment.id);
+        let index = Arc::new(index.map_err(|error| StoreError::Damaged { key, reason: error.to_string() })?);
+        let (charge, bytes_max) = (self.0.memory.charge(index_bytes(&index)), self.index_bytes_max());
+        self.0.state.lock().indexes.insert(cache_key, Arc::clone(&index), charge, bytes_max);
+        self.start_expiry();
+        Ok(index)
+    }
+
+    /// The batches of `span` from offset `from`.
+    pub(super) async fn download(
+        &self,
+        source: &Source,
+        segment: &RemoteSegment,
+        span: &Span,
+        from: Offset,
+    ) -> Result<Chunk, StoreError> {
+        let (key, began) = (source.key.log(&segment.id), Instant::now());
+        let charge = self.0.memory.charge((span.positions.end - span.positions.start) as usize);
+        let bytes = self.0.store.get_range(&key, span.positions.clone()).await?;
+        self.count(began, bytes.len());
+        Chunk::verify(&Bytes::from_owner(Charged { bytes, _charge: charge }), span, from)
+            .map_err(|reason| StoreError::Damaged { key, reason })
+    }
+
+    fn count(&self, began: Instant, bytes: usize) {
+        self.0.requests.fetch_add(1, Ordering::Relaxed);
+        self.0.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        self.0.micros.fetch_add(began.elapsed().as_micros() as u64, Ordering::Relaxed);
+    }
+}
+
+/// About `size` bytes from the index entry at or before offset `from`. It ends after `from`.
+pub(super) fn span(
+    source: &Source,
+    segment: &RemoteSegment,
+    index: &SegmentIndex,
+    from: Offset,
+    size: usize,
+) -> Result<Span, StoreError> {
+    let entries = &index.entries[index.entries.partition_point(|entry| entry.offset <= from).saturating_sub(1)..];
+    let span = entries.split_first().map(|(first, later)| {
+        let wanted = first.position.saturating_add(size as u64);
+        let last = later.get(later.partition_point(|entry| entry.position < wanted));
+        let (position, offset) = last.map_or((segment.size, segment.end), |entry| (entry.position, entry.offset));
+        Span {
+            positions: first.position..position,
+            offsets: first.offset..offset.min(segment.end),
+            epochs: index.epochs.clone(),
+        }
+    });
+    let is_valid = |span: &Span| {
+        let Span { positions, offsets, .. } = span;
+        let bytes = positions.end.saturating_sub(positions.start);
+        (1..=OBJECT_BYTES_MAX as u64).contains(&bytes) && offsets.start >= Offset::ZERO && offsets.end > from
+    };
+    span.filter(is_valid).ok_or_else(|| StoreError::Damaged {
+        key: source.key.index(&segment.id),
+        reason: format!("it has no valid entry for offset {from}"),
+    })
+}
