@@ -133,6 +133,7 @@ def test_nothing_is_deleted_or_compacted_while_the_store_is_away(start, store):
     wait_for(lambda: metric(node, 'hanzo_store_lag_seconds{task="archive"}') > 0 and problems(node), 60, "the outage is reported", every=0.2)
     assert metric(node, 'hanzo_archive_pending_records{topic="expiring"}') == 3
     assert delete_records(node, "expiring", 1) == POLICY_VIOLATION
+    assert "not archived yet" in node.refusal("topics", "purge", "expiring", "--yes")
     node.kill()
     node.start()
     send(node, "witness", ["after the restart"])

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use stream_client::{ClientError, Connection, Security};
 use stream_metadata::MetadataImage;
 use stream_types::{Monotonic, NodeId};
+use tokio::runtime::Handle;
 use tokio::sync::OnceCell;
 
 use crate::peers::join_address;
@@ -41,8 +42,10 @@ pub(crate) enum Traffic {
 }
 
 /// Connections to other brokers, opened on demand.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct BrokerLinks {
+    /// Polls the shared connections. The threads for long requests poll no sockets.
+    runtime: Handle,
     links: Mutex<BTreeMap<(NodeId, Traffic), Arc<Link>>>,
     /// By address.
     idle: Mutex<BTreeMap<String, Vec<Connection>>>,
@@ -58,6 +61,12 @@ struct Link {
 }
 
 impl BrokerLinks {
+    /// No connections yet; they will live on the current runtime.
+    pub(crate) fn new() -> BrokerLinks {
+        let (links, idle, timed_out) = Default::default();
+        BrokerLinks { runtime: Handle::current(), links, idle, timed_out }
+    }
+
     /// A connection to a broker, at its `listener`.
     ///
     /// # Errors
@@ -73,7 +82,9 @@ impl BrokerLinks {
         let address = address_of(image, node, listener)?;
         let link = self.link(node, traffic, address);
         let dial = || async {
-            let connected = Connection::open(&link.address, CLIENT_ID, security, DIAL_MAX).await;
+            let (address, security) = (link.address.clone(), security.clone());
+            let open = async move { Connection::open(&address, CLIENT_ID, &security, DIAL_MAX).await };
+            let connected = self.runtime.spawn(open).await.map_err(|error| error.to_string())?;
             connected.map(Arc::new).map_err(|error| error.to_string())
         };
         link.dialled.get_or_init(dial).await.clone()

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use stream_types::ErrorCode;
 use stream_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
 use crate::client::{Client, Target};
@@ -39,7 +40,11 @@ impl Client {
             };
             for result in response.topics.into_iter().flat_map(|topic| topic.partitions) {
                 let index = result.partition_index;
-                let start = match ClientError::check(format!("partition {name}-{index}"), result.error_code, None) {
+                // The response has no message.
+                let reason = (result.error_code == ErrorCode::PolicyViolation.code()).then_some(
+                    "its cleanup.policy does not include delete, or it has records that are not archived yet",
+                );
+                let start = match ClientError::check(format!("partition {name}-{index}"), result.error_code, reason) {
                     Err(error) if error.is_stale_metadata() => self.delete_records(name, index, -1).await,
                     checked => checked.map(|()| result.low_watermark),
                 };

@@ -157,7 +157,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
         schemas: Schemas::default(),
         capture: Default::default(),
         problems: Problems::default(),
-        links: BrokerLinks::default(),
+        links: BrokerLinks::new(),
         remote_reads: RemoteReads::new(store.as_ref(), &memory, &static_config),
         store,
         unread: Arc::default(),

@@ -13,7 +13,6 @@ use stream_store::Store;
 use stream_store::archive::{ArchiveHost, Led};
 use stream_store::read::{RemoteRead, RemoteRecords};
 use stream_types::{ArchiveProgress, LeaderEpoch, Now, Offset};
-use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
 use crate::broker::Broker;
@@ -24,7 +23,7 @@ const READ_BYTES: usize = 1024 * 1024;
 /// Starts the archive task.
 pub(super) fn start(broker: &Arc<Broker>, store: &Store) {
     let Some(url) = &broker.config.archive_url else { return };
-    let host = Host { broker: Arc::clone(broker), runtime: Handle::current(), topics: Mutex::default() };
+    let host = Host { broker: Arc::clone(broker), topics: Mutex::default() };
     super::spawn(broker, store, stream_store::archive::run(host, store.at(url)));
 }
 
@@ -50,8 +49,6 @@ impl ArchivedTopics {
 
 struct Host {
     broker: Arc<Broker>,
-    /// The broker's own runtime, which owns the connections to other nodes.
-    runtime: Handle,
     topics: Mutex<ArchivedTopics>,
 }
 
@@ -133,9 +130,8 @@ impl ArchiveHost for Host {
     async fn commit(&self, led: &Led, from: ArchiveProgress, to: ArchiveProgress) -> bool {
         let ArchivedPartition { topic_id, partition, .. } = led.partition;
         let command = CommitArchive { topic_id, partition, leader_epoch: led.leader_epoch, from, to };
-        let broker = Arc::clone(&self.broker);
-        let reply = self.runtime.spawn(async move { broker.controller.submit(Command::CommitArchive(command)).await });
-        matches!(reply.await, Ok(Ok(Reply::CommitArchive(Ok(())))))
+        let reply = self.broker.controller.submit(Command::CommitArchive(command)).await;
+        matches!(reply, Ok(Reply::CommitArchive(Ok(()))))
     }
 
     fn uploaded(&self, led: &Led, uploaded: Uploaded) {

@@ -17,6 +17,7 @@ pub(super) async fn upload(
     // First, so that an outage costs no compression.
     store.check_owner().await?;
     let (mut upload, mut step) = Upload::begin(led.partition.clone(), ObjectLimits::BROKER, led.progress, end);
+    let mut progress = led.progress;
     loop {
         (upload, step) = match step {
             Step::Read(offset) => {
@@ -29,6 +30,7 @@ pub(super) async fn upload(
                 if !host.commit(led, from, to).await {
                     return Ok(None);
                 }
+                progress = to;
                 let step = upload.on_committed();
                 (upload, step)
             }
@@ -38,7 +40,12 @@ pub(super) async fn upload(
                     Created::Exists(existing) => Some(existing),
                 };
                 let log_end = led.log_end;
-                compute(upload, move |upload| upload.on_created(existing.as_deref(), log_end)).await?
+                let checked = compute(upload, move |upload| upload.on_created(existing.as_deref(), log_end)).await;
+                // A replaced leader may find its successor's object ahead of its own log. The controller knows.
+                if checked.is_err() && !host.commit(led, progress, progress).await {
+                    return Ok(None);
+                }
+                checked?
             }
             Step::Done(uploaded) => return Ok(Some(uploaded)),
         };
