@@ -2,8 +2,9 @@
 
 import gzip
 import json
+from contextlib import suppress
 
-from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer, TopicPartition
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
 
 from lib.broker import wait_for
 from lib.object_store import ObjectStore
@@ -60,7 +61,12 @@ def group_offset(deployment: Deployment, topic: str, group: str = "hanzo-archive
 
 
 def wait_for_group_offset(deployment: Deployment, topic: str, offset: int, group: str = "hanzo-archive", partition: int = 0) -> None:
-    wait_for(lambda: group_offset(deployment, topic, group, partition) == offset, 90, f"{group} is at {offset} in {topic}-{partition}", every=0.2)
+    def is_there() -> bool:
+        with suppress(KafkaException):  # the coordinator is loading
+            return group_offset(deployment, topic, group, partition) == offset
+        return False
+
+    wait_for(is_there, 90, f"{group} is at {offset} in {topic}-{partition}", every=0.2)
 
 
 def join(deployment: Deployment, group: str, topic: str, protocol: str = "classic") -> Consumer:

@@ -121,6 +121,7 @@ def test_nothing_is_deleted_or_compacted_while_the_store_is_away(start, store):
     for name, config in [("expiring", expiring | ARCHIVED), ("compacted", compacted | ARCHIVED), ("witness", expiring), ("compacted_witness", compacted)]:
         node.create_topic(name, config=config)
     wait_for_group_offset(node, "expiring", 0)
+    wait_for(lambda: any("using the object store" in line for line in node.brokers[1].log_lines()), 60, "the store is claimed")
     store.stop()
     versions = ["v1", "v2", "v3"]
     for version in versions:

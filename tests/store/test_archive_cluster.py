@@ -2,6 +2,7 @@
 
 import json
 import urllib.request
+from contextlib import nullcontext
 
 import pytest
 
@@ -87,7 +88,7 @@ def test_a_group_with_members_is_refused(cluster, protocol):
     wait_for_group_offset(cluster, topic, 1, group)
 
 
-def test_each_record_is_archived_once_through_dead_and_replaced_leaders(cluster, shared_bucket):
+def test_each_record_is_archived_once_through_dead_and_replaced_leaders(cluster, shared_bucket, long_run):
     bucket, sent = shared_bucket, []
     expiring = {"retention.ms": "1", "segment.ms": "1"}
     topic = cluster.create_topic("audit", config=ARCHIVED | expiring)
@@ -124,17 +125,20 @@ def test_each_record_is_archived_once_through_dead_and_replaced_leaders(cluster,
     cluster.start(leader)
     cluster.wait_until_in_sync(topic)
 
-    # The leader is replaced in the middle of an upload, and wakes up when its successor has gone on.
+    # The leader is replaced in the middle of an upload, which it continues beside its successor.
     wait_for_group_offset(cluster, topic, len(sent))
     bucket.hang_after_storing(f"/{topic}/")
     count = len(sent)
     produce()
     wait_for_archived(bucket, topic, count + 1)
     leader = cluster.leader_of(topic)
-    with cluster.frozen(leader):
-        bucket.start()
-        wait_for(lambda: leader_at(cluster, stranger, topic) not in (leader, -1), 120, "another replica leads", every=0.2)
+    # Fencing a frozen broker takes its session timeout of a minute.
+    with cluster.frozen(leader) if long_run else nullcontext():
+        if not long_run:
+            cluster.lead(topic, next(number for number in replicas if number != leader))
+        wait_for(lambda: leader_at(cluster, stranger, topic) not in (leader, -1), 180, "another replica leads", every=0.2)
         produce(stranger)
+        bucket.start()
         wait_for_archived(bucket, topic, len(sent))
     cluster.wait_until_in_sync(topic)
     produce()

@@ -17,7 +17,7 @@ use crate::coordinator::OFFSETS_TOPIC;
 use crate::net::Session;
 
 /// How long one command waits for coordinators to say whether groups have members, and the pause between two attempts.
-const COORDINATOR_WAIT_MAX: Duration = Duration::from_secs(3);
+const COORDINATOR_WAIT_MAX: Duration = Duration::from_secs(10);
 const COORDINATOR_PAUSE: Duration = Duration::from_millis(50);
 
 type Values = BTreeMap<String, String>;
