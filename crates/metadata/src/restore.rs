@@ -5,17 +5,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stream_codec::stored::metadata::ProducerIdsRecord;
-use stream_types::{NodeId, TopicPartition, WallMillis};
+use stream_codec::stored::metadata::{PartitionRecord, ProducerIdsRecord};
+use stream_types::{
+    LeaderEpoch, ManifestId, NodeId, Offset, PartitionIndex, TieredRange, TopicPartition, Uuid, WallMillis,
+};
 
 use crate::config_def::StaticConfig;
 use crate::controller::{Controller, UnregisterBroker};
 use crate::error::MetadataError;
-use crate::image::MetadataImage;
+use crate::image::{MetadataImage, manifest_record};
 use crate::record::MetadataRecord;
 
 /// By how much leader and partition epochs are raised.
 pub const SKIPPED_EPOCHS: i32 = 1_000;
+/// More restores of one backup than this raise the epochs no further, so that a wrong generation cannot use them up.
+const EARLIER_RESTORES_MAX: u64 = 1_000;
 /// By how much the next producer id is raised at least.
 const SKIPPED_PRODUCER_IDS: i64 = 1_000_000_000;
 /// The range of the random distance that separates two restores where the clock does not.
@@ -59,6 +63,68 @@ pub fn without_brokers(
         let controller = Controller::new(Arc::new(image.clone()), Arc::clone(&config));
         image.replay_all(&controller.unregister_broker(&UnregisterBroker { broker_id }).records)?;
     }
+    Ok(image)
+}
+
+/// The image of a cluster whose only node is `node`, which has not registered yet and holds every partition in the log directory
+/// that `directory` names.
+///
+/// Epochs rise by [`SKIPPED_EPOCHS`] for each earlier restore of the same backup, because clients may have seen its epochs.
+///
+/// # Errors
+/// When the image contradicts itself.
+pub fn as_single_node(
+    image: &MetadataImage,
+    node: NodeId,
+    generation: u64,
+    directory: impl Fn(Uuid, PartitionIndex) -> Uuid,
+) -> Result<MetadataImage, MetadataError> {
+    let earlier_restores = generation.saturating_sub(image.store_generation()).saturating_sub(1);
+    let skipped = i32::try_from(earlier_restores.min(EARLIER_RESTORES_MAX)).unwrap_or(0) * SKIPPED_EPOCHS;
+    let mut single = MetadataImage::empty(image.cluster_id());
+    for record in image.to_records() {
+        match record {
+            MetadataRecord::RegisterBroker(_)
+            | MetadataRecord::RegisterController(_)
+            | MetadataRecord::PartitionRecovery(_) => {}
+            MetadataRecord::Config(config) if config.name.as_str() == "hanzo.drained.brokers" => {}
+            MetadataRecord::Partition(old) => {
+                let partition = PartitionRecord {
+                    topic_id: old.topic_id,
+                    partition_id: old.partition_id,
+                    replicas: vec![node.get()],
+                    isr: vec![node.get()],
+                    leader: -1,
+                    leader_epoch: old.leader_epoch.saturating_add(skipped),
+                    partition_epoch: old.partition_epoch.saturating_add(skipped),
+                    directories: vec![directory(old.topic_id, PartitionIndex(old.partition_id))],
+                    ..PartitionRecord::default()
+                };
+                single.replay(&partition.into())?;
+            }
+            other => single.replay(&other)?,
+        }
+    }
+    single.broker_epoch_highest = image.broker_epoch_highest();
+    single.store_generation = generation;
+    Ok(single)
+}
+
+/// The image in which a tiered partition has no segments in the object store, and begins at `start`.
+///
+/// # Errors
+/// When there is no such partition.
+pub fn without_remote_segments(
+    image: &MetadataImage,
+    topic_id: Uuid,
+    index: PartitionIndex,
+    start: Offset,
+) -> Result<MetadataImage, MetadataError> {
+    let manifest = ManifestId { sequence: image.tiered_sequence(topic_id, index) + 1, ..ManifestId::default() };
+    let last_epoch = LeaderEpoch::NONE;
+    let empty = TieredRange { manifest, start, end: start, last_epoch, bytes: 0, segments: 0, max_timestamp: -1 };
+    let mut image = image.clone();
+    image.replay(&manifest_record(topic_id, index, &empty))?;
     Ok(image)
 }
 

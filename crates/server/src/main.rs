@@ -7,7 +7,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use stream_server::adopt::{self, AdoptArguments, ReportFormat};
 use stream_server::config::{Arguments, Loaded, ServerConfig};
 use stream_server::ephemeral::EphemeralDir;
-use stream_server::offline::{self, Confirmation, OfflineError};
+use stream_server::offline::{self, Confirmation, OfflineError, RestoreOptions};
 use stream_server::{node, telemetry};
 
 /// Wrong usage or configuration, as `docs/configuration.md` lists the exit codes.
@@ -33,7 +33,7 @@ enum Command {
     /// Take over the data directory of a stopped Apache Kafka node (3.7 to 4.x, KRaft)
     #[command(after_help = ADOPT_EXAMPLES)]
     Adopt(AdoptCommand),
-    /// Prepare the restored backup of a single node for its first start
+    /// Restore a lost node from the object store, or prepare a copied backup for its first start
     #[command(after_help = RESTORE_EXAMPLES)]
     Restore(RestoreCommand),
     /// Make a stopped node the sole voter after most voters have lost their disks
@@ -89,11 +89,15 @@ Exit status: 0 done (with --dry-run: possible), 2 refused, 4 the storage failed.
 
 const RESTORE_EXAMPLES: &str = "\
 Examples:
+  hanzo-stream restore --config server.properties --dry-run
+      verifies the last backup in hanzo.store.url, and shows what it holds
+  hanzo-stream restore --config server.properties
+      fills the empty log.dirs from it; the old nodes can no longer write to the store
   hanzo-stream restore --in-place --data-dir /var/lib/hanzo-stream
-      after the backup was copied there, and before the broker starts
-  hanzo-stream restore --in-place --config server.properties --dry-run
+      after a volume snapshot of a single node was put there, and before the broker starts
 
-Exit status: 0 done, 2 refused (such as a node of a cluster), 4 the storage failed.";
+Exit status: 0 done, 2 refused (such as a directory with data), 4 the backup is damaged or
+the storage failed.";
 
 const RECOVER_QUORUM_EXAMPLES: &str = "\
 Examples:
@@ -114,8 +118,12 @@ Exit status: 0 done, 2 refused (such as a running node), 4 the journal is damage
 #[derive(Args)]
 struct RestoreCommand {
     /// The backup has already been copied into the data directories
-    #[arg(long, required = true)]
+    #[arg(long)]
     in_place: bool,
+
+    /// Leave out the records in damaged or missing objects, instead of failing
+    #[arg(long, conflicts_with = "in_place")]
+    skip_damaged: bool,
 
     #[command(flatten)]
     node: StoppedNodeArguments,
@@ -133,7 +141,7 @@ struct RecoverQuorumCommand {
 
 #[derive(Args)]
 struct StoppedNodeArguments {
-    /// Read log.dirs from the node's .properties file
+    /// Read keys from the node's .properties file
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 
@@ -250,7 +258,10 @@ fn main() -> ExitCode {
             };
             adopt::run(&AdoptArguments { dirs, dry_run, undo, config, format })
         }
-        Command::Restore(RestoreCommand { node, .. }) => repair(node, offline::restore_in_place),
+        Command::Restore(RestoreCommand { in_place: true, node, .. }) => repair(node, offline::restore_in_place),
+        Command::Restore(RestoreCommand { skip_damaged, node, .. }) => repair(node, |config, dry_run| {
+            offline::restore_from_store(config, RestoreOptions { dry_run, skip_damaged })
+        }),
         Command::RecoverQuorum(RecoverQuorumCommand { yes, node }) => repair(node, |config, dry_run| {
             let confirmation = match (dry_run, yes) {
                 (true, _) => Confirmation::DryRun,

@@ -5,6 +5,7 @@
 //! how to run it, repeat a seed and keep one.
 
 pub mod archive;
+pub mod backup;
 pub mod broker;
 pub mod cluster;
 mod journal;

@@ -34,6 +34,7 @@ pub struct Scenario {
 pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "cluster", seeds: 28, run: run_cluster },
     Scenario { name: "elections", seeds: 20, run: run_elections },
+    Scenario { name: "backup", seeds: 40, run: crate::backup::run },
     Scenario { name: "broker", seeds: 60, run: run_broker },
     Scenario { name: "archive", seeds: 200, run: run_archive },
     Scenario { name: "replication", seeds: 500, run: run_replication },

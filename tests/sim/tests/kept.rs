@@ -53,6 +53,12 @@ fn a_cluster_keeps_its_promises() {
 }
 
 #[test]
+fn every_state_of_the_store_can_be_restored() {
+    let aims = stream_sim::backup::OUTCOMES.iter().chain(stream_sim::store::OUTCOMES);
+    assert_reached(&run("backup"), aims.copied());
+}
+
+#[test]
 fn a_silent_broker_is_fenced_in_time() {
     sessions::silence().unwrap_or_else(|violation| panic!("{violation}"));
 }

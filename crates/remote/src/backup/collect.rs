@@ -146,6 +146,7 @@ impl Round {
             reader.epoch_of(last.end.plus(-1)) == last.last_epoch || planted::is("a-backup-ignores-truncation");
         // Otherwise the pieces may hold values whose tombstones are gone, or values that were deleted.
         let has_tombstones = entry.tombstone_horizon == log.tombstone_horizon && last.end >= log.tombstone_horizon;
+        let has_tombstones = has_tombstones || planted::is("a-backup-misses-tombstones");
         let size: u64 = pieces.iter().skip(1).map(|piece| u64::from(piece.blob.size)).sum();
         let is_compact = size <= GROWTH_MAX * reader.size().bytes + self.limits.pack_bytes as u64;
         if first.from <= log.from && is_same_log && has_tombstones && is_compact { pieces } else { Vec::new() }

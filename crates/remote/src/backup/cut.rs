@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use stream_log::{LogReader, ReadBound};
-use stream_types::{LeaderEpoch, NodeId, Offset, TopicPartition, Uuid, WallMillis};
+use stream_types::{LeaderEpoch, NodeId, Offset, TopicPartition, Uuid, WallMillis, planted};
 
 use super::manifest::PartitionId;
 
@@ -189,7 +189,11 @@ impl LogCut {
         }
         chunk.last_epoch = log.epoch_of(chunk.end.plus(-1));
         // Compaction may have removed a value that only a record above the cut supersedes.
-        if version(&log) == self.version { Ok(chunk) } else { Err("it was compacted or truncated".to_owned()) }
+        if version(&log) == self.version || planted::is("a-backup-reads-across-a-compaction") {
+            Ok(chunk)
+        } else {
+            Err("it was compacted or truncated".to_owned())
+        }
     }
 }
 

@@ -38,7 +38,7 @@ pub(crate) fn carry_out(disk: &Arc<dyn Disk>, survey: &Survey, seed: u64) -> Res
         new_cluster_id: survey.cluster_id.clone(),
         voters: vec![survey.node_id],
     };
-    write(disk, &adopting, node.clone(), &survey.adoption.records, seed)?;
+    found_quorum(disk, &adopting, node.clone(), &survey.adoption.records, seed)?;
     disk.sync_dir(&adopting).map_err(io_error("sync", &adopting))?;
     let wanted = survey
         .adoption
@@ -97,7 +97,7 @@ fn identify(disk: &dyn Disk, survey: &Survey) -> Result<Uuid, AdoptError> {
 }
 
 /// Founds a quorum of this node alone, with these records as its first entries.
-fn write(
+pub(crate) fn found_quorum(
     disk: &Arc<dyn Disk>,
     dir: &Path,
     config: NodeConfig,

@@ -33,6 +33,7 @@ use stream_types::WallMillis;
 
 pub(crate) use at_start::adopt_at_start;
 use carry_out::finish;
+pub(crate) use carry_out::found_quorum;
 pub(crate) use error::AdoptError;
 pub use report::ReportFormat;
 pub(crate) use state_topics::each_record;

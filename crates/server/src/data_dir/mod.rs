@@ -38,6 +38,8 @@ pub(crate) const METADATA_DIR: &str = "hanzo-metadata";
 pub(crate) const KAFKA_METADATA_DIR: &str = "__cluster_metadata-0";
 /// The name of Kafka's once it is of no more use.
 pub(crate) const ADOPTED_DIR: &str = "__cluster_metadata-0.adopted";
+/// Marks the first log directory while `restore` fills the directories.
+pub(crate) const RESTORING: &str = "hanzo-restore-incomplete";
 const META_BYTES_MAX: usize = 64 * 1024;
 
 /// The data directories of this process, for as long as the value lives.
@@ -138,6 +140,8 @@ pub(crate) enum DataDirError {
          hanzo.cluster.id={example}"
     )]
     UnnamedCluster { example: Uuid },
+    #[error("data directory {} holds a restore that has not finished: run `hanzo-stream restore` again", dir.display())]
+    Restoring { dir: PathBuf },
 }
 
 impl DataDirError {
@@ -152,10 +156,18 @@ impl DataDirError {
 /// # Errors
 /// When a directory cannot be used; directories that have data are unchanged then.
 pub(crate) fn open(config: &ServerConfig) -> Result<DataDir, DataDirError> {
+    refuse_unfinished_restore(config)?;
     refuse_zookeeper_cluster(config)?;
     refuse_unnamed_cluster(config)?;
-    let wanted =
-        Wanted { node_id: config.node_id, cluster_id: config.cluster_id.clone(), dirs: config.log_dirs.clone() };
+    format(config, config.cluster_id.clone())
+}
+
+/// As [`open`], for this cluster, and without the checks that concern only the start of a broker.
+///
+/// # Errors
+/// When a directory cannot be used.
+pub(crate) fn format(config: &ServerConfig, cluster_id: Option<String>) -> Result<DataDir, DataDirError> {
+    let wanted = Wanted { node_id: config.node_id, cluster_id, dirs: config.log_dirs.clone() };
     let data_dir = open_on(&FileDisk, &wanted, &mut || Uuid::from_random(clock::random_16()))?;
     let log_dir = &data_dir.log_dirs[data_dir.metadata_index].path;
     permissions::create_metadata_dir(log_dir).map_err(unusable(log_dir, "create the metadata log in"))?;
@@ -168,6 +180,15 @@ pub(crate) fn open(config: &ServerConfig) -> Result<DataDir, DataDirError> {
 /// # Errors
 /// When it would not.
 pub(crate) fn look_for_metadata(config: &ServerConfig) -> Result<(), DataDirError> {
+    refuse_unfinished_restore(config)?;
+    locate_metadata(config)
+}
+
+/// As [`look_for_metadata`], also during a restore.
+///
+/// # Errors
+/// When the metadata log is missing or ambiguous.
+pub(crate) fn locate_metadata(config: &ServerConfig) -> Result<(), DataDirError> {
     metadata_log::find(&FileDisk, &config.log_dirs)?;
     refuse_zookeeper_cluster(config)?;
     refuse_unnamed_cluster(config)
@@ -185,6 +206,13 @@ pub(crate) fn missing(config: &ServerConfig) -> Vec<PathBuf> {
 /// Whether the directories belong to no cluster yet; needs no lock.
 pub(crate) fn is_new(config: &ServerConfig) -> bool {
     matches!(metadata_log::find(&FileDisk, &config.log_dirs), Ok(None))
+}
+
+fn refuse_unfinished_restore(config: &ServerConfig) -> Result<(), DataDirError> {
+    match config.log_dirs.iter().find(|dir| dir.join(RESTORING).exists()) {
+        Some(dir) => Err(DataDirError::Restoring { dir: dir.clone() }),
+        None => Ok(()),
+    }
 }
 
 fn refuse_zookeeper_cluster(config: &ServerConfig) -> Result<(), DataDirError> {

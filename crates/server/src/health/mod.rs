@@ -1,6 +1,7 @@
 //! What this broker reports to `cluster status`: one finding for each cause, one file for each source. And its readiness.
 
 mod archive;
+mod backup;
 mod capture;
 pub(crate) mod coordinators;
 mod feature_level;
@@ -34,6 +35,7 @@ const SOURCES: &[Source] = &[
     strays::findings,
     journal::findings,
     store::findings,
+    backup::findings,
     coordinators::findings,
     tiering::findings,
     open_transactions::findings,

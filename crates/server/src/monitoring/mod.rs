@@ -1,6 +1,7 @@
 //! What operators ask the broker: metrics, health and readiness over HTTP.
 
 mod archive;
+mod backup;
 pub(crate) mod capture;
 mod collector;
 mod entities;

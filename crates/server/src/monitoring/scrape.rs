@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use stream_store::read::ReadStats;
 
+use super::backup::BackupMetrics;
 use super::families::{Families, Kind};
 use super::health::HealthGauges;
 use super::store::StoreMetrics;
@@ -67,6 +68,8 @@ pub(crate) struct ClusterState {
     pub(crate) misfits: Vec<(Arc<str>, u64)>,
     /// The archived topics.
     pub(crate) archives: Vec<super::archive::ArchivedTopic>,
+    /// The age and size of backups.
+    pub(crate) backup: BackupMetrics,
     /// What the audit trail has seen.
     pub(crate) audit: AuditCount,
     /// What the broker's memory is used for now.
@@ -148,6 +151,7 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     state.health.write(families);
     state.store.write(families);
     remote_reads::write(families, &state.remote_reads);
+    state.backup.write(families);
     write_quorum(families, &state.quorum);
     write_log_dirs(families, state);
     entities::write(families, metrics, state, settings);

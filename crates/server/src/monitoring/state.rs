@@ -7,6 +7,7 @@ use stream_metadata::MetadataImage;
 use stream_quorum::QuorumStatus;
 use stream_types::{NodeId, Offset};
 
+use super::backup::BackupMetrics;
 use super::health::HealthGauges;
 use super::scrape::{ClusterState, LogDirState, MemoryUse, PartitionState, QuorumState};
 use super::store::StoreMetrics;
@@ -27,6 +28,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         health: HealthGauges::take(broker, &image),
         store: StoreMetrics::take(broker),
         remote_reads: broker.remote_reads.stats(),
+        backup: BackupMetrics::take(broker),
         open_transactions: open_transactions::blockers(broker, &image),
         tiering: TieringMetrics::take(broker),
         schemas: broker.schemas.registry().schema_count(),

@@ -13,6 +13,7 @@ mod internal_topics;
 mod membership;
 mod open_logs;
 mod others;
+mod owned_store;
 mod patience;
 mod publish;
 mod register;

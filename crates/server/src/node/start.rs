@@ -26,7 +26,7 @@ use tokio::task::JoinHandle;
 use super::patience::Patience;
 use super::publish::Publisher;
 use super::stop::{self, StopSignals};
-use super::{audit_topic, expired_tokens, founding, others, register};
+use super::{audit_topic, expired_tokens, founding, others, owned_store, register};
 use crate::adopt::{AdoptError, adopt_at_start};
 use crate::audit::AuditTrail;
 use crate::bearer_keys::BearerKeys;
@@ -348,6 +348,7 @@ async fn bind_all(
     patience: &Patience,
 ) -> Result<(Vec<BoundListener>, Vec<Arc<ListenerTls>>), StartError> {
     let certificates = open_certificates(config)?;
+    Box::pin(owned_store::check(config, patience)).await.map_err(surroundings)?;
     // Reported after binding: a port that is in use is the more exact error.
     let may_found = founding::check(config).await;
     let clients = config.listeners.iter().map(|listener| (listener, false));

@@ -7,6 +7,8 @@ use std::process::ExitCode;
 use stream_log::LogError;
 use stream_metadata::MetadataError;
 use stream_quorum::QuorumError;
+use stream_store::StoreError;
+use stream_types::NodeId;
 
 /// Why an offline command failed.
 #[derive(Debug, thiserror::Error)]
@@ -32,6 +34,25 @@ pub enum OfflineError {
     /// `__transaction_state` cannot be read or written.
     #[error("cannot fence transactional producers: {0}")]
     Transactions(String),
+    /// A request to the object store failed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// Every backup of a broker needs an object that is damaged or missing.
+    #[error(
+        "{damage}, and broker {node} has no earlier backup that is intact; nothing was changed{}",
+        if *.skips_damaged { "" } else { "; --skip-damaged restores what is left" }
+    )]
+    NoIntactBackup {
+        /// The broker.
+        node: NodeId,
+        /// What is wrong with its newest backup.
+        damage: StoreError,
+        /// Whether `--skip-damaged` was given.
+        skips_damaged: bool,
+    },
+    /// A restore cannot fill the directories.
+    #[error("{0}")]
+    Write(String),
     /// Files written by root cannot be given to the broker's user.
     #[error("cannot give the files in {} to the directory's owner: {error}", dir.display())]
     Owner {
@@ -43,6 +64,10 @@ pub enum OfflineError {
 }
 
 impl OfflineError {
+    pub(super) fn write(error: impl std::fmt::Display) -> OfflineError {
+        OfflineError::Write(error.to_string())
+    }
+
     /// 2 for a refusal, 4 when the storage failed.
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(if matches!(self, OfflineError::Refused(_)) { 2 } else { 4 })

@@ -30,17 +30,7 @@ pub(super) struct Fenced {
 impl Fenced {
     /// Fences every id in one partition of `__transaction_state`, and aborts its open transaction.
     pub(super) fn fence(&mut self, disk: &dyn Disk, log: &mut Log, now: WallMillis) -> Result<(), OfflineError> {
-        let mut newest = BTreeMap::<Bytes, Option<Bytes>>::new();
-        let replay = |key: Bytes, value: Option<Bytes>| {
-            if decode_key::<TransactionLogKey>(key.clone()).is_ok() {
-                // Copied, because a slice would keep its whole segment in memory.
-                newest.insert(Bytes::copy_from_slice(&key), value.as_deref().map(Bytes::copy_from_slice));
-            }
-        };
-        each_record(disk, &log.reader().dir(), replay).map_err(failed)?;
-        for (key, value) in newest {
-            let Some(value) = value else { continue };
-            let mut value: TransactionLogValue = decode_versioned(value).map_err(failed)?;
+        for (key, mut value) in newest_states(disk, log)? {
             if value.transaction_status == TxnState::Ongoing as i8 {
                 value.transaction_status = TxnState::PrepareAbort as i8;
                 self.aborted += 1;
@@ -52,6 +42,20 @@ impl Fenced {
         }
         Ok(())
     }
+}
+
+/// The state of each transactional id in one partition of `__transaction_state`, by its encoded key.
+pub(super) fn newest_states(disk: &dyn Disk, log: &Log) -> Result<BTreeMap<Bytes, TransactionLogValue>, OfflineError> {
+    let mut newest = BTreeMap::<Bytes, Option<Bytes>>::new();
+    let replay = |key: Bytes, value: Option<Bytes>| {
+        if decode_key::<TransactionLogKey>(key.clone()).is_ok() {
+            // Copied, because a slice would keep its whole segment in memory.
+            newest.insert(Bytes::copy_from_slice(&key), value.as_deref().map(Bytes::copy_from_slice));
+        }
+    };
+    each_record(disk, &log.reader().dir(), replay).map_err(failed)?;
+    let present = newest.into_iter().filter_map(|(key, value)| Some((key, value?)));
+    present.map(|(key, value)| Ok((key, decode_versioned(value).map_err(failed)?))).collect()
 }
 
 fn failed(error: impl std::fmt::Display) -> OfflineError {

@@ -1,4 +1,4 @@
-//! Commands that repair the data directories of a stopped node: `restore --in-place`, `recover-quorum` and `replay-journal`.
+//! Commands that fill or repair the data directories of a stopped node: `restore`, `recover-quorum` and `replay-journal`.
 //!
 //! Each checks everything before it writes, replaces the metadata last and in one atomic step, and can be repeated after a crash.
 
@@ -6,12 +6,14 @@ mod append;
 mod committed_offsets;
 mod error;
 mod fence_producers;
+mod from_store;
 mod recover_quorum;
 mod replay_journal;
 mod restore;
 mod stopped_node;
 
 pub use error::OfflineError;
+pub use from_store::{RestoreOptions, restore_from_store};
 pub use recover_quorum::{Confirmation, recover_quorum};
 pub use replay_journal::replay_journal;
 pub use restore::restore_in_place;

@@ -80,7 +80,7 @@ fn check_alone(node: &StoppedNode) -> Result<(), OfflineError> {
 }
 
 /// Returns how many committed offsets were lowered, and what was fenced.
-fn restore_logs(node: &StoppedNode, now: WallMillis) -> Result<(usize, Fenced), OfflineError> {
+pub(super) fn restore_logs(node: &StoppedNode, now: WallMillis) -> Result<(usize, Fenced), OfflineError> {
     let mut log_ends = BTreeMap::new();
     visit_logs(node, None, now, |partition, log| {
         log_ends.insert(partition.clone(), log.reader().log_end());

@@ -39,7 +39,7 @@ impl StoppedNode {
                 dirs.join(", ")
             )));
         };
-        data_dir::look_for_metadata(config).map_err(|error| OfflineError::Refused(error.to_string()))?;
+        data_dir::locate_metadata(config).map_err(|error| OfflineError::Refused(error.to_string()))?;
         let locks = lock_all(&*disk, &config.log_dirs)?;
         let log = OfflineLog::read(Arc::clone(&disk), &holder.join(METADATA_DIR), clock::random_u64())?;
         let log = log.ok_or_else(|| refused(holder, "has an empty or incomplete metadata log"))?;
@@ -69,7 +69,7 @@ impl StoppedNode {
     pub(super) fn report(&self, facts: &[(&str, String)]) {
         let identity = [("cluster", self.log.cluster_id.clone()), ("node", self.id().to_string())];
         for (name, value) in identity.iter().chain(facts) {
-            print_line(&format!("{name:<19}{value}"));
+            print_fact(name, value);
         }
     }
 
@@ -107,6 +107,11 @@ pub(super) fn restore_owner(dir: &Path) -> Result<(), OfflineError> {
 /// Prints a line. A closed pipe must not interrupt a repair.
 pub(super) fn print_line(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
+}
+
+/// Prints a row of a report.
+pub(super) fn print_fact(name: &str, value: &str) {
+    print_line(&format!("{name:<19}{value}"));
 }
 
 /// `2, 3`.

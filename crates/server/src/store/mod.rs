@@ -4,6 +4,7 @@
 
 mod archive;
 mod archive_offsets;
+pub(crate) mod backup;
 mod tier;
 
 use std::sync::Arc;
@@ -29,6 +30,7 @@ fn start_tasks(broker: &Arc<Broker>, store: &Store) {
     tier::start(broker, store);
     archive::start(broker, store);
     tokio::spawn(archive_offsets::report(Arc::clone(broker)));
+    backup::start(broker, store);
 }
 
 /// Runs a task on the store's runtime until the broker stops.

@@ -1,0 +1,27 @@
+//! Metrics of backups. They have no samples while backups are off.
+
+use super::families::{Families, Kind};
+use crate::broker::Broker;
+
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(crate) struct BackupMetrics {
+    age_seconds: Option<f64>,
+    uploaded_bytes: Option<u64>,
+}
+
+impl BackupMetrics {
+    pub(super) fn take(broker: &Broker) -> BackupMetrics {
+        let age_seconds = broker.backups.age_ms(broker.clock.wall()).map(|millis| millis as f64 / 1000.0);
+        BackupMetrics { age_seconds, uploaded_bytes: age_seconds.map(|_| broker.backups.uploaded_bytes()) }
+    }
+
+    pub(super) fn write(&self, families: &mut Families) {
+        let help =
+            "Age of this broker's last completed backup, or the time since its start if it knows none (seconds).";
+        let mut family = families.family("hanzo_backup_age_seconds", Kind::Gauge, help);
+        self.age_seconds.into_iter().for_each(|seconds| family.sample(&[], seconds));
+        let help = "Bytes that backups have written to the object store.";
+        let mut family = families.family("hanzo_backup_uploaded_bytes_total", Kind::Counter, help);
+        self.uploaded_bytes.into_iter().for_each(|bytes| family.integer(&[], bytes));
+    }
+}

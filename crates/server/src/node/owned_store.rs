@@ -1,0 +1,92 @@
+//! Keeps a node that has lost its disk from founding a new, empty cluster while the object store holds the old one.
+//!
+//! Only the voter with the lowest id founds a cluster, and only with an empty data directory. Every other start passes without a
+//! request. That voter starts if the store has no owner, or if another voter has a cluster for it to join.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use stream_client::Connection;
+use stream_store::{Store, StoreError};
+use stream_types::NodeId;
+use tokio::task::JoinSet;
+
+use super::patience::Patience;
+use crate::config::ServerConfig;
+use crate::data_dir;
+use crate::peers::MessageKind;
+
+/// The time limit of a request to another voter, and the pause before it is repeated.
+const REQUEST_MAX: Duration = Duration::from_secs(3);
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// Writes nothing. The error is the reason why this node must not start.
+pub(super) async fn check(config: &ServerConfig, patience: &Patience) -> Result<(), String> {
+    let lowest = config.quorum_voters.iter().map(|voter| voter.node_id).min();
+    let Some(settings) = config.store.as_ref().filter(|_| lowest == Some(config.node_id)) else { return Ok(()) };
+    // The start itself reports what is wrong with the directories.
+    if !data_dir::is_new(config) || data_dir::look_for_metadata(config).is_err() {
+        return Ok(());
+    }
+    let store = Store::open(settings.clone());
+    let (mut unowned, mut joins) = (Box::pin(check_unowned(&store, patience)), Box::pin(has_cluster(config)));
+    tokio::select! {
+        has_cluster = &mut joins => if has_cluster { Ok(()) } else { unowned.await },
+        verdict = &mut unowned => {
+            let Err(reason) = verdict else { return Ok(()) };
+            if config.quorum_voters.len() > 1 {
+                tracing::info!("this node has no data, and waits for the other voters to say whether they have a cluster");
+            }
+            if joins.await { Ok(()) } else { Err(reason) }
+        }
+    }
+}
+
+async fn check_unowned(store: &Store, patience: &Patience) -> Result<(), String> {
+    let may_pass = |error: &StoreError| matches!(error, StoreError::Timeout { .. } | StoreError::Unavailable { .. });
+    match patience.keep_trying(may_pass, async || store.read_owner().await).await {
+        Ok(None) | Err(StoreError::NoBucket { .. } | StoreError::NoDirectory { .. }) => Ok(()),
+        Ok(Some(owner)) => Err(format!(
+            "the data directory is empty, but the object store {} belongs to cluster {}: run `hanzo-stream restore` with this \
+             configuration to bring that cluster back, or set another hanzo.store.url for a new one",
+            store.url(),
+            owner.cluster_id
+        )),
+        Err(error) => Err(format!(
+            "the data directory is empty, and no new cluster is founded until the object store shows that there is none to \
+             restore: {error}"
+        )),
+    }
+}
+
+/// Waits until one of the other voters has a cluster, or all of them have none. Until then this node could neither join nor found one.
+async fn has_cluster(config: &ServerConfig) -> bool {
+    let mut requests = JoinSet::new();
+    for voter in config.quorum_voters.iter().filter(|voter| voter.node_id != config.node_id) {
+        let (node, address) = (config.node_id, voter.endpoint.to_string());
+        let (security, cluster_id) = (config.cluster.controller_security.clone(), config.cluster_id.clone());
+        requests.spawn(async move {
+            let (cluster_id, mut is_logged) = (Bytes::from(cluster_id.unwrap_or_default()), false);
+            let ask = async || {
+                let connection = Connection::open(&address, "hanzo-stream-node", &security, REQUEST_MAX).await?;
+                connection.node_message(node.get(), MessageKind::Voters as i8, cluster_id.clone(), REQUEST_MAX).await
+            };
+            loop {
+                match Box::pin(ask()).await.map(|content| serde_json::from_slice::<Vec<(NodeId, String)>>(&content)) {
+                    Ok(Ok(voters)) => return !voters.is_empty(),
+                    Err(error) if !error.is_nobody_there() && !std::mem::replace(&mut is_logged, true) => {
+                        tracing::info!("cannot ask the voter at {address} for its cluster: {error}");
+                    }
+                    _ => {}
+                }
+                tokio::time::sleep(PAUSE).await;
+            }
+        });
+    }
+    while let Some(response) = requests.join_next().await {
+        if response.unwrap_or(false) {
+            return true;
+        }
+    }
+    false
+}

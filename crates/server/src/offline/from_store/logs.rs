@@ -1,0 +1,208 @@
+//! Writes the logs of a restore, and ends the transactions that are open in them.
+//!
+//! The coordinator would end those that it knows. But in a cluster its backup may be older or newer than a partition's, and a
+//! transaction that it does not know would stay open for ever.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use stream_codec::batch::{Batch, BatchBuilder, BatchHeader, BatchIter, Marker};
+use stream_codec::stored::transaction::TransactionLogValue;
+use stream_coordinator::transaction::TxnState;
+use stream_log::checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
+use stream_log::disk::Disk;
+use stream_log::{Log, LogConfig, OpenTransaction, log_dir};
+use stream_metadata::config_def::StaticConfig;
+use stream_store::Store;
+use stream_store::backup::read_blob;
+use stream_types::{Now, Offset, PartitionIndex, ProducerId, TopicPartition, Uuid, WallMillis};
+
+use super::plan::{PartitionPlan, Plan};
+use crate::clock;
+use crate::config::ServerConfig;
+use crate::coordinator::TRANSACTIONS_TOPIC;
+use crate::data_dir::DataDir;
+use crate::offline::error::OfflineError;
+use crate::offline::fence_producers::newest_states;
+use crate::partitions::TopicSettings;
+
+/// The log directory of each partition.
+pub(super) type Directories = BTreeMap<(Uuid, PartitionIndex), Uuid>;
+
+/// How many transactions got their markers here.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Ended {
+    pub(super) committed: usize,
+    pub(super) aborted: usize,
+}
+
+#[derive(Debug, Default)]
+struct Transactions {
+    /// Those that the coordinator had decided to commit.
+    prepared: BTreeMap<ProducerId, TransactionLogValue>,
+    /// The producers that got markers, and whether these commit.
+    ended: BTreeSet<(ProducerId, bool)>,
+}
+
+/// What is written to one log directory.
+#[derive(Clone, Debug, Default)]
+struct Written {
+    /// Bytes and partitions.
+    load: (u64, usize),
+    starts: Checkpoint,
+    ends: Checkpoint,
+}
+
+pub(super) fn write_all(
+    config: &ServerConfig,
+    store: &Store,
+    disk: &Arc<dyn Disk>,
+    data_dir: &DataDir,
+    plan: &Plan,
+) -> Result<(Directories, Ended), OfflineError> {
+    let static_config = StaticConfig::new(config.node_id, config.static_config());
+    let now = Now { wall: WallMillis(clock::wall_millis()), ..Now::default() };
+    let mut written = vec![Written::default(); data_dir.log_dirs.len()];
+    let (mut directories, mut transactions) = (Directories::new(), Transactions::default());
+    let (states, others): (Vec<_>, Vec<_>) = plan.partitions.iter().partition(|one| is_state(&one.name));
+    for partition in states.into_iter().chain(others) {
+        let emptiest = data_dir.log_dirs.iter().zip(&mut written).min_by_key(|(_, written)| written.load);
+        let (dir, written) = emptiest.expect("a node has a log directory");
+        let settings = TopicSettings::of(config, &static_config, &plan.image, &partition.name.topic);
+        let log_config = LogConfig { tail_cache_bytes_max: 0, ..settings.log };
+        let mut log = create(disk, &log_dir::partition_dir(&dir.path, &partition.name), partition, log_config, now)?;
+        fill(store, &mut log, partition, now)?;
+        transactions.end_open(&mut log, &partition.name, now)?;
+        if is_state(&partition.name) {
+            transactions.note_prepared(newest_states(&**disk, &log)?.into_values());
+        }
+        written.load = (written.load.0 + partition.download_bytes(), written.load.1 + 1);
+        written.starts.insert(partition.name.clone(), partition.log_start.max(log.reader().log_start()));
+        written.ends.insert(partition.name.clone(), log.close()?);
+        directories.insert((partition.id.topic_id, partition.id.index), dir.id);
+    }
+    for (dir, written) in data_dir.log_dirs.iter().zip(&written) {
+        checkpoint::write(&**disk, &dir.path, LOG_START, &written.starts)?;
+        checkpoint::write(&**disk, &dir.path, RECOVERY_POINT, &written.ends)?;
+    }
+    let committed = transactions.ended.iter().filter(|(_, is_commit)| *is_commit).count();
+    Ok((directories, Ended { committed, aborted: transactions.ended.len() - committed }))
+}
+
+fn is_state(partition: &TopicPartition) -> bool {
+    *partition.topic == *TRANSACTIONS_TOPIC
+}
+
+fn create(
+    disk: &Arc<dyn Disk>,
+    dir: &Path,
+    partition: &PartitionPlan,
+    config: LogConfig,
+    now: Now,
+) -> Result<Log, OfflineError> {
+    let (disk, topic_id) = (Arc::clone(disk), partition.id.topic_id);
+    Ok(match (&partition.remote, partition.pieces.first()) {
+        (Some(state), _) => Log::create_tiered(disk, dir, topic_id, config, partition.log_start, state, now.wall)?,
+        (None, Some((_, first))) => Log::create_at(disk, dir, topic_id, config, first.from, now.wall)?,
+        (None, None) => Log::create_at(disk, dir, topic_id, config, partition.log_end(), now.wall)?,
+    })
+}
+
+/// Appends the pieces, and then an empty batch if the log is to continue at a higher offset.
+fn fill(store: &Store, log: &mut Log, partition: &PartitionPlan, now: Now) -> Result<(), OfflineError> {
+    let reader = log.reader();
+    for (writer, piece) in &partition.pieces {
+        let bytes = store.block_on(read_blob(store, *writer, &piece.blob))?;
+        let batches = BatchIter::new(bytes.clone()).map_while(Result::ok);
+        let tiered = batches.take_while(|batch| batch.header().base_offset < reader.log_end());
+        let skipped: usize = tiered.map(|batch| batch.bytes().len()).sum();
+        append(log, &partition.name, &bytes.slice(skipped..), now)?;
+    }
+    if reader.log_end() < partition.log_end() {
+        let empty = BatchBuilder::new().last_offset_delta(0).build().map_err(OfflineError::write)?;
+        append_at(log, &partition.name, &empty, partition.log_end().plus(-1), now)?;
+    }
+    Ok(())
+}
+
+/// Appends a batch at `offset`, in the log's latest leader epoch.
+fn append_at(
+    log: &mut Log,
+    name: &TopicPartition,
+    batch: &Bytes,
+    offset: Offset,
+    now: Now,
+) -> Result<(), OfflineError> {
+    let batch = Batch::parse(batch).map_err(OfflineError::write)?;
+    let partition_leader_epoch = log.reader().latest_epoch().unwrap_or_default();
+    let header = BatchHeader { base_offset: offset, partition_leader_epoch, ..*batch.header() };
+    append(log, name, &[&header.to_bytes()[..], &batch.stored_body()].concat().into(), now)
+}
+
+fn append(log: &mut Log, name: &TopicPartition, batches: &Bytes, now: Now) -> Result<(), OfflineError> {
+    if !batches.is_empty() {
+        let appended = log.append_as_follower(now, batches);
+        appended.map_err(|error| OfflineError::write(format!("cannot write {name}: {error}")))?;
+    }
+    Ok(())
+}
+
+impl Transactions {
+    fn note_prepared(&mut self, states: impl Iterator<Item = TransactionLogValue>) {
+        let prepared = states.filter(|state| state.transaction_status == TxnState::PrepareCommit as i8);
+        self.prepared.extend(prepared.map(|state| (ProducerId(state.producer_id), state)));
+    }
+
+    fn end_open(&mut self, log: &mut Log, name: &TopicPartition, now: Now) -> Result<(), OfflineError> {
+        let reader = log.reader();
+        while let Some(open) = reader.oldest_open_transaction() {
+            let OpenTransaction { producer_id, producer_epoch, coordinator_epoch, .. } = open;
+            let is_commit = self.prepared.get(&producer_id).is_some_and(|state| includes(state, name, &open));
+            let marker = Marker { producer_id, producer_epoch, is_commit, coordinator_epoch: coordinator_epoch.max(0) };
+            append_at(log, name, &marker.to_batch(now.wall), reader.log_end(), now)?;
+            self.ended.insert((producer_id, is_commit));
+        }
+        Ok(())
+    }
+}
+
+/// Whether `open` is a part of the prepared transaction, and not of the producer's next one.
+fn includes(prepared: &TransactionLogValue, name: &TopicPartition, open: &OpenTransaction) -> bool {
+    let mut topics = prepared.transaction_partitions.iter().flatten();
+    let is_listed = topics.any(|one| *one.topic == *name.topic && one.partition_ids.contains(&name.partition.get()));
+    // With transaction version 2, the prepare record has the epoch of the next transaction.
+    let last_epoch = i32::from(prepared.producer_epoch) - i32::from(prepared.client_transaction_version >= 2);
+    is_listed && i32::from(open.producer_epoch.get()) <= last_epoch
+}
+
+#[cfg(test)]
+mod tests {
+    use stream_codec::stored::transaction::PartitionsSchema;
+    use stream_types::ProducerEpoch;
+
+    use super::*;
+
+    #[test]
+    fn the_next_transaction_of_a_producer_is_not_committed_with_the_prepared_one() {
+        let is_included = |version, partition, epoch| {
+            let prepared = TransactionLogValue {
+                producer_epoch: 5,
+                client_transaction_version: version,
+                transaction_partitions: Some(vec![PartitionsSchema { topic: "t".into(), partition_ids: vec![0] }]),
+                ..TransactionLogValue::default()
+            };
+            let open = OpenTransaction {
+                producer_id: ProducerId(1),
+                producer_epoch: ProducerEpoch(epoch),
+                coordinator_epoch: 0,
+                first_offset: Offset::ZERO,
+                started: WallMillis(0),
+            };
+            includes(&prepared, &TopicPartition::new("t", PartitionIndex(partition)), &open)
+        };
+        assert_eq!([is_included(2, 0, 4), is_included(2, 0, 5), is_included(2, 1, 4)], [true, false, false]);
+        assert_eq!([is_included(0, 0, 5), is_included(0, 0, 6)], [true, false]);
+    }
+}

@@ -1,0 +1,145 @@
+//! `hanzo-stream restore`: fills empty directories for one node from the backups in the object store.
+//!
+//! 1. Every object is read and verified, and a damaged backup is replaced by the previous one. Nothing has changed so far.
+//! 2. The directories are marked as incomplete, and the store gets a new generation, which stops the old nodes' uploads.
+//! 3. The logs and the metadata are written, and prepared for running clients as by `restore --in-place`.
+//! 4. The mark is removed.
+
+mod logs;
+mod plan;
+mod report;
+mod target;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stream_log::disk::Disk;
+use stream_log::disk::file::FileDisk;
+use stream_metadata::restore::{as_single_node, skip_ahead};
+use stream_quorum::NodeConfig;
+use stream_store::archive::archived_ends;
+use stream_store::{Owner, Store, StoreError};
+use stream_types::{Offset, WallMillis};
+
+use super::error::OfflineError;
+use super::restore::restore_logs;
+use super::stopped_node::{StoppedNode, print_line};
+use crate::config::ServerConfig;
+use crate::{adopt, clock, data_dir};
+use logs::Ended;
+use plan::Plan;
+use target::Target;
+
+/// The flags of `restore`.
+#[derive(Clone, Copy, Debug)]
+pub struct RestoreOptions {
+    /// Verify and report, and change nothing.
+    pub dry_run: bool,
+    /// Leave out what is damaged, instead of using the previous backup or failing.
+    pub skip_damaged: bool,
+}
+
+/// Restores the last completed backup as a cluster of one node.
+///
+/// # Errors
+/// When a directory has data, the store has no intact backup, or the storage fails.
+pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Result<(), OfflineError> {
+    let store = open_store(config)?;
+    let target = Target::inspect(config)?;
+    let mut plan = store.block_on(Plan::make(&store, options.skip_damaged))?;
+    let cluster_id = plan.image.cluster_id().to_owned();
+    if let Some(configured) = config.cluster_id.as_ref().filter(|id| **id != cluster_id) {
+        return Err(OfflineError::Refused(format!(
+            "the object store {} has the backup of cluster {cluster_id}, but hanzo.cluster.id is {configured}",
+            store.url()
+        )));
+    }
+    let unread = follow_archive(config, &store, &mut plan, options)?;
+    plan.warnings.extend(unread);
+    if options.dry_run {
+        report::print(config, &plan, &[]);
+        print_line("this was a dry run: the backup is intact, and nothing was changed");
+        return Ok(());
+    }
+    let target = target.begin()?;
+    store.block_on(store.write_owner(&Owner { cluster_id, generation: plan.generation }))?;
+    // Again, because an old node may have been archiving until now.
+    follow_archive(config, &store, &mut plan, options)?;
+    let Ended { committed, aborted } = write_node(config, &store, &plan)?;
+
+    let (node, now) = (StoppedNode::open(config)?, WallMillis(clock::wall_millis()));
+    let image = skip_ahead(&node.image, now, clock::random_u64())?;
+    let (lowered, fenced) = restore_logs(&node, now)?;
+    node.replace_metadata(&image)?;
+    target.finish()?;
+    let facts = [
+        ("next producer id", format!("{} (was {})", image.next_producer_id(), plan.image.next_producer_id())),
+        ("committed offsets", format!("{lowered} lowered to the log end")),
+        ("transactions", format!("{committed} completed, {aborted} aborted, {} ids fenced", fenced.ids)),
+    ];
+    report::print(config, &plan, &facts);
+    print_line("restored; start the broker");
+    Ok(())
+}
+
+fn open_store(config: &ServerConfig) -> Result<Store, OfflineError> {
+    let Some(settings) = config.store.clone() else {
+        let reason = "hanzo.store.url is not set: give the broker's configuration with --config or --set; for a backup that was \
+                      copied into the data directories, use --in-place";
+        return Err(OfflineError::Refused(reason.to_owned()));
+    };
+    if !config.roles.broker || !config.roles.controller {
+        let reason = "the restored node is the whole cluster, and needs process.roles=broker,controller";
+        return Err(OfflineError::Refused(reason.to_owned()));
+    }
+    Ok(Store::open(settings))
+}
+
+/// Lets every partition continue after its last archived record, so that no offset in the archive gets a second record. Returns
+/// warnings about archives that were skipped.
+fn follow_archive(
+    config: &ServerConfig,
+    store: &Store,
+    plan: &mut Plan,
+    options: RestoreOptions,
+) -> Result<Vec<String>, OfflineError> {
+    let Some(url) = &config.archive_url else { return Ok(Vec::new()) };
+    let archive = store.at(url);
+    let (mut ends, mut warnings) = (BTreeMap::new(), Vec::new());
+    for topic in plan.image.topics().iter().filter(|topic| !topic.is_internal()) {
+        // Any topic, because its archive may have been turned on after the backup.
+        match store.block_on(archived_ends(&archive, &topic.name, topic.id)) {
+            Ok(found) => drop(ends.insert(topic.id, found)),
+            Err(error @ (StoreError::Damaged { .. } | StoreError::Other(_))) if options.skip_damaged => {
+                warnings.push(format!("{error}; {} may reuse offsets that are in its archive", topic.name));
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    for partition in &mut plan.partitions {
+        let stored = ends.get(&partition.id.topic_id).and_then(|ends| ends.get(&partition.id.index)).copied();
+        let committed = plan.image.archived_offset(partition.id.topic_id, partition.id.index);
+        partition.archived_end = stored.max(committed).unwrap_or(Offset::ZERO);
+    }
+    Ok(warnings)
+}
+
+/// Writes what a copy of a stopped single node would hold.
+fn write_node(config: &ServerConfig, store: &Store, plan: &Plan) -> Result<Ended, OfflineError> {
+    let disk: Arc<dyn Disk> = Arc::new(FileDisk);
+    let cluster_id = plan.image.cluster_id().to_owned();
+    let data_dir = data_dir::format(config, Some(cluster_id.clone())).map_err(OfflineError::write)?;
+    let (directories, ended) = logs::write_all(config, store, &disk, &data_dir, plan)?;
+    let directory = |topic_id, index| directories.get(&(topic_id, index)).copied().unwrap_or_default();
+    let image = as_single_node(&plan.image, config.node_id, plan.generation, directory)?;
+    let node = NodeConfig {
+        node_id: config.node_id,
+        directory_id: data_dir.directory_id,
+        cluster_id: Some(cluster_id.clone()),
+        new_cluster_id: cluster_id,
+        voters: vec![config.node_id],
+    };
+    adopt::found_quorum(&disk, &data_dir.metadata_dir(), node, &image.to_records(), clock::random_u64())
+        .map_err(OfflineError::write)?;
+    Ok(ended)
+}

@@ -1,0 +1,80 @@
+//! What `restore` prints: the age of the backup, what came back, and what did not.
+
+use std::collections::BTreeSet;
+
+use stream_cli::format_moment;
+use stream_metadata::config_def::StaticConfig;
+use stream_remote::backup::Contents;
+use stream_types::WallMillis;
+
+use super::plan::{PartitionPlan, Plan};
+use crate::clock;
+use crate::config::ServerConfig;
+use crate::coordinator::TRANSACTIONS_TOPIC;
+use crate::offline::stopped_node::{list, print_fact, print_line, short_list};
+use crate::store::backup::{age_text, contents};
+
+/// `facts` are those that only a real run knows.
+pub(super) fn print(config: &ServerConfig, plan: &Plan, facts: &[(&str, String)]) {
+    let (image, security) = (&plan.image, plan.image.security());
+    print_fact("cluster", &format!("{}, generation {}", image.cluster_id(), plan.generation));
+    print_fact("node", &config.node_id.to_string());
+    for (node, time) in &plan.backups {
+        print_fact("backup", &format!("{} by broker {node}", moment(*time)));
+    }
+    let (topics, partitions) = (image.topics().iter().count(), plan.partitions.len());
+    print_fact("topics", &format!("{topics} with {partitions} partitions, each with one replica"));
+    let users: BTreeSet<&str> = security.scram.keys().map(|(user, _)| user.as_str()).collect();
+    print_fact("security", &format!("{} SCRAM users, {} ACLs", users.len(), security.acls.len()));
+    let downloaded: u64 = plan.partitions.iter().map(PartitionPlan::download_bytes).sum();
+    let tiered: u64 = image.tiered_partitions().map(|(.., range)| range.bytes).sum();
+    print_fact("records", &format!("{downloaded} bytes on disk; {tiered} tiered bytes stay in the object store"));
+    let empty = empty_topics(config, plan);
+    let empty = if empty.is_empty() { "none".to_owned() } else { format!("{} (at their last offsets)", list(&empty)) };
+    print_fact("empty topics", &empty);
+    let advanced = names(plan, |partition| partition.archived_end > partition.end);
+    if let Some(advanced) = advanced {
+        print_fact("archive", &format!("ahead of the backup, so offsets are skipped in {advanced}"));
+    }
+    facts.iter().for_each(|(name, value)| print_fact(name, value));
+    for warning in plan.warnings.iter().cloned().chain(warnings(plan)) {
+        print_line(&format!("warning: {warning}"));
+    }
+}
+
+/// The topics whose records no backup has.
+fn empty_topics<'a>(config: &ServerConfig, plan: &'a Plan) -> Vec<&'a str> {
+    let static_config = StaticConfig::new(config.node_id, config.static_config());
+    let filled: BTreeSet<&str> =
+        plan.partitions.iter().filter(|one| one.has_records()).map(|one| &*one.name.topic).collect();
+    let names = plan.image.topics().iter().map(|topic| &*topic.name);
+    names
+        .filter(|name| contents(&plan.image, &static_config, name) == Contents::Bounds && !filled.contains(name))
+        .collect()
+}
+
+fn warnings(plan: &Plan) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Some(missing) = names(plan, |partition| !partition.has_backup) {
+        warnings.push(format!("no backup has {missing}: only tiered records are restored there"));
+    }
+    let oldest = plan.partitions.iter().filter_map(|partition| partition.as_of).min();
+    if let Some((oldest, older)) = oldest.zip(names(plan, |partition| partition.as_of.is_some())) {
+        warnings.push(format!("the backups of {older} are older, back to {}", moment(oldest)));
+    }
+    let has_transactions =
+        plan.partitions.iter().any(|one| *one.name.topic == *TRANSACTIONS_TOPIC && one.has_records());
+    if plan.may_split_transactions && has_transactions {
+        warnings.push("a transaction that ended at the time of the backup can be partial (docs/backup.md)".to_owned());
+    }
+    warnings
+}
+
+fn names(plan: &Plan, is_meant: impl Fn(&PartitionPlan) -> bool) -> Option<String> {
+    let names: Vec<_> = plan.partitions.iter().filter(|partition| is_meant(partition)).map(|one| &one.name).collect();
+    (!names.is_empty()).then(|| short_list(&names))
+}
+
+fn moment(time: WallMillis) -> String {
+    format!("{} ({} ago)", format_moment(time.0), age_text(clock::wall_millis().saturating_sub(time.0)))
+}

@@ -1,0 +1,75 @@
+"""Backups in the object store, and `hanzo-stream restore`."""
+
+import gzip
+import json
+import os
+import re
+import shutil
+import subprocess
+import time
+
+from lib.broker import Broker, wait_for
+from lib.object_store import ENVIRONMENT, ObjectStore
+from lib.production import Deployment
+
+SETTINGS = {
+    "remote.log.storage.system.enable": "true",
+    "remote.log.manager.task.interval.ms": "100",
+    "hanzo.backup.interval.ms": "200",
+    "offsets.topic.num.partitions": "2",
+    "transaction.state.log.num.partitions": "2",
+}
+
+
+def metric(deployment: Deployment, number: int, name: str) -> float | None:
+    found = re.search(rf"^{name} (\S+)$", deployment.scrape(number), re.MULTILINE)
+    return float(found[1]) if found else None
+
+
+def wait_for_backup(deployment: Deployment) -> None:
+    """Until every running broker has completed a backup that began after this call."""
+
+    def age(number: int) -> float | None:
+        return metric(deployment, number, "hanzo_backup_age_seconds")
+
+    def is_newer(number: int) -> bool:
+        return time.time() - age(number) > called + 0.002
+
+    # Before the first backup, the age counts from the start of the task.
+    wait_for(lambda: None not in map(age, deployment.running()), 60, "backups run")
+    called = time.time()
+    wait_for(lambda: all(map(is_newer, deployment.running())), 90, "a new backup")
+
+
+def manifests(store: ObjectStore, generation: int = 0, node: int = 1) -> list[str]:
+    """The keys, oldest first."""
+    return sorted(key for key in store.keys(f"backup/manifests/{generation}/{node}/") if "latest" not in key)
+
+
+def objects_of(store: ObjectStore, manifest_key: str) -> tuple[str, list[str]]:
+    """The keys of a manifest's metadata image and of its pieces."""
+    manifest = json.loads(gzip.decompress(store.read(manifest_key)))
+
+    def key(blob: dict) -> str:
+        return "backup/data/{generation}/{node}/{backup:020}-{number}".format(**manifest["writer"], **blob)
+
+    return key(manifest["image"]), [key(piece["blob"]) for entry in manifest["partitions"] for piece in entry["pieces"]]
+
+
+def lose_volume(*brokers: Broker) -> None:
+    for broker in brokers:
+        broker.kill()
+    for broker in brokers:
+        for directory in broker.log_dirs:
+            shutil.rmtree(directory, ignore_errors=True)
+
+
+def run(broker: Broker, command: str, *flags: str, status: int = 0, prefix: tuple[str, ...] = (), **variables: str) -> str:
+    """Runs `restore`, or a `server` that exits, with the broker's configuration. Returns all that it printed."""
+    arguments = [command if word == "server" else word for word in broker.command()]
+    environment = {"PATH": os.environ["PATH"], **ENVIRONMENT, **variables}
+    done = subprocess.run(
+        [*prefix, *arguments, *flags], check=False, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120
+    )
+    assert done.returncode == status, f"{command} {flags}: {done.returncode} {done.stdout}{done.stderr}"
+    return done.stdout + done.stderr

@@ -1,0 +1,145 @@
+//! Restores from the store after each of its changes. Invariants:
+//!
+//! - Each partition is at least as new as in the last completed backup of any of its leaders.
+//! - A compacted partition has exactly the live keys that it had at some cut, and a tiered one every record above its tiered part.
+//! - A broker that has completed two backups has two intact ones.
+//! - Once faults and writes stop, the backup is current, and the store has nothing but the last two manifests and their objects.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use stream_codec::batch::BatchIter;
+use stream_remote::backup::{Blob, Entry, Key, Manifest, PartitionId, Writer, decompress_image, select};
+use stream_types::{LeaderEpoch, Offset};
+
+use super::partition::{Kind, Partition, Record};
+use crate::violation::{Checked, Violation, promise};
+
+type Objects = BTreeMap<String, Bytes>;
+/// A partition's leader epoch and end.
+pub(super) type Position = (PartitionId, LeaderEpoch, Offset);
+
+#[derive(Debug, Default)]
+pub(super) struct Oracle {
+    cuts: BTreeMap<Position, Vec<Record>>,
+    completed: BTreeMap<PartitionId, Position>,
+    manifests: BTreeMap<Writer, BTreeSet<Key>>,
+    /// The keys at the last check, unless a backup has completed since.
+    checked: Vec<String>,
+}
+
+impl Oracle {
+    pub(super) fn note_cut(&mut self, partition: &Partition) -> Position {
+        let position = (partition.id, partition.epoch, partition.end());
+        self.cuts.insert(position, partition.records.clone());
+        position
+    }
+
+    pub(super) fn note_completed(&mut self, written: &[Key], cut: &[Position]) {
+        for key in written.iter().filter(|key| matches!(key, Key::Manifest(..))) {
+            self.manifests.entry(key.writer()).or_default().insert(*key);
+        }
+        for position in cut {
+            self.completed.entry(position.0).and_modify(|known| *known = *position.max(known)).or_insert(*position);
+        }
+        self.checked.clear();
+    }
+
+    pub(super) fn check(&mut self, objects: &Objects, partitions: &[Partition]) -> Checked {
+        if objects.keys().eq(&self.checked) {
+            return Ok(());
+        }
+        self.checked = objects.keys().cloned().collect();
+        let intact = intact_manifests(objects);
+        for (writer, written) in &self.manifests {
+            let count = intact.iter().filter(|manifest| manifest.writer == *writer).count();
+            promise!(count >= written.len().min(2), "{writer:?} has {count} intact backups of {}", written.len());
+        }
+        let newest: BTreeMap<Writer, &Manifest> = intact.iter().map(|manifest| (manifest.writer, manifest)).collect();
+        let Some(selection) = select(&newest.into_values().collect::<Vec<_>>()) else { return Ok(()) };
+        let image = read(objects, selection.metadata.writer, &selection.metadata.image)?;
+        let image = decompress_image(&image).map_err(broken)?;
+        for (partition, tiered) in partitions.iter().zip(image.as_chunks::<8>().0) {
+            let chosen = selection.partitions.get(&partition.id);
+            let restored = chosen.map(|(_, entry)| (entry.id, entry.leader_epoch, entry.end));
+            let completed = self.completed.get(&partition.id).copied();
+            promise!(restored >= completed, "a restore gives {restored:?} after the backup of {completed:?}");
+            if let Some((manifest, entry)) = chosen {
+                let records = records(objects, manifest.writer, entry)?;
+                self.compare(partition.kind, entry, &records, i64::from_be_bytes(*tiered) as usize)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_settled(&self, objects: &Objects, partitions: &[Partition]) -> Checked {
+        let intact = intact_manifests(objects);
+        let newest: BTreeMap<Writer, &Manifest> = intact.iter().map(|manifest| (manifest.writer, manifest)).collect();
+        let entries = newest.values().flat_map(|manifest| &manifest.partitions);
+        let mut stored: Vec<Position> = entries.map(|entry| (entry.id, entry.leader_epoch, entry.end)).collect();
+        stored.sort();
+        let current: Vec<Position> = partitions.iter().map(|one| (one.id, one.epoch, one.end())).collect();
+        promise!(stored == current, "the backups have {stored:?}, and the partitions are at {current:?}");
+        promise!(intact.len() == 2 * newest.len(), "{} brokers have {} manifests", newest.len(), intact.len());
+        let named = intact.iter().flat_map(Manifest::keys).chain(newest.into_keys().map(Key::Latest));
+        let named: BTreeSet<String> = named.map(|key| key.to_string()).collect();
+        let left: Vec<&String> = objects.keys().filter(|key| !named.contains(*key)).collect();
+        promise!(left.is_empty(), "no manifest names {left:?}");
+        Ok(())
+    }
+
+    fn compare(&self, kind: Kind, entry: &Entry, restored: &[(usize, Record)], tiered: usize) -> Checked {
+        let position = (entry.id, entry.leader_epoch, entry.end);
+        let written = self.cuts.get(&position).ok_or_else(|| Violation(format!("no cut was at {position:?}")))?;
+        let written: Vec<(usize, Record)> = written.iter().copied().enumerate().collect();
+        let view = |records: &[(usize, Record)]| match kind {
+            Kind::Compacted => {
+                let newest: BTreeMap<u8, _> = records.iter().map(|record| (record.1.0, *record)).collect();
+                newest.into_values().filter(|(_, (_, value))| value.is_some()).collect()
+            }
+            Kind::Tiered => records.iter().copied().filter(|(offset, _)| *offset >= tiered).collect(),
+            Kind::Plain => Vec::new(),
+        };
+        let (restored, written): (Vec<_>, Vec<_>) = (view(restored), view(&written));
+        promise!(restored == written, "{position:?} is restored as {restored:?}, and had {written:?}");
+        Ok(())
+    }
+}
+
+/// The manifests whose objects are all there, oldest first for each broker.
+fn intact_manifests(objects: &Objects) -> Vec<Manifest> {
+    let decode = |(key, bytes): (&String, &Bytes)| match Key::parse(key)? {
+        Key::Manifest(writer, id) => Manifest::decode(bytes, writer, id).ok(),
+        _ => None,
+    };
+    let is_intact = |manifest: &Manifest| manifest.keys().iter().all(|key| objects.contains_key(&key.to_string()));
+    objects.iter().filter_map(decode).filter(is_intact).collect()
+}
+
+fn read(objects: &Objects, writer: Writer, blob: &Blob) -> Result<Bytes, Violation> {
+    let range = blob.range();
+    let bytes = objects[&blob.key(writer).to_string()].slice(range.start as usize..range.end as usize);
+    blob.verify(&bytes).map_err(broken)?;
+    Ok(bytes)
+}
+
+fn records(objects: &Objects, writer: Writer, entry: &Entry) -> Result<Vec<(usize, Record)>, Violation> {
+    let mut records = Vec::new();
+    for piece in &entry.pieces {
+        for batch in BatchIter::new(read(objects, writer, &piece.blob)?) {
+            let batch = batch.map_err(broken)?;
+            for record in batch.records(1 << 16).map_err(broken)? {
+                let record = record.map_err(broken)?;
+                let value = record.value.as_ref().and_then(|value| Some(u64::from_be_bytes(*value.first_chunk()?)));
+                let key = record.key.as_ref().and_then(|key| key.first().copied()).unwrap_or_default();
+                records.push((batch.offset_of(&record).0 as usize, (key, value)));
+            }
+        }
+    }
+    promise!(records.is_sorted_by(|one, next| one.0 < next.0), "the pieces of {:?} overlap", entry.id);
+    Ok(records)
+}
+
+fn broken(error: impl std::fmt::Display) -> Violation {
+    Violation(format!("an object of a backup is damaged: {error}"))
+}
