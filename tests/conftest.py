@@ -7,7 +7,7 @@
 
 import itertools
 import time
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -15,8 +15,9 @@ import pytest
 from lib import probe
 from lib.apache_kafka import ApacheKafka
 from lib.broker import Broker, HanzoStream
+from lib.console import console_of
 from lib.console_cluster import degrade
-from lib.production import Deployment, OneNode, ProductionCluster
+from lib.production import Deployment, OneNode, ProductionCluster, deployed
 
 _topic_numbers = itertools.count(1)
 
@@ -91,18 +92,10 @@ def own_broker(request, tmp_path):
     assert not complaints, "the broker complained:\n" + "\n".join(complaints)
 
 
-@contextmanager
 def _deployed(request, kind: type[Deployment], directory: Path, settings: dict[str, str] | None):
     if request.config.getoption("--bootstrap") or request.config.getoption("--kafka"):
         pytest.skip("needs brokers of its own")
-    deployment = kind(directory, settings)
-    try:
-        yield deployment
-    finally:
-        deployment.kill()
-    for node in deployment.brokers.values():
-        node.check_secrets()
-        assert not [line for line in node.log_lines() if "panicked at" in line], node.log_tail()
+    return deployed(kind(directory, settings))
 
 
 def _shared(request, kind: type[Deployment], tmp_path_factory):
@@ -152,6 +145,14 @@ def production(shared_production):
 def deployment(request):
     """Runs the test twice: on the file's single node and on its production cluster."""
     yield from _without_complaints(request.getfixturevalue(f"shared_{request.param}"))
+
+
+@pytest.fixture(scope="module", params=[OneNode, ProductionCluster], ids=["one_node", "one_down"])
+def console(request, tmp_path_factory):
+    """Runs a file's tests on the console of one node, and of a production cluster. The file fills it, and then calls `degrade()`."""
+    with _shared(request, request.param, tmp_path_factory) as deployment:
+        deployment.start()
+        yield console_of(deployment)
 
 
 def _own(request, kind: type[Deployment], directory: Path):

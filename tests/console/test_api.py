@@ -1,25 +1,22 @@
 """The JSON API answers what its OpenAPI document says."""
 
-import json
-import urllib.request
-
 from confluent_kafka import Consumer, Producer
 from jsonschema import Draft202012Validator
 
 NAMES = {"topic": "api", "group": "api-readers", "principal": "User%3Aalice", "subject": "api-value", "letters": "api"}
 
 
-def ask(broker, path: str, body: dict | None = None):
-    data = None if body is None else json.dumps(body).encode()
-    url = f"http://127.0.0.1:{broker.http_port}/api/v1{path}"
-    with urllib.request.urlopen(urllib.request.Request(url, data, {"Content-Type": "application/json"}), timeout=20) as response:
-        return json.load(response)
+def ask(console, path: str, body: dict | None = None):
+    status, answer = console.api().ask("GET" if body is None else "POST", path, body)
+    assert status == 200, (path, answer)
+    return answer
 
 
-def test_answers_are_as_the_document_says(shared_broker):
-    ask(shared_broker, "/topics", {"name": "api", "execute": True})
-    ask(shared_broker, "/schemas/api-value/register", {"type": "JSON", "schema": '{"type": "object"}', "execute": True})
-    settings = {"bootstrap.servers": shared_broker.bootstrap}
+def test_answers_are_as_the_document_says(console):
+    console.degrade()
+    ask(console, "/topics", {"name": "api", "execute": True})
+    ask(console, "/schemas/api-value/register", {"type": "JSON", "schema": '{"type": "object"}', "execute": True})
+    settings = console.client()
     producer = Producer(settings)
     producer.produce("api", '{"id": 1}', key=b"\xff", headers={"trace": "t"})
     assert producer.flush(30) == 0
@@ -27,14 +24,14 @@ def test_answers_are_as_the_document_says(shared_broker):
     consumer.subscribe(["api"])
     consumer.commit(message=consumer.poll(30), asynchronous=False)
 
-    document = ask(shared_broker, "")
+    document = ask(console, "")
     assert document["openapi"].startswith("3.1")
     asked = 0
     for path, operations in document["paths"].items():
         if "get" not in operations:
             continue
         schema = operations["get"]["responses"]["200"]["content"]["application/json"]["schema"]
-        answer = ask(shared_broker, path.format(**NAMES))
+        answer = ask(console, path.format(**NAMES))
         problems = list(Draft202012Validator({**schema, "components": document["components"]}).iter_errors(answer))
         assert problems == [], (path, problems[0].message, list(problems[0].absolute_path))
         # A field that the document does not know is one that nobody finds.

@@ -3,21 +3,26 @@
 import functools
 import json
 import re
-import urllib.error
 import urllib.parse
-import urllib.request
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from lib.broker import wait_for
-from lib.browser import Browser
+from lib.console import console_of
+from lib.console_cluster import SECONDS
 
 
 @pytest.fixture(scope="module")
-def chromium(shared_broker):
-    browser = Browser(f"http://127.0.0.1:{shared_broker.http_port}")
+def served(console):
+    console.degrade()
+    return console
+
+
+@pytest.fixture(scope="module")
+def chromium(served):
+    browser = served.browser()
     yield browser
     browser.close()
 
@@ -28,21 +33,13 @@ def browser(chromium):
     assert chromium.troubles() == []
 
 
-def post(broker, path: str, body, **headers):
+def post(console, path: str, body, **headers):
     """JSON for a dict, a form for a text."""
     is_json = isinstance(body, dict)
     data = json.dumps(body) if is_json else body
     kind = "application/json" if is_json else "application/x-www-form-urlencoded"
-    url = f"http://127.0.0.1:{broker.http_port}{path}"
-    request = urllib.request.Request(url, data.encode(), headers={"Content-Type": kind, **headers})
-    try:
-        with urllib.request.urlopen(request, timeout=30) as response:
-            text = response.read().decode()
-            return response.status, json.loads(text) if is_json else text
-    except urllib.error.HTTPError as error:
-        with error:
-            text = error.read().decode()
-            return error.code, json.loads(text) if is_json else text
+    status, _, text = console.request(path, data.encode(), {"Content-Type": kind, **headers})
+    return status, json.loads(text) if is_json else text
 
 
 def create(browser, name: str, **fields) -> None:
@@ -53,6 +50,8 @@ def create(browser, name: str, **fields) -> None:
     browser.click("main button")
     browser.click("text=Create the topic")
     assert browser.url().endswith(f"/topics/{name}"), browser.text()
+    # Other brokers open their partitions a moment later.
+    wait_for(lambda: "Partial result" not in browser.text(), SECONDS, browser.text)
 
 
 def send(browser, topic: str, value: str, key: str = "") -> None:
@@ -64,7 +63,7 @@ def send(browser, topic: str, value: str, key: str = "") -> None:
     browser.click("text=Produce the record")
 
 
-def test_a_topic_is_created_and_its_first_record_seen(browser, shared_broker):
+def test_a_topic_is_created_and_its_first_record_seen(browser, served):
     browser.open("/topics")
     browser.click("text=Create a topic")
     browser.fill("#name", "no such name!")
@@ -76,8 +75,8 @@ def test_a_topic_is_created_and_its_first_record_seen(browser, shared_broker):
     browser.fill("#name", "first")
     browser.fill("#configuration", "retention.ms=7d")
     browser.click("main button")
-    assert "Partitions: 3, replication factor: 1." in browser.text() and "604800000 (7d)" in browser.text()
-    assert "first" not in AdminClient({"bootstrap.servers": shared_broker.bootstrap}).list_topics(timeout=10).topics
+    assert f"Partitions: 3, replication factor: {served.deployment.replication_factor}." in browser.text() and "604800000 (7d)" in browser.text()
+    assert "first" not in AdminClient(served.client()).list_topics(timeout=SECONDS).topics
     browser.click("text=Create the topic")
     assert "retention.ms" in browser.text()
     send(browser, "first", '{"n": 12345678901234567890}', "k")
@@ -120,11 +119,11 @@ def test_deleting_asks_for_the_name(browser):
     assert "no such topic" in browser.open("/topics/gone", 404)
 
 
-def test_a_group_is_moved_and_moved_back(browser, shared_broker):
+def test_a_group_is_moved_and_moved_back(browser, served):
     create(browser, "read", partitions="1")
     for number in range(5):
         send(browser, "read", str(number))
-    settings = {"bootstrap.servers": shared_broker.bootstrap, "group.id": "readers", "enable.auto.commit": False}
+    settings = {**served.client(), "group.id": "readers", "enable.auto.commit": False}
     consumer = Consumer(settings)
     consumer.commit(offsets=[TopicPartition("read", 0, 4)], asynchronous=False)
     browser.open("/groups/readers/offsets")
@@ -134,7 +133,7 @@ def test_a_group_is_moved_and_moved_back(browser, shared_broker):
     assert "3 consumed again" in browser.text(), browser.text()
 
     def committed() -> int:
-        (position,) = consumer.committed([TopicPartition("read", 0)], 10)
+        (position,) = consumer.committed([TopicPartition("read", 0)], SECONDS)
         return position.offset
 
     assert committed() == 4
@@ -144,7 +143,7 @@ def test_a_group_is_moved_and_moved_back(browser, shared_broker):
     browser.click("button:text('Reset offsets')")
     assert committed() == 4
     consumer.subscribe(["read"])
-    consumer.poll(5)
+    wait_for(lambda: consumer.poll(0.1) or consumer.assignment(), SECONDS, "the consumer has joined")
     browser.open("/groups/readers/offsets")
     browser.check("[value=earliest]")
     browser.click("main button")
@@ -183,16 +182,18 @@ def test_a_record_that_does_not_fit_is_not_said_to_be_there(browser):
     assert "does not match schema" in browser.text() and browser.inputValue("#format") == "text", browser.text()
 
 
-def test_dead_letters_go_back(browser, shared_broker):
-    ask = functools.partial(post, shared_broker)
+def test_dead_letters_go_back(browser, served):
+    ask = functools.partial(post, served)
     ask("/api/v1/topics", {"name": "judged", "execute": True})
     ask("/api/v1/schemas/judged-value/register", {"schema": '{"required": ["id"]}', "execute": True})
     ask("/api/v1/topics/judged/configuration", {"configuration": {"hanzo.validation": "dead_letter", "hanzo.dead.letter.topic": "judged.dlq"}, "execute": True})
-    producer = Producer({"bootstrap.servers": shared_broker.bootstrap})
+    served.deployment.sync()
+    producer = Producer(served.client())
     for value in ("{}", '{"id": 1}', "{}"):
         producer.produce("judged", value)
-    assert producer.flush(30) == 0
+    assert producer.flush(SECONDS) == 0
     ask("/api/v1/topics/judged/configuration", {"configuration": {"hanzo.validation": "off"}, "execute": True})
+    served.deployment.sync()
     browser.open("/dead-letters")
     browser.click("text=judged.dlq")
     assert "id" in browser.text("tbody"), browser.text()
@@ -201,48 +202,48 @@ def test_dead_letters_go_back(browser, shared_broker):
     assert "2 dead letters will be replayed" in browser.text(), browser.text()
     browser.click("button:text('Replay dead letters')")
     assert "Replayed 2 of 2 dead letters" in browser.text(), browser.text()
-    wait_for(lambda: any("replay of topic judged.dlq records=2" in line for line in shared_broker.log_lines()), 30, "the replay is audited")
+    wait_for(lambda: any("replay of topic judged.dlq records=2" in line for line in served.node.log_lines()), 30, "the replay is audited")
     found = browser.open("/topics/judged/messages")
     assert browser.content().count('<tr class="record"') == 3, found
     status, answer = ask("/api/v1/dead-letters/judged.dlq/replay", {"execute": True})
     assert status == 400 and "already replayed" in answer["error"], answer
 
 
-def test_json_changes_what_the_pages_change(shared_broker):
+def test_json_changes_what_the_pages_change(served):
     wanted = {"name": "by-json", "partitions": 2, "configuration": {"retention.ms": "1h"}}
-    status, effect = post(shared_broker, "/api/v1/topics", wanted)
+    status, effect = post(served, "/api/v1/topics", wanted)
     assert (status, effect["is_done"]) == (200, False)
-    assert post(shared_broker, "/api/v1/topics", {**wanted, "execute": True})[1]["is_done"]
-    status, answer = post(shared_broker, "/api/v1/topics", {**wanted, "execute": True})
+    assert post(served, "/api/v1/topics", {**wanted, "execute": True})[1]["is_done"]
+    status, answer = post(served, "/api/v1/topics", {**wanted, "execute": True})
     assert status == 400 and "exists" in answer["error"], answer
-    assert post(shared_broker, "/api/v1/topics/by-json/send", {"value": "x", "execute": True})[0] == 200
-    status, answer = post(shared_broker, "/api/v1/topics/by-json/delete", {"execute": True})
+    assert post(served, "/api/v1/topics/by-json/send", {"value": "x", "execute": True})[0] == 200
+    status, answer = post(served, "/api/v1/topics/by-json/delete", {"execute": True})
     assert status == 400 and "type the name by-json" in answer["error"], answer
-    assert post(shared_broker, "/api/v1/topics/by-json/delete", {"execute": True, "confirm": "by-json"})[0] == 200
-    assert post(shared_broker, "/api/v1/cluster", {})[0] == 405
-    assert post(shared_broker, "/api/v1/topics", "{", **{"Content-Type": "application/json"})[0] == 400
-    assert post(shared_broker, "/api/v1/topics", "name=x")[0] == 415
-    status, answer = post(shared_broker, "/api/v1/topics", {"name": "odd", "partitons": 7, "execute": True})
+    assert post(served, "/api/v1/topics/by-json/delete", {"execute": True, "confirm": "by-json"})[0] == 200
+    assert post(served, "/api/v1/cluster", {})[0] == 405
+    assert post(served, "/api/v1/topics", "{", **{"Content-Type": "application/json"})[0] == 400
+    assert post(served, "/api/v1/topics", "name=x")[0] == 415
+    status, answer = post(served, "/api/v1/topics", {"name": "odd", "partitons": 7, "execute": True})
     assert status == 400 and "Unknown parameter partitons" in answer["error"], answer
-    status, answer = post(shared_broker, "/api/v1/topics/__consumer_offsets/delete", {"execute": True, "confirm": "__consumer_offsets"})
+    status, answer = post(served, "/api/v1/topics/__consumer_offsets/delete", {"execute": True, "confirm": "__consumer_offsets"})
     assert status == 400, answer
 
 
-def test_other_sites_change_nothing(shared_broker):
+def test_other_sites_change_nothing(served):
     form = urllib.parse.urlencode({"name": "evil", "execute": "yes"})
-    assert post(shared_broker, "/topics", form)[0] == 403
-    page = urllib.request.urlopen(f"http://127.0.0.1:{shared_broker.http_port}/create-topic", timeout=20).read().decode()
+    assert post(served, "/topics", form)[0] == 403
+    page = served.request("/create-topic")[2]
     key = re.search(r'name="form_key" value="(\w+)"', page).group(1)
     form += f"&form_key={key}"
-    own = f"http://127.0.0.1:{shared_broker.http_port}"
+    own = served.url
     for headers in [{"Origin": "http://evil.example"}, {"Origin": "null"}, {"Origin": own, "Sec-Fetch-Site": "cross-site"}]:
-        assert post(shared_broker, "/topics", form, **headers)[0] == 403, headers
-    assert "evil" not in AdminClient({"bootstrap.servers": shared_broker.bootstrap}).list_topics(timeout=10).topics
-    assert post(shared_broker, "/topics", form, Origin=own)[0] == 200
+        assert post(served, "/topics", form, **headers)[0] == 403, headers
+    assert "evil" not in AdminClient(served.client()).list_topics(timeout=SECONDS).topics
+    assert post(served, "/topics", form, Origin=own)[0] == 200
 
 
-def test_a_console_that_only_shows(own_broker):
-    broker = own_broker({"hanzo.console": "read-only"})
-    broker.start()
-    status, answer = post(broker, "/api/v1/topics", {"name": "a", "execute": True})
+def test_a_console_that_only_shows(own_deployment):
+    deployment = own_deployment({"hanzo.console": "read-only"})
+    deployment.start()
+    status, answer = post(console_of(deployment), "/api/v1/topics", {"name": "a", "execute": True})
     assert status == 403 and "read-only" in answer["error"]

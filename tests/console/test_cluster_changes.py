@@ -3,6 +3,7 @@
 import base64
 import json
 import time
+import uuid
 
 import pytest
 from confluent_kafka import Consumer, TopicPartition
@@ -15,7 +16,6 @@ from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from lib.batch import Batch
 from lib.broker import wait_for
 from lib.console_cluster import SECONDS, api, append, commit, logged_in, place
-from lib.produce import produce
 
 # Records stay while a test looks at what would delete them.
 BROKER_SETTINGS = {"log.retention.check.interval.ms": "3600000", "log.retention.bytes": "1000"}
@@ -44,16 +44,6 @@ def preview(cluster, broker: int, path: str, **body) -> dict:
         return None if effect["missing"] else effect
 
     return wait_for(complete, SECONDS, f"{path} has a complete preview")
-
-
-def store(cluster, topic: str, batch: Batch) -> None:
-    def is_accepted() -> bool:
-        with cluster.connect(cluster.leader_of(topic)) as connection:
-            error = produce(connection, topic, batch.encode()).error_code
-        assert error in (0, 3, 6), error
-        return error == 0
-
-    wait_for(is_accepted, SECONDS, f"{topic} accepts records")
 
 
 def read(cluster, topic: str, count: int) -> list:
@@ -116,7 +106,7 @@ def test_deleting_and_purging_count_every_partition(production):
 )
 def test_a_configuration_is_previewed_by_its_effective_values(production, topic_name, own, change, lost):
     topic = place(production, topic_name(), [[1, 2]], own)
-    store(production, topic, Batch([b"value"] * 1000, [b"key"] * 1000, timestamp_ms=int(time.time() * 1000) - 30 * DAY_MS))
+    append(production, topic, 0, Batch([b"value"] * 1000, [b"key"] * 1000, timestamp_ms=int(time.time() * 1000) - 30 * DAY_MS))
     path = f"/topics/{topic}/configuration"
     assert lost in preview(production, 4, path, configuration=change)["warnings"][0]
     status, refusal = post(production, 4, path, configuration=change, execute=True)
@@ -231,7 +221,7 @@ def test_edit_and_resend_keeps_what_is_not_edited(production):
     production.rest().register(f"{topic}-value", USAGE.replace('"Usage",', '"Usage", "doc": "A later version",'), "AVRO")
     headers = [(b"trace", b"\xff\0"), (b"a=b", b" padded "), (b"trace", None), (b"plain", b"x=y")]
     values, keys = [b"\xff\r\n\0", b"\n two\nlines ", None, avro], [b"\0\xfe", b"", b"a\nb", None]
-    store(production, topic, Batch(values, keys, headers))
+    append(production, topic, 0, Batch(values, keys, headers))
     browser = logged_in(production, 4)
     try:
         for offset, edits in [(0, False), (1, False), (2, False), (3, False), (3, True)]:
@@ -258,3 +248,44 @@ def test_a_viewer_can_neither_create_nor_delete_a_topic(production):
     production.allow(user, "--operation", "Describe", "--topic", "*")
     assert post(production, 4, "/topics", user, name="mine", execute=True)[0] == 403
     assert post(production, 4, f"/topics/{topic}/delete", user, confirm=topic, execute=True)[0] == 403
+
+
+def guid_header(cluster, schema_id: int, subject: str) -> bytes:
+    """The value of a header that names this schema in place of a prefix."""
+    return b"\x01" + uuid.UUID(cluster.rest().get(f"/schemas/ids/{schema_id}?subject={subject}")["guid"]).bytes
+
+
+def test_a_record_is_not_framed_twice(production):
+    topic = place(production, "headed", [[1, 2]])
+    header = guid_header(production, production.rest().register("headed-value", USAGE, "AVRO"), "headed-value")
+    headers = f"__value_schema_id:: {base64.b64encode(header).decode()}"
+    for chosen in ("schema", "auto"):
+        status, refusal = post(production, 4, f"/topics/{topic}/send", value={"team": 1}, format=chosen, headers=headers, execute=True)
+        assert status == 400 and "__value_schema_id already names a schema" in refusal["error"], refusal
+
+
+def test_the_list_and_the_form_decode_by_the_configured_subject_and_by_headers(production):
+    topic, rest = place(production, "renamed", [[1, 2]], {"hanzo.validation.subject": "usage-of-{topic}"}), production.rest()
+    key_header = guid_header(production, rest.register("renamed-key", '"string"', "AVRO"), "renamed-key")
+    value_header = guid_header(production, rest.register("usage-of-renamed", USAGE, "AVRO"), "usage-of-renamed")
+    headers = [(b"__key_schema_id", key_header), (b"__value_schema_id", value_header)]
+    append(production, topic, 0, Batch([b"\x0e\x00\x00"], [b"\x0aalice"], headers))
+
+    def found() -> list[tuple[str, str]]:
+        records = api(production, 4).get(f"/topics/{topic}/messages?key=alice&text=team")["records"]
+        return [(record["key"]["text"], record["value"]["text"]) for record in records]
+
+    wait_for(lambda: found() == [('"alice"', '{"team":7,"model":null,"tags":[]}')], SECONDS, found)
+    printed = production.command("consume", topic, "--from-beginning", "--exit-at-end", "--decode", "--format", "json")
+    assert json.loads(printed)["key"] == '"alice"', printed
+    done(production, 4, f"/topics/{topic}/send", source="0:0", key='"bob"', value={"team": 8})
+    record = read(production, topic, 2)[1]
+    assert (record.key(), record.value()) == (b"\x06bob", b"\x10\x00\x00")
+
+
+def test_resending_as_a_tombstone_ignores_no_given_value(production):
+    topic = place(production, "buried", [[1, 2]])
+    append(production, topic, 0, Batch([b"value"], [b"key"]))
+    assert done(production, 4, f"/topics/{topic}/send", source="0:0", tombstone=True)["warnings"] == []
+    record = read(production, topic, 2)[1]
+    assert (record.key(), record.value()) == (b"key", None)

@@ -1,11 +1,9 @@
 """What people see in the console, in a real browser: with the script and without it, whatever clients wrote."""
 
 import json
-import os
 import re
 import shlex
 import shutil
-import subprocess
 import urllib.error
 import urllib.request
 from datetime import datetime
@@ -15,8 +13,9 @@ import pytest
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from lib.broker import release_binary, wait_for
-from lib.browser import Browser
+from lib.broker import wait_for
+from lib.console import check_layout
+from lib.console_cluster import DOWN, SECONDS
 
 MARKUP = "</pre><script>document.title='owned'</script><img src=x onerror=alert(1)>"
 TURNED = "admin\u202egnp.exe"
@@ -27,30 +26,32 @@ GROUP = "a<b> \u202e"
 
 
 @pytest.fixture(scope="module")
-def filled(shared_broker):
+def filled(console):
     """A broker with records that would like to be more than text, and a group that has read some of them."""
-    settings = {"bootstrap.servers": shared_broker.bootstrap}
+    settings = console.client()
     topics = [NewTopic("events", 3, config={"retention.ms": "86400000"}), NewTopic("large", 1, config={"max.message.bytes": "6000000"})]
     topics += [NewTopic(f"many-{number:03}", 1) for number in range(120)]
     admin = AdminClient(settings)
     for created in admin.create_topics(topics).values():
-        created.result(30)
+        created.result(SECONDS)
+    console.deployment.sync()
     producer = Producer({**settings, "message.max.bytes": 6_000_000})
     for value in ["first", MARKUP, TURNED, '{"id": 12345678901234567890}', b"\xff\x00\x01", None]:
         producer.produce("events", value, key="k", partition=0, headers={"<i>name": MARKUP})
     producer.produce("large", LARGE)
-    assert producer.flush(30) == 0
+    assert producer.flush(SECONDS) == 0
+    console.degrade()
     consumer = Consumer({**settings, "group.id": GROUP, "client.id": MARKUP, "auto.offset.reset": "earliest", "enable.auto.commit": False})
     consumer.subscribe(["events"])
-    message = consumer.poll(30)
+    message = consumer.poll(SECONDS)
     consumer.commit(message=message, asynchronous=False)
-    yield shared_broker
+    yield console
     consumer.close()
 
 
 @pytest.fixture(scope="module")
 def chromium(filled):
-    browser = Browser(f"http://127.0.0.1:{filled.http_port}")
+    browser = filled.browser()
     yield browser
     browser.close()
 
@@ -61,7 +62,12 @@ def browser(chromium):
     assert chromium.complaints() == []
 
 
-def get(broker, path: str, **headers):
+def get(console, path: str, **headers):
+    status, _, text = console.request(path, headers=headers)
+    return status, text
+
+
+def get_plain(broker, path: str, **headers):
     request = urllib.request.Request(f"http://127.0.0.1:{broker.http_port}{path}", headers=headers)
     try:
         with urllib.request.urlopen(request, timeout=20) as response:
@@ -74,24 +80,23 @@ def get(broker, path: str, **headers):
 @pytest.mark.parametrize("page", PAGES)
 def test_every_page_fits_its_window_and_can_be_read(browser, page):
     browser.open(page)
-    for width in (360, 800, 1400):
-        browser.setViewportSize({"width": width, "height": 800})
-        assert browser.overflow() <= 0, width
-    for scheme in ("dark", "light"):
-        browser.emulateMedia({"colorScheme": scheme})
-        assert browser.audit() == [], scheme
+    check_layout(browser)
 
 
-def is_disk_nearly_full(broker) -> bool:
+def expected_problems(console) -> list[str]:
     """The overview warns of a disk with less than a tenth free, also if that is the test machine's."""
-    usage = shutil.disk_usage(broker.data)
-    return usage.free < usage.total // 10
+    usage = shutil.disk_usage(console.node.data)
+    disks = len(console.deployment.running()) if usage.free < usage.total // 10 else 0
+    full = ["is nearly full"] * disks
+    # The certificates of tests last 30 days.
+    return [f"Broker {DOWN} is down", *full, "The certificate of listener"] if console.is_cluster else full
 
 
 def test_the_front_page_says_whether_it_is_well(browser, filled):
-    text = browser.open("/")
-    headline = "The cluster needs attention: 1 problem." if is_disk_nearly_full(filled) else "The cluster is healthy."
-    assert headline in text and filled.bootstrap in text, text
+    count = len(expected_problems(filled))
+    headline = f"The cluster needs attention: {count} problem{'s' * (count > 1)}." if count else "The cluster is healthy."
+    wait_for(lambda: headline in browser.open("/"), SECONDS, browser.text, every=0.5)
+    assert filled.node.bootstrap in browser.text()
     assert len(get(filled, "/")[1]) < 150_000
 
 
@@ -131,10 +136,10 @@ def test_a_record_has_an_address(browser):
 def test_pages_are_live(browser, filled):
     browser.open("/topics/many-001")
     assert "Records\n0\n" in browser.text(), browser.text()
-    producer = Producer({"bootstrap.servers": filled.bootstrap})
+    producer = Producer(filled.client())
     producer.produce("many-001", "x")
-    producer.flush(10)
-    wait_for(lambda: "Records\n1\n" in browser.text(), 10, browser.text)
+    producer.flush(SECONDS)
+    wait_for(lambda: "Records\n1\n" in browser.text(), SECONDS, browser.text)
 
 
 def test_keys_find_names_and_change_pages(browser):
@@ -142,11 +147,11 @@ def test_keys_find_names_and_change_pages(browser):
     browser.key("/")
     browser.type("many-007")
     browser.key("Enter")
-    wait_for(lambda: browser.url().endswith("/topics/many-007"), 5, browser.url)
+    wait_for(lambda: browser.url().endswith("/topics/many-007"), SECONDS, browser.url)
     browser.waitForLoadState()
     browser.key("g")
     browser.key("t")
-    wait_for(lambda: browser.url().endswith("/topics"), 5, browser.url)
+    wait_for(lambda: browser.url().endswith("/topics"), SECONDS, browser.url)
     browser.waitForLoadState()
     browser.key("j")
     assert "/topics/events" in browser.focused()
@@ -158,7 +163,7 @@ def test_tables_filter_while_somebody_types_and_sort(browser):
     browser.open("/topics")
     assert "Page 1 of 2" in browser.text()
     browser.fill("main input[type=search]", "many-11")
-    wait_for(lambda: "10 of 122" in browser.text(), 5, browser.text)
+    wait_for(lambda: "10 of 122" in browser.text(), SECONDS, browser.text)
     browser.click("thead a")
     assert "q=many-11" in browser.url() and "sort=name" in browser.url()
 
@@ -171,7 +176,7 @@ def test_json_has_what_the_pages_have(filled):
     found = json.loads(get(filled, "/api/v1/topics/events/messages?partition=0&limit=2")[1])["records"]
     assert [(record["offset"], record["value"] and record["value"]["hex"]) for record in found] == [(5, None), (4, "ff0001")]
     problems = json.loads(get(filled, "/api/v1/overview")[1])["problems"]
-    assert ["is nearly full" in problem["what"] for problem in problems] == ([True] if is_disk_nearly_full(filled) else []), problems
+    assert all(part in problem["what"] for part, problem in zip(expected_problems(filled), problems, strict=True)), problems
     assert get(filled, "/api/v1/topics/nope") == (404, '{"error":"There is no such topic."}\n')
     assert get(filled, "/nowhere")[0] == 404
 
@@ -179,10 +184,10 @@ def test_json_has_what_the_pages_have(filled):
 def test_every_record_can_be_reached(filled):
     """Page by page, whatever the batches are: compressed ones, and large ones of which few fit into one look."""
     for topic, codec, count, value, limit in [("many-002", "lz4", 3000, "x" * 100, 200), ("many-003", "none", 24, "y" * 900_000, 10)]:
-        producer = Producer({"bootstrap.servers": filled.bootstrap, "compression.type": codec, "linger.ms": 50})
+        producer = Producer({**filled.client(), "compression.type": codec, "linger.ms": 50})
         for number in range(count):
             producer.produce(topic, f"{number} {value}")
-        assert producer.flush(30) == 0
+        assert producer.flush(SECONDS) == 0
         found, start = [], ""
         while start != "&from=-1":
             page = json.loads(get(filled, f"/api/v1/topics/{topic}/messages?partition=0&limit={limit}{start}")[1])
@@ -194,8 +199,6 @@ def test_every_record_can_be_reached(filled):
 
 def test_commands_that_are_shown_work(filled, tmp_path):
     """In a shell, with the names that clients gave."""
-    (tmp_path / "hanzo-stream").symlink_to(release_binary().resolve())
-    environment = {**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}"}
     shown = set()
     for page in ["/topics/events", "/groups", PAGES[5]]:
         for command in re.findall(r"<pre[^>]*><code>(hanzo-stream [^<]*)</code>", get(filled, page)[1]):
@@ -204,7 +207,7 @@ def test_commands_that_are_shown_work(filled, tmp_path):
     for command in shown:
         if "consume" in command:
             continue
-        done = subprocess.run(["bash", "-c", command], env=environment, capture_output=True, text=True, timeout=30, check=False)
+        done = filled.shell(command, tmp_path)
         is_busy = "reset-offsets" in command and r"'a<b> \u202e': NON_EMPTY_GROUP" in done.stderr
         assert done.returncode == 0 or is_busy, (shlex.split(command), done.stderr)
 
@@ -212,9 +215,7 @@ def test_commands_that_are_shown_work(filled, tmp_path):
 def test_other_sites_and_methods_get_nothing(filled):
     assert get(filled, "/topics", Host="evil.example")[0] == 421
     assert get(filled, "/topics", **{"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "no-cors"})[0] == 403
-    request = urllib.request.Request(f"http://127.0.0.1:{filled.http_port}/topics", data=b"x", method="PUT")
-    with pytest.raises(urllib.error.HTTPError, match="405"):
-        urllib.request.urlopen(request, timeout=20)
+    assert filled.request("/topics", b"x", method="PUT")[0] == 405
 
 
 @pytest.mark.parametrize("address", ["0.0.0.0:{port}", "[::]:{port}"])
@@ -223,10 +224,10 @@ def test_it_is_closed_where_others_could_look(own_broker, address):
     broker.settings["hanzo.http.listener"] = address.format(port=broker.http_port)
     broker.start()
     for path in ["/", "/topics", "/login"]:
-        status, page = get(broker, path, Host="broker.example")
+        status, page = get_plain(broker, path, Host="broker.example")
         assert status == 403 and "No listener has SASL enabled" in page and "hanzo-stream topics list" in page, page
-    assert get(broker, "/api/v1/overview", Host="broker.example")[0] == 403
-    assert get(broker, "/metrics")[0] == get(broker, "/readyz")[0] == 200
+    assert get_plain(broker, "/api/v1/overview", Host="broker.example")[0] == 403
+    assert get_plain(broker, "/metrics")[0] == get_plain(broker, "/readyz")[0] == 200
 
 
 def test_anybody_sees_what_anybody_may(own_broker):
@@ -234,6 +235,6 @@ def test_anybody_sees_what_anybody_may(own_broker):
     authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
     broker = own_broker({"authorizer.class.name": authorizer, "super.users": "User:admin"})
     broker.start()
-    status, page = get(broker, "/cluster")
+    status, page = get_plain(broker, "/cluster")
     assert status == 403 and "User:ANONYMOUS" in page, page
-    assert json.loads(get(broker, "/api/v1/topics")[1])["rows"] == []
+    assert json.loads(get_plain(broker, "/api/v1/topics")[1])["rows"] == []

@@ -1,9 +1,6 @@
 """The console where clients log in: people log in as the same users, and see and do what these may."""
 
 import base64
-import json
-import urllib.error
-import urllib.request
 
 import pytest
 from confluent_kafka import Consumer, Producer
@@ -17,57 +14,73 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
+from lib.broker import WithVariables
 from lib.browser import Browser
+from lib.console import console_of
+from lib.console_cluster import SECONDS
+from lib.production import ADMIN, Deployment, ProductionCluster, deployed, password
+from lib.rest import Rest
 
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule"
-ALICE, BOB = ("alice", "alice-secret-2041"), ("bob", "bob-secret-2041")
+ROOT, BOB = (ADMIN, password(ADMIN)), ("bob", password("bob"))
 
 
-def settings_of(user) -> dict[str, str]:
-    return {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.username": user[0], "sasl.password": user[1]}
+class OneNodeWithLogins(Deployment):
+    """Without TLS. Its listener CLIENTS needs a login."""
+
+    def __init__(self, directory):
+        users = " ".join(f'user_{name}="{secret}"' for name, secret in (ROOT, BOB))
+        settings = {
+            "sasl.enabled.mechanisms": "PLAIN",
+            "listener.name.clients.plain.sasl.jaas.config": f"{PLAIN} required {users};",
+            "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "super.users": f"User:ANONYMOUS;User:{ADMIN}",
+            "hanzo.http.metrics.auth": "required",
+        }
+        super().__init__(directory, 1, settings, WithVariables, {"CLIENTS": "SASL_PLAINTEXT"})
+
+    def client(self, user: str = ADMIN, broker: int | None = None) -> dict:
+        login = {"sasl.mechanism": "PLAIN", "sasl.username": user, "sasl.password": password(user)}
+        return {"bootstrap.servers": self.brokers[1].address("CLIENTS"), "security.protocol": "SASL_PLAINTEXT", **login}
+
+
+@pytest.fixture(scope="module", params=[OneNodeWithLogins, ProductionCluster], ids=["one_node", "one_down"])
+def console(request, tmp_path_factory):
+    with deployed(request.param(tmp_path_factory.mktemp("secured"))) as deployment:
+        deployment.start()
+        yield console_of(deployment)
 
 
 @pytest.fixture(scope="module")
-def secured(request, tmp_path_factory):
-    """alice may do everything, bob may read one of two topics with one of two groups."""
-    from conftest import broker_class
-
-    users = " ".join(f'user_{name}="{password}"' for name, password in (ALICE, BOB))
-    settings = {
-        "sasl.enabled.mechanisms": "PLAIN",
-        "listener.name.clients.plain.sasl.jaas.config": f"{PLAIN} required {users};",
-        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-        "super.users": "User:ANONYMOUS;User:alice",
-        "hanzo.http.metrics.auth": "required",
-    }
-    broker = broker_class(request.config)(tmp_path_factory.mktemp("secured"), settings, None, {"CLIENTS": "SASL_PLAINTEXT"})
-    broker.start()
-    own = {"bootstrap.servers": broker.address("CLIENTS"), **settings_of(ALICE)}
+def secured(console):
+    """admin may do everything, bob may read one of two topics with one of two groups."""
+    own = console.client()
     admin = AdminClient(own)
     for created in admin.create_topics([NewTopic("orders", 1), NewTopic("salaries", 1)]).values():
-        created.result(30)
+        created.result(SECONDS)
     allowed = [
         AclBinding(kind, name, ResourcePatternType.LITERAL, "User:bob", "*", AclOperation.READ, AclPermissionType.ALLOW)
         for kind, name in [(ResourceType.TOPIC, "orders"), (ResourceType.GROUP, "shipping")]
     ]
     for created in admin.create_acls(allowed).values():
-        created.result(30)
+        created.result(SECONDS)
+    console.deployment.sync()
     producer = Producer(own)
     for topic in ["orders", "salaries"]:
         producer.produce(topic, f"of {topic}")
-    assert producer.flush(30) == 0
+    assert producer.flush(SECONDS) == 0
     for group in ["shipping", "payroll"]:
         consumer = Consumer({**own, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False})
         consumer.subscribe(["orders", "salaries"])
-        consumer.commit(message=consumer.poll(30), asynchronous=False)
+        consumer.commit(message=consumer.poll(SECONDS), asynchronous=False)
         consumer.close()
-    yield broker
-    broker.stop()
+    console.degrade()
+    return console
 
 
 @pytest.fixture
 def browser(secured):
-    browser = Browser(f"http://127.0.0.1:{secured.http_port}")
+    browser = Browser(secured.url)
     yield browser
     assert browser.troubles() == []
     browser.close()
@@ -80,24 +93,18 @@ def log_in(browser, user, page: str = "/") -> None:
     browser.click("main button")
 
 
-def ask(broker, path: str, user=None):
+def ask(console, path: str, user=None):
     headers = {"Authorization": "Basic " + base64.b64encode(":".join(user).encode()).decode()} if user else {}
-    request = urllib.request.Request(f"http://127.0.0.1:{broker.http_port}/api/v1{path}", headers=headers)
-    try:
-        with urllib.request.urlopen(request, timeout=20) as response:
-            return response.status, json.loads(response.read())
-    except urllib.error.HTTPError as error:
-        with error:
-            return error.code, json.loads(error.read())
+    return Rest(f"{console.url}/api/v1", headers, console.deployment.tls).ask("GET", path)
 
 
 def test_a_login_leads_to_the_page_that_was_asked_for(browser):
-    log_in(browser, (ALICE[0], "wrong-secret-2041"), "/topics/orders")
+    log_in(browser, (ROOT[0], "wrong-secret-2041"), "/topics/orders")
     assert "Wrong user name or password." in browser.text()
-    browser.fill("#user", ALICE[0])
-    browser.fill("#password", ALICE[1])
+    browser.fill("#user", ROOT[0])
+    browser.fill("#password", ROOT[1])
     browser.click("main button")
-    assert browser.url().endswith("/topics/orders") and "User:alice" in browser.text("header")
+    assert browser.url().endswith("/topics/orders") and "User:admin" in browser.text("header")
     browser.click("text=Log out")
     browser.open("/topics/orders", 401)
 
@@ -131,30 +138,31 @@ def test_somebody_with_few_rights_sees_and_does_little(browser, secured):
 
 
 def test_what_was_typed_outlives_a_login(browser):
-    log_in(browser, ALICE)
+    log_in(browser, ROOT)
     browser.open("/create-topic")
     browser.fill("#name", "typed")
     browser.clearCookies()
     browser.click("main button")
     assert "What you typed is kept." in browser.text()
-    browser.fill("#user", ALICE[0])
-    browser.fill("#password", ALICE[1])
+    browser.fill("#user", ROOT[0])
+    browser.fill("#password", ROOT[1])
     browser.click("main button")
     assert browser.inputValue("#name") == "typed", browser.text()
 
 
 def test_who_is_refused_is_told_with_the_right_that_is_missing(browser, secured):
     # A page that bob has open would be refused again and again.
-    log_in(browser, ALICE)
+    log_in(browser, ROOT)
     errors = []
-    producer = Producer({"bootstrap.servers": secured.address("CLIENTS"), **settings_of(BOB), "client.id": "writer"})
+    producer = Producer({**secured.client("bob"), "client.id": "writer"})
     producer.produce("orders", "x", on_delivery=lambda error, _: errors.append(error.name()))
-    assert producer.flush(30) == 0 and errors == ["TOPIC_AUTHORIZATION_FAILED"]
-    (writer,) = [client for client in ask(secured, "/clients", ALICE)[1]["rows"] if client["client_id"] == "writer"]
+    assert producer.flush(SECONDS) == 0 and errors == ["TOPIC_AUTHORIZATION_FAILED"]
+    (writer,) = [client for client in ask(secured, "/clients", ROOT)[1]["rows"] if client["client_id"] == "writer"]
     assert writer["user"] == "User:bob" and writer["refused"] == 1, writer
     assert [use["errors"] for use in writer["apis"] if use["name"] == "Produce"] == [1], writer
     text = browser.open("/")
-    assert "Authorization denied for a client at 127.0.0.1 on broker 1: User:bob may not write the topic orders" in text, text
+    leader = secured.deployment.leader_of("orders")
+    assert f"Authorization denied for a client at 127.0.0.1 on broker {leader}: User:bob may not write the topic orders" in text, text
     assert "acls add --dry-run --principal=User:bob --operation=write --topic=orders" in text, text
     assert "User:bob may not write" in browser.open("/clients")
 
@@ -164,7 +172,7 @@ def test_json_takes_names_and_passwords(secured):
     assert ask(secured, "/topics", (BOB[0], "wrong-secret-2041"))[0] == 401
     assert [row["name"] for row in ask(secured, "/topics", BOB)[1]["rows"]] == ["orders"]
     assert ask(secured, "/topics/salaries", BOB)[0] == 403
-    assert len(ask(secured, "/topics", ALICE)[1]["rows"]) == 2
+    assert len(ask(secured, "/topics", ROOT)[1]["rows"]) == 2
 
 
 def test_a_new_password_ends_sessions(browser, secured):
@@ -175,12 +183,13 @@ def test_a_new_password_ends_sessions(browser, secured):
         UserScramCredentialUpsertion,
     )
 
-    admin = AdminClient({"bootstrap.servers": secured.address("CLIENTS"), **settings_of(ALICE)})
+    admin = AdminClient(secured.client())
     info = ScramCredentialInfo(ScramMechanism.SCRAM_SHA_512, 4096)
 
     def set_password(password: str) -> None:
         changed = admin.alter_user_scram_credentials([UserScramCredentialUpsertion("sam", info, password.encode())])
-        changed["sam"].result(30)
+        changed["sam"].result(SECONDS)
+        secured.deployment.sync()
 
     set_password("sam-secret-2041")
     log_in(browser, ("sam", "sam-secret-2041"))

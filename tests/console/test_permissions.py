@@ -71,3 +71,29 @@ def test_any_broker_lists_the_clients_of_all(production):
 
     wait_for(lambda: len(found := brokers()) == 1 and found[0] >= leaders, SECONDS, brokers)
     assert len(leaders) > 1
+
+
+def test_deleting_is_offered_where_it_works(production):
+    production.registry_broker()
+    topic, user = production.create_topic("doomed"), production.new_user()
+    production.allow(user, "--operation", "describe", "--topic", topic)
+    assert f"/topics/{topic}/delete" not in page(production, f"/topics/{topic}", user)
+    production.allow(user, "--operation", "all", "--cluster")
+    assert f"/topics/{topic}/delete" in page(production, f"/topics/{topic}", user)
+    assert api(production, 1, user).ask("POST", f"/topics/{topic}/delete", {"confirm": topic, "execute": True})[0] == 200
+    assert not re.findall(r"/topics/_schemas/(?:delete|purge|partitions)", page(production, "/topics/_schemas"))
+
+
+def test_json_and_the_page_agree_on_who_may_reset(production):
+    topic, user = production.create_topic("rewound"), production.new_user()
+    commit(production, "rewinders", topic, {0: 0})
+
+    def offered() -> tuple[bool, bool]:
+        return api(production, 1, user).get("/groups/rewinders")["may_reset"], "Reset offsets" in page(
+            production, "/groups/rewinders", user
+        )
+
+    production.allow(user, "--operation", "read", "--group", "rewinders")
+    assert offered() == (False, False)
+    production.allow(user, "--operation", "read", "--topic", topic)
+    assert offered() == (True, True)

@@ -3,11 +3,8 @@
 import csv
 import io
 import json
-import subprocess
 import time
-import urllib.error
 import urllib.parse
-import urllib.request
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
@@ -18,8 +15,9 @@ from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from lib.broker import release_binary, wait_for
-from lib.browser import Browser
+from lib.broker import wait_for
+from lib.console import check_layout
+from lib.console_cluster import SECONDS
 
 HOUR = 3_600_000
 NOW = int(time.time() * 1000)
@@ -40,30 +38,31 @@ READING = """{"type": "record", "name": "Reading", "fields": [{"name": "id", "ty
 
 
 @pytest.fixture(scope="module")
-def filled(shared_broker):
-    settings = {"bootstrap.servers": shared_broker.bootstrap}
+def filled(console):
+    settings = console.client()
     topics = [("orders", 1), ("many", 3), ("readings", 1), ("measures", 1), ("nested", 1), ("mixed", 1), ("large", 2), ("live", 2), ("empty", 1)]
     admin = AdminClient(settings)
     for created in admin.create_topics([NewTopic(name, partitions) for name, partitions in topics]).values():
-        created.result(30)
-    producer = Producer({**settings, "queue.buffering.max.messages": 2 * MANY, "compression.type": "none"})
+        created.result(SECONDS)
+    console.deployment.sync()
+    producer = Producer({**settings, "queue.buffering.max.messages": 2 * MANY, "compression.type": "none", "enable.idempotence": True})
     for order in ORDERS:
         producer.produce("orders", **order)
-        producer.flush(10)
+        producer.flush(SECONDS)
     producer.produce("many", "a needle", partition=1)
-    producer.flush(10)
+    producer.flush(SECONDS)
     for number in range(MANY):
         producer.produce("many", f"hay {number} {'x' * 90}", partition=number % 3)
     for block in range(20):
         for _ in range(100):
             producer.produce("mixed", "x" * 1000, timestamp=NOW - block % 2 * 3 * HOUR)
-        producer.flush(10)
+        producer.flush(SECONDS)
     for number in range(60):
         producer.produce("large", "x" * 700_000, partition=number % 2)
-    producer.flush(60)
+    producer.flush(SECONDS)
     for _ in range(5000):
         producer.produce("nested", NESTED)
-    registry = SchemaRegistryClient({"url": shared_broker.registry})
+    registry = SchemaRegistryClient(console.deployment.registry_client())
     registry.register_schema("readings-value", Schema(READING, "AVRO"))
     serialize = AvroSerializer(registry, READING, conf={"auto.register.schemas": False})
     for note in ["first", None]:
@@ -71,13 +70,14 @@ def filled(shared_broker):
     measure = registry.register_schema("measures-value", Schema(MEASURE, "PROTOBUF"))
     # The first message of the schema: field 1 is 300, field 2 is "kg".
     producer.produce("measures", b"\0" + measure.to_bytes(4, "big") + b"\0" + b"\x08\xac\x02\x12\x02kg")
-    assert producer.flush(60) == 0
-    return shared_broker
+    assert producer.flush(SECONDS) == 0
+    console.degrade()
+    return console
 
 
 @pytest.fixture(scope="module")
 def chromium(filled):
-    browser = Browser(f"http://127.0.0.1:{filled.http_port}")
+    browser = filled.browser()
     yield browser
     browser.close()
 
@@ -88,19 +88,13 @@ def browser(chromium):
     assert chromium.complaints() == []
 
 
-def get(broker, path: str, **parameters):
+def get(console, path: str, **parameters):
     """Status, headers and text."""
-    query = urllib.parse.urlencode(parameters, doseq=True)
-    try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{broker.http_port}{path}?{query}", timeout=30) as response:
-            return response.status, response.headers, response.read().decode()
-    except urllib.error.HTTPError as error:
-        with error:
-            return error.code, error.headers, error.read().decode()
+    return console.request(f"{path}?{urllib.parse.urlencode(parameters, doseq=True)}")
 
 
-def search(broker, topic: str, **parameters) -> dict:
-    status, _, text = get(broker, f"/api/v1/topics/{topic}/messages", **parameters)
+def search(console, topic: str, **parameters) -> dict:
+    status, _, text = get(console, f"/api/v1/topics/{topic}/messages", **parameters)
     assert status == 200, text
     return json.loads(text)
 
@@ -163,13 +157,13 @@ def test_every_record_of_several_partitions_can_be_reached(filled):
 
 def test_the_page_searches_on_by_itself_and_says_how_far_it_is(browser):
     text = browser.open("/topics/many/messages?text=needle&limit=10")
-    wait_for(lambda: "Search complete" in browser.text(), 30, browser.text)
+    wait_for(lambda: "Search complete" in browser.text(), SECONDS, browser.text)
     text = browser.text()
     assert "1 found." in text and "150,001 records scanned" in text and "a needle" in text, text
     assert not browser.isVisible("#stop")
     browser.fill("input[name=text]", "no such thing")
     browser.key("Enter")
-    wait_for(lambda: "Nothing found." in browser.text(), 30, browser.text)
+    wait_for(lambda: "Nothing found." in browser.text(), SECONDS, browser.text)
     assert browser.inputValue("input[name=text]") == "no such thing"
     assert browser.url().endswith("/topics/many/messages?text=no+such+thing&limit=10")
 
@@ -177,13 +171,13 @@ def test_the_page_searches_on_by_itself_and_says_how_far_it_is(browser):
 def test_a_search_can_be_stopped_and_go_on(browser):
     browser.open("/topics/nested/messages?" + urllib.parse.urlencode({"where": SLOW}))
     browser.click("#stop")
-    wait_for(lambda: "Stopped." in browser.text(), 10, browser.text)
+    wait_for(lambda: "Stopped." in browser.text(), SECONDS, browser.text)
     text = browser.text()
     assert "Nothing found yet" in text and "are left" in text, text
     browser.waitForTimeout(2000)
     assert browser.text() == text
     browser.click("#go-on")
-    wait_for(lambda: browser.text("#progress") not in text, 10, browser.text)
+    wait_for(lambda: browser.text("#progress") not in text, SECONDS, browser.text)
     browser.click("#stop")
 
 
@@ -192,7 +186,7 @@ def test_what_cannot_be_understood_is_told_beside_its_field(browser, filled):
     browser.fill("input[name=where]", "$[<b>")
     browser.fill("input[name=since]", "yesterday")
     browser.key("Enter")
-    wait_for(lambda: "since=yesterday" in browser.url(), 5, browser.url)
+    wait_for(lambda: "since=yesterday" in browser.url(), SECONDS, browser.url)
     browser.waitForLoadState()
     assert "write a path such as" in browser.text("[data-field=where]")
     assert "'yesterday' is not a time" in browser.text("[data-field=since]")
@@ -203,17 +197,17 @@ def test_what_cannot_be_understood_is_told_beside_its_field(browser, filled):
 
 
 def test_new_records_arrive_at_the_top_until_somebody_stops(browser, filled):
-    producer = Producer({"bootstrap.servers": filled.bootstrap})
+    producer = Producer(filled.client())
 
     def send(value: str, partition: int):
         producer.produce("live", value, partition=partition)
-        assert producer.flush(10) == 0
+        assert producer.flush(SECONDS) == 0
 
     browser.open("/topics/live/messages?text=wanted")
     browser.click("#follow")
     for number, value in enumerate(["wanted 1", "other", "wanted 2"]):
         send(value, number % 2)
-    wait_for(lambda: "2 new" in browser.text(), 10, browser.text)
+    wait_for(lambda: "2 new" in browser.text(), SECONDS, browser.text)
     text = browser.text(".records")
     assert text.index("wanted 2") < text.index("wanted 1") and "other" not in text, text
     browser.key("f")
@@ -225,14 +219,14 @@ def test_new_records_arrive_at_the_top_until_somebody_stops(browser, filled):
 
 def test_times_are_in_the_zone_of_the_reader(filled, monkeypatch):
     monkeypatch.setenv("TZ", "Asia/Kolkata")
-    browser = Browser(f"http://127.0.0.1:{filled.http_port}")
+    browser = filled.browser()
     try:
         browser.open("/topics/orders/messages?key=b")
         shown = browser.text(".record time")
         assert shown == datetime.fromtimestamp(ORDERS[1]["timestamp"] / 1000, ZoneInfo("Asia/Kolkata")).isoformat(" ", "seconds")[:-6]
         browser.fill("input[name=since]", shown)
         browser.key("Enter")
-        wait_for(lambda: "since=" in browser.url(), 5, browser.url)
+        wait_for(lambda: "since=" in browser.url(), SECONDS, browser.url)
         browser.waitForLoadState()
         assert "1 found." in browser.text() and "%2B05%3A30" in browser.url(), browser.text()
     finally:
@@ -243,7 +237,7 @@ def test_avro_is_read_by_its_schema(browser, filled):
     text = browser.open("/topics/readings/messages")
     assert f'{{"id":{LARGE},"note":"first"}}' in text and "Avro" in text, text
     browser.key("v")
-    wait_for(lambda: "as=json" in browser.url(), 5, browser.url)
+    wait_for(lambda: "as=json" in browser.url(), SECONDS, browser.url)
     browser.waitForLoadState()
     assert f'{{\n  "id": {LARGE},\n  "note": "first"\n}}' in browser.text()
     assert "00000000" not in browser.text() and "00000000" in browser.open("/topics/readings/messages?as=hex")
@@ -260,7 +254,7 @@ def test_protobuf_is_read_by_its_schema(browser):
 def test_a_value_can_be_copied(browser):
     browser.open("/topics/orders/messages?text=plain")
     browser.click(".copy-value")
-    wait_for(lambda: browser.text(".copy-value") == "Copied", 5, lambda: browser.text(".copy-value"))
+    wait_for(lambda: browser.text(".copy-value") == "Copied", SECONDS, lambda: browser.text(".copy-value"))
     browser.fill("input[name=key]", "")
     browser.focus("input[name=key]")
     browser.key("Control+V")
@@ -271,8 +265,7 @@ def test_what_is_found_can_be_taken_away(filled):
     """As `consume --format json` prints it, and as a table in which nothing is a formula."""
     status, headers, text = get(filled, "/topics/orders/messages", file="jsonl")
     assert (status, headers["Content-Disposition"]) == (200, 'attachment; filename="orders.jsonl"')
-    command = [release_binary(), "consume", "orders", "--bootstrap-server", filled.bootstrap, "--from-beginning", "--exit-at-end", "--format", "json"]
-    printed = subprocess.run(command, capture_output=True, text=True, timeout=30, check=True).stdout
+    printed = filled.deployment.command("consume", "orders", "--from-beginning", "--exit-at-end", "--format", "json")
     assert text.splitlines() == printed.splitlines()[::-1]
     _, headers, text = get(filled, "/topics/orders/messages", file="csv", since="4h")
     assert headers["Content-Disposition"] == 'attachment; filename="orders.csv"' and text.startswith("\ufeff")
@@ -302,9 +295,4 @@ def test_it_works_without_the_script(filled):
 @pytest.mark.parametrize("page", ["orders/messages?where=%24%5B", "readings/messages?as=json", "orders/messages?partition=0&from=0&limit=1", "empty/messages"])
 def test_it_fits_every_window_and_can_be_read(browser, page):
     browser.open(f"/topics/{page}")
-    for width in (360, 800, 1400):
-        browser.setViewportSize({"width": width, "height": 800})
-        assert browser.overflow() <= 0, width
-    for scheme in ("dark", "light"):
-        browser.emulateMedia({"colorScheme": scheme})
-        assert browser.audit() == [], scheme
+    check_layout(browser)

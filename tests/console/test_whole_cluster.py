@@ -236,7 +236,7 @@ def test_dead_letters_in_an_offline_partition_are_missing_and_stop_a_replay(degr
         (30, [f"Dead letters are missing from {STRANDED}-2: no leader."]),
     )
     status, refused = api(degraded, 1).ask("POST", f"/dead-letters/{STRANDED}/replay", {"execute": True})
-    assert status >= 400 and "Nothing is replayed" in refused["error"], refused
+    assert status == 503 and "Nothing is replayed" in refused["error"], refused
 
 
 def test_open_transactions_are_listed_on_every_broker(degraded):

@@ -42,12 +42,13 @@ def place(cluster: Deployment, topic: str, replicas: list[list[int]], config: di
     return topic
 
 
-def append(cluster: Deployment, topic: str, partition: int, values: list[bytes | None]) -> None:
+def append(cluster: Deployment, topic: str, partition: int, records: list[bytes | None] | Batch) -> None:
     """Produces one batch with acks=all, and waits for a leader that accepts it."""
+    batch = records if isinstance(records, Batch) else Batch(records)
 
     def is_accepted() -> bool:
         with cluster.connect(cluster.leader_of(topic, partition)) as connection:
-            error = produce(connection, topic, Batch(values).encode(), partition=partition).error_code
+            error = produce(connection, topic, batch.encode(), partition=partition).error_code
         # Only errors that append nothing: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS.
         assert error in (0, 3, 6, 19), error
         return error == 0

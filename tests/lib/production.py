@@ -5,7 +5,8 @@ import itertools
 import ssl
 import subprocess
 import urllib.request
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from confluent_kafka.admin import AdminClient
@@ -36,8 +37,10 @@ class Deployment(Cluster):
     tls: ssl.SSLContext | None = None
     scheme = "http"
 
-    def __init__(self, directory: Path, count: int, settings: dict[str, str], kind: type[WithVariables]):
-        super().__init__(directory, count, settings, kind=lambda _: kind)
+    def __init__(
+        self, directory: Path, count: int, settings: dict[str, str], kind: type[WithVariables], listeners: dict[str, str] | None = None
+    ):
+        super().__init__(directory, count, settings, listeners, kind=lambda _: kind)
         self.directory = directory
         self._barriers = itertools.count(10**9)
 
@@ -192,6 +195,18 @@ class Deployment(Cluster):
     def complaints_since_start(self) -> list[str]:
         """In a cluster, without those of the start: a node warns when the others take long to come up."""
         return self.unexpected_complaints()
+
+
+@contextmanager
+def deployed(deployment: Deployment) -> Iterator[Deployment]:
+    """Kills the brokers afterwards, and fails if one has panicked or logged a password."""
+    try:
+        yield deployment
+    finally:
+        deployment.kill()
+    for node in deployment.brokers.values():
+        node.check_secrets()
+        assert not [line for line in node.log_lines() if "panicked at" in line], node.log_tail()
 
 
 class OneNode(Deployment):
