@@ -92,8 +92,21 @@ def expected_problems(console) -> list[str]:
     return [f"Broker {DOWN} is down", *full, "The certificate of listener"] if console.is_cluster else full
 
 
+def wait_for_expected_problems(console) -> int:
+    """Returns their number. In a cluster, a connection that a starting or killed broker broke off may be one more."""
+    expected, problems = expected_problems(console), []
+
+    def are_expected() -> bool:
+        problems[:] = [problem["what"] for problem in console.api().get("/overview")["problems"]]
+        found = [what for what in problems if not (console.is_cluster and "for a client at" in what)]
+        return len(found) == len(expected) and all(part in what for part, what in zip(expected, found))
+
+    wait_for(are_expected, SECONDS, lambda: problems, every=0.5)
+    return len(problems)
+
+
 def test_the_front_page_says_whether_it_is_well(browser, filled):
-    count = len(expected_problems(filled))
+    count = wait_for_expected_problems(filled)
     headline = f"The cluster needs attention: {count} problem{'s' * (count > 1)}." if count else "The cluster is healthy."
     wait_for(lambda: headline in browser.open("/"), SECONDS, browser.text, every=0.5)
     assert filled.node.bootstrap in browser.text()
@@ -175,8 +188,7 @@ def test_json_has_what_the_pages_have(filled):
     assert (group["group"], group["lag"], group["state"]) == (GROUP, 5, "Stable")
     found = json.loads(get(filled, "/api/v1/topics/events/messages?partition=0&limit=2")[1])["records"]
     assert [(record["offset"], record["value"] and record["value"]["hex"]) for record in found] == [(5, None), (4, "ff0001")]
-    problems = json.loads(get(filled, "/api/v1/overview")[1])["problems"]
-    assert all(part in problem["what"] for part, problem in zip(expected_problems(filled), problems, strict=True)), problems
+    wait_for_expected_problems(filled)
     assert get(filled, "/api/v1/topics/nope") == (404, '{"error":"There is no such topic."}\n')
     assert get(filled, "/nowhere")[0] == 404
 
