@@ -95,7 +95,7 @@ pub(super) fn span(
     let is_valid = |span: &Span| {
         let Span { positions, offsets, .. } = span;
         let bytes = positions.end.saturating_sub(positions.start);
-        (1..=OBJECT_BYTES_MAX as u64).contains(&bytes) && offsets.start >= Offset::ZERO && offsets.end > from
+        (1..=OBJECT_BYTES_MAX).contains(&bytes) && offsets.start >= Offset::ZERO && offsets.end > from
     };
     span.filter(is_valid).ok_or_else(|| StoreError::Damaged {
         key: source.key.index(&segment.id),
