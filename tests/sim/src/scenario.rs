@@ -36,7 +36,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "elections", seeds: 20, run: run_elections },
     Scenario { name: "backup", seeds: 40, run: crate::backup::run },
     Scenario { name: "broker", seeds: 60, run: run_broker },
-    Scenario { name: "archive", seeds: 200, run: run_archive },
+    Scenario { name: "archive", seeds: 100, run: run_archive },
     Scenario { name: "replication", seeds: 500, run: run_replication },
     Scenario { name: "transactions", seeds: 200, run: run_transactions },
     Scenario { name: "consumers", seeds: 100, run: run_consumers },

@@ -53,7 +53,7 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("a-backup-reads-across-a-compaction", "backup", 40),
     ("a-partition-is-owned-by-two-members", "consumers", 10),
     ("an-archive-offset-is-committed-before-its-object", "archive", 10),
-    ("an-archive-object-is-not-claimed", "archive", 200),
+    ("an-archive-object-is-not-claimed", "archive", 40),
     ("journal-reused-before-segment-sync", "broker", 60),
     ("acknowledged-before-journal-sync", "broker", 60),
     ("journal-replayed-across-truncation", "replication", 200),

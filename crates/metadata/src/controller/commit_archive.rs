@@ -90,6 +90,7 @@ mod tests {
     fn image() -> MetadataImage {
         let (topic_id, replicas) = (TOPIC_ID, vec![1]);
         let partition = PartitionRecord {
+            partition_id: 0,
             topic_id,
             isr: replicas.clone(),
             replicas,

@@ -104,7 +104,14 @@ impl<'a> Archive<'a> {
     /// Runs it.
     pub fn run(mut self) -> Checked {
         let (topic_id, replicas) = (TOPIC_ID, vec![0, 1, 2]);
-        let record = PartitionRecord { topic_id, isr: replicas.clone(), replicas, leader: 0, ..Default::default() };
+        let record = PartitionRecord {
+            topic_id,
+            partition_id: 0,
+            isr: replicas.clone(),
+            replicas,
+            leader: 0,
+            ..Default::default()
+        };
         self.replay(&features::bootstrap_records())?;
         self.replay(&[TopicRecord { name: partition().topic.into(), topic_id }.into(), record.into()])?;
         while self.now < END {
@@ -140,7 +147,12 @@ impl<'a> Archive<'a> {
         if node != leader && self.random.chance(30) {
             self.trace.note(format_args!("{} replica {node} is elected", self.now));
             self.replicas[leader].cut_off_until = self.now + self.random.below(6_000);
-            let change = PartitionChangeRecord { topic_id: TOPIC_ID, leader: node as i32, ..Default::default() };
+            let change = PartitionChangeRecord {
+                topic_id: TOPIC_ID,
+                partition_id: 0,
+                leader: node as i32,
+                ..Default::default()
+            };
             self.replay(&[change.into()])?;
         }
         Ok(())
