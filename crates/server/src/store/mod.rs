@@ -5,6 +5,7 @@
 mod archive;
 mod archive_offsets;
 pub(crate) mod backup;
+mod followers;
 mod tier;
 
 use std::sync::Arc;
@@ -29,6 +30,7 @@ fn start_tasks(broker: &Arc<Broker>, store: &Store) {
     spawn(broker, store, check(Arc::clone(broker), store.clone()));
     tier::start(broker, store);
     archive::start(broker, store);
+    followers::start(broker, store);
     tokio::spawn(archive_offsets::report(Arc::clone(broker)));
     backup::start(broker, store);
 }

@@ -1,0 +1,80 @@
+//! Restarts followers that are below their leader's local start, at the end of the newest remote segment.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stream_log::{LogError, LogState};
+use stream_partition::{FollowError, RemoteStart};
+use stream_remote::tier::PartitionKey;
+use stream_store::tier::Manifests;
+use stream_store::{Store, StoreError, Task};
+
+use crate::broker::Broker;
+use crate::replication::StartRequest;
+
+/// After a failure, the partition's next request waits this long.
+const BACKOFF: Duration = Duration::from_secs(1);
+
+/// Serves the fetchers' requests, each in a task of its own.
+pub(super) fn start(broker: &Arc<Broker>, store: &Store) {
+    let Some(mut requests) = broker.replication.remote_starts().map(|starts| starts.subscribe()) else { return };
+    let (shared, own_store) = (Arc::clone(broker), store.clone());
+    super::spawn(broker, store, async move {
+        while let Some(request) = requests.recv().await {
+            super::spawn(&shared, &own_store, serve(Arc::clone(&shared), own_store.clone(), request));
+        }
+    });
+}
+
+async fn serve(broker: Arc<Broker>, store: Store, request: StartRequest) {
+    let subject = request.partition.id.to_string();
+    match load(&broker, &store, &request).await {
+        Ok(state) => {
+            store.succeeded(Task::Read, &subject);
+            if let Some(state) = state
+                && restart(&broker, &request, state).await.is_ok()
+            {
+                return;
+            }
+        }
+        Err(error) => store.failed(Task::Read, &subject, &error),
+    }
+    tokio::time::sleep(BACKOFF).await;
+}
+
+/// `None` while this broker knows of no remote segment that ends beyond the follower's log.
+async fn load(broker: &Broker, store: &Store, request: &StartRequest) -> Result<Option<LogState>, StoreError> {
+    let key = PartitionKey { topic_id: request.partition.topic_id, partition: request.partition.id.partition };
+    let reached = request.position.fetch_offset.max(request.log_start);
+    let range = broker.image().tiered(key.topic_id, key.partition);
+    let Some(range) = range.filter(|range| range.end > reached) else { return Ok(None) };
+    // A follower needs its manifest once, so it is not kept.
+    let manifests = Manifests::new(store.clone());
+    let manifest = manifests.get(key, range).await?;
+    // The state of a segment that an unclean election has cut describes records that are gone.
+    let last = manifest.segments().rfind(|segment| segment.end == segment.id.end).map(|segment| segment.id);
+    let Some(id) = last.filter(|id| id.end > reached) else { return Ok(None) };
+    let state = manifests.state(key, &id).await?;
+    Ok(Some(LogState { offset: id.end, epochs: state.epochs, producers: state.producers }))
+}
+
+/// Logs the outcome.
+async fn restart(broker: &Arc<Broker>, request: &StartRequest, state: LogState) -> Result<(), LogError> {
+    let start = RemoteStart { position: request.position, log_start: request.log_start, state };
+    let (broker, partition) = (Arc::clone(broker), Arc::clone(&request.partition));
+    let work = move || {
+        let restarted = partition.restart_tiered(broker.clock.now(), &start, &broker.log_dirs);
+        match &restarted {
+            Ok(true) => tracing::info!(
+                partition = %partition.id,
+                "replication continues at offset {}; earlier records are in tiered storage",
+                start.state.offset
+            ),
+            Ok(false) => {}
+            Err(error) => partition.could_not_follow(broker.clock.monotonic(), &FollowError::Cut(error.clone())),
+        }
+        restarted.map(drop)
+    };
+    // It ends early only with the runtime.
+    tokio::task::spawn_blocking(work).await.unwrap_or(Ok(()))
+}
