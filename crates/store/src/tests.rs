@@ -31,7 +31,9 @@ impl Drop for Directory {
 }
 
 async fn keys(store: &Store, directory: &str) -> Vec<String> {
-    store.list(directory).await.expect("lists").into_iter().map(|object| object.key).collect()
+    let (handle, directory) = (store.clone(), directory.to_owned());
+    let objects = store.spawn(async move { handle.list(&directory).await }).await.expect("ends").expect("lists");
+    objects.into_iter().map(|object| object.key).collect()
 }
 
 #[tokio::test]
@@ -68,7 +70,7 @@ async fn an_upload_appears_only_when_it_is_finished() {
         upload.write(content.slice(..size / 3)).await.expect("writes");
         upload.write(content.slice(size / 3..)).await.expect("writes");
         assert!(matches!(store.size(&key).await, Err(StoreError::NotFound { .. })));
-        upload.finish().await.expect("finishes");
+        store.spawn(upload.finish()).await.expect("ends").expect("finishes");
         assert!(store.get(&key).await == Ok(content), "{size} bytes differ");
     }
 }
