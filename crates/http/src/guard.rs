@@ -43,7 +43,7 @@ pub(crate) async fn guard(
 }
 
 /// Says how to log in.
-pub(crate) fn challenge(headers: &mut HeaderMap, bearer: bool) {
+pub fn challenge(headers: &mut HeaderMap, bearer: bool) {
     headers.append(header::WWW_AUTHENTICATE, BASIC);
     if bearer {
         headers.append(header::WWW_AUTHENTICATE, BEARER);
@@ -59,7 +59,7 @@ pub(crate) async fn harden(mut response: Response) -> Response {
 }
 
 /// What a request shows.
-pub(crate) fn credentials(headers: &HeaderMap) -> Option<Credentials> {
+pub fn credentials(headers: &HeaderMap) -> Option<Credentials> {
     let mut values = headers.get_all(header::AUTHORIZATION).iter();
     let value = values.next()?;
     let parsed = match (value.to_str(), values.next()) {

@@ -18,6 +18,7 @@ mod serve;
 
 pub use backend::{Access, Backend, Caller, Credentials, Readiness, Resource, Tls};
 pub use body::BodyCharge;
+pub use guard::{challenge, credentials};
 pub use listen::{BindError, Sockets, is_not_there_yet, listen, unresolved};
 pub use proxy::{Network, forwarded_for};
 pub use registry::{Arrival, RegistryRefusal, RegistrySession, SchemaRegistry};

@@ -9,7 +9,7 @@ mod body;
 mod connections;
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,6 +54,8 @@ pub trait Handler: Send + Sync + 'static {
 pub struct Peer {
     /// Its address.
     pub address: SocketAddr,
+    /// The address of this machine that it connected to.
+    pub local_ip: Option<IpAddr>,
     /// Whether it uses TLS.
     pub encrypted: bool,
     /// The certificate that it presented.
@@ -146,15 +148,16 @@ impl<H: Handler> Server<H> {
         // It fails only if the client is gone.
         let _ = stream.set_nodelay(true);
         let address = SocketAddr::new(address.ip().to_canonical(), address.port());
+        let local_ip = stream.local_addr().ok().map(|local| local.ip().to_canonical());
         let Some(tls) = &self.tls else {
-            let peer = Peer { address, encrypted: false, certificate: None };
+            let peer = Peer { address, local_ip, encrypted: false, certificate: None };
             return Box::pin(self.serve(Box::new(stream), peer, slot, stop)).await;
         };
         let handshake = Box::pin(TlsAcceptor::from(tls.config()).accept(stream));
         match timeout(HANDSHAKE_MAX, handshake).await {
             Ok(Ok(stream)) => {
                 let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
-                let peer = Peer { address, encrypted: true, certificate };
+                let peer = Peer { address, local_ip, encrypted: true, certificate };
                 Box::pin(self.serve(Box::new(stream), peer, slot, stop)).await;
             }
             // Such as a TCP health check.

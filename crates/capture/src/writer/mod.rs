@@ -65,6 +65,9 @@ pub enum WriteError {
     /// It was not sent.
     #[error("too many requests or partitions are waiting")]
     Overloaded,
+    /// It was not sent.
+    #[error("the produce quota is exceeded")]
+    Throttled,
 }
 
 impl From<ClientError> for WriteError {
@@ -79,6 +82,7 @@ impl WriteError {
         match self {
             WriteError::Client(error) => error.code().unwrap_or(ErrorCode::NetworkException),
             WriteError::TimedOut | WriteError::Overloaded => ErrorCode::RequestTimedOut,
+            WriteError::Throttled => ErrorCode::ThrottlingQuotaExceeded,
         }
     }
 

@@ -3,6 +3,7 @@
 //! - One batch is in flight at a time. Requests that arrive meanwhile form the next one.
 //! - A producer stays failed after a failed batch, so it is replaced.
 //! - A batch that the broker rejects for its content is split until the rejected records are alone.
+//! - It pauses when a quota is exceeded: an in-process connection has no socket that the broker could stop reading.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use stream_client::{Client, ClientError, Delivery, Producer, ProducerOptions, Pr
 use stream_codec::compression::Compression;
 use stream_types::ErrorCode;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::{Outcome, Shared, WriteError, Written};
 use crate::memory::Charge;
@@ -56,10 +57,21 @@ impl PartitionWriter {
     }
 
     pub(super) async fn run(mut self, mut queue: mpsc::Receiver<Submission>) {
+        let mut throttled_until = None;
         loop {
             if let Ok(Some(first)) = timeout(IDLE_MAX, queue.recv()).await {
+                if let Some(end) = throttled_until {
+                    if first.deadline <= end {
+                        // The request may be gone.
+                        let _ = first.reply.send(vec![Err(WriteError::Throttled); first.records.len()]);
+                        continue;
+                    }
+                    sleep_until(end).await;
+                }
                 let submissions = self.gather(first, &mut queue).await;
                 self.commit(submissions).await;
+                let throttle = self.producer.as_ref().map(|(producer, _)| producer.throttle());
+                throttled_until = throttle.filter(|pause| !pause.is_zero()).map(|pause| Instant::now() + pause);
                 continue;
             }
             let mut queues = self.shared.queues.lock();

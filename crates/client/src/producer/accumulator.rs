@@ -3,6 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicI32;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -30,6 +31,8 @@ pub(super) struct Shared {
     state: Mutex<State>,
     /// Something may be ready to be sent.
     pub(super) wake: Notify,
+    /// `throttle_time_ms` of the latest response.
+    pub(super) throttle_ms: AtomicI32,
     /// Something was answered.
     answered: Notify,
 }
@@ -94,6 +97,7 @@ impl Shared {
             on_delivery,
             state: Mutex::new(State::default()),
             wake: Notify::new(),
+            throttle_ms: AtomicI32::new(0),
             answered: Notify::new(),
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use stream_codec::Records;
 use stream_types::{ErrorCode, Uuid};
@@ -86,6 +87,7 @@ async fn attempt(shared: &Shared, leader: i32, batches: Vec<ReadyBatch>) -> Vec<
         Err(error) => fail(batches, &error),
         Ok(None) => batches.into_iter().map(|batch| (batch, Ok(-1))).collect(),
         Ok(Some((response, ids))) => {
+            shared.throttle_ms.store(response.throttle_time_ms, Ordering::Relaxed);
             let outcome = |batch: ReadyBatch| {
                 let result = result_of(&response, &ids, &batch);
                 (batch, result)

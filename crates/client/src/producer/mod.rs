@@ -9,6 +9,7 @@ mod sender;
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -206,6 +207,11 @@ impl Producer {
     /// Of the first batch that failed.
     pub async fn flush(&self) -> Result<(), ClientError> {
         self.shared.flush().await
+    }
+
+    /// The pause that the latest response asked for because of a quota (KIP-219).
+    pub fn throttle(&self) -> Duration {
+        Duration::from_millis(u64::try_from(self.shared.throttle_ms.load(Ordering::Relaxed)).unwrap_or(0))
     }
 
     /// Records that were taken and not yet answered (bytes).

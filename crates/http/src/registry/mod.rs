@@ -48,13 +48,20 @@ pub enum RegistryRefusal {
     Refused(RegistryError),
 }
 
-/// How a request reached the registry.
+/// How a request reached a listener.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Arrival {
     /// The address of this machine that the caller connected to.
     pub local_ip: Option<IpAddr>,
     /// Whether the peer and the Host header are loopback, and there is no forwarding header.
     pub is_direct_loopback: bool,
+}
+
+impl Arrival {
+    /// Of a request from `peer` to `local_ip`.
+    pub fn of(headers: &HeaderMap, peer: IpAddr, local_ip: Option<IpAddr>) -> Arrival {
+        Arrival { local_ip, is_direct_loopback: host::Route::of(headers, peer, false, &[]) == host::Route::Local }
+    }
 }
 
 /// The registry behind its listener.
@@ -104,8 +111,7 @@ async fn handle(State(site): State<Site>, ConnectInfo(peer): ConnectInfo<Peer>, 
     }
     let Peer { address, local_ip, encrypted, certificate, .. } = peer;
     let caller = Caller { peer: address, encrypted, certificate, credentials: credentials(&parts.headers) };
-    let is_direct_loopback = host::Route::of(&parts.headers, address.ip(), false, &[]) == host::Route::Local;
-    let session = match site.registry.authenticate(caller, Arrival { local_ip, is_direct_loopback }).await {
+    let session = match site.registry.authenticate(caller, Arrival::of(&parts.headers, address.ip(), local_ip)).await {
         Ok(session) => session,
         Err(refusal) => {
             BODY.discard(body);

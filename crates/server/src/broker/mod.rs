@@ -71,6 +71,8 @@ pub(crate) struct Broker {
     pub(crate) schemas: Schemas,
     /// Set when capture starts.
     pub(crate) capture: std::sync::OnceLock<stream_capture::Capture>,
+    /// Set when REST produce starts.
+    pub(crate) rest: std::sync::OnceLock<stream_capture::Rest>,
     pub(crate) problems: Problems,
     pub(crate) links: BrokerLinks,
     /// None without `hanzo.store.url`.

@@ -15,7 +15,7 @@ use super::classify::Warning;
 use super::environment::EnvironmentSetting;
 use super::settings::{Settings, Source};
 use super::ssl::{ClientAuth, TlsSettings};
-use super::{HTTP_LISTENER, REGISTRY_LISTENER};
+use super::{HTTP_LISTENER, REGISTRY_LISTENER, REST_LISTENER};
 
 pub(crate) const TYPE: &str = "KAFKA_TLS_TYPE";
 pub(crate) const CLIENT_AUTH: &str = "KAFKA_TLS_CLIENT_AUTH";
@@ -172,7 +172,7 @@ impl ImageTls {
             let meant = listeners.iter().filter(|tls| !has_own(tls) && tls.names_clients && is_meant(tls));
             meant
                 .map(|tls| tls.listener.clone())
-                .filter(|name| name != HTTP_LISTENER && name != REGISTRY_LISTENER)
+                .filter(|name| name != HTTP_LISTENER && name != REGISTRY_LISTENER && name != REST_LISTENER)
                 .collect()
         };
         let warning = match settings.source(CLIENT_AUTH_KEY) {

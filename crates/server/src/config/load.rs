@@ -23,7 +23,7 @@ use super::{
     FlushPolicy, GroupSettings, Listener, LogFormat, LogSettings, MetricsSettings, NetworkSettings, OffsetsSettings,
     QuotaSettings, SaslSettings, ServerConfig, TlsSettings, TokenSettings, TopicSettings, TransactionSettings, Warning,
     authorizer, capture, classify, cluster, connections, http, image, listener, login_file, network, placeholders,
-    properties, registry, relied_on, sasl, security, ssl,
+    properties, registry, relied_on, rest, sasl, security, ssl,
 };
 
 /// What the command line says about the configuration.
@@ -267,7 +267,8 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
     let image_http = http_listener.as_ref().filter(|_| machine.is_image);
     let (registry_listener, registry_tls) = registry::resolve(reader, &network.listeners, image_http)?.unzip();
     let (capture, capture_tls) = capture::resolve(reader, &network.listeners)?.filter(|_| network.roles.broker).unzip();
-    tls.extend([http_tls, registry_tls, capture_tls].into_iter().flatten().flatten());
+    let (rest_listener, rest_tls) = rest::resolve(reader, &network.listeners)?.unzip();
+    tls.extend([http_tls, registry_tls, capture_tls, rest_tls].into_iter().flatten().flatten());
     Ok(ServerConfig {
         tls,
         node_id: network.node_id,
@@ -284,6 +285,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         console: http::console(&settings),
         registry_listener,
         capture,
+        rest_listener,
         log_dirs: log_dirs(reader)?,
         topics: topic_settings(reader)?,
         offsets: offsets_settings(reader)?,

@@ -30,6 +30,7 @@ mod placeholders;
 mod reader;
 mod registry;
 mod relied_on;
+mod rest;
 mod sasl;
 mod security;
 mod settings;
@@ -66,6 +67,7 @@ pub use machine::Machine;
 pub(crate) use properties::parse as parse_properties;
 pub(crate) use registry::NAME as REGISTRY_LISTENER;
 pub use registry::RegistryListener;
+pub(crate) use rest::NAME as REST_LISTENER;
 pub use sasl::{BearerSettings, ListenerSasl, MechanismSettings, SaslSettings};
 pub(crate) use settings::HIDDEN;
 pub use settings::{Setting, Settings, Source};
@@ -294,6 +296,8 @@ pub struct ServerConfig {
     pub registry_listener: Option<RegistryListener>,
     /// `hanzo.capture.*`; none for off.
     pub capture: Option<CaptureSettings>,
+    /// `hanzo.rest.listener`; none for off.
+    pub rest_listener: Option<Endpoint>,
     /// `hanzo.flush.policy`
     pub flush_policy: FlushPolicy,
     /// `hanzo.memory.bytes`

@@ -141,7 +141,7 @@ pub(super) fn check_listener_names<'a>(
     // Listener names may have dots.
     let prefixes: Vec<String> = listeners
         .chain(mapped)
-        .chain([super::HTTP_LISTENER, super::REGISTRY_LISTENER])
+        .chain([super::HTTP_LISTENER, super::REGISTRY_LISTENER, super::REST_LISTENER])
         .chain(controllers)
         .map(|name| format!("{}.", name.trim().to_ascii_lowercase()))
         .collect();

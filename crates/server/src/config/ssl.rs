@@ -28,8 +28,8 @@ pub(crate) const CIPHER_SUITES: &[&str] = &[
     "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
 ];
 
-/// `hanzo.http.listener` and `hanzo.registry.listener`, which have no entries in `listeners`.
-const HTTP_LISTENERS: &[&str] = &["capture", "http", "registry"];
+/// Those of `hanzo.NAME.listener`, which have no entries in `listeners`.
+const HTTP_LISTENERS: &[&str] = &["capture", "http", "registry", "rest"];
 const TLS_1_2: &str = "TLSv1.2";
 const TLS_1_3: &str = "TLSv1.3";
 /// What the table calls the default is Kafka's; this broker's is the newest alone.

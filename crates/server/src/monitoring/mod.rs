@@ -10,6 +10,7 @@ mod health;
 pub(crate) mod http;
 mod process;
 mod remote_reads;
+mod rest;
 mod sampler;
 mod scrape;
 mod series;

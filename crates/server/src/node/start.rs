@@ -53,6 +53,7 @@ use crate::problems::Problems;
 use crate::quotas::ClientQuotas;
 use crate::registry;
 use crate::remote_reads::RemoteReads;
+use crate::rest;
 use crate::schemas::Schemas;
 use crate::stopping::Stopping;
 use crate::telemetry::logging;
@@ -156,6 +157,7 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
         tiering: Default::default(),
         schemas: Schemas::default(),
         capture: Default::default(),
+        rest: Default::default(),
         problems: Problems::default(),
         links: BrokerLinks::new(),
         remote_reads: RemoteReads::new(store.as_ref(), &memory, &static_config),
@@ -206,6 +208,7 @@ async fn join_and_serve(
     others::join(&broker, &data_dir, registration, to_review).await;
     health.set_serving();
     registry::start(http_sockets.registry, &broker, &listeners);
+    rest::start(http_sockets.rest, &broker, &listeners);
     listeners.into_iter().for_each(|listener| listener.start(&broker));
     capture::start(http_sockets.capture, &broker);
     announce(&broker, &data_dir);
@@ -331,6 +334,7 @@ struct HttpSockets {
     console: Option<Sockets>,
     registry: Option<Sockets>,
     capture: Option<Sockets>,
+    rest: Option<Sockets>,
 }
 
 async fn bind_http(config: &ServerConfig, patience: &Patience) -> Result<HttpSockets, StartError> {
@@ -339,7 +343,9 @@ async fn bind_http(config: &ServerConfig, patience: &Patience) -> Result<HttpSoc
     let registry = patience.keep_trying(BindError::may_pass, async || registry::bind(config).await).await;
     let registry = registry.map_err(surroundings)?;
     let capture = patience.keep_trying(BindError::may_pass, async || capture::bind(config).await).await;
-    Ok(HttpSockets { console, registry, capture: capture.map_err(surroundings)? })
+    let capture = capture.map_err(surroundings)?;
+    let rest = patience.keep_trying(BindError::may_pass, async || rest::bind(config).await).await;
+    Ok(HttpSockets { console, registry, capture, rest: rest.map_err(surroundings)? })
 }
 
 /// Opens the key stores, binds every listener, and notes in the configuration which ports they got.

@@ -102,7 +102,7 @@ pub(super) async fn stop(
     publishing: JoinHandle<Publisher>,
     maintenance: Maintenance,
 ) -> Result<(), LogError> {
-    crate::capture::stop(broker).await;
+    tokio::join!(crate::capture::stop(broker), crate::rest::stop(broker));
     membership::hand_over(broker).await;
     broker.stopping.ask();
     broker.replication.stop();

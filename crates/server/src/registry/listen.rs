@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use stream_http::{
-    Arrival, BindError, BodyCharge, Caller, RegistryRefusal, RegistrySession, SchemaRegistry, Site, Sockets, Tls,
+    Arrival, BindError, BodyCharge, Caller, RegistryRefusal, RegistrySession, SchemaRegistry, Site, Sockets,
 };
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{ConfigResource, ConfigResourceType};
@@ -14,17 +14,11 @@ use stream_schema::registry::{RegistryError, Request};
 use stream_security::acl::{Operation, ResourceType};
 use stream_security::quota::QuotaType;
 
-use super::anonymous::AnonymousAccess;
 use super::{access, protected};
 use crate::broker::Broker;
-use crate::config::{ClientAuth, Endpoint, REGISTRY_LISTENER, ServerConfig};
-use crate::http_access::{HttpAccess, Refusal};
+use crate::config::{Endpoint, REGISTRY_LISTENER, ServerConfig};
+use crate::http_login::{HttpLogin, LoginError};
 use crate::net::{BoundListener, HttpBodies, Session};
-
-const NEEDS_CERTIFICATE: &str = "a client certificate is required";
-const NO_LOGIN: &str = "no Kafka listener for clients admits anonymous callers on this address, so the registry does not either; \
-                        for client certificates set hanzo.registry.listener=https://HOST:PORT and \
-                        listener.name.registry.ssl.client.auth=required";
 
 /// Binds `hanzo.registry.listener`, if it is on and free.
 ///
@@ -65,16 +59,16 @@ pub(crate) fn static_config(sockets: Option<&Sockets>, config: &ServerConfig) ->
 
 /// Serves `sockets`, if there are any, until the broker stops.
 pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, kafka_listeners: &[BoundListener]) {
-    let Some(sockets) = sockets else { return };
-    let tls = broker.certificates.iter().find(|tls| tls.listener() == REGISTRY_LISTENER).cloned();
-    let access = HttpAccess::new(broker, REGISTRY_LISTENER, tls.clone());
+    let (Some(sockets), Some(listener)) = (sockets, &broker.config.registry_listener) else { return };
+    let login = HttpLogin::new(broker, REGISTRY_LISTENER, &listener.endpoint, kafka_listeners);
+    let tls = login.tls();
     let scheme = if tls.is_some() { "https" } else { "http" };
     for address in sockets.addresses() {
         tracing::info!("schema registry on {scheme}://{address}");
     }
-    let (anonymous, bodies) = (AnonymousAccess::new(&broker.config, kafka_listeners), HttpBodies::new(&broker.memory));
-    let site = Site::Registry(Arc::new(Authenticator { broker: Arc::clone(broker), access, anonymous, bodies }));
-    let (stopping, tls) = (Arc::clone(broker), tls.map(|tls| tls as Arc<dyn Tls>));
+    let bodies = HttpBodies::new(&broker.memory);
+    let site = Site::Registry(Arc::new(Authenticator { broker: Arc::clone(broker), login, bodies }));
+    let stopping = Arc::clone(broker);
     tokio::spawn(async move {
         let shutdown = async move { stopping.stopping.asked().await };
         if let Err(error) = stream_http::serve(sockets, tls, site, shutdown).await {
@@ -85,8 +79,7 @@ pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, kafka_listen
 
 struct Authenticator {
     broker: Arc<Broker>,
-    access: HttpAccess,
-    anonymous: AnonymousAccess,
+    login: HttpLogin,
     bodies: HttpBodies,
 }
 
@@ -110,38 +103,14 @@ impl SchemaRegistry for Authenticator {
         arrival: Arrival,
     ) -> Pin<Box<dyn Future<Output = Result<Box<dyn RegistrySession>, RegistryRefusal>> + Send + '_>> {
         Box::pin(async move {
-            let session = self.session(caller, arrival).await?;
+            let refused = |code: i32, message: &str| RegistryRefusal::Refused(RegistryError::new(code, message));
+            let session = self.login.session(&self.broker, caller, arrival).await.map_err(|error| match error {
+                LoginError::Unauthenticated { bearer } => RegistryRefusal::Unknown { bearer },
+                LoginError::NeedsCertificate => refused(401, LoginError::NEEDS_CERTIFICATE),
+                LoginError::Forbidden(reason) => refused(40301, &reason),
+            })?;
             Ok(Box::new(Authenticated { broker: Arc::clone(&self.broker), session }) as Box<dyn RegistrySession>)
         })
-    }
-}
-
-impl Authenticator {
-    async fn session(&self, mut caller: Caller, arrival: Arrival) -> Result<Session, RegistryRefusal> {
-        let refused = |code: i32, message: &str| RegistryRefusal::Refused(RegistryError::new(code, message));
-        if !self.access.has_users() {
-            // Clients may be configured with a password before the broker has SASL.
-            caller.credentials = None;
-        }
-        if caller.credentials.is_none() && caller.certificate.is_none() {
-            if self.anonymous.admits(caller.peer.ip(), arrival) {
-                return Ok(self.access.anybody(caller.peer));
-            }
-            if !self.access.has_users() {
-                let tls = self.broker.config.tls.iter().find(|tls| tls.listener == REGISTRY_LISTENER);
-                let takes_certificates = tls.is_some_and(|tls| tls.client_auth != ClientAuth::None);
-                return Err(if takes_certificates {
-                    refused(401, NEEDS_CERTIFICATE)
-                } else {
-                    refused(40301, NO_LOGIN)
-                });
-            }
-        }
-        match self.access.user(&self.broker, caller).await {
-            Ok((session, _)) => Ok(session),
-            Err(Refusal::Unknown { bearer }) => Err(RegistryRefusal::Unknown { bearer }),
-            Err(Refusal::NeedsTls(line)) => Err(refused(40301, &line)),
-        }
     }
 }
 

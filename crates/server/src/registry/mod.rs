@@ -5,7 +5,6 @@
 //! A read waits for changes that other brokers have acknowledged (`catch_up`).
 
 mod access;
-mod anonymous;
 mod catch_up;
 mod change;
 mod copy;

@@ -8,7 +8,7 @@ use stream_http::console::{Certificate, DirState, LogDir, RefusalKind, TurnedAwa
 
 use crate::audit::{Refused, Why};
 use crate::broker::Broker;
-use crate::config::{CAPTURE_LISTENER, HTTP_LISTENER, REGISTRY_LISTENER};
+use crate::config::{CAPTURE_LISTENER, HTTP_LISTENER, REGISTRY_LISTENER, REST_LISTENER};
 use crate::health;
 use crate::partitions::Space;
 
@@ -116,6 +116,9 @@ fn certificates(broker: &Broker) -> Vec<Certificate> {
         }
         if listener == REGISTRY_LISTENER {
             return broker.config.registry_listener.as_ref().map(|registry| registry.endpoint.to_string());
+        }
+        if let Some(endpoint) = broker.config.rest_listener.as_ref().filter(|_| listener == REST_LISTENER) {
+            return Some(endpoint.to_string());
         }
         if listener == CAPTURE_LISTENER {
             return broker.config.capture.as_ref().map(|capture| capture.endpoint.to_string());

@@ -162,6 +162,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
             "In the container image the default is port 8081 on the host of `hanzo.http.listener`. If the port is in use, \
              the server does not start when this key is set, and warns when it is not (docs/registry.md).",
         ),
+    string("hanzo.rest.listener", "")
+        .honoured()
+        .doc("The address for produce over HTTP, with https:// before it for TLS; empty turns it off.")
+        .note("By convention port 8082 (docs/rest.md)."),
     long("hanzo.set.aside.max.bytes", "10737418240")
         .from(0)
         .honoured()

@@ -1,4 +1,4 @@
-//! Which registry callers need no login: never more than a Kafka listener of this node admits without one.
+//! Which HTTP callers need no login: never more than a Kafka listener of this node admits without one.
 
 use std::net::IpAddr;
 
@@ -12,15 +12,14 @@ use crate::net::BoundListener;
 #[derive(Debug)]
 pub(super) struct AnonymousAccess {
     on_loopback: bool,
-    /// Whether the registry itself is bound to loopback. If not, a loopback peer may be a sidecar that relays remote callers.
+    /// Whether the HTTP listener itself is bound to loopback. If not, a loopback peer may be a sidecar that relays remote callers.
     is_private: bool,
     /// The bound addresses of the Kafka listeners that count for remote callers.
     open_ips: Vec<IpAddr>,
 }
 
 impl AnonymousAccess {
-    pub(super) fn new(config: &ServerConfig, bound: &[BoundListener]) -> AnonymousAccess {
-        let is_private = config.registry_listener.as_ref().is_some_and(|registry| registry.endpoint.is_loopback());
+    pub(super) fn new(config: &ServerConfig, is_private: bool, bound: &[BoundListener]) -> AnonymousAccess {
         let listeners = if config.listeners.is_empty() { &config.controller_listeners } else { &config.listeners };
         if listeners.iter().any(|listener| listener.protocol.speaks_sasl()) {
             let on_loopback = listeners.iter().any(|listener| listener.protocol == SecurityProtocol::Plaintext);

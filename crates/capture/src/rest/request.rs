@@ -1,0 +1,171 @@
+//! The body of a produce request: `{"records": [{"key", "value", "partition"}]}`.
+
+use std::fmt;
+
+use base64::Engine;
+use base64::alphabet::STANDARD;
+use base64::engine::DecodePaddingMode;
+use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig};
+use bytes::Bytes;
+use serde::Deserialize;
+use serde::de::{Deserializer, Error, SeqAccess, Visitor};
+use serde_json::error::Category;
+use serde_json::value::RawValue;
+use stream_client::ProducerRecord;
+
+use super::response::Refusal;
+
+/// Records in one request.
+const RECORDS_MAX: usize = 10_000;
+/// Of a parser's message, which may quote the body.
+const MESSAGE_CHARACTERS_MAX: usize = 200;
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &STANDARD,
+    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
+
+/// How keys and values are embedded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Format {
+    /// Any JSON value, stored as its text without white space.
+    Json,
+    /// A string in base64.
+    Binary,
+}
+
+// Unknown fields are refused: headers or a schema that were ignored would be lost silently.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with records")]
+struct Body<'a> {
+    #[serde(borrow, deserialize_with = "bounded")]
+    records: Vec<Record<'a>>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with key, value and partition")]
+struct Record<'a> {
+    #[serde(borrow)]
+    key: Option<&'a RawValue>,
+    #[serde(borrow)]
+    value: Option<&'a RawValue>,
+    partition: Option<i32>,
+}
+
+impl Format {
+    pub(super) fn of(content_type: &str) -> Result<Format, Refusal> {
+        const JSON: &str = "application/vnd.kafka.json.v2+json";
+        const BINARY: &str = "application/vnd.kafka.binary.v2+json";
+        match content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase().as_str() {
+            JSON => Ok(Format::Json),
+            BINARY => Ok(Format::Binary),
+            _ => Err(Refusal::new(415, format!("the Content-Type must be {JSON} or {BINARY}"))),
+        }
+    }
+
+    /// The records of a body. One malformed record refuses them all.
+    pub(super) fn decode(self, body: &[u8]) -> Result<Vec<ProducerRecord>, Refusal> {
+        let Body { records } = serde_json::from_slice(body).map_err(|error| {
+            let message: String = error.to_string().chars().take(MESSAGE_CHARACTERS_MAX).collect();
+            match error.classify() {
+                Category::Data => Refusal::new(422, message),
+                _ => Refusal::new(400, format!("the body is not JSON: {message}")),
+            }
+        })?;
+        if records.is_empty() {
+            return Err(Refusal::new(422, "records is empty"));
+        }
+        let mut decoded = Vec::with_capacity(records.len());
+        for (index, Record { key, value, partition }) in records.into_iter().enumerate() {
+            let field = |name: &str, raw: Option<&RawValue>| {
+                let not_base64 = || Refusal::new(422, format!("records[{index}].{name} is not a string in base64"));
+                raw.map(|raw| self.bytes(raw.get()).ok_or_else(not_base64)).transpose()
+            };
+            let (key, value) = (field("key", key)?, field("value", value)?);
+            decoded.push(ProducerRecord { partition, key, value, ..ProducerRecord::default() });
+        }
+        Ok(decoded)
+    }
+
+    fn bytes(self, json: &str) -> Option<Bytes> {
+        match self {
+            Format::Json => Some(compact(json).into()),
+            Format::Binary => BASE64.decode(serde_json::from_str::<String>(json).ok()?).ok().map(Bytes::from),
+        }
+    }
+}
+
+/// Removes the white space between the tokens of valid JSON, so that a key's partition does not depend on it.
+fn compact(json: &str) -> Vec<u8> {
+    let mut bytes = json.as_bytes().to_vec();
+    let (mut in_string, mut is_escaped) = (false, false);
+    bytes.retain(|&byte| {
+        in_string ^= byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        in_string || !byte.is_ascii_whitespace()
+    });
+    bytes
+}
+
+fn bounded<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {
+    struct Bounded<T>(Vec<T>);
+
+    impl<'de, T: Deserialize<'de>> Visitor<'de> for Bounded<T> {
+        type Value = Vec<T>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("an array of records")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(mut self, mut elements: A) -> Result<Vec<T>, A::Error> {
+            while let Some(element) = elements.next_element()? {
+                if self.0.len() == RECORDS_MAX {
+                    return Err(A::Error::custom(format_args!("more than {RECORDS_MAX} records")));
+                }
+                self.0.push(element);
+            }
+            Ok(self.0)
+        }
+    }
+
+    deserializer.deserialize_seq(Bounded(Vec::new()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn value(format: Format, json: &str) -> Result<Option<Bytes>, u32> {
+        let records = format.decode(format!(r#"{{"records": [{{"value": {json}}}]}}"#).as_bytes());
+        records.map(|mut records| records.remove(0).value).map_err(|refusal| refusal.code)
+    }
+
+    #[test]
+    fn json_loses_only_the_white_space_between_tokens() {
+        for (sent, stored) in [
+            (r#" { "a b" : [ 1.10 , 12345678901234567890123 ] } "#, r#"{"a b":[1.10,12345678901234567890123]}"#),
+            (r#"[ "\" \\" , " \ud83d" ]"#, r#"["\" \\"," \ud83d"]"#),
+            (r#""""#, r#""""#),
+        ] {
+            assert_eq!(value(Format::Json, sent), Ok(Some(stored.into())));
+        }
+        assert_eq!(value(Format::Json, "null"), Ok(None));
+    }
+
+    #[test]
+    fn binary_is_base64_with_or_without_padding() {
+        for sent in [r#""/w==""#, r#""\/w""#] {
+            assert_eq!(value(Format::Binary, sent), Ok(Some(Bytes::from_static(b"\xff"))));
+        }
+        assert_eq!(value(Format::Binary, r#""""#), Ok(Some(Bytes::new())));
+        for sent in [r#""not base64""#, "1", "{}"] {
+            assert_eq!(value(Format::Binary, sent), Err(422), "{sent}");
+        }
+    }
+
+    #[test]
+    fn deep_nesting_needs_no_stack() {
+        let deep = "[".repeat(200_000) + &"]".repeat(200_000);
+        assert_eq!(value(Format::Json, &deep), Ok(Some(deep.clone().into())));
+        assert_eq!(value(Format::Json, &deep[..300_000]), Err(400));
+    }
+}

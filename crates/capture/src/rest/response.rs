@@ -1,0 +1,118 @@
+//! Responses in the form of Confluent's REST Proxy.
+
+use bytes::Bytes;
+use hyper::header::{self, HeaderValue};
+use hyper::{Response, StatusCode};
+use serde::Serialize;
+use serde_json::json;
+use stream_types::ErrorCode;
+
+use crate::writer::{Outcome, WriteError};
+
+const CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/vnd.kafka.v2+json");
+/// The `error_code` of one record.
+const NOT_RETRIABLE: u8 = 1;
+const RETRIABLE: u8 = 2;
+
+/// Why no record of a request was sent.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Refusal {
+    /// An HTTP status, or one followed by two more digits.
+    pub(super) code: u32,
+    message: String,
+    /// Whether a 401 also offers bearer tokens.
+    takes_tokens: bool,
+}
+
+#[derive(Serialize)]
+struct Offsets {
+    offsets: Vec<RecordResult>,
+    key_schema_id: (),
+    value_schema_id: (),
+}
+
+#[derive(Default, Serialize)]
+struct RecordResult {
+    partition: Option<i32>,
+    offset: Option<i64>,
+    error_code: Option<u8>,
+    error: Option<String>,
+}
+
+impl Refusal {
+    /// The caller must authenticate.
+    pub fn unauthenticated(message: impl Into<String>, takes_tokens: bool) -> Refusal {
+        Refusal { takes_tokens, ..Refusal::new(40101, message) }
+    }
+
+    /// The caller may not write.
+    pub fn forbidden(message: impl Into<String>) -> Refusal {
+        Refusal::new(40301, message)
+    }
+
+    /// The topic does not exist.
+    pub fn unknown_topic(topic: &str) -> Refusal {
+        Refusal::new(40401, format!("the topic {topic} does not exist"))
+    }
+
+    pub(super) fn new(code: u32, message: impl Into<String>) -> Refusal {
+        Refusal { code, message: message.into(), takes_tokens: false }
+    }
+
+    pub(super) fn of_write(topic: &str, error: &WriteError) -> Refusal {
+        match error.code() {
+            ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException => Refusal::unknown_topic(topic),
+            ErrorCode::TopicAuthorizationFailed => Refusal::forbidden(error.to_string()),
+            _ => Refusal::new(503, error.to_string()),
+        }
+    }
+
+    pub(super) fn response(&self) -> Response<Bytes> {
+        let status = if self.code >= 1000 { self.code / 100 } else { self.code };
+        let status = StatusCode::from_u16(status as u16).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let mut response = respond(status, &json!({"error_code": self.code, "message": self.message}));
+        let headers = response.headers_mut();
+        match status {
+            StatusCode::UNAUTHORIZED => stream_http::challenge(headers, self.takes_tokens),
+            StatusCode::METHOD_NOT_ALLOWED => drop(headers.insert(header::ALLOW, HeaderValue::from_static("POST"))),
+            StatusCode::SERVICE_UNAVAILABLE => drop(headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"))),
+            _ => {}
+        }
+        response
+    }
+}
+
+/// One entry for each record, in the order of the request.
+pub(super) fn offsets(outcomes: &[Outcome]) -> Response<Bytes> {
+    let result = |outcome: &Outcome| match outcome {
+        Ok(written) => {
+            RecordResult { partition: Some(written.partition), offset: Some(written.offset), ..RecordResult::default() }
+        }
+        Err(error) => {
+            let error_code = Some(if is_permanent(error) { NOT_RETRIABLE } else { RETRIABLE });
+            RecordResult { error_code, error: Some(error.to_string()), ..RecordResult::default() }
+        }
+    };
+    respond(
+        StatusCode::OK,
+        &Offsets { offsets: outcomes.iter().map(result).collect(), key_schema_id: (), value_schema_id: () },
+    )
+}
+
+/// Any other error may pass, because the next request gets a new producer.
+fn is_permanent(error: &WriteError) -> bool {
+    use ErrorCode::{InvalidTopicException, PolicyViolation, TopicAuthorizationFailed, UnknownTopicOrPartition};
+    let concerns_topic = matches!(
+        error.code(),
+        InvalidTopicException | PolicyViolation | TopicAuthorizationFailed | UnknownTopicOrPartition
+    );
+    concerns_topic || error.is_rejection()
+}
+
+fn respond(status: StatusCode, body: &impl Serialize) -> Response<Bytes> {
+    let mut response = Response::new(serde_json::to_vec(body).expect("its keys are strings").into());
+    *response.status_mut() = status;
+    response.headers_mut().insert(header::CONTENT_TYPE, CONTENT_TYPE);
+    response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    response
+}
