@@ -3,6 +3,7 @@
 import pytest
 
 from lib.object_store import Directory, Minio
+from lib.production import OneNode
 
 
 @pytest.fixture(scope="session")
@@ -26,3 +27,21 @@ def directory(tmp_path):
 def store(request):
     """Runs the test twice: on S3 and on file://."""
     return request.getfixturevalue(request.param)
+
+
+@pytest.fixture
+def start_node(tmp_path):
+    """Starts single nodes: `start_node(settings, **variables)`. They may log warnings."""
+    nodes = []
+
+    def start(settings: dict[str, str], **variables: str) -> OneNode:
+        node = OneNode(tmp_path / f"node-{len(nodes)}", settings)
+        nodes.append(node)
+        node.brokers[1].variables = variables
+        node.start()
+        return node
+
+    yield start
+    for node in nodes:
+        node.kill()
+        node.brokers[1].check_secrets()

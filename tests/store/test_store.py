@@ -16,27 +16,8 @@ from lib.broker import release_binary, wait_for
 from lib.certificates import Certificates
 from lib.health import status, wait_for_problems
 from lib.object_store import ENVIRONMENT, SECRET_KEY
-from lib.production import OneNode
 
 CHECK = "check=create-if-absent"
-
-
-@pytest.fixture
-def start(tmp_path):
-    """Starts single nodes: `start(settings, **variables)`."""
-    nodes = []
-
-    def start_node(settings: dict[str, str], **variables: str) -> OneNode:
-        node = OneNode(tmp_path / f"node-{len(nodes)}", settings)
-        nodes.append(node)
-        node.brokers[1].variables = variables
-        node.start()
-        return node
-
-    yield start_node
-    for node in nodes:
-        node.kill()
-        node.brokers[1].check_secrets()
 
 
 def check_errors(node) -> float:
@@ -83,8 +64,8 @@ def test_a_cluster_claims_an_empty_store_once(own_deployment, bucket):
     assert not [line for line in deployment.unexpected_complaints() if "object store" in line]
 
 
-def test_without_a_store_it_has_no_thread_and_no_series(start):
-    node = start({})
+def test_without_a_store_it_has_no_thread_and_no_series(start_node):
+    node = start_node({})
     assert not re.findall(r"^hanzo_store_.*", node.scrape(), re.M)
     threads = set()
     for name in Path(f"/proc/{node.brokers[1].pid}/task").glob("*/comm"):
@@ -97,15 +78,15 @@ def test_without_a_store_it_has_no_thread_and_no_series(start):
     ("variables", "code"),
     [({"AWS_SECRET_ACCESS_KEY": "wrong-secret-1"}, "SignatureDoesNotMatch"), ({"AWS_SESSION_TOKEN": "wrong-token-1"}, "InvalidTokenId")],
 )
-def test_wrong_credentials(start, bucket, variables, code):
-    node = start(bucket.settings(), **variables)
+def test_wrong_credentials(start_node, bucket, variables, code):
+    node = start_node(bucket.settings(), **variables)
     assert_one_problem(node, "store-denied", bucket.url, f"denies access (HTTP 403 {code})")
     assert bucket.keys() == []
 
 
-def test_a_missing_bucket_is_used_once_it_exists(start, minio):
+def test_a_missing_bucket_is_used_once_it_exists(start_node, minio):
     bucket = minio.bucket(create=False)
-    node = start(bucket.settings())
+    node = start_node(bucket.settings())
     assert_one_problem(node, "store-missing", bucket.url, f"the bucket of the object store {bucket.url} does not exist")
     with urllib.request.urlopen(node.http_url(1), timeout=60) as overview:
         assert f"{bucket.url} does not exist" in overview.read().decode()
@@ -114,9 +95,9 @@ def test_a_missing_bucket_is_used_once_it_exists(start, minio):
     wait_for_problems(node, [])
 
 
-def test_a_missing_directory_is_not_created(start, directory):
+def test_a_missing_directory_is_not_created(start_node, directory):
     directory.stop()
-    node = start(directory.settings())
+    node = start_node(directory.settings())
     assert_one_problem(node, "store-missing", directory.url, "is missing: create or mount it")
     assert not directory.path.exists()
     directory.start()
@@ -124,8 +105,8 @@ def test_a_missing_directory_is_not_created(start, directory):
 
 
 @pytest.mark.parametrize(("owner", "message"), [("other", "belongs to cluster other"), (None, "was restored from the object store")])
-def test_the_store_of_another_cluster_or_generation_is_not_changed(start, store, owner, message):
-    node = start({})
+def test_the_store_of_another_cluster_or_generation_is_not_changed(start_node, store, owner, message):
+    node = start_node({})
     content = json.dumps({"cluster_id": owner or status(node)["cluster_id"], "generation": 1}).encode()
     store.write("cluster", content)
     node.brokers[1].settings |= store.settings()
@@ -134,22 +115,22 @@ def test_the_store_of_another_cluster_or_generation_is_not_changed(start, store,
     assert (store.keys(), store.read("cluster")) == (["cluster"], content)
 
 
-def test_a_store_that_ignores_if_none_match_is_not_used(start, bucket):
+def test_a_store_that_ignores_if_none_match_is_not_used(start_node, bucket):
     bucket.ignore_if_none_match()
-    node = start(bucket.settings())
+    node = start_node(bucket.settings())
     assert_one_problem(node, "store-unsupported", bucket.url, "does not honour create-if-absent")
     assert bucket.keys() == [CHECK]
 
 
 @pytest.mark.parametrize(("fault", "message"), [("stop", "is unavailable: Connection refused"), ("hang", "did not respond within 100ms")])
-def test_a_dead_store_is_reported(start, bucket, fault, message):
+def test_a_dead_store_is_reported(start_node, bucket, fault, message):
     getattr(bucket, fault)()
-    node = start(bucket.settings() | ({"hanzo.store.request.timeout.ms": "100"} if fault == "hang" else {}))
+    node = start_node(bucket.settings() | ({"hanzo.store.request.timeout.ms": "100"} if fault == "hang" else {}))
     assert_one_problem(node, "store-unavailable", bucket.url, message)
 
 
-def test_a_hung_request_delays_neither_clients_nor_a_restart(start, bucket):
-    wait_until_used((node := start(bucket.settings())).brokers[1])
+def test_a_hung_request_delays_neither_clients_nor_a_restart(start_node, bucket):
+    wait_until_used((node := start_node(bucket.settings())).brokers[1])
     bucket.hang()
     # Far longer than a start and a stop may take.
     node.brokers[1].settings["hanzo.store.request.timeout.ms"] = "3600000"
@@ -164,15 +145,15 @@ def test_a_hung_request_delays_neither_clients_nor_a_restart(start, bucket):
     wait_for_problems(node, [])
 
 
-def test_the_certificate_of_the_store_is_verified(start, minio, tmp_path):
+def test_the_certificate_of_the_store_is_verified(start_node, minio, tmp_path):
     ours, others = Certificates(tmp_path / "ours"), Certificates(tmp_path / "others")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(ours.server.pem_file)
     bucket = minio.bucket(tls=context)
-    node = start(bucket.settings(), SSL_CERT_FILE=str(others.authority.pem_file))
+    node = start_node(bucket.settings(), SSL_CERT_FILE=str(others.authority.pem_file))
     assert_one_problem(node, "store-unavailable", bucket.url, "invalid peer certificate")
     assert bucket.requests == []
-    wait_until_used(start(bucket.settings(), SSL_CERT_FILE=str(ours.authority.pem_file)).brokers[1])
+    wait_until_used(start_node(bucket.settings(), SSL_CERT_FILE=str(ours.authority.pem_file)).brokers[1])
 
 
 S3 = ["hanzo.store.url=s3://bucket/a", "hanzo.store.endpoint=http://127.0.0.1:1"]

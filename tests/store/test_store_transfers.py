@@ -1,0 +1,73 @@
+"""The store's client under real uploads: parts, a volume that is unmounted, and a second bucket."""
+
+import os
+
+from confluent_kafka import Consumer, TopicPartition
+
+from lib.archive import ARCHIVED, send, values, wait_for_archived
+from lib.broker import wait_for
+from lib.health import status
+
+TIERING = {
+    "remote.log.storage.system.enable": "true",
+    "remote.log.manager.task.interval.ms": "100",
+    "log.retention.check.interval.ms": "100",
+    "hanzo.backup.interval.ms": "0",
+}
+MIB = 1 << 20
+
+
+def local_segments(node, topic: str) -> list:
+    return sorted((node.brokers[1].data / f"{topic}-0").glob("*.log"))
+
+
+def remote_segments(store) -> list[str]:
+    return [key for key in store.keys("tier/") if key.endswith(".log")]
+
+
+def wait_for_problem(node, message: str) -> None:
+    wait_for(lambda: any(message in problem["message"] for problem in status(node)["problems"]), 60, lambda: status(node), every=0.2)
+
+
+def test_a_large_segment_is_uploaded_in_parts_and_a_failed_upload_is_aborted(start_node, bucket):
+    node = start_node(bucket.settings() | TIERING)
+    bucket.fail_after_storing(containing="partNumber=2")
+    topic = node.create_topic("large", config={"remote.storage.enable": "true", "segment.bytes": str(18 * MIB)})
+    send(node, topic, [os.urandom(MIB // 2) for _ in range(40)])
+    (key,) = wait_for(lambda: remote_segments(bucket), 90, node.brokers[1].log_tail)
+    uploaded = bucket.read(key)
+    assert len(uploaded) > 16 * MIB and uploaded == local_segments(node, topic)[0].read_bytes()
+    wait_for(lambda: any(method == "DELETE" and "uploadId=" in path for method, path in bucket.requests), 60, "the upload is aborted")
+    assert any("partNumber=3" in path for _, path in bucket.requests)
+
+
+def test_an_empty_mount_point_does_not_replace_the_store(start_node, directory):
+    node = start_node(directory.settings() | TIERING)
+    topic = node.create_topic("mounted", config={"remote.storage.enable": "true", "segment.bytes": str(MIB), "local.retention.bytes": "1"})
+    records = [os.urandom(600_000) for _ in range(6)]
+    send(node, topic, records[:3])
+    wait_for(lambda: len(local_segments(node, topic)) == 1, 90, node.brokers[1].log_tail)
+    directory.stop()
+    directory.path.mkdir(exist_ok=True)
+    send(node, topic, records[3:])
+    wait_for_problem(node, "has lost its 'cluster' object")
+    node.brokers[1].restart()
+    wait_for_problem(node, "has lost its 'cluster' object")
+    assert (list(directory.path.iterdir()), len(local_segments(node, topic))) == ([], 4)
+    directory.start()
+    wait_for(lambda: len(local_segments(node, topic)) == 1, 90, node.brokers[1].log_tail)
+    consumer = Consumer({**node.client(), "group.id": "mounted", "enable.auto.commit": False})
+    consumer.assign([TopicPartition(topic, 0, 0)])
+    assert [consumer.poll(60).value() for _ in records] == records
+    consumer.close()
+
+
+def test_the_archive_can_have_a_bucket_of_its_own(start_node, minio, bucket):
+    other = minio.bucket(prefix="", create=False)
+    node = start_node(bucket.settings() | {"hanzo.archive.url": other.url})
+    topic = node.create_topic("elsewhere", config=ARCHIVED)
+    send(node, topic, ["one", "two"])
+    wait_for_problem(node, f"the bucket of the object store {other.url} does not exist")
+    other.create()
+    assert values(wait_for_archived(other, topic, 2, prefix="")) == ["one", "two"]
+    assert "check=create-if-absent" in other.keys() and bucket.keys("archive") == []
