@@ -45,11 +45,38 @@ sasl:
 
 tls:
   # Its key tls-combined.pem has the private key and the certificates, as cert-manager's CombinedPEM, and ca.crt the CA's certificate.
-  # Names: *.RELEASE.NAMESPACE.svc.cluster.local, and the registry's SERVICE.NAMESPACE.svc.
+  # Names: *.RELEASE.NAMESPACE.svc.cluster.local, and SERVICE.NAMESPACE.svc for the registry and for REST produce.
   existingSecret: ""
 
 schemaRegistry:
   serviceName: ""           # RELEASE-schema-registry
+
+# Port 3000 for PostHog's SDKs, as the Service RELEASE-capture (docs/capture.md). Plain HTTP: put an Ingress in front.
+capture:
+  enabled: false
+  tokens: {}                # project token: team id
+  topic: ""                 # events_plugin_ingestion
+  trustedProxies: 0         # proxies that append to X-Forwarded-For; 1 behind one Ingress
+
+# Port 8082 for Confluent's REST produce route, as the Service RELEASE-rest (docs/rest.md).
+rest:
+  enabled: false
+
+# For the archive, tiered storage and backups (docs/object-storage.md).
+objectStore:
+  url: ""                   # s3://bucket/prefix
+  endpoint: ""              # an S3 server other than AWS
+  region: ""                # us-east-1
+  # Its keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Or set serviceAccountName, to use that account's cloud role.
+  existingSecret: ""
+  serviceAccountName: ""
+  archiveUrl: ""            # URL/archive
+  tieredStorage: false      # also enables backups
+  backupIntervalMs: 60000   # 0 disables backups
+
+# The pods only sleep, so that `kubectl exec` can run offline commands such as `hanzo-stream restore` on their volumes.
+diagnosticMode:
+  enabled: false
 
 persistence:
   size: 8Gi
@@ -63,6 +90,7 @@ resources:
 networkPolicy:
   enabled: true
   metricsNamespace: monitoring   # where Prometheus is
+  ingressNamespace: ingress-nginx   # where the Ingress controller is; it may reach only the capture port
 
 metrics:
   serviceMonitor:

@@ -93,3 +93,43 @@
     secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: controller-password}
 {{- end }}
 {{- end }}
+
+{{- define "hanzo-stream.env.capture" -}}
+{{- $tokens := list }}
+{{- range $token, $team := .Values.capture.tokens }}
+{{- if kindIs "float64" $team }}{{ $team = int64 $team }}{{ end }}
+{{- $tokens = append $tokens (printf "%s:%v" $token $team) }}
+{{- end -}}
+- {name: KAFKA_CFG_HANZO_CAPTURE_LISTENER, value: ":3000"}
+- {name: KAFKA_CFG_HANZO_CAPTURE_TOKENS, value: {{ join "," $tokens | quote }}}
+- {name: KAFKA_CFG_HANZO_CAPTURE_TRUSTED_PROXIES, value: "{{ int .Values.capture.trustedProxies }}"}
+{{- with .Values.capture.topic }}
+- {name: KAFKA_CFG_HANZO_CAPTURE_TOPIC, value: {{ quote . }}}
+{{- end }}
+{{- end }}
+
+{{- define "hanzo-stream.env.store" -}}
+- {name: KAFKA_CFG_HANZO_STORE_URL, value: {{ quote .url }}}
+{{- with .endpoint }}
+- {name: KAFKA_CFG_HANZO_STORE_ENDPOINT, value: {{ quote . }}}
+{{- end }}
+{{- with .region }}
+- {name: KAFKA_CFG_HANZO_STORE_REGION, value: {{ quote . }}}
+{{- end }}
+{{- with $secret := .existingSecret }}
+{{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+- name: {{ . }}
+  valueFrom:
+    secretKeyRef: {name: {{ $secret }}, key: {{ . }}}
+{{- end }}
+{{- else }}
+- {name: KAFKA_CFG_HANZO_STORE_CREDENTIALS, value: platform}
+{{- end }}
+{{- with .archiveUrl }}
+- {name: KAFKA_CFG_HANZO_ARCHIVE_URL, value: {{ quote . }}}
+{{- end }}
+{{- if .tieredStorage }}
+- {name: KAFKA_CFG_REMOTE_LOG_STORAGE_SYSTEM_ENABLE, value: "true"}
+- {name: KAFKA_CFG_HANZO_BACKUP_INTERVAL_MS, value: "{{ int64 .backupIntervalMs }}"}
+{{- end }}
+{{- end }}

@@ -69,6 +69,20 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- fail (printf "config.%s must be a single value: with --set, put a backslash before each dot of the key" $key) }}
 {{- end }}
 {{- end }}
+{{- if and .Values.rest.enabled (eq $protocol "SASL_PLAINTEXT") }}
+{{- fail "rest.enabled needs SASL_SSL instead of SASL_PLAINTEXT: the route accepts passwords only over TLS" }}
+{{- end }}
+{{- if and .Values.capture.enabled (not (and .Values.capture.tokens (kindIs "map" .Values.capture.tokens))) }}
+{{- fail "capture.enabled needs tokens, such as --set capture.tokens.phc_example=team_1" }}
+{{- end }}
+{{- with .Values.objectStore }}
+{{- if and (not .url) (or .tieredStorage .archiveUrl .endpoint .existingSecret) }}
+{{- fail "the objectStore values need a bucket: set objectStore.url" }}
+{{- end }}
+{{- if and .url (not (or .existingSecret .serviceAccountName)) }}
+{{- fail "objectStore.url needs credentials: set objectStore.existingSecret or objectStore.serviceAccountName" }}
+{{- end }}
+{{- end }}
 {{- if and .Values.rack.topologyKey .Values.rack.names }}
 {{- fail "set rack.topologyKey or rack.names, not both" }}
 {{- end }}

@@ -16,6 +16,18 @@ spec:
         - {protocol: TCP, port: 9092}
         - {protocol: TCP, port: 8080}
         - {protocol: TCP, port: 8081}
+        {{- if .Values.rest.enabled }}
+        - {protocol: TCP, port: 8082}
+        {{- end }}
+    {{- if .Values.capture.enabled }}
+    - from:
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: {{ .Values.networkPolicy.ingressNamespace }}
+      ports:
+        - {protocol: TCP, port: 3000}
+    {{- end }}
     - from:
         - namespaceSelector:
             matchLabels:

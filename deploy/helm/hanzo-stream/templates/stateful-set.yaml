@@ -22,7 +22,10 @@ spec:
     metadata:
       labels: {{- include "hanzo-stream.labels" . | nindent 8 }}
     spec:
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: {{ if .Values.diagnosticMode.enabled }}1{{ else }}60{{ end }}
+      {{- with .Values.objectStore.serviceAccountName }}
+      serviceAccountName: {{ . }}
+      {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -61,10 +64,12 @@ spec:
         - name: kafka
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          {{- with .Values.config }}
+          {{- if .Values.diagnosticMode.enabled }}
+          command: [sleep, infinity]
+          {{- else if .Values.config }}
           args:
             - server
-            {{- range $key, $value := . }}
+            {{- range $key, $value := .Values.config }}
             {{- /* A values file gives every number as a float, which would be printed as 6.048e+08. */}}
             {{- if and (kindIs "float64" $value) (eq (floor $value) $value) }}{{ $value = int64 $value }}{{ end }}
             - --set
@@ -75,6 +80,12 @@ spec:
             - {name: kafka, containerPort: 9092}
             - {name: http, containerPort: 8080}
             - {name: registry, containerPort: 8081}
+            {{- if .Values.rest.enabled }}
+            - {name: rest, containerPort: 8082}
+            {{- end }}
+            {{- if .Values.capture.enabled }}
+            - {name: capture, containerPort: 3000}
+            {{- end }}
             {{- if $replicated }}
             - {name: controller, containerPort: 9094}
             {{- end }}
@@ -87,6 +98,15 @@ spec:
             {{- if $logsIn }}
             {{- include "hanzo-stream.env.sasl" . | nindent 12 }}
             {{- end }}
+            {{- if .Values.rest.enabled }}
+            - {name: KAFKA_CFG_HANZO_REST_LISTENER, value: "{{ if $speaksTls }}https://{{ end }}:8082"}
+            {{- end }}
+            {{- if .Values.capture.enabled }}
+            {{- include "hanzo-stream.env.capture" . | nindent 12 }}
+            {{- end }}
+            {{- if .Values.objectStore.url }}
+            {{- include "hanzo-stream.env.store" .Values.objectStore | nindent 12 }}
+            {{- end }}
             {{- if or $speaksTls $logsIn }}
             - name: POD_NAME
               valueFrom:
@@ -96,6 +116,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
+          {{- if not .Values.diagnosticMode.enabled }}
           startupProbe:
             httpGet: {path: /healthz, port: http{{ if $https }}, scheme: HTTPS{{ end }}}
             periodSeconds: 1
@@ -109,6 +130,7 @@ spec:
             httpGet: {path: /readyz, port: http{{ if $https }}, scheme: HTTPS{{ end }}}
             periodSeconds: 5
             timeoutSeconds: 5
+          {{- end }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
