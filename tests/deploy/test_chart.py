@@ -74,6 +74,25 @@ def test_replicas_that_could_not_form_one_cluster_are_refused(settings, missing)
     assert made.returncode == 1 and missing in made.stderr
 
 
+@pytest.mark.parametrize("settings, missing", [
+    ("capture.enabled=true", "needs tokens"),
+    ("capture.enabled=true,capture.tokens=a:b", "needs tokens"),
+    ("objectStore.tieredStorage=true", "set objectStore.url"),
+    ("objectStore.url=s3://bucket", "needs credentials"),
+    ("rest.enabled=true,listeners.client.protocol=SASL_PLAINTEXT,sasl.client.users={a},sasl.existingSecret=a", "needs SASL_SSL"),
+])  # fmt: skip
+def test_incomplete_capture_rest_and_store_values_are_refused(settings, missing):
+    made = helm(settings)
+    assert made.returncode == 1 and missing in made.stderr, made.stderr
+
+
+def test_the_cloud_role_is_used_only_without_a_secret():
+    made = objects("objectStore.url=s3://bucket,objectStore.serviceAccountName=stream")
+    assert only(made, "StatefulSet")["spec"]["template"]["spec"]["serviceAccountName"] == "stream"
+    assert environment(made)["KAFKA_CFG_HANZO_STORE_CREDENTIALS"] == "platform"
+    assert "KAFKA_CFG_HANZO_STORE_CREDENTIALS" not in environment(objects("objectStore.url=s3://bucket,objectStore.existingSecret=keys"))
+
+
 @pytest.mark.parametrize("setting, kind", [("clusterId=7", "text"), ("rack.names=a", "a list"), ("config.log.dir=a", "a single value")])
 def test_a_value_of_the_wrong_type_is_refused(setting, kind):
     made = helm(setting)

@@ -37,9 +37,9 @@ def only(objects: list[dict], kind: str, name: str = "") -> dict:
     return found
 
 
-def container(objects: list[dict]) -> dict:
-    """The broker's container."""
-    [found] = only(objects, "StatefulSet")["spec"]["template"]["spec"]["containers"]
+def container(objects: list[dict], kind: str = "StatefulSet") -> dict:
+    """The broker's container, or that of another kind of workload."""
+    [found] = only(objects, kind)["spec"]["template"]["spec"]["containers"]
     return found
 
 

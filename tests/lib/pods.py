@@ -29,43 +29,47 @@ def content(objects: list[dict], kind: str, name: str) -> dict[str, str]:
     return {key: base64.b64decode(text).decode() if kind == "Secret" else text for key, text in data.items()}
 
 
-def admitted_ports(objects: list[dict], labels: dict[str, str]) -> set[int]:
+def admitted_ports(objects: list[dict], labels: dict[str, str], policy: str = "") -> set[int]:
     """What the NetworkPolicy opens to a pod of the same namespace."""
 
     def selects(source: dict) -> bool:
         return "podSelector" in source and source["podSelector"].get("matchLabels", {}).items() <= labels.items()
 
-    rules = only(objects, "NetworkPolicy")["spec"]["ingress"]
+    rules = only(objects, "NetworkPolicy", policy)["spec"]["ingress"]
     return {port["port"] for rule in rules if any(map(selects, rule["from"])) for port in rule["ports"]}
 
 
-def _variables(objects: list[dict], name: str, ordinal: int) -> dict[str, str]:
+def _variables(objects: list[dict], name: str, ordinal: int, kind: str = "StatefulSet") -> dict[str, str]:
     fields = {
         "metadata.name": name,
         "metadata.labels['apps.kubernetes.io/pod-index']": str(ordinal),
         "metadata.labels['topology.kubernetes.io/zone']": f"zone-{ordinal}",
     }
     variables: dict[str, str] = {}
-    for source in container(objects).get("envFrom", []):
+    for source in container(objects, kind).get("envFrom", []):
         variables |= content(objects, "Secret", source["secretRef"]["name"])
-    for entry in container(objects)["env"]:
+    for entry in container(objects, kind)["env"]:
         if "valueFrom" not in entry:
             text = re.sub(r"\$\((\w+)\)", lambda found: variables[found.group(1)], entry["value"])
         elif key := entry["valueFrom"].get("secretKeyRef"):
-            text = content(objects, "Secret", key["name"])[key["key"]]
+            texts = content(objects, "Secret", key["name"])
+            if key.get("optional") and key["key"] not in texts:
+                continue
+            text = texts[key["key"]]
         else:
             text = fields[entry["valueFrom"]["fieldRef"]["fieldPath"]]
         variables[entry["name"]] = text
     return variables
 
 
-def _mount(objects: list[dict], root: Path) -> None:
-    places = {mount["name"]: root / mount["mountPath"].lstrip("/") for mount in container(objects)["volumeMounts"]}
-    for volume in only(objects, "StatefulSet")["spec"]["template"]["spec"].get("volumes", []):
+def _mount(objects: list[dict], root: Path, kind: str = "StatefulSet") -> None:
+    places = {mount["name"]: root / mount["mountPath"].lstrip("/") for mount in container(objects, kind).get("volumeMounts", [])}
+    for volume in only(objects, kind)["spec"]["template"]["spec"].get("volumes", []):
         source = ("Secret", volume["secret"]["secretName"]) if "secret" in volume else ("ConfigMap", volume["configMap"]["name"])
         places[volume["name"]].mkdir(parents=True, exist_ok=True)
-        for key, text in content(objects, *source).items():
-            (places[volume["name"]] / key).write_text(text)
+        texts = content(objects, *source)
+        for item in volume.get("secret", {}).get("items") or [{"key": key, "path": key} for key in texts]:
+            (places[volume["name"]] / item["path"]).write_text(texts[item["key"]])
 
 
 class NetworkedPod(Pod):
@@ -117,8 +121,11 @@ class PodNetwork:
         pod.launch(self.hosts.host(ordinal + 1), arguments)
         return pod
 
-    def apply(self, objects: list[dict], *ordinals: int) -> None:
-        """Starts these pods of the StatefulSet, or all, in namespace hanzo. A Service leads to the last pod."""
+    def apply(self, objects: list[dict], *ordinals: int, arguments: list[str] | None = None) -> None:
+        """Starts these pods of the StatefulSet, or all, in namespace hanzo. A Service leads to the last pod.
+
+        With `arguments`, they run that command instead of the server.
+        """
         stateful_set = only(objects, "StatefulSet")
         name, spec = stateful_set["metadata"]["name"], stateful_set["spec"]
         names = {f"{name}-{ordinal}.{spec['serviceName']}": ordinal for ordinal in range(spec["replicas"])}
@@ -131,7 +138,13 @@ class PodNetwork:
         for ordinal in ordinals or range(spec["replicas"]):
             _mount(objects, self._root(ordinal))
             full_name = f"{name}-{ordinal}.{spec['serviceName']}.hanzo.svc.cluster.local"
-            self.run(ordinal, full_name, _variables(objects, f"{name}-{ordinal}", ordinal), container(objects).get("args"))
+            self.run(ordinal, full_name, _variables(objects, f"{name}-{ordinal}", ordinal), arguments or container(objects).get("args"))
+
+    def apply_deployment(self, objects: list[dict], ordinal: int) -> NetworkedPod:
+        """Starts one pod of the Deployment, on the host with that ordinal."""
+        kind, name = "Deployment", only(objects, "Deployment")["metadata"]["name"]
+        _mount(objects, self._root(ordinal), kind)
+        return self.run(ordinal, name, _variables(objects, name, ordinal, kind), container(objects, kind)["args"])
 
     def wait_until_ready(self, scheme: str = "http") -> None:
         """As a kubelet, which checks no certificate."""

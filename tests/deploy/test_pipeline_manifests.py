@@ -1,0 +1,151 @@
+"""Capture, REST produce, the archive and a restore, from the overlay `pipeline` and from the chart (lib/pods.py)."""
+
+import json
+import re
+import shutil
+import subprocess
+
+import kubernetes_validate
+import pytest
+import yaml
+
+from lib.archive import values, wait_for_archived
+from lib.broker import TOOLS, wait_for
+from lib.certificates import Authority
+from lib.hosts import Hosts
+from lib.image import assemble
+from lib.manifests import DEPLOY, KUBERNETES, container, only, render, render_secured
+from lib.object_store import ACCESS_KEY, SECRET_KEY, Minio
+from lib.pods import CLIENT, PodNetwork, admitted_ports, secret
+from lib.s3_gateway import Gateway
+
+KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY.encode(), "AWS_SECRET_ACCESS_KEY": SECRET_KEY.encode()}
+ADMIN = ("--command-config", "/etc/hanzo-stream/admin/client.properties")
+EVENT = json.dumps({"api_key": "phc_1", "event": "signed_up", "distinct_id": "ada"})
+
+
+@pytest.fixture(scope="module")
+def image(tmp_path_factory):
+    root = tmp_path_factory.mktemp("image") / "root"
+    assemble(root)
+    return root
+
+
+@pytest.fixture(scope="module")
+def hosts():
+    with Hosts(CLIENT) as made:
+        yield made
+
+
+@pytest.fixture
+def network(tmp_path, image, hosts):
+    made = PodNetwork(tmp_path, image, hosts)
+    yield made
+    made.close()
+
+
+@pytest.fixture(scope="module")
+def minio(tmp_path_factory):
+    with Minio(tmp_path_factory.mktemp("minio")) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def endpoint(minio, hosts):
+    """MinIO, as the pods reach it."""
+    gateway = Gateway(minio.port, host=f"{hosts.net}.100")
+    gateway.start()
+    yield f"http://{gateway.host}:{gateway.port}"
+    gateway.stop()
+
+
+def validate(objects: list[dict]) -> None:
+    for item in objects:
+        if not item["apiVersion"].startswith("monitoring.coreos.com"):
+            kubernetes_validate.validate(item, str(kubernetes_validate.latest_version()), strict=True)
+
+
+def run(network: PodNetwork, *command: str, stdin: str = "") -> str:
+    done = network.pods[0].exec("hanzo-stream", *command, stdin=stdin)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def lose_volume_and_restore(network: PodNetwork, diagnostic: list[dict]) -> None:
+    """The image of the tests has no `sleep`, so `restore` is the pod's first process."""
+    assert container(diagnostic)["command"] == ["sleep", "infinity"]
+    assert not [key for key in container(diagnostic) if key.endswith("Probe")]
+    network.pods[0].kill()
+    shutil.rmtree(network.pods[0].root / "bitnami/kafka/data")
+    network.apply(diagnostic, arguments=["restore"])
+    assert network.pods[0].wait() == 0, network.logs()
+
+
+def test_the_overlay(network, minio, endpoint, tmp_path):
+    bucket, authority = minio.bucket(), Authority(tmp_path / "authority")
+    names = re.findall(r"\w+", (KUBERNETES / "overlays/secured/passwords.env.example").read_text())
+    objects = render_secured(tmp_path, {name: f"{name.lower()}-7" for name in names}, "pipeline")
+    validate(objects)
+    identity = authority.issue("broker", hosts=("*.insights-kafka.hanzo.svc", "*.insights-kafka.hanzo.svc.cluster.local"))
+    secrets = [
+        secret("insights-kafka-tls", {"tls-combined.pem": identity.key_pem + identity.chain_pem, "ca.crt": authority.pem_file.read_bytes()}),
+        secret("insights-kafka-store", {"url": bucket.url.encode(), "endpoint": endpoint.encode(), **KEYS}),
+        secret("insights-capture", {"tokens": b"phc_1:team_1"}),
+    ]
+
+    def of_broker(rendered: list[dict]) -> list[dict]:
+        return [item for item in rendered if item["metadata"]["name"] != "insights-capture"] + secrets
+
+    network.apply(of_broker(objects))
+    network.wait_until_ready("https")
+    run(network, "apply", "/etc/hanzo-stream/catalog/topics.yaml", *ADMIN)
+    assert "hanzo.archive" in run(network, "topics", "describe", "audit_log", *ADMIN)
+
+    capture = network.apply_deployment(objects + secrets, 1)
+    assert admitted_ports(objects, {}, "insights-capture") == {3000}
+    assert only(objects, "Service", "insights-capture")["spec"]["selector"] == only(objects, "Deployment")["spec"]["selector"]["matchLabels"]
+    assert [file.name for file in (capture.root / "etc/hanzo-stream/tls").iterdir()] == ["ca.crt"]
+    url = f"http://{network.address(1)}"
+    wait_for(lambda: network.curl(f"{url}:3000/healthz")[0] == network.curl(f"{url}:8080/healthz")[0] == 200, 60, network.logs)
+    assert network.curl(f"{url}:3000/e/", "--json", EVENT, "-H", "X-Forwarded-For: 203.0.113.9")[0] == 200, network.logs()
+    assert 'hanzo_capture_events_total{result="stored"} 1' in network.curl(f"{url}:8080/metrics")[1]
+    stored = json.loads(run(network, "consume", "events_plugin_ingestion", "--from-beginning", "-n", "1", *ADMIN))
+    assert (stored["team_id"], stored["data"]["ip"]) == ("team_1", "203.0.113.9")
+
+    # BACKUP
+    overlay = tmp_path / "kubernetes/overlays/pipeline/kustomization.yaml"
+    overlay.write_text(overlay.read_text().replace("components:\n", "components:\n  - ../../components/diagnostic-mode\n"))
+    lose_volume_and_restore(network, of_broker(render(overlay.parent)))
+    network.apply(of_broker(objects))
+    wait_for(lambda: network.curl(f"{url}:3000/e/", "--json", EVENT)[0] == 200, 120, network.logs)
+
+
+def chart(*settings: str) -> list[dict]:
+    command = [TOOLS / "kubernetes/bin/helm", "template", "orders", DEPLOY / "helm/hanzo-stream", "--namespace", "hanzo", "--set", ",".join(settings)]
+    objects = list(yaml.safe_load_all(subprocess.run(command, check=True, capture_output=True, text=True, timeout=60).stdout))
+    validate(objects)
+    return [*objects, secret("keys", KEYS)]
+
+
+def test_the_chart(network, minio, endpoint):
+    bucket = minio.bucket()
+    settings = [
+        "capture.enabled=true,capture.tokens.phc_1=7,capture.topic=events,rest.enabled=true",
+        f"objectStore.url={bucket.url},objectStore.endpoint={endpoint},objectStore.existingSecret=keys",
+        f"objectStore.archiveUrl={bucket.url}/audit,objectStore.tieredStorage=true,objectStore.backupIntervalMs=1000",
+    ]
+    objects = chart(*settings)
+    assert {3000, 8082} <= admitted_ports(objects, {})
+    network.apply(objects)
+    network.wait_until_ready()
+    run(network, "topics", "create", "events", "--config", "hanzo.archive=jsonl", "--config", "hanzo.archive.interval.ms=100")
+    assert network.curl("http://orders-capture.hanzo.svc:3000/e/", "--json", EVENT)[0] == 200, network.logs()
+    records = ("--data", '{"records":[{"value":{"team_id":"rest"}}]}', "-H", "Content-Type: application/vnd.kafka.json.v2+json")
+    assert network.curl("http://orders-rest.hanzo.svc:8082/topics/events", *records)[0] == 200, network.logs()
+    assert sorted(json.loads(value)["team_id"] for value in values(wait_for_archived(bucket, "events", 2, "audit/"))) == ["7", "rest"]
+
+    # BACKUP
+    lose_volume_and_restore(network, chart(*settings, "diagnosticMode.enabled=true"))
+    network.apply(objects)
+    network.wait_until_ready()
+    assert "events" in run(network, "topics", "list")
