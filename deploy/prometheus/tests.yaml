@@ -505,3 +505,82 @@ tests:
         eval_time: 22m
         exp_samples:
           - {labels: '{alertname="KafkaMetricsLeftOut"}', value: 1}
+  - name: "KafkaStoreFailing: a store that fails twice a minute, after a single failure"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_store_errors_total{job="hanzo-stream",instance="kafka-0:8080",task="check"}', values: '0 1x20 3+2x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="KafkaStoreFailing"}', value: 1}
+  - name: "KafkaStoreLagging: an upload that hangs"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_store_lag_seconds{job="hanzo-stream",instance="kafka-0:8080",task="tier"}', values: '0+60x40'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 18m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="KafkaStoreLagging"}', value: 1}
+  - name: "KafkaStoreLaggingCritical: an upload that hangs for an hour"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_store_lag_seconds{job="hanzo-stream",instance="kafka-0:8080",task="archive"}', values: '0+60x80'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{alertname="KafkaStoreLagging"}', value: 1}
+          - {labels: '{alertname="KafkaStoreLaggingCritical"}', value: 1}
+  - name: "KafkaBackupOverdue: backups that stop"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_backup_age_seconds{job="hanzo-stream",instance="kafka-0:8080"}', values: '30x10 90+60x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 22m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="KafkaBackupOverdue"}', value: 1}
+  - name: "KafkaCaptureUnavailable: 503 for a short failover, and then for long"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_capture_requests_total{job="hanzo-stream",instance="kafka-0:8080",status="503"}', values: '0 40x10 80+40x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="KafkaCaptureUnavailable"}', value: 1}
+  - name: "KafkaCaptureConnections: a listener at its limit"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_capture_evicted_connections_total{job="hanzo-stream",instance="kafka-0:8080"}', values: '0+100x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="KafkaCaptureConnections"}', value: 1}

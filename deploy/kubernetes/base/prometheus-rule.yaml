@@ -280,3 +280,53 @@ spec:
           annotations:
             summary: "{{ $labels.instance }} omits {{ $value }} samples of {{ $labels.family }}"
             action: "Raise hanzo.metrics.max.series, or set hanzo.metrics.partition.labels=false."
+
+    - name: hanzo-stream-pipeline
+      rules:
+        - alert: KafkaStoreFailing
+          expr: sum by (job, namespace, instance, task) (increase(hanzo_store_errors_total[2m])) > 1
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} cannot use the object store for its task {{ $labels.task }}"
+            action: "`hanzo-stream cluster status` names the cause. Records that are not uploaded stay on the disk, and tiered records cannot be read."
+
+        - alert: KafkaStoreLagging
+          expr: hanzo_store_lag_seconds > 900
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "uploads of {{ $labels.task }} on {{ $labels.instance }} are {{ $value | humanizeDuration }} behind"
+            action: "`hanzo-stream cluster status` says whether the store fails. If not, it hangs or is too slow: check the network and the copy rate limit. Retention waits, so the disk fills."
+
+        - alert: KafkaStoreLaggingCritical
+          expr: hanzo_store_lag_seconds > 3600
+          for: 5m
+          labels: {severity: critical}
+          annotations:
+            summary: "uploads of {{ $labels.task }} on {{ $labels.instance }} are {{ $value | humanizeDuration }} behind"
+            action: "As for KafkaStoreLagging. `hanzo-stream cluster log-dirs` shows how much disk is left; enlarge the volume if the store stays away."
+
+        - alert: KafkaBackupOverdue
+          expr: hanzo_backup_age_seconds > 600
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "the last backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
+            action: "A restore would lose everything since then. `hanzo-stream cluster status` says why backups do not complete."
+
+        - alert: KafkaCaptureUnavailable
+          expr: rate(hanzo_capture_requests_total{status="503"}[2m]) > 0
+          for: 5m
+          labels: {severity: critical}
+          annotations:
+            summary: "capture on {{ $labels.instance }} responds with 503, and SDKs drop events once their retries end"
+            action: "Its log has the reason: brokers that are down, a missing or denied topic, or too little hanzo.memory.bytes."
+
+        - alert: KafkaCaptureConnections
+          expr: rate(hanzo_capture_evicted_connections_total[5m]) > 0
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: "capture on {{ $labels.instance }} closes connections to admit new ones"
+            action: "Raise hanzo.memory.bytes or the limit of file descriptors, or run more capture processes."
