@@ -71,6 +71,13 @@ def run(network: PodNetwork, *command: str, stdin: str = "") -> str:
     return done.stdout
 
 
+def wait_for_backup_of(network: PodNetwork, topic: str) -> None:
+    def has_topic() -> bool:
+        return topic in network.pods[0].exec("hanzo-stream", "restore", "--dry-run", "--data-dir", "/var/lib/kafka/data").stdout
+
+    wait_for(has_topic, 90, network.logs, every=0.2)
+
+
 def lose_volume_and_restore(network: PodNetwork, diagnostic: list[dict]) -> None:
     """The image of the tests has no `sleep`, so `restore` is the pod's first process."""
     assert container(diagnostic)["command"] == ["sleep", "infinity"]
@@ -86,6 +93,7 @@ def test_the_overlay(network, minio, endpoint, tmp_path):
     names = re.findall(r"\w+", (KUBERNETES / "overlays/secured/passwords.env.example").read_text())
     objects = render_secured(tmp_path, {name: f"{name.lower()}-7" for name in names}, "pipeline")
     validate(objects)
+    container(objects)["env"].append({"name": "KAFKA_CFG_HANZO_BACKUP_INTERVAL_MS", "value": "1000"})
     identity = authority.issue("broker", hosts=("*.insights-kafka.hanzo.svc", "*.insights-kafka.hanzo.svc.cluster.local"))
     secrets = [
         secret("insights-kafka-tls", {"tls-combined.pem": identity.key_pem + identity.chain_pem, "ca.crt": authority.pem_file.read_bytes()}),
@@ -112,7 +120,7 @@ def test_the_overlay(network, minio, endpoint, tmp_path):
     stored = json.loads(run(network, "consume", "events_plugin_ingestion", "--from-beginning", "-n", "1", *ADMIN))
     assert (stored["team_id"], stored["data"]["ip"]) == ("team_1", "203.0.113.9")
 
-    # BACKUP
+    wait_for_backup_of(network, "audit_log")
     overlay = tmp_path / "kubernetes/overlays/pipeline/kustomization.yaml"
     overlay.write_text(overlay.read_text().replace("components:\n", "components:\n  - ../../components/diagnostic-mode\n"))
     lose_volume_and_restore(network, of_broker(render(overlay.parent)))
@@ -144,7 +152,7 @@ def test_the_chart(network, minio, endpoint):
     assert network.curl("http://orders-rest.hanzo.svc:8082/topics/events", *records)[0] == 200, network.logs()
     assert sorted(json.loads(value)["team_id"] for value in values(wait_for_archived(bucket, "events", 2, "audit/"))) == ["7", "rest"]
 
-    # BACKUP
+    wait_for_backup_of(network, "events")
     lose_volume_and_restore(network, chart(*settings, "diagnosticMode.enabled=true"))
     network.apply(objects)
     network.wait_until_ready()

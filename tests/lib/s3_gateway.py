@@ -43,8 +43,8 @@ def exchange(port: int, method: str, target: str, headers: dict[str, str], body:
 class Gateway:
     """Passes requests on unchanged, unless a fault is set."""
 
-    def __init__(self, upstream_port: int, tls: ssl.SSLContext | None = None):
-        self.upstream_port, self.port, self.tls = upstream_port, free_port(), tls
+    def __init__(self, upstream_port: int, tls: ssl.SSLContext | None = None, host: str = "127.0.0.1"):
+        self.upstream_port, self.host, self.port, self.tls = upstream_port, host, free_port(), tls
         self.requests: list[tuple[str, str]] = []
         self.hangs = False
         self.ignores_if_none_match = False
@@ -101,7 +101,7 @@ class _Server(ThreadingHTTPServer):
     request_queue_size = 128
 
     def __init__(self, gateway: Gateway):
-        super().__init__(("127.0.0.1", gateway.port), _Handler)
+        super().__init__((gateway.host, gateway.port), _Handler)
         self.gateway = gateway
 
     def get_request(self):

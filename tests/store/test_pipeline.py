@@ -57,6 +57,15 @@ class Services:
             sending.result()
 
 
+def wait_until_fully_replicated(cluster: ProductionCluster) -> None:
+    def is_complete() -> bool:
+        with cluster.connect() as connection:
+            topics = connection.ask("Metadata", 12, topics=None).topics
+        return all(len(partition.isr_nodes) == len(partition.replica_nodes) for topic in topics for partition in topic.partitions)
+
+    wait_for(is_complete, SECONDS, "every replica is in sync", every=0.2)
+
+
 def ingest(cluster: ProductionCluster, directory: Path) -> Process:
     directory.mkdir()
     (directory / "rows").touch()
@@ -93,7 +102,7 @@ def test_every_acknowledged_event_reaches_clickhouse_and_the_archive(own_product
         first = cluster.leader_of(TOPIC, record.partition())
         services.send_and_kill(first)
         cluster.start(first)
-        wait_for(lambda: cluster.run("topics", "list", "--under-replicated", "--output", "json").stdout.strip() == "[]", SECONDS, "full ISRs")
+        wait_until_fully_replicated(cluster)
         cluster.wait_for_quorum(1, 2, 3)
         bucket.start()
         services.send_and_kill(cluster.leader_of("audit_log"))
