@@ -36,7 +36,12 @@ SETTINGS = {
     "hanzo.backup.interval.ms": "0",
     "transaction.state.log.num.partitions": "1",
 }
-TIERED = {"remote.storage.enable": "true", "segment.bytes": str(MIB), "local.retention.ms": str(12 * HOUR_MS), "retention.ms": str(48 * HOUR_MS)}
+TIERED = {
+    "remote.storage.enable": "true",
+    "segment.bytes": str(MIB),
+    "local.retention.ms": str(12 * HOUR_MS),
+    "retention.ms": str(48 * HOUR_MS),
+}
 
 
 @pytest.fixture(scope="module")
