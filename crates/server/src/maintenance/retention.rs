@@ -52,8 +52,8 @@ fn plan(log: &mut Log, now: Now, archive_limit: Option<Offset>) -> Result<Option
     let limit = archive_limit.map_or(high_watermark, |limit| limit.max(reader.log_start()).min(high_watermark));
     let expiry = log.plan_expiry(now, limit)?;
     if expiry.is_none() {
-        // No segment is due, but producer state may be.
-        let _empty = log.expire(now, limit)?;
+        // Only producer state expires: an upload that is committed just now must not take out segments whose files would stay.
+        let _empty = log.expire(now, Offset::ZERO)?;
     }
     Ok(expiry)
 }
