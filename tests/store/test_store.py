@@ -20,6 +20,14 @@ from lib.object_store import ENVIRONMENT, SECRET_KEY
 CHECK = "check=create-if-absent"
 
 
+def restart_with(node, settings: dict[str, str], **variables: str):
+    """Gives the store to a node that has a cluster. A first start would require the store to be readable."""
+    node.brokers[1].settings |= settings
+    node.brokers[1].variables = variables
+    node.brokers[1].restart()
+    return node
+
+
 def check_errors(node) -> float:
     (count,) = re.findall(r'^hanzo_store_errors_total\{task="check"\} (\S+)$', node.scrape(), re.M)
     return float(count)
@@ -79,7 +87,7 @@ def test_without_a_store_it_has_no_thread_and_no_series(start_node):
     [({"AWS_SECRET_ACCESS_KEY": "wrong-secret-1"}, "SignatureDoesNotMatch"), ({"AWS_SESSION_TOKEN": "wrong-token-1"}, "InvalidTokenId")],
 )
 def test_wrong_credentials(start_node, bucket, variables, code):
-    node = start_node(bucket.settings(), **variables)
+    node = restart_with(start_node({}), bucket.settings(), **variables)
     assert_one_problem(node, "store-denied", bucket.url, f"denies access (HTTP 403 {code})")
     assert bucket.keys() == []
 
@@ -109,8 +117,7 @@ def test_the_store_of_another_cluster_or_generation_is_not_changed(start_node, s
     node = start_node({})
     content = json.dumps({"cluster_id": owner or status(node)["cluster_id"], "generation": 1}).encode()
     store.write("cluster", content)
-    node.brokers[1].settings |= store.settings()
-    node.brokers[1].restart()
+    restart_with(node, store.settings())
     assert_one_problem(node, "store-owner", store.url, message)
     assert (store.keys(), store.read("cluster")) == (["cluster"], content)
 
@@ -125,7 +132,7 @@ def test_a_store_that_ignores_if_none_match_is_not_used(start_node, bucket):
 @pytest.mark.parametrize(("fault", "message"), [("stop", "is unavailable: Connection refused"), ("hang", "did not respond within 100ms")])
 def test_a_dead_store_is_reported(start_node, bucket, fault, message):
     getattr(bucket, fault)()
-    node = start_node(bucket.settings() | ({"hanzo.store.request.timeout.ms": "100"} if fault == "hang" else {}))
+    node = restart_with(start_node({}), bucket.settings() | ({"hanzo.store.request.timeout.ms": "100"} if fault == "hang" else {}))
     assert_one_problem(node, "store-unavailable", bucket.url, message)
 
 
@@ -150,10 +157,10 @@ def test_the_certificate_of_the_store_is_verified(start_node, minio, tmp_path):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(ours.server.pem_file)
     bucket = minio.bucket(tls=context)
-    node = start_node(bucket.settings(), SSL_CERT_FILE=str(others.authority.pem_file))
+    node = restart_with(start_node({}), bucket.settings(), SSL_CERT_FILE=str(others.authority.pem_file))
     assert_one_problem(node, "store-unavailable", bucket.url, "invalid peer certificate")
     assert bucket.requests == []
-    wait_until_used(start_node(bucket.settings(), SSL_CERT_FILE=str(ours.authority.pem_file)).brokers[1])
+    wait_until_used(restart_with(node, {}, SSL_CERT_FILE=str(ours.authority.pem_file)).brokers[1])
 
 
 S3 = ["hanzo.store.url=s3://bucket/a", "hanzo.store.endpoint=http://127.0.0.1:1"]
