@@ -78,9 +78,9 @@ def get_plain(broker, path: str, **headers):
 
 
 @pytest.mark.parametrize("page", PAGES)
-def test_every_page_fits_its_window_and_can_be_read(browser, page):
+def test_every_page_fits_its_window_and_can_be_read(browser, filled, page):
     browser.open(page)
-    check_layout(browser)
+    check_layout(browser, filled)
 
 
 def expected_problems(console) -> list[str]:

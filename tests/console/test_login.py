@@ -78,12 +78,19 @@ def secured(console):
     return console
 
 
-@pytest.fixture
-def browser(secured):
+@pytest.fixture(scope="module")
+def chromium(secured):
     browser = Browser(secured.url)
     yield browser
-    assert browser.troubles() == []
     browser.close()
+
+
+@pytest.fixture
+def browser(chromium):
+    yield chromium
+    chromium.goto("about:blank")
+    chromium.clearCookies()
+    assert chromium.troubles() == []
 
 
 def log_in(browser, user, page: str = "/") -> None:

@@ -293,6 +293,6 @@ def test_it_works_without_the_script(filled):
 
 
 @pytest.mark.parametrize("page", ["orders/messages?where=%24%5B", "readings/messages?as=json", "orders/messages?partition=0&from=0&limit=1", "empty/messages"])
-def test_it_fits_every_window_and_can_be_read(browser, page):
+def test_it_fits_every_window_and_can_be_read(browser, filled, page):
     browser.open(f"/topics/{page}")
-    check_layout(browser)
+    check_layout(browser, filled)

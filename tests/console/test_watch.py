@@ -197,6 +197,6 @@ def test_the_history_of_a_group_needs_all_of_its_topics(consoles):
 
 
 @pytest.mark.parametrize("page", PAGES)
-def test_every_page_fits_its_window_and_can_be_read(browser, page):
+def test_every_page_fits_its_window_and_can_be_read(browser, watched, page):
     browser.open(page)
-    check_layout(browser)
+    check_layout(browser, watched)
