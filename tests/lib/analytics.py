@@ -50,6 +50,8 @@ def clickhouse_source(store: ObjectStore, topic: str) -> str:
 
 
 def _run(script: str, sql: str, directory: str) -> list[list]:
-    done = subprocess.run([PYTHON, "-c", script, sql], check=False, capture_output=True, text=True, timeout=180, cwd=directory, env=ENVIRONMENT)
+    done = subprocess.run(
+        [PYTHON, "-c", script, sql], check=False, capture_output=True, text=True, timeout=180, cwd=directory, env=ENVIRONMENT
+    )
     assert done.returncode == 0, f"{sql}\n{done.stderr}"
     return json.loads(done.stdout)

@@ -22,7 +22,8 @@ def archived(store: ObjectStore, topic: str, prefix: str = "archive/") -> list[d
             continue
         rows = [json.loads(line) for line in gzip.decompress(store.read(key)).splitlines()]
         first = rows[0]
-        assert key == f"{prefix}{topic}/date={first['timestamp'][:10]}/{first['topic_id']}-{first['partition']}-{first['offset']:020}.jsonl.gz"
+        name = f"{first['topic_id']}-{first['partition']}-{first['offset']:020}.jsonl.gz"
+        assert key == f"{prefix}{topic}/date={first['timestamp'][:10]}/{name}"
         assert all(list(row) == FIELDS for row in rows), key
         lines += rows
     places = [(line["topic_id"], line["partition"], line["offset"]) for line in lines]
@@ -56,7 +57,9 @@ def send(deployment: Deployment, topic: str, records: list, broker: int | None =
 def group_offset(deployment: Deployment, topic: str, group: str = "hanzo-archive", partition: int = 0) -> int:
     """Negative if the group has none."""
     admin = deployment.admin()
-    result = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group, [TopicPartition(topic, partition)])], request_timeout=60)
+    result = admin.list_consumer_group_offsets(
+        [ConsumerGroupTopicPartitions(group, [TopicPartition(topic, partition)])], request_timeout=60
+    )
     return result[group].result(90).topic_partitions[0].offset
 
 

@@ -3,6 +3,7 @@
 import base64
 import gzip
 import json
+import random
 import re
 
 import pytest
@@ -86,7 +87,9 @@ def test_duckdb_and_clickhouse_query_what_the_topic_had(start, store):
     kind = "coalesce(try_cast(value AS JSON)->>'type', '')"
     assert duckdb(store, f"SELECT date, {kind}, count(*) FROM {duckdb_source('audit')} GROUP BY ALL ORDER BY ALL") == expected
     kind = "ifNull(JSONExtractString(value, 'type'), '')"
-    assert clickhouse(f"SELECT date, {kind}, toInt32(count()) FROM {clickhouse_source(store, 'audit')} GROUP BY ALL ORDER BY ALL") == expected
+    assert (
+        clickhouse(f"SELECT date, {kind}, toInt32(count()) FROM {clickhouse_source(store, 'audit')} GROUP BY ALL ORDER BY ALL") == expected
+    )
 
     wait_for_group_offset(node, "audit", 6)
     wait_for(lambda: metric(node, 'hanzo_archive_records_total{topic="audit"}') == 6, 30, "the records are counted")
@@ -118,7 +121,12 @@ def test_nothing_is_deleted_or_compacted_while_the_store_is_away(start, store):
     node.expect_complaint("object store")
     expiring = {"retention.ms": "1", "segment.ms": "1"}
     compacted = {"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0", "max.compaction.lag.ms": "1"}
-    for name, config in [("expiring", expiring | ARCHIVED), ("compacted", compacted | ARCHIVED), ("witness", expiring), ("compacted_witness", compacted)]:
+    for name, config in [
+        ("expiring", expiring | ARCHIVED),
+        ("compacted", compacted | ARCHIVED),
+        ("witness", expiring),
+        ("compacted_witness", compacted),
+    ]:
         node.create_topic(name, config=config)
     wait_for_group_offset(node, "expiring", 0)
     wait_for(lambda: any("using the object store" in line for line in node.brokers[1].log_lines()), 60, "the store is claimed")
@@ -130,8 +138,12 @@ def test_nothing_is_deleted_or_compacted_while_the_store_is_away(start, store):
     # The group only reports: an offset ahead of the archive releases nothing, and is corrected.
     node.command("groups", "reset-offsets", "hanzo-archive", "--topic", "expiring", "--to-latest", "--execute")
     wait_for(lambda: log_start(node, "witness") == 3, 60, "retention has run")
-    wait_for(lambda: any("compacted_witness" in line and "compacted " in line for line in node.brokers[1].log_lines()), 60, "compaction has run")
-    wait_for(lambda: metric(node, 'hanzo_store_lag_seconds{task="archive"}') > 0 and problems(node), 60, "the outage is reported", every=0.2)
+    wait_for(
+        lambda: any("compacted_witness" in line and "compacted " in line for line in node.brokers[1].log_lines()), 60, "compaction has run"
+    )
+    wait_for(
+        lambda: metric(node, 'hanzo_store_lag_seconds{task="archive"}') > 0 and problems(node), 60, "the outage is reported", every=0.2
+    )
     assert metric(node, 'hanzo_archive_pending_records{topic="expiring"}') == 3
     assert delete_records(node, "expiring", 1) == POLICY_VIOLATION
     assert "not archived yet" in node.refusal("topics", "purge", "expiring", "--yes")
@@ -147,7 +159,9 @@ def test_nothing_is_deleted_or_compacted_while_the_store_is_away(start, store):
     assert values(wait_for_archived(store, "compacted", 3)) == versions
     wait_for(lambda: log_start(node, "expiring") == 3, 60, "retention goes on")
     assert delete_records(node, "expiring", 3) == 0
-    wait_for(lambda: metric(node, 'hanzo_store_lag_seconds{task="archive"}') == 0 and not problems(node), 60, "the outage is over", every=0.2)
+    wait_for(
+        lambda: metric(node, 'hanzo_store_lag_seconds{task="archive"}') == 0 and not problems(node), 60, "the outage is over", every=0.2
+    )
 
 
 def test_after_a_crash_the_object_that_is_there_counts_unless_it_is_damaged(start, bucket):
@@ -164,7 +178,12 @@ def test_after_a_crash_the_object_that_is_there_counts_unless_it_is_damaged(star
     bucket.start()
     node.start()
     send(node, "events", ["later"], timestamp=NOON)
-    wait_for(lambda: any(f"{key.removeprefix('archive/')} is damaged" in problem for problem in problems(node)), 60, "the damage is reported", every=0.2)
+    wait_for(
+        lambda: any(f"{key.removeprefix('archive/')} is damaged" in problem for problem in problems(node)),
+        60,
+        "the damage is reported",
+        every=0.2,
+    )
     assert bucket.keys("archive/events/") == [key]
     bucket.write(key, intact)
     assert values(wait_for_archived(bucket, "events", 2)) == ["stored, but not committed", "later"]
@@ -226,7 +245,9 @@ def test_the_catalog_archives_audit_log_where_there_is_a_store(start, directory,
     node.stop()
     del node.brokers[1].settings["hanzo.store.url"]
     node.start()
-    wait_for(lambda: [problem["kind"] for problem in status(node)["problems"]] == ["archive-without-store"], 60, "the missing store is reported")
+    wait_for(
+        lambda: [problem["kind"] for problem in status(node)["problems"]] == ["archive-without-store"], 60, "the missing store is reported"
+    )
 
 
 @pytest.mark.long
@@ -239,3 +260,16 @@ def test_the_offsets_of_the_group_never_expire(start, directory):
     node.command("groups", "reset-offsets", "witness", "--topic", "events", "--to-latest", "--execute")
     wait_for(lambda: group_offset(node, "events", "witness") < 0, 180, "an ordinary offset has expired", every=1)
     assert group_offset(node, "events") == 1
+
+
+@pytest.mark.long
+def test_a_full_object_does_not_wait_for_the_interval(start, bucket):
+    node = start(bucket.settings())
+    node.create_topic("bulk", config={"hanzo.archive": "jsonl", "hanzo.archive.interval.ms": str(DAY_MS), "retention.ms": "-1"})
+    wait_for_group_offset(node, "bulk", 0)
+    records = [random.Random(number).randbytes(50_000).hex() + "." * 400_000 for number in range(150)]
+    send(node, "bulk", records, timestamp=NOON)
+    lines = wait_for_archived(bucket, "bulk", 134)
+    assert values(lines) == records[: len(lines)]
+    sizes = [len(gzip.decompress(bucket.read(key))) for key in bucket.keys("archive/bulk/")]
+    assert max(sizes) < (64 << 20) + 501_000

@@ -144,4 +144,6 @@ def test_each_record_is_archived_once_through_dead_and_replaced_leaders(cluster,
     produce()
     wait_for_group_offset(cluster, topic, len(sent))
     assert values(archived(bucket, topic)) == sent
-    wait_for(lambda: all(segments(cluster, number, topic) == [len(sent)] for number in replicas), 90, "every replica has deleted its records")
+    wait_for(
+        lambda: all(segments(cluster, number, topic) == [len(sent)] for number in replicas), 90, "every replica has deleted its records"
+    )
