@@ -38,7 +38,7 @@ def wait_for_backup(deployment: Deployment) -> None:
     # Before the first backup, the age counts from the start of the task.
     wait_for(lambda: None not in map(age, deployment.running()), 60, "backups run")
     called = time.time()
-    wait_for(lambda: all(map(is_newer, deployment.running())), 90, "a new backup")
+    wait_for(lambda: all(map(is_newer, deployment.running())), 90, "a new backup", every=0.1)
 
 
 def manifests(store: ObjectStore, generation: int = 0, node: int = 1) -> list[str]:

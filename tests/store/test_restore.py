@@ -88,7 +88,7 @@ def wait_until_tiered(deployment: Deployment, topic: str, offset: int) -> None:
             topics = [{"name": topic, "partitions": [{"partition_index": 0, "timestamp": -5, "current_leader_epoch": -1}]}]
             return connection.ask("ListOffsets", 9, replica_id=-1, topics=topics).topics[0].partitions[0].offset
 
-    wait_for(lambda: last_tiered() >= offset, 90, f"{topic} is tiered up to {offset}")
+    wait_for(lambda: last_tiered() >= offset, 60, f"{topic} is tiered up to {offset}")
 
 
 def test_the_volume_is_lost_while_clients_keep_running(node_on, store):
@@ -320,6 +320,21 @@ def test_a_partition_continues_after_its_last_archived_record(node_on, directory
     send_and_archive(b"after", 2)
     assert [read(node, topic) for topic in topics] == [[b"in the backup", b"after"], [b"after"]]
 
+    # The skipped offset is tiered and restored like any other, and the archive gets records that only tiered storage has.
+    broker.settings["hanzo.backup.interval.ms"] = SETTINGS["hanzo.backup.interval.ms"]
+    broker.restart()
+    node.create_topic("behind", config=TIERED | archived | {"hanzo.archive.interval.ms": "3600000"})
+    for topic in ("tiered", "behind"):
+        for value in large(11):
+            send(producer, topic, value)
+        wait_until_tiered(node, topic, 2)
+    wait_for_backup(node)
+    lose_volume(broker)
+    run(broker, "restore")
+    broker.start()
+    assert read(node, "tiered") == [b"in the backup", b"after", *large(11)]
+    wait_for(lambda: offsets("behind") == list(range(11)), 60, "the archive catches up")
+
 
 def test_a_store_that_cannot_be_read_changes_nothing(node_on, minio, bucket):
     node = node_on(bucket)
@@ -356,7 +371,7 @@ def test_a_store_that_cannot_be_read_changes_nothing(node_on, minio, bucket):
 
 
 def test_a_cluster_is_restored_as_one_node_that_grows_again(own_production, bucket):
-    cluster = own_production({**SETTINGS, **bucket.settings()})
+    cluster = own_production({**SETTINGS, **bucket.settings(), "hanzo.backup.interval.ms": "500"})
     brokers, user = cluster.brokers, cluster.new_user()
     cluster.start()
     producer = producer_of(cluster)

@@ -50,7 +50,7 @@ impl Writer {
 impl BackupId {
     pub(super) fn next(self, now: WallMillis, run: u16) -> BackupId {
         let millis = u64::try_from(now.0).unwrap_or(0).max((self.0 >> 16) + 1);
-        BackupId(millis.min(u64::MAX >> 16) << 16 | u64::from(run))
+        BackupId((millis.min(u64::MAX >> 16) << 16) | u64::from(run))
     }
 }
 

@@ -40,7 +40,8 @@ impl Oracle {
             self.manifests.entry(key.writer()).or_default().insert(*key);
         }
         for position in cut {
-            self.completed.entry(position.0).and_modify(|known| *known = *position.max(known)).or_insert(*position);
+            let known = self.completed.entry(position.0).or_insert(*position);
+            *known = (*known).max(*position);
         }
         self.checked.clear();
     }

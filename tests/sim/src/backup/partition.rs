@@ -96,7 +96,7 @@ impl Partition {
         let Some(plan) = plan.flatten() else { return Ok(()) };
         let replacement = plan.run(WallMillis(now as i64), 1 << 16, &mut |_| ()).map_err(failed)?;
         self.log.apply_compaction(replacement)?;
-        self.compacted = self.log.segment_start(self.end());
+        self.compacted = self.compacted.max(self.log.segment_start(self.end()));
         trace.outcome("backup/compacted");
         Ok(())
     }
