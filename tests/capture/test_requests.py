@@ -168,7 +168,9 @@ def test_other_routes_and_cors(url):
         assert response.status == expected, path
         assert [response.headers[f"Access-Control-{name}"] for name in names] == [*cors.values(), "Retry-After"]
     assert request(url, "/flags", {"token": TOKEN}).json() == {"flags": {}}
-    assert request(url, "/e/", b"{}", {"Cookie": "x" * 40_000}, "OPTIONS").status == 431
+    with socket.create_connection(("127.0.0.1", urlsplit(url).port), timeout=60) as connection:
+        connection.sendall(b"GET /healthz HTTP/1.1\r\nCookie: ".ljust(16 * 1024, b"x"))
+        assert connection.recv(4096).startswith(b"HTTP/1.1 431 ")
 
 
 def test_only_trusted_proxies_name_the_client(url, events):

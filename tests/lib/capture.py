@@ -175,7 +175,9 @@ class Tail:
 def create_validated_topics(deployment: Deployment, partitions: int = 2) -> None:
     """Both topics. Capture's has the standard's schema, so an envelope that violates it is missing there."""
     schema = REPOSITORY / "config/schemas/events_plugin_ingestion.json"
-    deployment.command("schemas", "register", f"{TOPIC}-value", str(schema), "--registry", deployment.registry_url())
+    body = {"schemaType": "JSON", "schema": schema.read_text()}
+    status, response = deployment.rest().ask("POST", f"/subjects/{TOPIC}-value/versions", body)
+    assert status == 200, response
     deployment.create_topic(DEAD_LETTERS)
     deployment.create_topic(TOPIC, partitions, config={"hanzo.validation": "dead_letter", "hanzo.validation.key": "team_id"})
 

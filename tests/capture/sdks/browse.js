@@ -7,7 +7,7 @@ const { chromium } = require("playwright-core");
 const [host, token] = process.argv.slice(2);
 const script = fs.readFileSync(path.join(path.dirname(require.resolve("posthog-js/package.json")), "dist/array.js"));
 // The SDK ignores a headless browser as a bot unless it is told not to.
-const options = { api_host: host, opt_out_useragent_filter: true, request_queue_config: { flush_interval_ms: 250 } };
+const options = { api_host: host, opt_out_useragent_filter: true };
 const pages = {
   "/": `<!doctype html><script src="/sdk.js"></script><script>posthog.init("${token}", ${JSON.stringify(options)})</script><button>Buy</button>`,
   "/sdk.js": script,
@@ -34,9 +34,10 @@ const args = ["--disable-gpu", "--disable-background-networking", "--disable-com
     posthog.identify("ada", { plan: "pro" }, { first_plan: "free" });
     posthog.capture("cut", { text: "😀".slice(0, 1) });
     posthog.capture("leaving");
+    // As when the page closes; but in a real navigation Chromium may drop the last request.
+    dispatchEvent(new PageTransitionEvent("pagehide"));
   });
-  await page.goto(`${origin}/elsewhere`);
-  // A closing page cannot wait for its last request, so the test says when it has arrived.
+  // A beacon has no response to wait for, so the test says when it has arrived.
   process.stdin.on("end", async () => {
     await browser.close();
     site.close();
