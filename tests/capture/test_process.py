@@ -60,7 +60,7 @@ def test_the_topic_is_never_created_and_may_be_replaced(node):
 
 
 def test_an_sdk_outlasts_a_stopped_broker_and_a_stalled_client_gets_408(node, topic, tmp_path):
-    """One test, because both take about ten seconds."""
+    """One test, because both take over ten seconds."""
     sent = [event() for _ in range(10)]
     with CaptureProcess(node, tmp_path, {"hanzo.capture.topic": topic}) as process, ExitStack() as stack, ThreadPoolExecutor() as threads:
         assert send(process.url, sent[:1]).status == 200
@@ -70,7 +70,8 @@ def test_an_sdk_outlasts_a_stopped_broker_and_a_stalled_client_gets_408(node, to
         refused = send(process.url, [event()])
         assert (refused.status, refused.headers["Retry-After"]) == (503, "10")
         assert request(process.url, "/healthz", method="GET").status == 200
-        wait_for(lambda: "capture responds with 503: cannot write to topic" in process.output(), 60, "the reason is logged")
+        wait_for(lambda: f"cannot write to topic {topic}" in process.output(), 60, "the reason is logged")
+        wait_for(lambda: process.metric('hanzo_capture_requests_total{status="503"}') >= 2, 60, "the SDK gets 503 too")
         node.start()
         assert sdk.result() == []
         assert stalled.makefile("rb").read().startswith(b"HTTP/1.1 408 ")
@@ -108,7 +109,7 @@ def test_five_thousand_connections_fit_into_the_budget(node, topic, tmp_path):
             assert all(connection.recv(4096).startswith(b"HTTP/1.1 200 ") for connection in opened)
             connections += opened
         assert process.metric("hanzo_capture_connections") == len(connections) == 5000
-        assert process.metric("process_resident_memory_bytes") - before < process.metric("hanzo_capture_memory_bytes") < 128 * MIB
+        assert process.metric("process_resident_memory_bytes") - before < process.metric("hanzo_capture_memory_bytes") < 160 * MIB
         assert send(process.url, [event()]).status == 200
         assert process.metric("hanzo_capture_evicted_connections_total") == 0
 

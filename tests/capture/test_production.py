@@ -4,6 +4,8 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event
 
+import pytest
+
 from lib import capture
 from lib.broker import wait_for
 from lib.capture import DEAD_LETTERS, TOPIC, USER, CaptureProcess, Tail, event, headers_of, run_sdk, send
@@ -25,6 +27,26 @@ def test_capture_obeys_acls_and_loses_nothing_in_a_failover(own_production, tmp_
         check_acls(cluster, ports)
         check_failover(cluster, list(ports.values()))
     assert process.child.returncode == 0
+
+
+@pytest.mark.long
+def test_capture_leaves_a_leader_that_hangs(own_production, tmp_path):
+    """Broker 1 leads the partition, and is the first bootstrap server of the process."""
+    cluster = own_production({"broker.session.timeout.ms": "6000"})
+    urls = capture.enable_capture(cluster)
+    cluster.start()
+    cluster.create_topic(TOPIC, avoid=4)
+    cluster.allow(USER, "--operation", "write", "--topic", TOPIC)
+    assert cluster.leader_of(TOPIC) == 1
+    with CaptureProcess(cluster, tmp_path) as process:
+        ports = (process.url, urls[4])
+
+        def is_accepted() -> bool:
+            return [send(url, [event()], tls=cluster.tls).status for url in ports] == [200, 200]
+
+        assert is_accepted()
+        with cluster.frozen(1):
+            wait_for(is_accepted, 90, "both write to the new leader")
 
 
 def check_acls(cluster, ports: dict[str, str]) -> None:

@@ -188,6 +188,16 @@ def test_a_client_need_not_wait_for_its_response(url, events):
     assert wait_for(events.ids, 60, "the event is stored") == [sent["uuid"]]
 
 
+def test_a_body_is_charged_to_the_memory_of_the_broker_as_it_arrives(node, url):
+    def used() -> float:
+        return metric(node.scrape(), 'hanzo_memory_used_bytes{purpose="requests"}')
+
+    with socket.create_connection(("127.0.0.1", urlsplit(url).port)) as connection:
+        connection.sendall(b"POST /e/ HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s" % (20 * MIB, b" " * (3 * MIB)))
+        wait_for(lambda: 3 * MIB <= used() < 8 * MIB, 60, "what has arrived is charged")
+    wait_for(lambda: used() < MIB, 60, "it is released")
+
+
 def test_tokens_change_while_the_broker_runs(node, url, events):
     node.command("configs", "alter", "--all-brokers", "--set", "hanzo.capture.tokens=phc_new:team_2")
     assert (send(url, [event()]).status, send(url, [event()], "phc_new").status) == (401, 200)

@@ -1,7 +1,7 @@
 //! The memory of one listener's connections and requests.
 //!
 //! ```text
-//! connections <= budget / 2      requests <= budget / 4      slow requests <= budget / 8
+//! connections <= budget * 5 / 8      requests <= budget / 4      slow requests <= budget / 8
 //! ```
 //! - Nothing waits for memory: a request that does not fit is refused.
 //! - One request at a time may exceed these limits, so that the largest body fits into the smallest budget.
@@ -14,9 +14,9 @@ use parking_lot::Mutex;
 
 /// Connections of one listener, however much memory there is.
 const CONNECTIONS_MAX: usize = 20_000;
-/// The buffers and the task of one connection (bytes).
-const CONNECTION_BYTES: usize = 24 * 1024;
-const TLS_CONNECTION_BYTES: usize = 48 * 1024;
+/// The buffers and the task of one connection, once a large body has grown its read buffer (bytes).
+const CONNECTION_BYTES: usize = 32 * 1024;
+const TLS_CONNECTION_BYTES: usize = 64 * 1024;
 
 /// The memory of one listener.
 pub struct HttpMemory {
@@ -74,7 +74,7 @@ impl HttpMemory {
     }
 
     pub(crate) fn connections_max(&self, is_tls: bool) -> usize {
-        (self.budget_bytes / 2 / connection_bytes(is_tls)).min(self.descriptors_max).clamp(1, CONNECTIONS_MAX)
+        (self.budget_bytes / 8 * 5 / connection_bytes(is_tls)).min(self.descriptors_max).clamp(1, CONNECTIONS_MAX)
     }
 
     /// Never refused: [`HttpMemory::connections_max`] is the limit.

@@ -66,8 +66,8 @@ impl Service {
             }
         }
         let Some(error) = failure else { return Ok(()) };
-        self.dead_letters
-            .fail(format!("cannot write dead letters to topic {}: {error}", self.config.dead_letter_topic));
+        let topic = &self.config.dead_letter_topic;
+        self.dead_letters.fail(format!("{} cannot write dead letters to topic {topic}: {error}", self.principal));
         Err(Refusal::unavailable())
     }
 

@@ -1,6 +1,7 @@
 //! One request with events: read, decode, commit, respond. 200 means that every event is committed, to the topic or as a dead letter.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::StatusCode;
@@ -17,6 +18,8 @@ use crate::writer::WriteError;
 
 /// What is decoded on a thread that polls sockets: less than a millisecond of work.
 const INLINE_LIMITS: Limits = Limits { body_bytes: 192 * 1024, events: 500 };
+/// How long a larger body waits for a CPU.
+const DECODER_WAIT_MAX: Duration = Duration::from_secs(4);
 /// A larger response may not fit into the socket's buffer, so it is charged until the client has read it (bytes).
 const UNCHARGED_RESPONSE_BYTES_MAX: usize = 8 * 1024;
 const REJECTED: Fault = Fault { path: "", message: "the topic rejects the event" };
@@ -63,9 +66,9 @@ impl Service {
             BodyError::NoMemory(error) => self.no_memory(error),
             error => Refusal::new(error.status(), error),
         })?;
-        let deadline = Instant::now() + Capture::COMMIT_WAIT_MAX;
         let (decoded, charge) = self.decode(head, body.into(), charge).await?;
         let charge = Arc::new(charge);
+        let deadline = Instant::now() + Capture::COMMIT_WAIT_MAX;
         match decoded {
             Ok(Batch { team, mut events }) => {
                 let origin = self.origin(&team, arrival_ms, deadline).await?;
@@ -106,7 +109,7 @@ impl Service {
                 self.events.fail("decoding large requests uses every CPU".to_owned());
                 Refusal::unavailable()
             };
-            let permit = timeout(Capture::COMMIT_WAIT_MAX, Arc::clone(&self.decoders).acquire_owned()).await;
+            let permit = timeout(DECODER_WAIT_MAX, Arc::clone(&self.decoders).acquire_owned()).await;
             let permit = permit.map_err(|_| busy())?;
             let task = tokio::task::spawn_blocking(move || {
                 let _permit = permit;
@@ -190,7 +193,7 @@ impl Service {
     }
 
     fn not_committed(&self, error: &WriteError) -> Refusal {
-        self.events.fail(format!("cannot write to topic {}: {error}", self.config.topic));
+        self.events.fail(format!("{} cannot write to topic {}: {error}", self.principal, self.config.topic));
         Refusal::unavailable()
     }
 

@@ -32,7 +32,8 @@ pub struct Writer(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    client: Client,
+    /// For metadata.
+    client: Mutex<Client>,
     linger: Duration,
     /// Partition counts, and when they were last requested.
     topics: Mutex<HashMap<String, (i32, Instant)>>,
@@ -96,7 +97,7 @@ impl Writer {
     /// Records wait up to `linger` for those of other requests.
     pub fn new(client: Client, linger: Duration) -> Writer {
         let (topics, lookup, queues) = Default::default();
-        Writer(Arc::new(Shared { client, linger, topics, lookup, queues }))
+        Writer(Arc::new(Shared { client: Mutex::new(client), linger, topics, lookup, queues }))
     }
 
     /// Writes `records`, and returns their outcomes in the same order. Those without a partition or a key share a random partition.
@@ -151,8 +152,8 @@ impl Writer {
         Ok(outcomes)
     }
 
-    pub(crate) fn client(&self) -> &Client {
-        &self.0.client
+    pub(crate) fn client(&self) -> Client {
+        self.0.client.lock().clone()
     }
 
     /// At least 1. A cached count is used if it includes `partition`.
@@ -173,7 +174,11 @@ impl Writer {
                 None => self.0.refresh(topic).await,
             }
         };
-        Ok(timeout_at(deadline, Box::pin(look_up)).await.map_err(|_| WriteError::TimedOut)??)
+        let Ok(count) = timeout_at(deadline, Box::pin(look_up)).await else {
+            self.0.reconnect();
+            return Err(WriteError::TimedOut);
+        };
+        Ok(count?)
     }
 
     fn cached_count(&self, topic: &str) -> Option<i32> {
@@ -181,8 +186,7 @@ impl Writer {
         let (count, requested) = topics.get_mut(topic)?;
         if requested.elapsed() > METADATA_AGE_MAX {
             *requested = Instant::now();
-            let (shared, topic) = (Arc::clone(&self.0), topic.to_owned());
-            tokio::spawn(async move { shared.refresh(&topic).await });
+            self.0.refresh_in_background(topic);
         }
         Some(*count)
     }
@@ -204,14 +208,31 @@ impl Writer {
 }
 
 impl Shared {
+    /// A client with connections of its own.
+    fn new_client(&self) -> Client {
+        self.client.lock().within(Duration::MAX)
+    }
+
+    /// A connection to a broker that hangs, or whose machine is gone, stays open. A new client moves on to the next broker.
+    fn reconnect(&self) {
+        let client = self.new_client();
+        *self.client.lock() = client;
+    }
+
+    fn refresh_in_background(self: &Arc<Self>, topic: &str) {
+        let (shared, topic) = (Arc::clone(self), topic.to_owned());
+        tokio::spawn(async move { shared.refresh(&topic).await });
+    }
+
     async fn refresh(&self, topic: &str) -> Result<i32, ClientError> {
-        let found = self.client.topic(topic).await;
+        let client = self.client.lock().clone();
+        let found = client.topic(topic).await;
         let count = found.map(|found| i32::try_from(found.partitions.len()).unwrap_or(i32::MAX).max(1));
         match &count {
             Ok(count) => drop(self.topics.lock().insert(topic.to_owned(), (*count, Instant::now()))),
             Err(error) if error.code().is_some() => drop(self.topics.lock().remove(topic)),
             // An unreachable cluster says nothing about the topic.
-            Err(_) => {}
+            Err(_) => self.reconnect(),
         }
         count
     }

@@ -26,6 +26,8 @@ const BATCH_BYTES_MAX: usize = 512 * 1024;
 const BATCH_BYTES_MIN: usize = 16 * 1024;
 /// What a record or a header needs in a batch besides its content, about (bytes).
 const FRAMING_BYTES: usize = 16;
+/// After an outage the oldest requests are about to expire. If their deadlines ended each attempt, none might get as far as a connection.
+const ATTEMPT_MIN: Duration = Duration::from_secs(3);
 /// The task ends, and closes its connections, after so long without records.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
@@ -52,7 +54,7 @@ pub(super) struct PartitionWriter {
 
 impl PartitionWriter {
     pub(super) fn new(shared: Arc<Shared>, key: (String, i32)) -> PartitionWriter {
-        let client = shared.client.within(Duration::MAX);
+        let client = shared.new_client();
         PartitionWriter { shared, key, client, producer: None, batch_bytes_max: BATCH_BYTES_MAX }
     }
 
@@ -105,7 +107,8 @@ impl PartitionWriter {
     }
 
     async fn commit(&mut self, mut submissions: Vec<Submission>) {
-        let Some(deadline) = submissions.iter().map(|submission| submission.deadline).max() else { return };
+        let deadlines = submissions.iter().map(|submission| submission.deadline);
+        let deadline = deadlines.fold(Instant::now() + ATTEMPT_MIN, Instant::max);
         let counts: Vec<usize> = submissions.iter().map(|submission| submission.records.len()).collect();
         let records: Vec<_> = submissions.iter_mut().flat_map(|submission| submission.records.drain(..)).collect();
         let mut outcomes = self.write(&records, deadline).await.into_iter();
@@ -135,7 +138,9 @@ impl PartitionWriter {
             self.producer = None;
             if !error.is_rejection() {
                 // The topic may be gone, or have fewer partitions.
-                self.shared.topics.lock().remove(&self.key.0);
+                self.shared.refresh_in_background(&self.key.0);
+                // The broker may hang with the connection open.
+                self.client = self.shared.new_client();
                 outcomes.resize(records.len(), Err(error));
             } else if batch.len() == 1 {
                 outcomes.push(Err(error));

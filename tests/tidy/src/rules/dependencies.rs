@@ -74,7 +74,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
 /// Libraries that only these crates may use, tests included.
 const RESERVED: &[(&str, &[&str])] = &[
     ("tokio", &["server", "http", "client", "cli", "capture", "store"]),
-    ("axum", &["http", "capture"]),
+    ("axum", &["http"]),
     ("object_store", &["store"]),
     ("raft", &["quorum"]),
     ("slog", &["quorum"]),
