@@ -5,29 +5,39 @@ use stream_capture::Stats;
 use super::families::{Families, Kind, to_text};
 use super::process;
 
-pub(super) fn write(families: &mut Families, stats: &Stats) {
+/// Where capture is off, the families have no samples.
+pub(super) fn write(families: &mut Families, stats: Option<&Stats>) {
     let help = "Responses of the capture port, by HTTP status.";
     let mut requests = families.family("hanzo_capture_requests_total", Kind::Counter, help);
-    for (status, count) in &stats.responses {
+    for (status, count) in stats.iter().flat_map(|stats| &stats.responses) {
         requests.integer(&[("status", &status.to_string())], *count);
     }
     let help = "Captured events that were committed, to their topic or as dead letters.";
     let mut events = families.family("hanzo_capture_events_total", Kind::Counter, help);
-    events.integer(&[("result", "stored")], stats.stored_events);
-    events.integer(&[("result", "dead_letter")], stats.dead_letters);
-    families.gauge("hanzo_capture_connections", "Open connections of the capture port.", stats.connections as f64);
+    if let Some(stats) = stats {
+        events.integer(&[("result", "stored")], stats.stored_events);
+        events.integer(&[("result", "dead_letter")], stats.dead_letters);
+    }
+    let mut single = |name, kind, help, value: fn(&Stats) -> u64| {
+        let mut family = families.family(name, kind, help);
+        if let Some(stats) = stats {
+            family.integer(&[], value(stats));
+        }
+    };
+    let help = "Open connections of the capture port.";
+    single("hanzo_capture_connections", Kind::Gauge, help, |stats| stats.connections as u64);
     let help = "Connections that the capture port keeps open, given its memory and file descriptors.";
-    families.gauge("hanzo_capture_connections_max", help, stats.connections_max as f64);
+    single("hanzo_capture_connections_max", Kind::Gauge, help, |stats| stats.connections_max as u64);
     let help = "Connections of the capture port that were closed to admit new ones.";
-    families.counter("hanzo_capture_evicted_connections_total", help, stats.evicted_connections);
+    single("hanzo_capture_evicted_connections_total", Kind::Counter, help, |stats| stats.evicted_connections);
     let help = "Memory charged for the connections and requests of the capture port (bytes).";
-    families.gauge("hanzo_capture_memory_bytes", help, stats.memory_bytes as f64);
+    single("hanzo_capture_memory_bytes", Kind::Gauge, help, |stats| stats.memory_bytes as u64);
 }
 
 /// `/metrics` of `hanzo-stream capture`.
 pub(crate) fn process_text(stats: &Stats) -> String {
     let mut families = Families::default();
-    write(&mut families, stats);
+    write(&mut families, Some(stats));
     process::write(&mut families);
     to_text(&families.into_vec())
 }

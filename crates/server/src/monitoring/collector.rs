@@ -32,9 +32,7 @@ impl Collector for BrokerCollector {
         let state = state::take(&self.broker);
         let mut families = Families::default();
         scrape::write(&mut families, &self.broker.metrics, &state, self.broker.config.metrics);
-        if let Some(capture) = self.broker.capture.get() {
-            super::capture::write(&mut families, &capture.stats());
-        }
+        super::capture::write(&mut families, self.broker.capture.get().map(stream_capture::Capture::stats).as_ref());
         families.into_vec()
     }
 }
