@@ -151,7 +151,7 @@ fn every_encoding_is_decoded() {
 #[test]
 fn limits_apply_after_decompression() {
     let within = |body: &[u8], body_bytes, events| run("", body, Limits { body_bytes, events });
-    let padded = gzip(format!("{EVENT:100000}").as_bytes());
+    let padded = gzip((EVENT.to_owned() + &" ".repeat(100_000 - EVENT.len())).as_bytes());
     assert!(within(&padded, 100_000, 1).is_ok());
     assert!(matches!(within(&padded, 99_999, 1), Err(DecodeError::TooLarge(99_999, "bytes"))));
     assert!(matches!(within(b"[1,2,3]", 100, 2), Err(DecodeError::TooLarge(2, "events"))));
