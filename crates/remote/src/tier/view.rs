@@ -73,9 +73,9 @@ impl PartitionView {
             if segment.end <= from.max(self.local_start) {
                 continue;
             }
-            // A timestamp in the future must not hold back the segments after it.
+            // A timestamp far in the future must not hold back the segments after it.
             let age = now.0.saturating_sub(segment.max_timestamp);
-            let is_old = copy_lag_ms.is_some_and(|lag| age >= lag || age < 0);
+            let is_old = copy_lag_ms.is_some_and(|lag| age.saturating_abs() >= lag);
             let is_far = copy_lag_bytes.is_some_and(|lag| newer_bytes >= lag);
             if !is_copy_enabled || !(is_old || is_far || (copy_lag_ms, copy_lag_bytes) == (None, None)) {
                 break;
