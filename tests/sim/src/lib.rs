@@ -14,6 +14,7 @@ pub mod regressions;
 pub mod replication;
 pub mod scenario;
 pub mod store;
+pub mod tier;
 pub mod trace;
 pub mod violation;
 

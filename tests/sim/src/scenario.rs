@@ -38,6 +38,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "broker", seeds: 60, run: run_broker },
     Scenario { name: "archive", seeds: 100, run: run_archive },
     Scenario { name: "replication", seeds: 500, run: run_replication },
+    Scenario { name: "tier", seeds: 60, run: crate::tier::run },
     Scenario { name: "transactions", seeds: 200, run: run_transactions },
     Scenario { name: "consumers", seeds: 100, run: run_consumers },
 ];

@@ -90,6 +90,11 @@ fn transactions_keep_their_promises() {
 }
 
 #[test]
+fn tiered_records_are_never_lost() {
+    assert_reached(&run("tier"), stream_sim::tier::OUTCOMES.iter().chain(stream_sim::store::OUTCOMES).copied());
+}
+
+#[test]
 fn consumers_never_share_a_partition() {
     assert_reached(&run("consumers"), replication::CONSUMER_OUTCOMES.iter().copied());
 }

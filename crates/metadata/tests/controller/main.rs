@@ -50,6 +50,11 @@ fn configs() {
 }
 
 #[test]
+fn tiered() {
+    check("tiered.txt");
+}
+
+#[test]
 fn elections() {
     check("elections.txt");
 }

@@ -31,3 +31,6 @@ pub use state::SegmentState;
 pub use sweep::{BACKUPS_BEFORE_DELETION, TopicRemoval};
 pub use uploader::{Action, Backlog, Outcome, TierProblem, Uploader};
 pub use view::{PartitionView, TierPolicy};
+
+#[cfg(test)]
+mod tests;

@@ -4,15 +4,17 @@ use std::collections::BTreeMap;
 
 use stream_metadata::acl::{AclFilter, NewAcl};
 use stream_metadata::controller::{
-    AllocateProducerIds, AlterClientQuotas, AlterConfigs, AlterPartition, AlterPartitionReassignments, ConfigChange,
-    ConfigOperation, CreateAcls, CreatePartitions, CreateTopics, DeleteAcls, DeleteTopics, ElectLeaders, ElectionType,
-    FeatureUpdate, FenceBroker, GrowInternalTopics, InSyncReplicas, IncrementalAlterConfigs, NewPartitions, NewTopic,
-    OfflineLogDirs, PartitionReassignment, QuotaChange, RegisterBroker, ShutDownBroker, StepAside, TopicSelector,
-    UnfenceBroker, UnregisterBroker, UpdateFeatures,
+    AllocateProducerIds, AlterClientQuotas, AlterConfigs, AlterPartition, AlterPartitionReassignments, CommitManifest,
+    CompleteTieredRemoval, ConfigChange, ConfigOperation, CreateAcls, CreatePartitions, CreateTopics, DeleteAcls,
+    DeleteTopics, ElectLeaders, ElectionType, FeatureUpdate, FenceBroker, GrowInternalTopics, InSyncReplicas,
+    IncrementalAlterConfigs, NewPartitions, NewTopic, OfflineLogDirs, PartitionReassignment, QuotaChange,
+    RegisterBroker, ShutDownBroker, StepAside, TopicSelector, UnfenceBroker, UnregisterBroker, UpdateFeatures,
 };
 use stream_metadata::image::SupportedVersions;
 use stream_metadata::{Command, ConfigResource, ConfigResourceType, Endpoint, MetadataImage, SecurityProtocol};
-use stream_types::{LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, TopicPartition, Uuid};
+use stream_types::{
+    LeaderEpoch, ManifestId, NodeId, Offset, PartitionEpoch, PartitionIndex, TieredRange, TopicPartition, Uuid,
+};
 
 use super::CLUSTER;
 
@@ -26,6 +28,8 @@ pub(crate) fn command(words: &[&str], image: &MetadataImage) -> Command {
         "unfence" => Command::UnfenceBroker(UnfenceBroker { broker_id: node(rest[0]), broker_epoch: number(rest[1]) }),
         "leave" => Command::ShutDownBroker(ShutDownBroker { broker_id: node(rest[0]), broker_epoch: number(rest[1]) }),
         "isr" => Command::AlterPartition(isr(rest, image)),
+        "manifest" => Command::CommitManifest(manifest(rest, image)),
+        "removed" => Command::CompleteTieredRemoval(CompleteTieredRemoval { topic_id: last_deleted(image) }),
         "move" => Command::AlterPartitionReassignments(moves(rest)),
         "offline" => Command::OfflineLogDirs(offline(rest, image)),
         "full" => Command::StepAside(aside(rest, image, true)),
@@ -80,6 +84,19 @@ pub(crate) fn command(words: &[&str], image: &MetadataImage) -> Command {
         }
         other => panic!("no such verb: {other}"),
     }
+}
+
+/// `BROKER PARTITION LEADER-EPOCH SEQUENCE START END`
+fn manifest(words: &[&str], image: &MetadataImage) -> CommitManifest {
+    let TopicPartition { topic, partition } = partition(words[1]);
+    let manifest = ManifestId { sequence: number(words[3]), leader_epoch: LeaderEpoch(number(words[2])), checksum: !0 };
+    let (start, end) = (Offset(number(words[4])), Offset(number(words[5])));
+    let range = TieredRange { manifest, start, end, ..TieredRange::default() };
+    CommitManifest { broker_id: node(words[0]), topic_id: image.topic(&topic).expect("a topic").id, partition, range }
+}
+
+fn last_deleted(image: &MetadataImage) -> Uuid {
+    image.deleted_topics().last().expect("a deleted topic")
 }
 
 /// `FEATURE=LEVEL [lower]`

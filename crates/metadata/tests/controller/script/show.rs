@@ -75,6 +75,11 @@ pub(crate) fn record(record: &MetadataRecord, before: &MetadataImage, after: &Me
             let entity = r.entity.iter().map(|part| format!("{}={}", part.entity_type, name(&part.entity_name)));
             format!("ClientQuota {} {} {value}", entity.collect::<Vec<_>>().join(","), r.key)
         }
+        MetadataRecord::TieredManifest(r) => {
+            let (topic, offsets) = (name(r.topic_id), r.start_offset..r.end_offset);
+            format!("TieredManifest {topic}-{} sequence {} offsets {offsets:?}", r.partition_id, r.sequence)
+        }
+        MetadataRecord::TieredTopicRemoval(r) => format!("TieredTopicRemoval complete {}", r.is_complete),
         MetadataRecord::ProducerIds(r) => format!("ProducerIds next {}", r.next_producer_id),
         MetadataRecord::AccessControlEntry(r) => format!("AccessControlEntry {}", acl(r)),
         MetadataRecord::RemoveAccessControlEntry(r) => {
