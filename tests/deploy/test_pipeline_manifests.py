@@ -95,8 +95,9 @@ def test_the_overlay(network, minio, endpoint, tmp_path):
     validate(objects)
     container(objects)["env"].append({"name": "KAFKA_CFG_HANZO_BACKUP_INTERVAL_MS", "value": "1000"})
     identity = authority.issue("broker", hosts=("*.insights-kafka.hanzo.svc", "*.insights-kafka.hanzo.svc.cluster.local"))
+    tls = {"tls-combined.pem": identity.key_pem + identity.chain_pem, "ca.crt": authority.pem_file.read_bytes()}
     secrets = [
-        secret("insights-kafka-tls", {"tls-combined.pem": identity.key_pem + identity.chain_pem, "ca.crt": authority.pem_file.read_bytes()}),
+        secret("insights-kafka-tls", tls),
         secret("insights-kafka-store", {"url": bucket.url.encode(), "endpoint": endpoint.encode(), **KEYS}),
         secret("insights-capture", {"tokens": b"phc_1:team_1"}),
     ]
@@ -111,7 +112,8 @@ def test_the_overlay(network, minio, endpoint, tmp_path):
 
     capture = network.apply_deployment(objects + secrets, 1)
     assert admitted_ports(objects, {}, "insights-capture") == {3000}
-    assert only(objects, "Service", "insights-capture")["spec"]["selector"] == only(objects, "Deployment")["spec"]["selector"]["matchLabels"]
+    labels = only(objects, "Deployment")["spec"]["template"]["metadata"]["labels"]
+    assert only(objects, "Service", "insights-capture")["spec"]["selector"] == labels
     assert [file.name for file in (capture.root / "etc/hanzo-stream/tls").iterdir()] == ["ca.crt"]
     url = f"http://{network.address(1)}"
     wait_for(lambda: network.curl(f"{url}:3000/healthz")[0] == network.curl(f"{url}:8080/healthz")[0] == 200, 60, network.logs)
@@ -129,7 +131,8 @@ def test_the_overlay(network, minio, endpoint, tmp_path):
 
 
 def chart(*settings: str) -> list[dict]:
-    command = [TOOLS / "kubernetes/bin/helm", "template", "orders", DEPLOY / "helm/hanzo-stream", "--namespace", "hanzo", "--set", ",".join(settings)]
+    command = [TOOLS / "kubernetes/bin/helm", "template", "orders", DEPLOY / "helm/hanzo-stream", "--namespace", "hanzo"]
+    command += ["--set", ",".join(settings)]
     objects = list(yaml.safe_load_all(subprocess.run(command, check=True, capture_output=True, text=True, timeout=60).stdout))
     validate(objects)
     return [*objects, secret("keys", KEYS)]

@@ -70,7 +70,8 @@ def ingest(cluster: ProductionCluster, directory: Path) -> Process:
     directory.mkdir()
     (directory / "rows").touch()
     program = [analytics.PYTHON, Path(__file__).with_name("clickhouse_ingest.py")]
-    return Process([*program, directory, cluster.bootstrap, cluster.ca_file, password("analytics-ingest")], directory / "log", analytics.ENVIRONMENT)
+    arguments = [directory, cluster.bootstrap, cluster.ca_file, password("analytics-ingest")]
+    return Process([*program, *arguments], directory / "log", analytics.ENVIRONMENT)
 
 
 @pytest.mark.timeout(900)
