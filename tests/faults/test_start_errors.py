@@ -257,7 +257,6 @@ RELIED_ON = {
     "broker.rack": ("${file:/etc/rack:name}", "add 'file' to config.providers"),
     "cordoned.log.dirs": ("/data/old", "remove the key"),
     "remote.log.storage.system.enable": ("true", "hanzo.store.url"),
-    "remote.log.storage.manager.class.name": ("org.example.Storage", "set hanzo.store.url"),
     "metadata.log.dir": ("/metadata", "list this directory first"),
     "controller.quorum.bootstrap.servers": ("kafka-1:9094,kafka-2:9094", "list the nodes in controller.quorum.voters"),
 }
@@ -269,6 +268,12 @@ def test_a_setting_that_somebody_relies_on_is_not_ignored(tmp_path, key):
     for flags in ([], ["--check"]):
         assert_refused(server(tmp_path / "data", *flags, **{key: value}), f"{key}={value} (--set)", instead)
     assert not (tmp_path / "data").exists()
+
+
+def test_a_java_storage_class_is_refused_with_tiered_storage(tmp_path):
+    key = "remote.log.storage.manager.class.name"
+    settings = {key: "org.example.Storage", "remote.log.storage.system.enable": "true", "hanzo.store.url": f"file://{tmp_path}"}
+    assert_refused(server(tmp_path / "data", **settings), key, "Java storage plug-ins do not run here")
 
 
 def test_a_configuration_file_that_cannot_be_read(tmp_path):

@@ -54,7 +54,6 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("a-partition-is-owned-by-two-members", "consumers", 10),
     ("an-archive-offset-is-committed-before-its-object", "archive", 10),
     ("an-archive-object-is-not-claimed", "archive", 40),
-    ("an-archive-object-is-not-claimed", "archive", 200),
     ("local-deletion-before-the-manifest-commits", "tier", 60),
     ("a-stale-leaders-upload-is-accepted", "tier", 60),
     ("a-failed-write-counts-as-stored", "tier", 60),

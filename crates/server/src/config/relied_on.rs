@@ -19,6 +19,11 @@ pub(crate) fn refuse(reader: Reader<'_>) -> Result<(), ConfigError> {
     if reader.bool(TIERING)? && is_broker && reader.text("hanzo.store.url").is_none() {
         return Err(reader.invalid(TIERING, "tiered storage needs an object store; set hanzo.store.url"));
     }
+    const STORAGE_CLASS: &str = "remote.log.storage.manager.class.name";
+    if reader.bool(TIERING)? && reader.text(STORAGE_CLASS).is_some() {
+        let problem = "Java storage plug-ins do not run here, and their segments cannot be read; remove the key";
+        return Err(reader.invalid(STORAGE_CLASS, problem));
+    }
     const METADATA: &str = "metadata.log.dir";
     let first = list(reader.text("log.dirs").or(reader.text("log.dir")).unwrap_or_default()).next();
     if reader.text(METADATA).is_some_and(|dir| first != Some(dir)) {

@@ -8,7 +8,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
     boolean("follower.fetch.last.tiered.offset.enable", "false")
         .cluster_wide()
         .doc("Whether a new follower begins after what tiered storage holds already."),
-    int("remote.fetch.max.wait.ms", "500").from(1).cluster_wide().live().doc("How long a fetch waits for tiered storage."),
+    int("remote.fetch.max.wait.ms", "500")
+        .from(1)
+        .cluster_wide()
+        .live()
+        .doc("How long a fetch waits for tiered storage."),
     long("remote.list.offsets.request.timeout.ms", "30000")
         .from(1)
         .cluster_wide()
@@ -103,8 +107,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("remote.log.reader.threads", "10").from(1).cluster_wide().doc("How many threads read from tiered storage."),
     unset("remote.log.storage.manager.class.name", ConfigType::String)
         .check(Check::NonEmpty)
-        .doc("The class that stores tiered segments.")
-        .refused("Java storage plug-ins do not run here, and their segments cannot be read; remove the key, and set hanzo.store.url"),
+        .doc("The class that stores tiered segments."),
     unset("remote.log.storage.manager.class.path", ConfigType::String)
         .doc("Where the class that stores tiered segments is found."),
     string("remote.log.storage.manager.impl.prefix", "rsm.config.")
