@@ -377,6 +377,19 @@ def test_a_bad_object_gives_one_message_and_a_finding(node, node_bucket, pattern
     wait_for(lambda: not findings(), SECONDS, "the finding ends")
 
 
+def test_the_batches_around_a_damaged_one_are_readable_and_the_console_says_what_is_missing(node, node_bucket):
+    topic = tiered_topic(node, "one-bad-batch", remote=500)
+    [key] = [key for key in objects(node, node_bucket, topic, ".log") if value(250) in node_bucket.read(key)]
+    node.expect_complaint(f"read of {topic}-0 failed: .* the batch at offset 200 ")
+    node_bucket.damage(key, node_bucket.read(key).index(value(250)))
+    with node.connect() as connection:
+        assert bases(fetched(connection, topic, 100)) == [100]
+        wait_for_storage_error(connection, topic, 200)
+        assert consume(node, topic, offset=300) == {0: expected(range(300, 600))}
+        result = api(node, 1).get(f"/topics/{topic}/messages?order=oldest&from=200")
+        assert result["missing_partitions"] == [0] and "KAFKA_STORAGE_ERROR" in result["missing"][0]["what"], result
+
+
 def test_the_fetch_rate_limits_downloads_and_can_be_raised(node):
     topic = tiered_topic(node, "rate", remote=1000)
     key = "remote.log.manager.fetch.max.bytes.per.second"
