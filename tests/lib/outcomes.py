@@ -20,6 +20,7 @@ ALLOWED_SKIPS = (
     # It checks a fixture against Apache Kafka, so it needs --kafka.
     (r"tools/test_keys\.py::", "the record is compared with Apache Kafka only"),
     # Too slow for every run.
+    (r"capture/test_production\.py::test_capture_leaves_a_leader_that_hangs", "runs with --long"),
     (r"(adopt/test_undo|faults/test_hostile|planted/test_planted|tools/test_matrix|wire/test_delayed_requests)\.py::", r".* --long"),
     (r"store/test_archive\.py::", "runs with --long"),
     (r"(attached/test_(connect|flink|quix|spring)|clients/test_transactions)\.py::", "runs with --long"),
