@@ -248,10 +248,12 @@ def test_retention_and_delete_records_delete_remote_segments(brokers, topic_name
 
 
 def test_retention_waits_for_the_archive(node, topic_name):
-    topic = Topic(
-        node, topic_name(), TIERED | {"hanzo.archive": "jsonl", "hanzo.archive.interval.ms": str(HOUR_MS), "retention.bytes": "1"}
-    )
-    topic.write(2 * SEGMENT + BATCH)
+    topic = Topic(node, topic_name(), TIERED)
+    topic.write(BATCH)
+    # The archive's first round does not wait for the interval.
+    assert topic.alter({"hanzo.archive": "jsonl", "hanzo.archive.interval.ms": str(HOUR_MS), "retention.bytes": "1"})[0] == 0
+    wait_for(lambda: node.store.keys(f"archive/{topic.name}/"), SECONDS, "the first batch is archived", every=0.1)
+    topic.write(2 * SEGMENT)
     # The commit that adds a segment would also drop the one before.
     topic.wait_for_offset(PENDING_UPLOAD, 2000)
     assert (topic.metric("segments"), topic.offset(EARLIEST)) == (2, 0)

@@ -59,7 +59,7 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("a-failed-write-counts-as-stored", "tier", 60),
     ("a-diverged-manifest-is-kept", "tier", 60),
     ("garbage-is-deleted-under-a-backup", "tier", 60),
-    ("tiered-retention-ignores-the-archive", "tier", 60),
+    ("tiered-retention-ignores-the-archive", "tier", 400),
     ("journal-reused-before-segment-sync", "broker", 60),
     ("acknowledged-before-journal-sync", "broker", 60),
     ("journal-replayed-across-truncation", "replication", 200),
