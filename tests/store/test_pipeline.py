@@ -15,6 +15,7 @@ from lib.archive import wait_for_archived
 from lib.broker import REPOSITORY, wait_for
 from lib.capture import TEAM, TOPIC, Tail, enable_capture, event, run_sdk
 from lib.events import Generator
+from lib.ports import free_port
 from lib.process import Process
 from lib.production import ProductionCluster, password
 from lib.workload import NO_REBOOTSTRAP
@@ -66,18 +67,28 @@ def wait_until_fully_replicated(cluster: ProductionCluster) -> None:
     wait_for(is_complete, SECONDS, "every replica is in sync", every=0.2)
 
 
-def ingest(cluster: ProductionCluster, directory: Path) -> Process:
+def add_listener_without_tls(cluster: ProductionCluster) -> str:
+    """Returns its bootstrap servers. The librdkafka in chdb is built without TLS."""
+    for broker in cluster.brokers.values():
+        broker.ports["ANALYTICS"], broker.protocols["ANALYTICS"] = free_port(), "SASL_PLAINTEXT"
+        broker.settings["listener.security.protocol.map"] += ",ANALYTICS:SASL_PLAINTEXT"
+        if "listeners" in broker.settings:
+            broker.settings["listeners"] += f",ANALYTICS://{broker.host}:{broker.ports['ANALYTICS']}"
+    return ",".join(f"{broker.host}:{broker.ports['ANALYTICS']}" for broker in cluster.brokers.values())
+
+
+def ingest(servers: str, directory: Path) -> Process:
     directory.mkdir()
     (directory / "rows").touch()
     program = [analytics.PYTHON, Path(__file__).with_name("clickhouse_ingest.py")]
-    arguments = [directory, cluster.bootstrap, cluster.ca_file, password("analytics-ingest")]
+    arguments = [directory, servers, password("analytics-ingest")]
     return Process([*program, *arguments], directory / "log", analytics.ENVIRONMENT)
 
 
 @pytest.mark.timeout(900)
 def test_every_acknowledged_event_reaches_clickhouse_and_the_archive(own_production, bucket, tmp_path):
     cluster = own_production({"hanzo.catalog.file": str(CATALOG), "group.initial.rebalance.delay.ms": "0", **bucket.settings()})
-    urls = enable_capture(cluster)
+    urls, servers = enable_capture(cluster), add_listener_without_tls(cluster)
     for broker in cluster.brokers.values():
         broker.variables = {f"{user.upper().replace('-', '_')}_PASSWORD": password(user) for user in USERS}
     cluster.start()
@@ -86,7 +97,7 @@ def test_every_acknowledged_event_reaches_clickhouse_and_the_archive(own_product
     cluster.sync()
     services = Services(cluster, urls)
 
-    with ingest(cluster, tmp_path / "clickhouse") as clickhouse:
+    with ingest(servers, tmp_path / "clickhouse") as clickhouse:
 
         def wait_for_clickhouse() -> None:
             def rows() -> set[tuple[str, ...]]:
