@@ -50,7 +50,7 @@ pub struct Capture {
 }
 
 /// Counters since the start, and current values.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Stats {
     /// Responses by status.
     pub responses: Vec<(u16, u64)>,

@@ -32,7 +32,6 @@ impl Collector for BrokerCollector {
         let state = state::take(&self.broker);
         let mut families = Families::default();
         scrape::write(&mut families, &self.broker.metrics, &state, self.broker.config.metrics);
-        super::capture::write(&mut families, self.broker.capture.get().map(stream_capture::Capture::stats).as_ref());
         families.into_vec()
     }
 }

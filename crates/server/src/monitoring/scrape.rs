@@ -32,6 +32,8 @@ pub(crate) struct ClusterState {
     pub(crate) store: StoreMetrics,
     /// Downloads from tiered storage.
     pub(crate) remote_reads: ReadStats,
+    /// None without capture.
+    pub(crate) capture: Option<stream_capture::Stats>,
     /// None without REST produce.
     pub(crate) rest: Option<stream_capture::RestStats>,
     /// Topics of the cluster, and how many partitions they have.
@@ -154,6 +156,7 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     state.store.write(families);
     remote_reads::write(families, &state.remote_reads);
     state.backup.write(families);
+    super::capture::write(families, state.capture.as_ref());
     super::rest::write(families, state.rest.as_ref());
     write_quorum(families, &state.quorum);
     write_log_dirs(families, state);

@@ -29,6 +29,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         store: StoreMetrics::take(broker),
         remote_reads: broker.remote_reads.stats(),
         backup: BackupMetrics::take(broker),
+        capture: broker.capture.get().map(stream_capture::Capture::stats),
         rest: broker.rest.get().map(stream_capture::Rest::stats),
         open_transactions: open_transactions::blockers(broker, &image),
         tiering: TieringMetrics::take(broker),
