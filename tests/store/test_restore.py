@@ -238,9 +238,16 @@ def test_a_damaged_backup_is_replaced_by_the_previous_one_or_named(node_on, stor
         intact = store.read(key)
         for harm, word in ((store.damage, "damaged"), (store.delete, "missing")):
             harm(key)
-            [warning] = re.findall("^warning: .*", run(broker, "restore", "--dry-run"), re.MULTILINE)
+            report = run(broker, "restore", "--dry-run")
+            [warning] = re.findall("^warning: .*", report, re.MULTILINE)
+            assert "the backup is damaged" in report and "intact" not in report
             assert key in warning and word in warning and "the previous backup of broker 1 is used" in warning
         store.write(key, intact)
+
+    owner = store.read("cluster")
+    store.delete("cluster")
+    assert "has the backups of a cluster: run `hanzo-stream restore`" in run(broker, "server", status=2)
+    store.write("cluster", owner)
 
     intact = store.read(shared)
     store.damage(shared)

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use stream_client::Connection;
+use stream_remote::backup::MANIFESTS;
 use stream_store::{Store, StoreError};
 use stream_types::NodeId;
 use tokio::task::JoinSet;
@@ -44,19 +45,27 @@ pub(super) async fn check(config: &ServerConfig, patience: &Patience) -> Result<
 
 async fn check_unowned(store: &Store, patience: &Patience) -> Result<(), String> {
     let may_pass = |error: &StoreError| matches!(error, StoreError::Timeout { .. } | StoreError::Unavailable { .. });
-    match patience.keep_trying(may_pass, async || store.read_owner().await).await {
+    match patience.keep_trying(may_pass, async || sign_of_a_cluster(store).await).await {
         Ok(None) | Err(StoreError::NoBucket { .. } | StoreError::NoDirectory { .. }) => Ok(()),
-        Ok(Some(owner)) => Err(format!(
-            "the data directory is empty, but the object store {} belongs to cluster {}: run `hanzo-stream restore` with this \
-             configuration to bring that cluster back, or set another hanzo.store.url for a new one",
-            store.url(),
-            owner.cluster_id
+        Ok(Some(sign)) => Err(format!(
+            "the data directory is empty, but the object store {} {sign}: run `hanzo-stream restore` with this configuration to \
+             bring that cluster back, or set another hanzo.store.url for a new one",
+            store.url()
         )),
         Err(error) => Err(format!(
             "the data directory is empty, and no new cluster is founded until the object store shows that there is none to \
              restore: {error}"
         )),
     }
+}
+
+/// Backups count too: `restore` does not need the `cluster` object, and would refuse them under a new owner.
+async fn sign_of_a_cluster(store: &Store) -> Result<Option<String>, StoreError> {
+    if let Some(owner) = store.read_owner().await? {
+        return Ok(Some(format!("belongs to cluster {}", owner.cluster_id)));
+    }
+    let has_backups = !store.list(MANIFESTS).await?.is_empty();
+    Ok(has_backups.then(|| "has the backups of a cluster".to_owned()))
 }
 
 /// Waits until one of the other voters has a cluster, or all of them have none. Until then this node could neither join nor found one.

@@ -40,7 +40,7 @@ pub enum OfflineError {
     /// Every backup of a broker needs an object that is damaged or missing.
     #[error(
         "{damage}, and broker {node} has no earlier backup that is intact; nothing was changed{}",
-        if *.skips_damaged { "" } else { "; --skip-damaged restores what is left" }
+        if *.skips_damaged { "" } else { "; --skip-damaged restores what is left, if the metadata is intact" }
     )]
     NoIntactBackup {
         /// The broker.

@@ -58,7 +58,10 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
     plan.warnings.extend(unread);
     if options.dry_run {
         report::print(config, &plan, &[]);
-        print_line("this was a dry run: the backup is intact, and nothing was changed");
+        let state = if plan.warnings.is_empty() { "is intact" } else { "is damaged (see the warnings)" };
+        print_line(&format!(
+            "this was a dry run, and nothing was changed: the backup {state}; tiered segments were not read"
+        ));
         return Ok(());
     }
     let target = target.begin()?;

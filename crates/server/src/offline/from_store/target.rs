@@ -84,7 +84,7 @@ impl Target {
             let is_listed = (index == 0 && self.marker().exists()) || listed.lines().any(|line| Path::new(line) == dir);
             if let Some(name) = entries.iter().map(|entry| &entry.name).min().filter(|_| !is_listed) {
                 return Err(OfflineError::Refused(format!(
-                    "data directory {} is not empty (it has {}): restore needs empty directories",
+                    "data directory {} is not empty (it has {}): restore needs empty directories; name another with --data-dir",
                     dir.display(),
                     name.escape_debug()
                 )));
