@@ -114,6 +114,7 @@ impl World {
                 trace.note(format_args!("{} broker {node} crashed", self.now));
                 self.brokers[node] = Broker::new(node, self.brokers[node].process + 1, self.now, &mut self.random);
             }
+            514..520 => return partition.write_and_remove_tombstones(self.now, &mut self.random, trace),
             _ => return Ok(()),
         }
         self.metadata_offset += 1;

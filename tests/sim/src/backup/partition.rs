@@ -101,6 +101,13 @@ impl Partition {
         Ok(())
     }
 
+    /// Tombstones come and go between two backups.
+    pub(super) fn write_and_remove_tombstones(&mut self, now: u64, random: &mut Random, trace: &mut Trace) -> Checked {
+        (0..KEYS * 2).try_for_each(|_| self.append(now, random))?;
+        self.compact(now, trace)?;
+        self.compact(now + CONFIG.delete_retention_ms.unsigned_abs() + 1, trace)
+    }
+
     pub(super) fn tier(&mut self, random: &mut Random, trace: &mut Trace) {
         if self.kind == Kind::Tiered {
             self.tiered = self.tiered.plus(random.below((self.end().0 - self.tiered.0) as u64 / 2 + 1) as i64);
