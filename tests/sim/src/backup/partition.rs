@@ -92,7 +92,7 @@ impl Partition {
     }
 
     pub(super) fn compact(&mut self, now: u64, trace: &mut Trace) -> Checked {
-        let plan = (self.kind == Kind::Compacted).then(|| self.log.plan_compaction(Offset::ZERO));
+        let plan = (self.kind == Kind::Compacted).then(|| self.log.plan_compaction(self.compacted));
         let Some(plan) = plan.flatten() else { return Ok(()) };
         let replacement = plan.run(WallMillis(now as i64), 1 << 16, &mut |_| ()).map_err(failed)?;
         self.log.apply_compaction(replacement)?;
@@ -103,8 +103,9 @@ impl Partition {
 
     /// Tombstones come and go between two backups.
     pub(super) fn write_and_remove_tombstones(&mut self, now: u64, random: &mut Random, trace: &mut Trace) -> Checked {
-        (0..KEYS * 2).try_for_each(|_| self.append(now, random))?;
+        (0..KEYS).try_for_each(|_| self.append(now, random))?;
         self.compact(now, trace)?;
+        (0..KEYS).try_for_each(|_| self.append(now, random))?;
         self.compact(now + CONFIG.delete_retention_ms.unsigned_abs() + 1, trace)
     }
 
