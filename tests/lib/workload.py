@@ -201,9 +201,9 @@ class Workload:
         return value
 
     def _create(self, topic: str, life: int) -> list[Log]:
-        admin = self._cluster.admin()
-
         def is_created() -> bool:
+            # A new client for each attempt: an old one may keep waiting for a controller that was killed.
+            admin = self._cluster.admin()
             try:
                 admin.create_topics([NewTopic(topic, PARTITIONS)], operation_timeout=10, request_timeout=10)[topic].result(_SECONDS)
             except KafkaException as error:
