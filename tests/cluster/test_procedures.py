@@ -76,9 +76,9 @@ def under_load(nodes, topic_name, seed):
     """Starts the named nodes, or all, and the workload."""
     with ExitStack() as stack:
 
-        def start(cluster: Cluster, *numbers: int) -> Workload:
+        def start(cluster: Cluster, *numbers: int, producer_settings: dict | None = None) -> Workload:
             cluster.start(*numbers)
-            workload = stack.enter_context(Workload(cluster, topic_name, seed))
+            workload = stack.enter_context(Workload(cluster, topic_name, seed, producer_settings))
             workload.start()
             return workload
 
@@ -113,7 +113,8 @@ def test_one_broker_grows_to_three_while_acks_all_continues(nodes, under_load):
         del broker.settings["min.insync.replicas"]
     first, grown = cluster.brokers[1], dict(cluster.brokers[1].settings)
     first.settings |= {"controller.quorum.voters": grown["controller.quorum.voters"].split(",")[0], "default.replication.factor": "1"}
-    workload = under_load(cluster, 1)
+    # These producers do not bootstrap again, so they must learn of the new brokers before the first is killed.
+    workload = under_load(cluster, 1, producer_settings={"topic.metadata.refresh.interval.ms": 200})
     cluster.create_topic("large", 1, replicas=1, config={"leader.replication.throttled.replicas": "*"})
     cluster.create_topic("strict", 1, replicas=1, config={"min.insync.replicas": "2"})
     cluster.command("perf", "produce", "large", "--records", "8000", "--record-size", "1000")

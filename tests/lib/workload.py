@@ -75,7 +75,8 @@ class Workload:
     """Two idempotent producers and a group of two on a topic that stays; beside them a topic that is deleted and created again all the time,
     with a group that reads every life of it; and somebody who asks who leads and what is committed."""
 
-    def __init__(self, cluster: Cluster, topic_name: Callable[[str], str], seed: int):
+    def __init__(self, cluster: Cluster, topic_name: Callable[[str], str], seed: int, producer_settings: dict | None = None):
+        self._producer_settings = producer_settings or {}
         self.events: list[Event] = []
         self.acknowledged = 0
         self.lives = 0
@@ -245,7 +246,7 @@ class Workload:
         settings = {"acks": "all", "enable.idempotence": True, "linger.ms": 5, "message.timeout.ms": 170_000}
         # A producer that reconnects just after its topic was deleted would create it again, with a single partition.
         settings["allow.auto.create.topics"] = False
-        return Producer({**CLIENT, **settings, "bootstrap.servers": self._cluster.bootstrap})
+        return Producer({**CLIENT, **settings, **self._producer_settings, "bootstrap.servers": self._cluster.bootstrap})
 
     def _send(self, producer: Producer, record: Record) -> None:
         def on_delivery(error: KafkaError | None, message) -> None:
