@@ -12,10 +12,8 @@ import yaml
 
 from lib.broker import TOOLS, wait_for
 from lib.certificates import Authority
-from lib.hosts import Hosts
-from lib.image import assemble
 from lib.manifests import DEPLOY, KUBERNETES, container, only, render, render_secured
-from lib.pods import CLIENT, PodNetwork, admitted_ports, content, secret
+from lib.pods import PodNetwork, admitted_ports, content, secret, tls_secret
 from lib.ports import free_port
 
 SECURED = KUBERNETES / "overlays/secured"
@@ -25,33 +23,8 @@ CONSOLE = "http://localhost:8080/api/v1/cluster"
 
 
 @pytest.fixture(scope="module")
-def image(tmp_path_factory):
-    root = tmp_path_factory.mktemp("image") / "root"
-    assemble(root)
-    return root
-
-
-@pytest.fixture(scope="module")
-def hosts():
-    with Hosts(CLIENT) as made:
-        yield made
-
-
-@pytest.fixture
-def network(tmp_path, image, hosts):
-    made = PodNetwork(tmp_path, image, hosts)
-    yield made
-    made.close()
-
-
-@pytest.fixture(scope="module")
 def authority(tmp_path_factory):
     return Authority(tmp_path_factory.mktemp("authority"))
-
-
-def tls_secret(authority: Authority, name: str, *names: str) -> dict:
-    identity = authority.issue(name, hosts=names)
-    return secret(name, {"tls-combined.pem": identity.key_pem + identity.chain_pem, "ca.crt": authority.pem_file.read_bytes()})
 
 
 def with_cluster_id(objects: list[dict], cluster_id: str) -> list[dict]:

@@ -12,36 +12,14 @@ import yaml
 from lib.archive import values, wait_for_archived
 from lib.broker import TOOLS, wait_for
 from lib.certificates import Authority
-from lib.hosts import Hosts
-from lib.image import assemble
 from lib.manifests import DEPLOY, KUBERNETES, container, only, render, render_secured
 from lib.object_store import ACCESS_KEY, SECRET_KEY, Minio
-from lib.pods import CLIENT, PodNetwork, admitted_ports, secret
+from lib.pods import PodNetwork, admitted_ports, secret, tls_secret
 from lib.s3_gateway import Gateway
 
 KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY.encode(), "AWS_SECRET_ACCESS_KEY": SECRET_KEY.encode()}
 ADMIN = ("--command-config", "/etc/hanzo-stream/admin/client.properties")
 EVENT = json.dumps({"api_key": "phc_1", "event": "signed_up", "distinct_id": "ada"})
-
-
-@pytest.fixture(scope="module")
-def image(tmp_path_factory):
-    root = tmp_path_factory.mktemp("image") / "root"
-    assemble(root)
-    return root
-
-
-@pytest.fixture(scope="module")
-def hosts():
-    with Hosts(CLIENT) as made:
-        yield made
-
-
-@pytest.fixture
-def network(tmp_path, image, hosts):
-    made = PodNetwork(tmp_path, image, hosts)
-    yield made
-    made.close()
 
 
 @pytest.fixture(scope="module")
@@ -94,10 +72,8 @@ def test_the_overlay(network, minio, endpoint, tmp_path):
     objects = render_secured(tmp_path, {name: f"{name.lower()}-7" for name in names}, "pipeline")
     validate(objects)
     container(objects)["env"].append({"name": "KAFKA_CFG_HANZO_BACKUP_INTERVAL_MS", "value": "1000"})
-    identity = authority.issue("broker", hosts=("*.insights-kafka.hanzo.svc", "*.insights-kafka.hanzo.svc.cluster.local"))
-    tls = {"tls-combined.pem": identity.key_pem + identity.chain_pem, "ca.crt": authority.pem_file.read_bytes()}
     secrets = [
-        secret("insights-kafka-tls", tls),
+        tls_secret(authority, "insights-kafka-tls", "*.insights-kafka.hanzo.svc", "*.insights-kafka.hanzo.svc.cluster.local"),
         secret("insights-kafka-store", {"url": bucket.url.encode(), "endpoint": endpoint.encode(), **KEYS}),
         secret("insights-capture", {"tokens": b"phc_1:team_1"}),
     ]

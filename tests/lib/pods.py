@@ -11,6 +11,7 @@ from pathlib import Path
 
 from lib import secrets
 from lib.broker import wait_for
+from lib.certificates import Authority
 from lib.hosts import Hosts
 from lib.image import Pod, entry_point
 from lib.manifests import container, only
@@ -21,6 +22,11 @@ CLIENT = 4
 def secret(name: str, data: dict[str, bytes]) -> dict:
     """A Secret that the operator creates."""
     return {"kind": "Secret", "metadata": {"name": name}, "data": {key: base64.b64encode(text).decode() for key, text in data.items()}}
+
+
+def tls_secret(authority: Authority, name: str, *names: str) -> dict:
+    identity = authority.issue(name, hosts=names)
+    return secret(name, {"tls-combined.pem": identity.key_pem + identity.chain_pem, "ca.crt": authority.pem_file.read_bytes()})
 
 
 def content(objects: list[dict], kind: str, name: str) -> dict[str, str]:
