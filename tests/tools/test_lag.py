@@ -93,10 +93,10 @@ def test_watching_tells_how_fast_a_group_reads(broker, topic_name):
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as watching:
         try:
             assert json.loads(watching.stdout.readline())[0]["read_per_second"] is None
-            for offset in range(20, 100, 10):
+            # A rate takes two commits that the command saw separately.
+            for offset in (50, 90):
                 run(broker, "groups", "reset-offsets", topic, "--topic", topic, "--to-offset", str(offset), "--execute")
-            # Lines queue up while the commands run.
-            seen = next(group for line in watching.stdout for group in json.loads(line) if group["lag"] == 910)
+                seen = next(group for line in watching.stdout for group in json.loads(line) if group["lag"] == 1000 - offset)
             assert seen["read_per_second"] > 0 and seen["written_per_second"] == 0
             assert seen["caught_up_in_seconds"] == pytest.approx(seen["lag"] / seen["read_per_second"])
         finally:
