@@ -9,30 +9,19 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException, Producer
 
 from lib import isolation
-from lib.broker import REPOSITORY, wait_for
+from lib.broker import wait_for
+from lib.catalog import login, start_with_catalog
 from lib.events import Generator
 from lib.process import Process
-from lib.production import password
-from lib.workload import NO_REBOOTSTRAP
 
-CATALOG = REPOSITORY / "config" / "topics.yaml"
-USERS = ["llm-gateway", "insights-capture", "iam-service", "billing-aggregator", "analytics-ingest", "audit-archiver"]
 SECONDS = 120
 
 
 @pytest.fixture
 def cluster(own_production):
-    cluster = own_production({"hanzo.catalog.file": str(CATALOG), "transaction.state.log.num.partitions": "4"})
-    for broker in cluster.brokers.values():
-        broker.variables = {f"{user.upper().replace('-', '_')}_PASSWORD": password(user) for user in USERS}
-    cluster.start()
-    cluster.command("apply", CATALOG, "--only", "schemas,topics", "--yes", "--registry", cluster.registry_url())
-    cluster.sync()
+    cluster = own_production({"transaction.state.log.num.partitions": "4"})
+    start_with_catalog(cluster)
     return cluster
-
-
-def login(cluster, user: str) -> dict:
-    return {**cluster.client(user), "sasl.mechanism": "SCRAM-SHA-256", "reconnect.backoff.max.ms": 500, **NO_REBOOTSTRAP}
 
 
 def billed(event: dict) -> tuple[str, str, int]:

@@ -12,16 +12,14 @@ from confluent_kafka import Producer
 
 from lib import analytics
 from lib.archive import wait_for_archived
-from lib.broker import REPOSITORY, wait_for
+from lib.broker import wait_for
 from lib.capture import TEAM, TOPIC, Tail, enable_capture, event, run_sdk
+from lib.catalog import login, start_with_catalog
 from lib.events import Generator
 from lib.ports import free_port
 from lib.process import Process
 from lib.production import ProductionCluster, password
-from lib.workload import NO_REBOOTSTRAP
 
-CATALOG = REPOSITORY / "config" / "topics.yaml"
-USERS = ["llm-gateway", "insights-capture", "iam-service", "billing-aggregator", "analytics-ingest", "audit-archiver"]
 SECONDS = 180
 
 
@@ -30,8 +28,7 @@ class Services:
 
     def __init__(self, cluster: ProductionCluster, urls: dict[int, str]):
         self.cluster, self.urls, self.generator = cluster, urls, Generator(seed=32)
-        login = {**cluster.client("iam-service"), "sasl.mechanism": "SCRAM-SHA-256", "reconnect.backoff.max.ms": 500, **NO_REBOOTSTRAP}
-        self.iam = Producer({**login, "enable.idempotence": True, "log_level": 0})
+        self.iam = Producer({**login(cluster, "iam-service"), "enable.idempotence": True, "log_level": 0})
         self.captured: set[tuple[str, str, str]] = set()
         self.audited: list[str] = []
 
@@ -87,12 +84,9 @@ def ingest(servers: str, directory: Path) -> Process:
 
 @pytest.mark.timeout(900)
 def test_every_acknowledged_event_reaches_clickhouse_and_the_archive(own_production, bucket, tmp_path):
-    cluster = own_production({"hanzo.catalog.file": str(CATALOG), "group.initial.rebalance.delay.ms": "0", **bucket.settings()})
+    cluster = own_production({"group.initial.rebalance.delay.ms": "0", **bucket.settings()})
     urls, servers = enable_capture(cluster), add_listener_without_tls(cluster)
-    for broker in cluster.brokers.values():
-        broker.variables = {f"{user.upper().replace('-', '_')}_PASSWORD": password(user) for user in USERS}
-    cluster.start()
-    cluster.command("apply", CATALOG, "--only", "schemas,topics", "--yes", "--registry", cluster.registry_url())
+    start_with_catalog(cluster)
     cluster.command("topics", "alter", "audit_log", "--config", "hanzo.archive.interval.ms=200")
     cluster.sync()
     services = Services(cluster, urls)
