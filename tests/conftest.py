@@ -17,6 +17,7 @@ from lib.apache_kafka import ApacheKafka
 from lib.broker import Broker, HanzoStream
 from lib.console import console_of
 from lib.console_cluster import degrade
+from lib.object_store import Minio
 from lib.production import Deployment, OneNode, ProductionCluster, deployed
 
 _topic_numbers = itertools.count(1)
@@ -171,6 +172,13 @@ def own_production(request, tmp_path):
 def own_deployment(request, tmp_path):
     """Like `own_production`, and runs the test on one node too."""
     yield from _own(request, request.param, tmp_path)
+
+
+@pytest.fixture(scope="module")
+def minio(tmp_path_factory):
+    """The file's S3 server (lib/object_store.py)."""
+    with Minio(tmp_path_factory.mktemp("minio")) as server:
+        yield server
 
 
 @pytest.fixture

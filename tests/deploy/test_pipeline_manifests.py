@@ -13,19 +13,13 @@ from lib.archive import values, wait_for_archived
 from lib.broker import TOOLS, wait_for
 from lib.certificates import Authority
 from lib.manifests import DEPLOY, KUBERNETES, container, only, render, render_secured
-from lib.object_store import ACCESS_KEY, SECRET_KEY, Minio
+from lib.object_store import ACCESS_KEY, SECRET_KEY
 from lib.pods import PodNetwork, admitted_ports, secret, tls_secret
 from lib.s3_gateway import Gateway
 
 KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY.encode(), "AWS_SECRET_ACCESS_KEY": SECRET_KEY.encode()}
 ADMIN = ("--command-config", "/etc/hanzo-stream/admin/client.properties")
 EVENT = json.dumps({"api_key": "phc_1", "event": "signed_up", "distinct_id": "ada"})
-
-
-@pytest.fixture(scope="module")
-def minio(tmp_path_factory):
-    with Minio(tmp_path_factory.mktemp("minio")) as server:
-        yield server
 
 
 @pytest.fixture(scope="module")

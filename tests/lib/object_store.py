@@ -58,7 +58,8 @@ class Minio:
 
     def _serves(self) -> bool:
         with suppress(OSError, http.client.HTTPException):
-            return self.request("GET", "/")[0] == 200
+            # The health check also covers the subsystems that MinIO loads in the background.
+            return self.request("GET", "/")[0] == exchange(self.port, "GET", "/minio/health/cluster", {}, b"")[0].status == 200
         return False
 
     def request(self, method: str, target: str, body: bytes = b"") -> tuple[int, bytes]:

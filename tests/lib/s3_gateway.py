@@ -68,12 +68,14 @@ class Gateway:
             threading.Thread(target=self._server.serve_forever, args=(0.02,), daemon=True).start()
 
     def stop(self) -> None:
+        """Returns once the requests that were passed on have ended, so that none of them changes the store later."""
         if self._server is not None:
             self._server.shutdown()
+            self._server.socket.close()
+            with self.lock:
+                _disconnect(self.connections)
             self._server.server_close()
             self._server = None
-        with self.lock:
-            _disconnect(self.connections)
 
     def begins_to_hang(self, path: str, connection: socket.socket) -> bool:
         with self.lock:
@@ -99,6 +101,8 @@ def _disconnect(connections: set[socket.socket]) -> None:
 
 class _Server(ThreadingHTTPServer):
     request_queue_size = 128
+    # So that `server_close` waits for them.
+    daemon_threads = False
 
     def __init__(self, gateway: Gateway):
         super().__init__((gateway.host, gateway.port), _Handler)

@@ -2,19 +2,13 @@
 
 import pytest
 
-from lib.object_store import Directory, Minio
+from lib.object_store import Directory
 from lib.production import OneNode
-
-
-@pytest.fixture(scope="session")
-def minio(tmp_path_factory):
-    with Minio(tmp_path_factory.mktemp("minio")) as server:
-        yield server
 
 
 @pytest.fixture
 def bucket(minio):
-    """A new bucket. Its gateway serves until the session ends, because the test's brokers may outlive this fixture."""
+    """A new bucket. Its gateway serves until the file's last test ends, because the test's brokers may outlive this fixture."""
     return minio.bucket()
 
 
