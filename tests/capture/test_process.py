@@ -71,7 +71,7 @@ def test_an_sdk_outlasts_a_stopped_broker_and_a_stalled_client_gets_408(node, to
         assert (refused.status, refused.headers["Retry-After"]) == (503, "10")
         assert request(process.url, "/healthz", method="GET").status == 200
         wait_for(lambda: f"cannot write to topic {topic}" in process.output(), 60, "the reason is logged")
-        wait_for(lambda: process.metric('hanzo_capture_requests_total{status="503"}') >= 2, 60, "the SDK gets 503 too")
+        wait_for(lambda: process.metric("hanzo_capture_requests_total", status=503) >= 2, 60, "the SDK gets 503 too")
         node.start()
         assert sdk.result() == []
         assert stalled.makefile("rb").read().startswith(b"HTTP/1.1 408 ")
@@ -123,7 +123,7 @@ def test_idle_and_slow_clients_do_not_keep_others_out(node, topic, tmp_path):
         assert send(process.url, [event()]).status == 200
         # Each keeps 256 KiB, and requests share 4 MiB.
         slow = [connect(stack, process.url, post_head(MIB) + b" " * 200_000) for _ in range(40)]
-        wait_for(lambda: process.metric('hanzo_capture_requests_total{status="503"}') >= 31, 60, "all but half of that is released")
+        wait_for(lambda: process.metric("hanzo_capture_requests_total", status=503) >= 31, 60, "all but half of that is released")
         assert send(process.url, [event() for _ in range(100)]).status == 200
         for connection in [*idle, *slow]:
             connection.close()

@@ -15,8 +15,9 @@ import zstandard
 
 from lib import capture
 from lib.broker import wait_for
-from lib.capture import DEAD_LETTERS, TEAM, TOKEN, TOPIC, V1, Tail, event, headers_of, metric, request, send
+from lib.capture import DEAD_LETTERS, TEAM, TOKEN, TOPIC, V1, Tail, event, headers_of, request, send
 from lib.health import http_get, status
+from lib.metrics import metric
 
 BROKER_SETTINGS = capture.SETTINGS | {"hanzo.capture.trusted.proxies": "2"}
 BEARER = {"Authorization": f"Bearer {TOKEN}"}
@@ -190,7 +191,7 @@ def test_a_client_need_not_wait_for_its_response(url, events):
 
 def test_a_body_is_charged_to_the_memory_of_the_broker_as_it_arrives(node, url):
     def used() -> float:
-        return metric(node.scrape(), 'hanzo_memory_used_bytes{purpose="requests"}')
+        return metric(node.scrape(), "hanzo_memory_used_bytes", purpose="requests")
 
     with socket.create_connection(("127.0.0.1", urlsplit(url).port)) as connection:
         connection.sendall(b"POST /e/ HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s" % (20 * MIB, b" " * (3 * MIB)))
@@ -223,12 +224,10 @@ def test_events_that_the_topic_rejects_do_not_harm_their_neighbours(node, url, e
 
 
 def test_metrics_status_and_console_show_capture(node, url):
-    series = ['requests_total{status="200"}', 'requests_total{status="401"}', 'events_total{result="stored"}']
-    series.append('events_total{result="dead_letter"}')
-
     def counts() -> list[float]:
         text = node.scrape()
-        return [metric(text, f"hanzo_capture_{name}") for name in series]
+        responses = [metric(text, "hanzo_capture_requests_total", status=code) for code in (200, 401)]
+        return responses + [metric(text, "hanzo_capture_events_total", result=result) for result in ("stored", "dead_letter")]
 
     before = counts()
     assert (send(url, [event(), event(), event("")]).status, send(url, [], "phc_other").status) == (200, 401)

@@ -10,6 +10,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from lib.broker import wait_for
+from lib.metrics import metric
 from lib.ports import free_port
 from lib.production import ADMIN, OneNode, ProductionCluster
 from lib.rest import Rest
@@ -48,9 +49,8 @@ class Site:
         assert message.error().name() == "_PARTITION_EOF", message.error()
         return records
 
-    def metric(self, series: str) -> float:
-        (value,) = re.findall(rf"^{re.escape(series)} (\S+)$", self.deployment.scrape(1), re.M)
-        return float(value)
+    def metric(self, name: str, **labels: object) -> float:
+        return metric(self.deployment.scrape(1), name, **labels)
 
 
 def run(kind, tmp_path_factory):
@@ -85,13 +85,13 @@ def encoded(data: bytes) -> str:
 
 
 def test_json_is_stored_as_its_text(site, topic_name):
-    topic, before = site.topic(topic_name()), site.metric('hanzo_rest_records_total{result="committed"}')
+    topic, before = site.topic(topic_name()), site.metric("hanzo_rest_records_total", result="committed")
     body = b'{"records": [{"key": "ana", "value": {"total": 1.10, "note": "a b"}}, {"key": 7, "value": null}, {"value": [1, 2]}]}'
     status, response = site.rest(content_type=f"{JSON}; charset=utf-8").ask("POST", f"/topics/{topic}", body)
     offsets = [{"partition": 0, "offset": offset, "error_code": None, "error": None} for offset in range(3)]
     assert (status, response) == (200, {"offsets": offsets, "key_schema_id": None, "value_schema_id": None})
     assert site.stored(topic) == {0: (b'"ana"', b'{"total":1.10,"note":"a b"}'), 1: (b"7", None), 2: (None, b"[1,2]")}
-    assert site.metric('hanzo_rest_records_total{result="committed"}') == before + 3
+    assert site.metric("hanzo_rest_records_total", result="committed") == before + 3
 
 
 def test_binary_keys_select_the_partition_of_kafka_clients(site, topic_name):
@@ -173,7 +173,7 @@ def test_a_malformed_request_writes_nothing(plain, topic_name):
     assert plain.rest().refused("GET", f"/topics/{topic}")[:2] == (405, 405)
     assert plain.rest().refused("POST", f"/v3/topics/{topic}", ONE)[:2] == (404, 404)
     assert plain.produce(topic, ONE["records"])[0]["offset"] == 0
-    assert plain.metric('hanzo_rest_requests_total{status="422"}') == 6
+    assert plain.metric("hanzo_rest_requests_total", status=422) == 6
     plain.deployment.wait_for_coordinator("rest")
     assert plain.produce("__consumer_offsets", ONE["records"])[0]["error_code"] == 1
 

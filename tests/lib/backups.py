@@ -3,12 +3,12 @@
 import gzip
 import json
 import os
-import re
 import shutil
 import subprocess
 import time
 
 from lib.broker import Broker, wait_for
+from lib.metrics import metric, samples
 from lib.object_store import ENVIRONMENT, ObjectStore
 from lib.production import Deployment
 
@@ -19,24 +19,17 @@ SETTINGS = {
     "offsets.topic.num.partitions": "2",
     "transaction.state.log.num.partitions": "2",
 }
-
-
-def metric(deployment: Deployment, number: int, name: str) -> float | None:
-    found = re.search(rf"^{name} (\S+)$", deployment.scrape(number), re.MULTILINE)
-    return float(found[1]) if found else None
+AGE = "hanzo_backup_age_seconds"
 
 
 def wait_for_backup(deployment: Deployment) -> None:
     """Until every running broker has completed a backup that began after this call."""
 
-    def age(number: int) -> float | None:
-        return metric(deployment, number, "hanzo_backup_age_seconds")
-
     def is_newer(number: int) -> bool:
-        return time.time() - age(number) > called + 0.002
+        return time.time() - metric(deployment.scrape(number), AGE) > called + 0.002
 
     # Before the first backup, the age counts from the start of the task.
-    wait_for(lambda: None not in map(age, deployment.running()), 60, "backups run")
+    wait_for(lambda: len(samples(deployment.scrape(), AGE)) == len(deployment.running()), 60, "backups run")
     called = time.time()
     wait_for(lambda: all(map(is_newer, deployment.running())), 90, "a new backup", every=0.1)
 

@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, TopicPartition
 
 from lib.broker import REPOSITORY, TOOLS, Broker, release_binary, wait_for
+from lib.metrics import metric
 from lib.ports import free_port
 from lib.process import Process
 from lib.production import ADMIN, Deployment
@@ -65,15 +66,8 @@ class CaptureProcess(Process):
             self.kill()
             raise
 
-    def metric(self, series: str) -> float:
-        return metric(request(f"http://127.0.0.1:{self.http_port}", "/metrics", method="GET").body.decode(), series)
-
-
-def metric(text: str, series: str) -> float:
-    """The sum of a series over the scrapes in `text`."""
-    values = re.findall(rf"^{re.escape(series)} (\S+)$", text, re.MULTILINE)
-    assert values, f"no {series}"
-    return sum(map(float, values))
+    def metric(self, name: str, **labels: object) -> float:
+        return metric(request(f"http://127.0.0.1:{self.http_port}", "/metrics", method="GET").body.decode(), name, **labels)
 
 
 @dataclass

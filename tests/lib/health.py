@@ -1,12 +1,12 @@
 """What a node and `cluster status` say about health, and nodes with a single role."""
 
 import json
-import re
 import urllib.error
 import urllib.request
 
 from lib.broker import Broker, wait_for
 from lib.cluster import Cluster
+from lib.metrics import metric
 
 
 def http_get(broker: Broker, path: str) -> tuple[int, str]:
@@ -30,8 +30,7 @@ def wait_until_ready(*brokers: Broker) -> None:
 
 
 def gauge(broker: Broker, name: str) -> float:
-    (value,) = re.findall(rf"^{name} (\S+)$", http_get(broker, "/metrics")[1], re.MULTILINE)
-    return float(value)
+    return metric(http_get(broker, "/metrics")[1], name)
 
 
 def status(cluster: Cluster, broker: int | None = None) -> dict:

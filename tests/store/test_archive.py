@@ -12,6 +12,7 @@ from confluent_kafka import Producer
 from lib.analytics import clickhouse, clickhouse_source, duckdb, duckdb_source
 from lib.archive import ARCHIVED, archived, group_offset, join, send, values, wait_for_archived, wait_for_group_offset
 from lib.broker import REPOSITORY, wait_for
+from lib.metrics import metric
 from lib.object_store import Directory
 from lib.produce import EARLIEST, offset_for
 from lib.production import OneNode
@@ -46,8 +47,8 @@ def problems(node: OneNode) -> list[str]:
     return [problem["message"] for problem in status(node)["problems"]]
 
 
-def metric(node: OneNode, series: str) -> float:
-    return float(re.search(rf"^{re.escape(series)} (\S+)$", node.scrape(), re.MULTILINE)[1])
+def archive_lag(node: OneNode) -> float:
+    return metric(node.scrape(), "hanzo_store_lag_seconds", task="archive")
 
 
 def log_start(node: OneNode, topic: str) -> int:
@@ -92,9 +93,9 @@ def test_duckdb_and_clickhouse_query_what_the_topic_had(start, store):
     )
 
     wait_for_group_offset(node, "audit", 6)
-    wait_for(lambda: metric(node, 'hanzo_archive_records_total{topic="audit"}') == 6, 30, "the records are counted")
-    assert metric(node, 'hanzo_archive_objects_total{topic="audit"}') == 2
-    assert metric(node, 'hanzo_archive_bytes_total{topic="audit"}') == sum(store.sizes("archive/audit/").values())
+    wait_for(lambda: metric(node.scrape(), "hanzo_archive_records_total", topic="audit") == 6, 30, "the records are counted")
+    assert metric(node.scrape(), "hanzo_archive_objects_total", topic="audit") == 2
+    assert metric(node.scrape(), "hanzo_archive_bytes_total", topic="audit") == sum(store.sizes("archive/audit/").values())
 
 
 def test_only_committed_transactions_are_archived(start, directory):
@@ -141,10 +142,8 @@ def test_nothing_is_deleted_or_compacted_while_the_store_is_away(start, store):
     wait_for(
         lambda: any("compacted_witness" in line and "compacted " in line for line in node.brokers[1].log_lines()), 60, "compaction has run"
     )
-    wait_for(
-        lambda: metric(node, 'hanzo_store_lag_seconds{task="archive"}') > 0 and problems(node), 60, "the outage is reported", every=0.2
-    )
-    assert metric(node, 'hanzo_archive_pending_records{topic="expiring"}') == 3
+    wait_for(lambda: archive_lag(node) > 0 and problems(node), 60, "the outage is reported", every=0.2)
+    assert metric(node.scrape(), "hanzo_archive_pending_records", topic="expiring") == 3
     assert delete_records(node, "expiring", 1) == POLICY_VIOLATION
     assert "not archived yet" in node.refusal("topics", "purge", "expiring", "--yes")
     node.kill()
@@ -159,9 +158,7 @@ def test_nothing_is_deleted_or_compacted_while_the_store_is_away(start, store):
     assert values(wait_for_archived(store, "compacted", 3)) == versions
     wait_for(lambda: log_start(node, "expiring") == 3, 60, "retention goes on")
     assert delete_records(node, "expiring", 3) == 0
-    wait_for(
-        lambda: metric(node, 'hanzo_store_lag_seconds{task="archive"}') == 0 and not problems(node), 60, "the outage is over", every=0.2
-    )
+    wait_for(lambda: archive_lag(node) == 0 and not problems(node), 60, "the outage is over", every=0.2)
 
 
 def test_after_a_crash_the_object_that_is_there_counts_unless_it_is_damaged(start, bucket):

@@ -11,15 +11,17 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from lib.backups import SETTINGS, lose_volume, manifests, metric, objects_of, run, wait_for_backup
+from lib.backups import AGE, SETTINGS, lose_volume, manifests, objects_of, run, wait_for_backup
 from lib.broker import wait_for
 from lib.committed import read_committed
 from lib.health import status
+from lib.metrics import metric, samples
 from lib.produce import delete_records
 from lib.production import Deployment, OneNode
 from lib.quorum import digests, new_producer_id
 from lib.router import Partition, Router
 from lib.transactional import TransactionalProducer
+from lib.workload import NO_REBOOTSTRAP
 
 pytestmark = pytest.mark.timeout(300)
 TIERED = {"remote.storage.enable": "true", "segment.bytes": "1048576", "local.retention.ms": "1000000"}
@@ -110,7 +112,7 @@ def test_the_volume_is_lost_while_clients_keep_running(node_on, store):
     cluster_id, topic_id, epoch = describe(node, "audit_log")
     issued = new_producer_id(broker)
     settings = {"group.id": "live", "auto.offset.reset": "earliest", "enable.auto.commit": False, "reconnect.backoff.max.ms": 200}
-    with closing(Consumer({**node.client(), **settings, "heartbeat.interval.ms": 200, "log_level": 0})) as consumer:
+    with closing(Consumer({**node.client(), **settings, **NO_REBOOTSTRAP, "heartbeat.interval.ms": 200, "log_level": 0})) as consumer:
         consumer.subscribe(["audit_log"])
         consume_until(consumer, records[-1])
         wait_for_backup(node)
@@ -193,11 +195,11 @@ def test_only_changes_are_uploaded_and_the_age_is_reported(node_on, bucket):
     producer = producer_of(node)
     send(producer, node.create_topic("settings", config={"cleanup.policy": "compact"}), *large(20))
     wait_for_backup(node)
-    uploaded = metric(node, 1, "hanzo_backup_uploaded_bytes_total")
+    uploaded = metric(node.scrape(), "hanzo_backup_uploaded_bytes_total")
     for number in range(3):
         send(producer, "settings", b"%d" % number)
         wait_for_backup(node)
-    assert uploaded > 2_000_000 and metric(node, 1, "hanzo_backup_uploaded_bytes_total") - uploaded < 100_000
+    assert uploaded > 2_000_000 and metric(node.scrape(), "hanzo_backup_uploaded_bytes_total") - uploaded < 100_000
 
     wait_for_backup(node)
     seen = len(bucket.requests)
@@ -212,10 +214,10 @@ def test_only_changes_are_uploaded_and_the_age_is_reported(node_on, bucket):
     node.brokers[1].stop()
     bucket.stop()
     node.brokers[1].start()
-    wait_for(lambda: (metric(node, 1, "hanzo_backup_age_seconds") or 0) > 1, 60, "the age grows")
+    wait_for(lambda: sum(samples(node.scrape(), AGE)) > 1, 60, "the age grows")
     bucket.start()
     wait_for_backup(node)
-    assert metric(node, 1, "hanzo_backup_uploaded_bytes_total") < 100_000
+    assert metric(node.scrape(), "hanzo_backup_uploaded_bytes_total") < 100_000
 
 
 def test_a_damaged_backup_is_replaced_by_the_previous_one_or_named(node_on, store):
@@ -289,8 +291,7 @@ def test_an_interrupted_restore_is_repeated_and_the_old_node_stops_uploading(nod
     node.expect_complaint("was restored from the object store")
     broker.start()
     send(producer, "settings", b"on the old node")
-    errors = r'hanzo_store_errors_total\{task="backup"\}'
-    wait_for(lambda: metric(node, 1, errors) >= 3, 60, "the old node has tried to back up")
+    wait_for(lambda: metric(node.scrape(), "hanzo_store_errors_total", task="backup") >= 3, 60, "the old node has tried to back up")
     assert "store-owner" in [problem["kind"] for problem in status(node)["problems"]]
     broker.stop()
     assert digests(directory.path) == before
@@ -320,7 +321,7 @@ def test_a_partition_continues_after_its_last_archived_record(node_on, directory
     broker.settings["hanzo.backup.interval.ms"] = "0"
     broker.start()
     send_and_archive(b"only in the archive", 1)
-    assert metric(node, 1, "hanzo_backup_age_seconds") is None
+    assert samples(node.scrape(), AGE) == []
     lose_volume(broker)
     assert "offsets are skipped in" in run(broker, "restore")
     broker.start()

@@ -15,6 +15,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from lib.broker import release_binary, wait_for
 from lib.certificates import Certificates
 from lib.health import status, wait_for_problems
+from lib.metrics import metric
 from lib.object_store import ENVIRONMENT, SECRET_KEY
 
 CHECK = "check=create-if-absent"
@@ -29,8 +30,7 @@ def restart_with(node, settings: dict[str, str], **variables: str):
 
 
 def check_errors(node) -> float:
-    (count,) = re.findall(r'^hanzo_store_errors_total\{task="check"\} (\S+)$', node.scrape(), re.M)
-    return float(count)
+    return metric(node.scrape(), "hanzo_store_errors_total", task="check")
 
 
 def wait_until_used(*brokers) -> None:

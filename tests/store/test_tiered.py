@@ -11,6 +11,7 @@ import pytest
 from lib.batch import Batch, read_batches
 from lib.broker import wait_for
 from lib.health import status
+from lib.metrics import metric, samples
 from lib.object_store import Directory, ObjectStore
 from lib.produce import delete_records, fetch, produce
 from lib.production import Deployment, OneNode, ProductionCluster
@@ -140,7 +141,7 @@ class Topic:
         wait_for(lambda: not self.objects(), SECONDS, lambda: f"{self.objects()} are deleted", every=0.1)
 
     def metric(self, name: str) -> float:
-        return sum(map(float, re.findall(rf'^hanzo_tiered_{name}\{{topic="{self.name}"\}} (\S+)$', self.brokers.scrape(), re.MULTILINE)))
+        return sum(samples(self.brokers.scrape(), f"hanzo_tiered_{name}", topic=self.name))
 
     def wait_for_metric(self, name: str, wanted: float) -> None:
         wait_for(lambda: self.metric(name) == wanted, SECONDS, lambda: f"{name} is {wanted}, not {self.metric(name)}", every=0.1)
@@ -184,7 +185,7 @@ def problems(brokers: Deployment) -> dict[str, str]:
 
 
 def store_lag(brokers: Deployment) -> float:
-    return max(map(float, re.findall(r'^hanzo_store_lag_seconds\{task="tier"\} (\S+)$', brokers.scrape(), re.MULTILINE)))
+    return metric(brokers.scrape(), "hanzo_store_lag_seconds", task="tier")
 
 
 def test_closed_segments_are_uploaded_unchanged(brokers, topic_name):
@@ -378,6 +379,9 @@ def test_a_store_that_never_answers_is_reported(tmp_path, bucket, topic_name):
         bucket.fail_after_storing(count=2, containing="manifest-")
         topic.wait_for_offset(EARLIEST_LOCAL, 2000)
         wait_for(lambda: store_lag(node) == 0 and not problems(node), SECONDS, lambda: f"no problems: {problems(node)}", every=0.2)
+        # A download that exceeds the short timeout would fail its Fetch.
+        del node.brokers[1].settings["hanzo.store.request.timeout.ms"]
+        node.brokers[1].restart()
         topic.assert_readable(0)
 
 

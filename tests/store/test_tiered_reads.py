@@ -14,6 +14,7 @@ from lib.broker import release_binary, wait_for
 from lib.commands import kafka_tool, run
 from lib.console_cluster import api
 from lib.health import status
+from lib.metrics import metric, samples
 from lib.object_store import Directory
 from lib.produce import delete_records, fetch, produce
 from lib.production import Deployment, OneNode, ProductionCluster
@@ -186,11 +187,6 @@ def wait_for_storage_error(connection, topic: str, offset: int) -> None:
     wait_for(fails, SECONDS, f"reading offset {offset} fails")
 
 
-def metric(brokers: Deployment, name: str, *labels: str) -> list[float]:
-    samples = re.findall(rf"^{name}(\{{.*\}})? (\S+)$", brokers.scrape(), re.MULTILINE)
-    return [float(number) for given, number in samples if all(label in given for label in labels)]
-
-
 def objects(brokers: Deployment, bucket, topic: str, pattern: str) -> list[str]:
     [described] = json.loads(brokers.command("topics", "describe", topic, "--output", "json"))
     return [key for key in bucket.keys(f"tier/{described['id']}/0/") if pattern in key]
@@ -199,7 +195,7 @@ def objects(brokers: Deployment, bucket, topic: str, pattern: str) -> list[str]:
 def test_a_consumer_reads_both_tiers(brokers):
     assert consume(brokers, "events", 2) == dict.fromkeys((0, 1), expected(range(REMOTE + LOCAL)))
     assert consume(brokers, "events", offset=1234, **{"max.partition.fetch.bytes": "150000"}) == {0: expected(range(1234, REMOTE + LOCAL))}
-    assert sum(metric(brokers, "hanzo_tiered_read_bytes_total")) >= 2 * REMOTE * 1000
+    assert sum(samples(brokers.scrape(), "hanzo_tiered_read_bytes_total")) >= 2 * REMOTE * 1000
 
 
 def test_size_limits_and_offsets_of_a_fetch(node):
@@ -309,7 +305,9 @@ def test_read_committed_hides_aborted_transactions_that_span_segments_and_tiers(
                 if number % 6 == 5:
                     producer.must(producer.end, commits)
         long.must(long.end, False)
-        long.describe()
+        # EndTxn returns before the markers are written.
+        for producer in (long, short, good):
+            producer.describe()
     wait_for_local_start(brokers, topic, 1900)
     assert look_up(brokers, topic, EARLIEST_LOCAL).offset < 3000
     records = consume(brokers, topic, **{"isolation.level": "read_committed"})[0]
@@ -325,7 +323,7 @@ def test_read_committed_hides_aborted_transactions_that_span_segments_and_tiers(
 def test_more_partitions_than_fit_into_the_cache_take_turns(node):
     topic = tiered_topic(node, "wide", partitions=12, remote=1000)
     assert consume(node, topic, 12) == dict.fromkeys(range(12), expected(range(1000 + LOCAL)))
-    assert 0 < metric(node, "hanzo_tiered_read_cache_bytes")[0] <= MEMORY_BYTES / 4
+    assert 0 < metric(node.scrape(), "hanzo_tiered_read_cache_bytes") <= MEMORY_BYTES / 4
 
 
 def test_a_dead_store_delays_no_local_read_and_skips_no_record(node, node_bucket):
@@ -344,7 +342,7 @@ def test_a_dead_store_delays_no_local_read_and_skips_no_record(node, node_bucket
             wait_for_storage_error(connection, topic, 0)
             remote, local = send(connection, topic, {0: 0, 1: 300}, max_wait_ms=600_000).responses[0].partitions
             assert (remote.error_code, bases(local)) == (KAFKA_STORAGE_ERROR, [300])
-        assert metric(node, "hanzo_store_errors_total", 'task="read"')[0] > 0
+        assert metric(node.scrape(), "hanzo_store_errors_total", task="read") > 0
     finally:
         node_bucket.start()
     assert consume(node, topic, 2) == dict.fromkeys((0, 1), expected(range(400)))
@@ -446,7 +444,7 @@ def test_lag_and_retention_margins_of_a_group_in_the_store(brokers):
         assert response.topics[0].partitions[0].error_code == 0
 
     def sample(name: str) -> float:
-        return wait_for(lambda: metric(brokers, f"kafka_consumer_group_{name}", 'group="behind"'), SECONDS, name)[0]
+        return wait_for(lambda: samples(brokers.scrape(), f"kafka_consumer_group_{name}", group="behind"), SECONDS, name)[0]
 
     earliest = time.time() - (OLD + 100) / 1000
     assert earliest - 1 <= sample("lag_seconds") <= time.time() - OLD / 1000
