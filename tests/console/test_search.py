@@ -20,15 +20,15 @@ from lib.console import check_layout
 from lib.console_cluster import SECONDS
 
 HOUR = 3_600_000
-NOW = int(time.time() * 1000)
 # Larger than what a browser counts to.
 LARGE = 9_007_199_254_740_993
 MANY = 150_000
+# Timestamps are relative to the fixture `now`.
 ORDERS = [
-    {"value": '{"team_id": 7, "items": [{"price": 3}]}', "key": "a", "timestamp": NOW - 3 * HOUR},
-    {"value": '{"team_id": 8, "items": []}', "key": "b", "timestamp": NOW - 2 * HOUR, "headers": {"source": "app", "n": "1"}},
-    {"value": "plain <b>text</b> café", "key": "a", "timestamp": NOW - HOUR, "headers": {"source": "job"}},
-    {"value": "=HYPERLINK(1)", "timestamp": NOW},
+    {"value": '{"team_id": 7, "items": [{"price": 3}]}', "key": "a", "timestamp": -3 * HOUR},
+    {"value": '{"team_id": 8, "items": []}', "key": "b", "timestamp": -2 * HOUR, "headers": {"source": "app", "n": "1"}},
+    {"value": "plain <b>text</b> café", "key": "a", "timestamp": -HOUR, "headers": {"source": "job"}},
+    {"value": "=HYPERLINK(1)", "timestamp": 0},
 ]
 # A path that walks through these again and again takes its time.
 NESTED = "[" * 100 + "]" * 100
@@ -38,7 +38,13 @@ READING = """{"type": "record", "name": "Reading", "fields": [{"name": "id", "ty
 
 
 @pytest.fixture(scope="module")
-def filled(console):
+def now(console) -> int:
+    """Not the time of the import: in a full run that is half an hour ago, and searches such as `since=90m` go by the clock."""
+    return int(time.time() * 1000)
+
+
+@pytest.fixture(scope="module")
+def filled(console, now):
     settings = console.client()
     topics = [("orders", 1), ("many", 3), ("readings", 1), ("measures", 1), ("nested", 1), ("mixed", 1), ("large", 2), ("live", 2), ("empty", 1)]
     admin = AdminClient(settings)
@@ -47,7 +53,7 @@ def filled(console):
     console.deployment.sync()
     producer = Producer({**settings, "queue.buffering.max.messages": 2 * MANY, "compression.type": "none", "enable.idempotence": True})
     for order in ORDERS:
-        producer.produce("orders", **order)
+        producer.produce("orders", **order | {"timestamp": now + order["timestamp"]})
         producer.flush(SECONDS)
     producer.produce("many", "a needle", partition=1)
     producer.flush(SECONDS)
@@ -55,7 +61,7 @@ def filled(console):
         producer.produce("many", f"hay {number} {'x' * 90}", partition=number % 3)
     for block in range(20):
         for _ in range(100):
-            producer.produce("mixed", "x" * 1000, timestamp=NOW - block % 2 * 3 * HOUR)
+            producer.produce("mixed", "x" * 1000, timestamp=now - block % 2 * 3 * HOUR)
         producer.flush(SECONDS)
     for number in range(60):
         producer.produce("large", "x" * 700_000, partition=number % 2)
@@ -112,12 +118,14 @@ def search(console, topic: str, **parameters) -> dict:
         ({"since": "90m"}, [3, 2]),
         ({"until": "90m"}, [1, 0]),
         ({"since": "150m", "until": "30m"}, [2, 1]),
-        ({"since": NOW - 2 * HOUR, "key": "b"}, [1]),
+        ({"since": -2 * HOUR, "key": "b"}, [1]),
         ({"since": "1m", "text": "team"}, []),
         ({"from": "1"}, [1, 0]),
     ],
 )
-def test_records_are_found_by_what_they_have(filled, parameters, expected):
+def test_records_are_found_by_what_they_have(filled, now, parameters, expected):
+    if isinstance(parameters.get("since"), int):
+        parameters = parameters | {"since": now + parameters["since"]}
     found = search(filled, "orders", **parameters)
     assert [record["offset"] for record in found["records"]] == expected
     assert found["cursor"] is None and found["notes"] == []
@@ -217,13 +225,13 @@ def test_new_records_arrive_at_the_top_until_somebody_stops(browser, filled):
     assert "wanted 3" not in browser.text()
 
 
-def test_times_are_in_the_zone_of_the_reader(filled, monkeypatch):
+def test_times_are_in_the_zone_of_the_reader(filled, now, monkeypatch):
     monkeypatch.setenv("TZ", "Asia/Kolkata")
     browser = filled.browser()
     try:
         browser.open("/topics/orders/messages?key=b")
         shown = browser.text(".record time")
-        assert shown == datetime.fromtimestamp(ORDERS[1]["timestamp"] / 1000, ZoneInfo("Asia/Kolkata")).isoformat(" ", "seconds")[:-6]
+        assert shown == datetime.fromtimestamp((now + ORDERS[1]["timestamp"]) / 1000, ZoneInfo("Asia/Kolkata")).isoformat(" ", "seconds")[:-6]
         browser.fill("input[name=since]", shown)
         browser.key("Enter")
         wait_for(lambda: "since=" in browser.url(), SECONDS, browser.url)
@@ -253,8 +261,13 @@ def test_protobuf_is_read_by_its_schema(browser):
 
 def test_a_value_can_be_copied(browser):
     browser.open("/topics/orders/messages?text=plain")
+    # The label changes for only a moment, so the page records it.
+    browser.evaluate("""{
+        const button = document.querySelector(".copy-value");
+        new MutationObserver(() => (window.label ??= button.textContent)).observe(button, { childList: true });
+    }""")
     browser.click(".copy-value")
-    wait_for(lambda: browser.text(".copy-value") == "Copied", SECONDS, lambda: browser.text(".copy-value"))
+    assert wait_for(lambda: browser.evaluate("window.label ?? null"), SECONDS, "the button's label changes") == "Copied"
     browser.fill("input[name=key]", "")
     browser.focus("input[name=key]")
     browser.key("Control+V")
@@ -285,11 +298,15 @@ def test_a_file_of_large_records_has_each_of_them_once(filled):
 def test_it_works_without_the_script(filled):
     page = get(filled, "/topics/many/messages", limit=10)[2]
     assert "Older →" in page and "hay 149999" in page
-    first = get(filled, "/topics/many/messages", text="hay 7", limit=10)[2]
-    address = first.split('id="go-on" href="')[1].split('"')[0].replace("&amp;", "&")
-    path, _, query = address.partition("?")
-    second = get(filled, path, **dict(urllib.parse.parse_qsl(query)))[2]
-    assert "20 found so far" in second and second.count('<tr class="record"') == 10
+    page = get(filled, "/topics/many/messages", text="hay 7", limit=10)[2]
+    counts = [page.count('<tr class="record"')]
+    # A page whose second of searching ran out has fewer records.
+    while len(counts) < 20 and counts.count(10) < 2:
+        address = page.split('id="go-on" href="')[1].split('"')[0].replace("&amp;", "&")
+        path, _, query = address.partition("?")
+        page = get(filled, path, **dict(urllib.parse.parse_qsl(query)))[2]
+        counts.append(page.count('<tr class="record"'))
+    assert f">{sum(counts)} found so far" in page and counts.count(10) == 2, counts
 
 
 @pytest.mark.parametrize("page", ["orders/messages?where=%24%5B", "readings/messages?as=json", "orders/messages?partition=0&from=0&limit=1", "empty/messages"])
