@@ -64,9 +64,10 @@ def group_protocol(admin: AdminClient, group: str) -> str:
 
 
 def wait_until_shared(*members: Member) -> None:
-    """Every member has partitions, and every partition has one owner."""
+    """Every partition has one owner, and every member an equal share: with KIP-848, an unequal one is a rebalance in progress."""
     members[-1].wait_until(
-        lambda: all(one.owns for one in members) and sorted(index for one in members for index in one.owns) == list(range(PARTITIONS)),
+        lambda: all(len(one.owns) == PARTITIONS // len(members) for one in members)
+        and sorted(index for one in members for index in one.owns) == list(range(PARTITIONS)),
         SECONDS, lambda: f"partitions shared out among {len(members)}: {[one.state() for one in members]}",
     )  # fmt: skip
 

@@ -16,6 +16,7 @@ def test_answers_are_as_the_document_says(console):
     console.degrade()
     ask(console, "/topics", {"name": "api", "execute": True})
     ask(console, "/schemas/api-value/register", {"type": "JSON", "schema": '{"type": "object"}', "execute": True})
+    console.deployment.sync()
     settings = console.client()
     producer = Producer(settings)
     producer.produce("api", '{"id": 1}', key=b"\xff", headers={"trace": "t"})

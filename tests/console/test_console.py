@@ -41,6 +41,8 @@ def filled(console):
     producer.produce("large", LARGE)
     assert producer.flush(SECONDS) == 0
     console.degrade()
+    # It stays a member without polling, however long the tests take.
+    settings["max.poll.interval.ms"] = 3_600_000
     consumer = Consumer({**settings, "group.id": GROUP, "client.id": MARKUP, "auto.offset.reset": "earliest", "enable.auto.commit": False})
     consumer.subscribe(["events"])
     message = consumer.poll(SECONDS)
@@ -106,9 +108,12 @@ def wait_for_expected_problems(console) -> int:
 
 
 def test_the_front_page_says_whether_it_is_well(browser, filled):
-    count = wait_for_expected_problems(filled)
-    headline = f"The cluster needs attention: {count} problem{'s' * (count > 1)}." if count else "The cluster is healthy."
-    wait_for(lambda: headline in browser.open("/"), SECONDS, browser.text, every=0.5)
+    def headline() -> str:
+        count = wait_for_expected_problems(filled)
+        return f"The cluster needs attention: {count} problem{'s' * (count > 1)}." if count else "The cluster is healthy."
+
+    # A rejected connection stops being a problem after a while.
+    wait_for(lambda: headline() in browser.open("/"), SECONDS, browser.text, every=0.5)
     assert filled.node.bootstrap in browser.text()
     assert len(get(filled, "/")[1]) < 150_000
 

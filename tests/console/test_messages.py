@@ -130,6 +130,8 @@ def test_the_table_shows_columns_labels_and_highlighted_json(deployment, topic_n
     with Router(deployment.connect, list(deployment.brokers)) as router:
         router.create_internal_topics()
         (partition,) = router.create_topic(topic := topic_name(), 1, deployment.replication_factor)
+        # A transaction coordinator rejects a topic that it does not know yet.
+        deployment.sync()
         for name, commits in [("committed", True), ("aborted", False), ("open", None)]:
             producer = TransactionalProducer(router, f"{topic}-{name}")
             producer.must(producer.init)
@@ -137,7 +139,6 @@ def test_the_table_shows_columns_labels_and_highlighted_json(deployment, topic_n
             if commits is not None:
                 producer.must(producer.end, commits)
                 producer.describe()
-    deployment.sync()
     broker = deployment.non_owner(topic)
 
     def states() -> list:

@@ -23,6 +23,11 @@ const quiet = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-b
   const own = {
     complaints: () => complaints.splice(0),
     status: async (url) => (await page.goto(url)).status(),
+    // Playwright's click returns when the next page begins to arrive, before it is parsed and its scripts have run.
+    click: async (selector) => {
+      await page.click(selector);
+      await page.waitForLoadState();
+    },
     focused: () => page.evaluate(() => document.activeElement.outerHTML),
     // How much wider the page is than its window.
     overflow: () => page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth),
