@@ -7,6 +7,7 @@ import pytest
 
 from lib.broker import wait_for
 from lib.health import wait_until_ready
+from lib.probe import wait_until_serving
 
 
 def wait_until_said(broker, text: str) -> None:
@@ -65,13 +66,18 @@ def test_two_nodes_with_one_id(own_cluster):
     cluster.start(1, 2, 3)
     second = cluster.brokers[4]
     second.settings |= {"node.id": "2", "controller.quorum.voters": ",".join([everybody[0], re.sub("^4", "2", everybody[3]), everybody[2]])}
-    second.seconds_to_start = 14
     second.expect_complaint("waiting for")
-    with pytest.raises(RuntimeError):
-        second.start()
-    said = [line for number in (1, 2, 3) for line in cluster.brokers[number].log_lines() if "another node with this node.id" in line]
-    assert said
-    assert [line for line in second.log_lines() if "if they are running, check their logs" in line]
+    second.launch()
+
+    def is_reported() -> bool:
+        return any("another node with this node.id" in line for number in (1, 2, 3) for line in cluster.brokers[number].log_lines())
+
+    # The quorum reports it after ten seconds' worth of ticks, which take longer on a busy machine.
+    wait_for(is_reported, 60, "a voter reports the second node")
+    wait_for(lambda: any("if they are running, check their logs" in line for line in second.log_lines()), 60, second.log_tail)
+    with pytest.raises(TimeoutError):
+        wait_until_serving(second.bootstrap, 4, second.is_alive)
+    second.kill()
     before = {member["node"]: member["directory_id"] for member in json.loads(cluster.command("cluster", "quorum", "--output", "json"))["replicas"]}
     assert sorted(before) == [1, 2, 3]
     cluster.command("cluster", "status", "--check", "--wait", "60s")

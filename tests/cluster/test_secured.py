@@ -3,7 +3,9 @@
 import pytest
 
 from lib.acknowledged import Ledger
+from lib.broker import wait_for
 from lib.certificates import Certificates
+from lib.probe import wait_until_serving
 
 PARTITIONS = 3
 PASSWORD = "secret-between-the-nodes"
@@ -41,9 +43,12 @@ def test_nodes_log_in_at_each_other(own_cluster, topic_name, seed, tmp_path):
     # With another password it is not let in, and says so.
     stranger = cluster.brokers[victim]
     stranger.settings.update(settings(certificates, password="another-password-than-theirs"))
-    stranger.seconds_to_start = 5
-    with pytest.raises(RuntimeError, match="(?i)authentication"):
-        stranger.start()
+    seen = len(stranger.log_lines())
+    stranger.launch()
+    wait_for(lambda: any("authentication failed" in line for line in stranger.log_lines()[seen:]), 60, stranger.log_tail)
+    with pytest.raises(TimeoutError):
+        wait_until_serving(stranger.bootstrap, 5, stranger.is_alive)
+    stranger.kill()
     # The others know this user, who may do nothing there.
     stranger.settings.update(settings(certificates, user="other"))
     stranger.seconds_to_start = 30

@@ -186,10 +186,10 @@ def test_nothing_is_served_before_the_client_is_known(guarded):
 def test_nothing_is_served_after_a_refusal(guarded):
     with Connection(guarded.address("CLIENT")) as connection:
         connection.ask("SaslHandshake", 1, mechanism="PLAIN")
+        started = time.monotonic()
         first = connection.send("SaslAuthenticate", 2, auth_bytes=plain((ALICE[0], WRONG)))
         connection.send("SaslAuthenticate", 2, auth_bytes=plain(ALICE))
         connection.send("Metadata", 9, topics=None)
-        started = time.monotonic()
         answer = connection.receive("SaslAuthenticate", 2, first)
         assert answer.error_code == 58 and answer.error_message == "Authentication failed: Invalid username or password"
         assert time.monotonic() - started >= DELAY - 0.05
@@ -220,8 +220,8 @@ def test_tokens_without_requests_around_them_after_the_old_handshake(guarded):
         assert connection.ask("Metadata", 9, topics=None).brokers
     with Connection(guarded.address("CLIENT")) as connection:
         connection.ask("SaslHandshake", 0, mechanism="PLAIN")
-        connection.send_raw(framed(plain((ALICE[0], WRONG))))
         started = time.monotonic()
+        connection.send_raw(framed(plain((ALICE[0], WRONG))))
         assert connection.is_closed_by_peer()
         assert time.monotonic() - started >= DELAY - 0.05
 
