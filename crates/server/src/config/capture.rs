@@ -10,22 +10,21 @@ use stream_metadata::image::{SCHEMAS_TOPIC, is_internal_topic};
 
 use super::declared::{self, Outside};
 use super::error::ConfigError;
-use super::http::{Place, own_tls, place};
+use super::http::{LISTENER as HTTP_LISTENER, Place, own_tls, place};
 use super::listener::{Endpoint, Listener};
 use super::load::{self, Arguments};
 use super::machine::Machine;
 use super::reader::{Reader, check_all};
 use super::settings::Settings;
 use super::ssl::{ClientAuth, TlsSettings};
-use super::{LogFormat, Warning, classify, environment, placeholders};
+use super::{LogFormat, Warning, classify, environment, placeholders, ports};
 
 /// What the listener is called in logs and metrics, and in `listener.name.capture.ssl.*`.
 pub(crate) const NAME: &str = "CAPTURE";
 pub(crate) const TOKENS: &str = "hanzo.capture.tokens";
-const LISTENER: &str = "hanzo.capture.listener";
+pub(super) const LISTENER: &str = "hanzo.capture.listener";
 const TOPIC: &str = "hanzo.capture.topic";
 const DEAD_LETTER_TOPIC: &str = "hanzo.capture.dead.letter.topic";
-const HTTP_LISTENER: &str = "hanzo.http.listener";
 
 /// Where capture listens, and what it does with events.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -85,6 +84,16 @@ pub(super) fn resolve(
     Ok(Some((CaptureSettings { endpoint, service }, tls)))
 }
 
+/// Refuses a start without tokens: SDKs drop the events that get 401.
+pub(super) fn require_tokens(tokens: &str) -> Result<(), ConfigError> {
+    if !tokens.is_empty() {
+        return Ok(());
+    }
+    let problem =
+        format!("{LISTENER} would respond to every event with 401; give token:team_id, such as phc_abc:team_1");
+    Err(ConfigError::Missing { key: TOKENS, problem })
+}
+
 fn topic_name(reader: Reader<'_>, key: &str) -> Result<String, ConfigError> {
     let name = reader.text_or_default(key);
     if is_internal_topic(name) || name == SCHEMAS_TOPIC {
@@ -113,6 +122,9 @@ impl CaptureProcessConfig {
         if http_listener.as_ref().is_some_and(|place| place.tls) {
             return Err(reader.invalid(HTTP_LISTENER, "the capture process serves its metrics without TLS"));
         }
+        if let Some(http) = &http_listener {
+            ports::check_free(reader, (LISTENER, &capture.endpoint), &[(HTTP_LISTENER, &http.endpoint)])?;
+        }
         Ok(CaptureProcessConfig {
             capture,
             tls,
@@ -123,6 +135,11 @@ impl CaptureProcessConfig {
             log_level: load::log_level(reader)?,
             warnings,
         })
+    }
+
+    /// Only the start needs tokens: a reload may revoke the last one.
+    pub(crate) fn require_tokens(&self) -> Result<(), ConfigError> {
+        require_tokens(&self.tokens)
     }
 }
 

@@ -14,7 +14,7 @@ use super::ssl::{self, ClientAuth, TlsSettings};
 
 /// What the HTTP listener is called in logs and metrics, and in `listener.name.http.ssl.*`.
 pub(crate) const NAME: &str = "HTTP";
-const LISTENER: &str = "hanzo.http.listener";
+pub(super) const LISTENER: &str = "hanzo.http.listener";
 const METRICS: &str = "hanzo.http.metrics.auth";
 const METRICS_USERS: &str = "hanzo.http.metrics.users";
 const HEALTH: &str = "hanzo.http.health.auth";

@@ -23,7 +23,7 @@ use super::{
     FlushPolicy, GroupSettings, Listener, LogFormat, LogSettings, MetricsSettings, NetworkSettings, OffsetsSettings,
     QuotaSettings, SaslSettings, ServerConfig, TlsSettings, TokenSettings, TopicSettings, TransactionSettings, Warning,
     authorizer, capture, classify, cluster, connections, http, image, listener, login_file, network, placeholders,
-    properties, registry, relied_on, rest, sasl, security, ssl,
+    ports, properties, registry, relied_on, rest, sasl, security, ssl,
 };
 
 /// What the command line says about the configuration.
@@ -172,8 +172,12 @@ impl ServerConfig {
         infer_memory(&mut settings, machine);
         let mut config = build(settings, machine, declared)?;
         config.is_ephemeral = arguments.ephemeral;
+        ports::check(&config)?;
+        if config.capture.is_some() {
+            capture::require_tokens(config.settings.text(capture::TOKENS).unwrap_or_default())?;
+        }
         (config.store, config.archive_url) =
-            super::store::resolve(Reader { settings: &config.settings }, outside)?.unzip();
+            super::store::resolve(Reader { settings: &config.settings }, &config.log_dirs, outside)?.unzip();
         let advertised: Vec<String> = config.advertised_listeners.iter().map(ToString::to_string).collect();
         config.settings.infer(ADVERTISED, &advertised.join(","), "the listeners");
         config.settings.infer("inter.broker.listener.name", &config.inter_broker_listener_name, "the listeners");

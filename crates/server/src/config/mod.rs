@@ -27,6 +27,7 @@ mod machine;
 mod network;
 mod node_login;
 mod placeholders;
+mod ports;
 mod reader;
 mod registry;
 mod relied_on;

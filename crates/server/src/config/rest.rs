@@ -8,7 +8,7 @@ use super::ssl::TlsSettings;
 
 /// What the listener is called in logs and metrics, and in `listener.name.rest.ssl.*`.
 pub(crate) const NAME: &str = "REST";
-const LISTENER: &str = "hanzo.rest.listener";
+pub(super) const LISTENER: &str = "hanzo.rest.listener";
 const CLIENT_AUTH: &str = "listener.name.rest.ssl.client.auth";
 
 /// Reads the key; `listeners` are those for clients, which a controller does not have. TLS of the listener is the second value.

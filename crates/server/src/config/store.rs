@@ -1,5 +1,6 @@
 //! `hanzo.store.*` and `hanzo.archive.url`: where the object store is, and the keys for it from the environment.
 
+use std::path::{self, Component, Path, PathBuf};
 use std::time::Duration;
 
 use stream_store::{Credentials, StoreConfig, StoreUrl, check_endpoint};
@@ -18,6 +19,7 @@ const ARCHIVE_URL: &str = "hanzo.archive.url";
 /// The store and the URL of the archive; none without `hanzo.store.url`.
 pub(super) fn resolve(
     reader: Reader<'_>,
+    log_dirs: &[PathBuf],
     outside: &Outside<'_>,
 ) -> Result<Option<(StoreConfig, StoreUrl)>, ConfigError> {
     let Some(url) = parse(reader, URL, str::parse::<StoreUrl>)? else {
@@ -33,6 +35,8 @@ pub(super) fn resolve(
         let problem = format!("it overlaps the broker's own objects in {url}; give it a directory of its own");
         return Err(reader.invalid(ARCHIVE_URL, problem));
     }
+    check_outside(reader, URL, &url, log_dirs)?;
+    check_outside(reader, ARCHIVE_URL, &archive_url, log_dirs)?;
     let region = reader.text_or_default(REGION);
     if !region.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
         return Err(reader.invalid(REGION, "give the name of a region, such as us-east-1"));
@@ -46,6 +50,31 @@ pub(super) fn resolve(
     };
     let request_timeout = Duration::from_millis(reader.size("hanzo.store.request.timeout.ms")? as u64);
     Ok(Some((StoreConfig { url, endpoint, region: region.to_owned(), credentials, request_timeout }, archive_url)))
+}
+
+/// Refuses a directory that would be lost with the data. It follows no symbolic links, because a start must not wait for a hung mount.
+fn check_outside(reader: Reader<'_>, key: &str, url: &StoreUrl, log_dirs: &[PathBuf]) -> Result<(), ConfigError> {
+    let StoreUrl::Directory(store) = url else { return Ok(()) };
+    let mut dirs = log_dirs.iter().filter_map(|dir| normalized(dir));
+    let Some(dir) = dirs.find(|dir| store.starts_with(dir)) else { return Ok(()) };
+    let problem = format!(
+        "it is inside the data directory {} (log.dirs), and would be lost with it; use a directory on another volume",
+        dir.display()
+    );
+    Err(reader.invalid(key, problem))
+}
+
+/// The absolute path, without `.` and `..`.
+fn normalized(dir: &Path) -> Option<PathBuf> {
+    let mut normalized = PathBuf::new();
+    for component in path::absolute(dir).ok()?.components() {
+        if component == Component::ParentDir {
+            normalized.pop();
+        } else {
+            normalized.push(component);
+        }
+    }
+    Some(normalized)
 }
 
 fn parse<T>(

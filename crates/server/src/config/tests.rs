@@ -404,3 +404,44 @@ fn what_clusters_of_several_nodes_lack_is_refused() {
     assert!(set(&of_two).refuse_missing().is_ok());
     assert!(set(&with_trail).refuse_missing().is_ok());
 }
+
+#[test]
+fn a_store_inside_a_data_directory_is_refused() {
+    let dirs = ("log.dirs", "/a,/mnt/other/../data/");
+    for url in ["file:///mnt/data", "file:///mnt/data/store"] {
+        let error = refused(&[dirs, ("hanzo.store.url", url)]);
+        let expected = format!("hanzo.store.url={url} (--set): it is inside the data directory /mnt/data (log.dirs)");
+        assert!(error.starts_with(&expected), "{error}");
+    }
+    let beside = ("hanzo.store.url", "file:///mnt/data-store");
+    assert!(set(&[dirs, beside]).store.is_some());
+    let error = refused(&[dirs, beside, ("hanzo.archive.url", "file:///a/archive")]);
+    assert!(error.starts_with("hanzo.archive.url=file:///a/archive (--set): it is inside"), "{error}");
+    let below_default = format!("file://{}/data/store", std::env::current_dir().unwrap().display());
+    assert!(refused(&[("hanzo.store.url", &below_default)]).contains("inside the data directory"));
+}
+
+#[test]
+fn capture_and_rest_need_ports_of_their_own() {
+    let with = |capture, rest| {
+        [("hanzo.capture.tokens", "a:1"), ("hanzo.capture.listener", capture), ("hanzo.rest.listener", rest)]
+    };
+    for rest in ["localhost:3000", "127.0.0.1:3000", ":3000"] {
+        let expected = format!(
+            "hanzo.rest.listener={rest} (--set): hanzo.capture.listener also uses port 3000; give each its own"
+        );
+        assert_eq!(refused(&with("localhost:3000", rest)), expected);
+    }
+    assert!(refused(&with(":9092", ":8082")).contains("listeners also uses port 9092"));
+    for (capture, rest) in [(":3000", ":8082"), ("127.0.0.1:3000", "127.0.0.2:3000"), ("localhost:0", "localhost:0")] {
+        assert!(set(&with(capture, rest)).rest_listener.is_some());
+    }
+}
+
+#[test]
+fn capture_needs_tokens() {
+    let listener = ("hanzo.capture.listener", "localhost:3000");
+    for error in [refused(&[listener]), refused(&[listener, ("hanzo.capture.tokens", " ")])] {
+        assert!(error.starts_with("hanzo.capture.tokens is not set: hanzo.capture.listener would"), "{error}");
+    }
+}

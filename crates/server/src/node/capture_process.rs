@@ -30,7 +30,9 @@ pub fn run_capture(
     command_config: Option<PathBuf>,
 ) -> ExitCode {
     let loaded = CaptureProcessConfig::load(&arguments).map_err(surroundings).and_then(|config| {
-        Ok((config, stream_cli::client_config(bootstrap_server, command_config).map_err(surroundings)?))
+        let client = stream_cli::client_config(bootstrap_server, command_config).map_err(surroundings)?;
+        config.require_tokens().map_err(surroundings)?;
+        Ok((config, client))
     });
     let (config, client) = match loaded {
         Ok(loaded) => loaded,
@@ -65,9 +67,6 @@ async fn serve(arguments: Arguments, config: CaptureProcessConfig, mut client: C
     let memory = HttpMemory::new(config.memory_bytes, descriptors - descriptors / RESERVED_DESCRIPTORS_PART, drop);
     let (listener, tokens) = ((sockets, tls.map(|tls| tls as Arc<dyn Tls>)), Tokens::parse(&config.tokens));
     let capture = Arc::new(Capture::start(listener, config.capture.service, tokens, Client::new(client), memory));
-    if !capture.has_tokens() {
-        tracing::warn!("hanzo.capture.tokens is empty, so every event gets 401");
-    }
     let scraped = Arc::clone(&capture);
     let _metrics =
         http_sockets.map(|sockets| stream_capture::serve_metrics(sockets, move || process_text(&scraped.stats())));
