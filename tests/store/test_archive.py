@@ -146,6 +146,8 @@ def test_nothing_is_deleted_or_compacted_while_the_store_is_away(start, store):
     assert metric(node.scrape(), "hanzo_archive_pending_records", topic="expiring") == 3
     assert delete_records(node, "expiring", 1) == POLICY_VIOLATION
     assert "not archived yet" in node.refusal("topics", "purge", "expiring", "--yes")
+    assert "cleanup.policy" not in node.refusal("topics", "purge", "expiring", "--yes")
+    assert node.refusal("topics", "purge", "compacted", "--yes").rstrip().endswith("its cleanup.policy does not include delete")
     node.kill()
     node.start()
     send(node, "witness", ["after the restart"])

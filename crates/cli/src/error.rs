@@ -8,6 +8,7 @@ use stream_client::{ClientError, RegistryError};
 use stream_types::ErrorCode;
 
 use crate::output::escaped;
+use crate::units::has_unit;
 
 /// Why a command failed.
 #[derive(Debug)]
@@ -182,7 +183,7 @@ fn advice(error: &ClientError) -> &'static str {
         ClientError::Disconnected { .. } => "the broker's log has the reason",
         ClientError::Unsupported { .. } => "the broker is too old, or does not support this API",
         ClientError::Malformed { .. } => "is it a Kafka listener?",
-        ClientError::Refused { what, .. } => match error.code() {
+        ClientError::Refused { what, message, .. } => match error.code() {
             Some(UnknownTopicOrPartition) if what.starts_with("partition ") => {
                 "'hanzo-stream topics describe NAME' shows which partitions a topic has"
             }
@@ -205,9 +206,11 @@ fn advice(error: &ClientError) -> &'static str {
             Some(TransactionalIdNotFound) => "'hanzo-stream cluster transactions list' shows the open transactions",
             Some(VoterNotFound) => "'hanzo-stream cluster quorum' lists the voters",
             Some(NonEmptyGroup | UnknownMemberId) => "stop the group's members first",
+            Some(InvalidConfig) if message.as_deref().is_some_and(is_about_units) => {
+                "durations are written 7d, 12h or 90s, sizes 41GB or 512MiB"
+            }
             Some(InvalidConfig) => {
-                "durations are written 7d, 12h or 90s, sizes 41GB or 512MiB; \
-                 'hanzo-stream configs describe --topic NAME --all' shows keys and values, as does --group or --broker"
+                "'hanzo-stream configs describe --topic NAME --all' shows keys and values, as does --group or --broker"
             }
             Some(OffsetOutOfRange) => "'hanzo-stream topics offsets NAME' shows the available offsets",
             Some(InvalidReplicationFactor) => "'hanzo-stream cluster brokers' shows how many brokers there are",
@@ -226,6 +229,14 @@ fn advice(error: &ClientError) -> &'static str {
         },
         _ => "",
     }
+}
+
+/// Whether an INVALID_CONFIG, of this broker or of Apache Kafka, is about a duration or a size that is not a number.
+fn is_about_units(message: &str) -> bool {
+    let named = message.split_once(" for configuration ").and_then(|(_, rest)| rest.split_once(": "));
+    named.is_some_and(|(key, problem)| {
+        has_unit(key) && (problem.starts_with("it must be a whole number") || problem.starts_with("Not a number"))
+    })
 }
 
 fn registry_status(error: &RegistryError) -> u8 {
@@ -307,5 +318,20 @@ mod tests {
         let cluster = |error| CliError::Cluster { tried: String::new(), error: Box::new(error) };
         assert_eq!(cluster(unsupported).status(), 1);
         assert_eq!(cluster(ClientError::InvalidAddress { address: "x:".into() }).status(), 2);
+    }
+
+    #[test]
+    fn units_are_explained_only_for_a_duration_or_size_that_is_not_a_number() {
+        for (message, explains) in [
+            ("invalid value soon for configuration retention.ms: it must be a whole number from -1 to 9", true),
+            ("Invalid value big for configuration segment.bytes: Not a number of type INT", true),
+            ("invalid value 1 for configuration segment.bytes: it must be from 2 to 9", false),
+            ("invalid value x for configuration min.insync.replicas: it must be a whole number from 1 to 9", false),
+            ("unknown topic configuration retention.mss; did you mean retention.ms?", false),
+        ] {
+            let (code, message) = (ErrorCode::InvalidConfig.code(), Some(message.to_owned()));
+            let error = ClientError::Refused { what: "topic 't'".into(), code, message };
+            assert_eq!(advice(&error).contains("7d"), explains, "{error}");
+        }
     }
 }

@@ -31,6 +31,11 @@ pub fn meaning(key: &str, value: Option<&str>) -> String {
     }
 }
 
+/// Whether the key takes a duration or a size.
+pub(crate) fn has_unit(key: &str) -> bool {
+    unit(key).is_some()
+}
+
 enum Unit {
     Millis,
     Bytes,

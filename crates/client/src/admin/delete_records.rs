@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use stream_types::ErrorCode;
 use stream_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
+use super::describe_configs::ConfigResource;
 use crate::client::{Client, Target};
 use crate::error::ClientError;
 use crate::metadata::Topic;
@@ -26,7 +27,7 @@ impl Client {
             let all = DeleteRecordsPartition { partition_index: partition.index, offset: -1 };
             by_leader.entry(partition.leader).or_default().push(all);
         }
-        let mut results = BTreeMap::new();
+        let (mut results, mut violation) = (BTreeMap::new(), None);
         for (leader, partitions) in by_leader {
             let indexes: Vec<i32> = partitions.iter().map(|partition| partition.partition_index).collect();
             let topics = vec![DeleteRecordsTopic { name: name.into(), partitions }];
@@ -40,10 +41,11 @@ impl Client {
             };
             for result in response.topics.into_iter().flat_map(|topic| topic.partitions) {
                 let index = result.partition_index;
-                // The response has no message.
-                let reason = (result.error_code == ErrorCode::PolicyViolation.code()).then_some(
-                    "its cleanup.policy does not include delete, or it has records that are not archived yet",
-                );
+                let is_violation = result.error_code == ErrorCode::PolicyViolation.code();
+                if is_violation && violation.is_none() {
+                    violation = Some(self.violated_policy(name).await);
+                }
+                let reason = violation.filter(|_| is_violation);
                 let start = match ClientError::check(format!("partition {name}-{index}"), result.error_code, reason) {
                     Err(error) if error.is_stale_metadata() => self.delete_records(name, index, -1).await,
                     checked => checked.map(|()| result.low_watermark),
@@ -52,6 +54,17 @@ impl Client {
             }
         }
         results
+    }
+
+    /// The cause of a POLICY_VIOLATION, which has no message in the response.
+    async fn violated_policy(&self, topic: &str) -> &'static str {
+        let entries = self.describe_configs(&ConfigResource::topic(topic), false).await.unwrap_or_default();
+        match entries.into_iter().find(|entry| entry.name == "cleanup.policy").and_then(|entry| entry.value) {
+            Some(policy) if policy.contains("delete") => "it has records that are not archived yet",
+            Some(_) => "its cleanup.policy does not include delete",
+            // The user may lack DescribeConfigs.
+            None => "its cleanup.policy does not include delete, or it has records that are not archived yet",
+        }
     }
 
     async fn delete_records_on(
