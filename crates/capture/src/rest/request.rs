@@ -1,6 +1,7 @@
 //! The body of a produce request: `{"records": [{"key", "value", "partition"}]}`.
 
 use std::fmt;
+use std::marker::PhantomData;
 
 use base64::Engine;
 use base64::alphabet::STANDARD;
@@ -8,7 +9,8 @@ use base64::engine::DecodePaddingMode;
 use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
 use serde::Deserialize;
-use serde::de::{Deserializer, Error, SeqAccess, Visitor};
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::error::Category;
 use serde_json::value::RawValue;
 use stream_client::ProducerRecord;
@@ -35,14 +37,14 @@ pub(super) enum Format {
 
 // Unknown fields are refused: headers or a schema that were ignored would be lost silently.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields, expecting = "an object with records")]
+#[serde(deny_unknown_fields)]
 struct Body<'a> {
     #[serde(borrow, deserialize_with = "bounded")]
-    records: Vec<Record<'a>>,
+    records: Vec<Object<Record<'a>>>,
 }
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields, expecting = "an object with key, value and partition")]
+#[serde(deny_unknown_fields)]
 struct Record<'a> {
     #[serde(borrow)]
     key: Option<&'a RawValue>,
@@ -50,6 +52,9 @@ struct Record<'a> {
     value: Option<&'a RawValue>,
     partition: Option<i32>,
 }
+
+/// Accepts only a JSON object. A derived struct also accepts an array of its fields.
+struct Object<T>(T);
 
 impl Format {
     pub(super) fn of(content_type: &str) -> Result<Format, Refusal> {
@@ -64,7 +69,7 @@ impl Format {
 
     /// The records of a body. One malformed record refuses them all.
     pub(super) fn decode(self, body: &[u8]) -> Result<Vec<ProducerRecord>, Refusal> {
-        let Body { records } = serde_json::from_slice(body).map_err(|error| {
+        let Object(Body { records }) = serde_json::from_slice(body).map_err(|error| {
             let message: String = error.to_string().chars().take(MESSAGE_CHARACTERS_MAX).collect();
             match error.classify() {
                 Category::Data => Refusal::new(422, message),
@@ -75,7 +80,11 @@ impl Format {
             return Err(Refusal::new(422, "records is empty"));
         }
         let mut decoded = Vec::with_capacity(records.len());
-        for (index, Record { key, value, partition }) in records.into_iter().enumerate() {
+        for (index, Object(Record { key, value, partition })) in records.into_iter().enumerate() {
+            if partition.is_some_and(i32::is_negative) {
+                let message = format!("records[{index}].partition is negative; leave it out to let the broker choose");
+                return Err(Refusal::new(422, message));
+            }
             let field = |name: &str, raw: Option<&RawValue>| {
                 let not_base64 = || Refusal::new(422, format!("records[{index}].{name} is not a string in base64"));
                 raw.map(|raw| self.bytes(raw.get()).ok_or_else(not_base64)).transpose()
@@ -91,6 +100,26 @@ impl Format {
             Format::Json => Some(compact(json).into()),
             Format::Binary => BASE64.decode(serde_json::from_str::<String>(json).ok()?).ok().map(Bytes::from),
         }
+    }
+}
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Object<T>, D::Error> {
+        struct Fields<T>(PhantomData<T>);
+
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for Fields<T> {
+            type Value = T;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(r#"an object, as in {"records":[{"value":1}]}"#)
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<T, A::Error> {
+                T::deserialize(MapAccessDeserializer::new(fields))
+            }
+        }
+
+        deserializer.deserialize_map(Fields(PhantomData)).map(Object)
     }
 }
 
@@ -167,5 +196,18 @@ mod tests {
         let deep = "[".repeat(200_000) + &"]".repeat(200_000);
         assert_eq!(value(Format::Json, &deep), Ok(Some(deep.clone().into())));
         assert_eq!(value(Format::Json, &deep[..300_000]), Err(400));
+    }
+
+    #[test]
+    fn arrays_in_place_of_objects_and_negative_partitions_are_refused() {
+        for (body, expected) in [
+            (r#"{"records": [["key", "value", 0]]}"#, "expected an object"),
+            (r#"[[{"value": 1}]]"#, "expected an object"),
+            (r#"{"records": [{"partition": 0}, {"partition": -1}]}"#, "records[1].partition is negative"),
+        ] {
+            let refusal = Format::Json.decode(body.as_bytes()).expect_err("a refusal");
+            assert_eq!(refusal.code, 422, "{body}");
+            assert!(format!("{refusal:?}").contains(expected), "{refusal:?}");
+        }
     }
 }
