@@ -3,6 +3,7 @@
 //! The body of an S3 error can repeat the request's access key and session token. Only its status and its code are kept.
 
 use std::error::Error;
+use std::fmt::Display;
 use std::time::Duration;
 
 /// The longest text that is taken from a library's error (characters).
@@ -68,7 +69,7 @@ pub enum StoreError {
     /// The `cluster` object names another cluster.
     #[error(
         "the object store {url} belongs to cluster {owner}, not to this cluster {cluster_id}, so nothing is written to it: \
-         give each cluster its own hanzo.store.url"
+         give each cluster its own hanzo.store.url, or get that cluster back with `hanzo-stream restore` on an empty data directory"
     )]
     OtherCluster {
         /// The store.
@@ -112,6 +113,11 @@ pub enum StoreError {
 }
 
 impl StoreError {
+    /// The object `key` does not have the expected size or content.
+    pub fn damaged(key: impl Display, reason: impl Display) -> StoreError {
+        StoreError::Damaged { key: key.to_string(), reason: reason.to_string() }
+    }
+
     /// The kind of its finding in `cluster status`.
     pub fn kind(&self) -> &'static str {
         match self {
@@ -181,7 +187,7 @@ impl StoreError {
     }
 
     pub(crate) fn too_short(key: &str) -> StoreError {
-        StoreError::Damaged { key: key.to_owned(), reason: "it is shorter than expected".to_owned() }
+        StoreError::damaged(key, "it is shorter than expected")
     }
 }
 

@@ -1,8 +1,8 @@
 //! What the tasks report about the store: errors, lag and current problems. Metrics and `cluster status` read it from memory.
 //!
-//! Each cause is logged once, however many partitions and retries it affects.
+//! Each cause is logged once, however many partitions and retries it affects. Each missing or damaged object is logged once too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -18,6 +18,8 @@ const FAILURE_EXPIRY: Duration = Duration::from_secs(120);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// Failing subjects, and causes, that are remembered. Further ones are only counted.
 const FAILURES_MAX: usize = 1024;
+/// Objects that are logged for one cause. Further ones are only counted.
+const OBJECTS_MAX: usize = 32;
 
 /// A user of the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,6 +92,8 @@ struct Failure {
 struct Warning {
     at: Instant,
     is_resolved: bool,
+    /// The keys of the objects that were logged.
+    objects: BTreeSet<String>,
 }
 
 impl Store {
@@ -151,11 +155,27 @@ impl State {
         if let Some(before) = self.failures.insert(key, failure) {
             self.resolve(&before.cause);
         }
-        if !is_confirmed || self.warnings.contains_key(&cause) || self.warnings.len() >= FAILURES_MAX {
-            return None;
+        (is_confirmed && self.warn(cause, error, now)).then_some(message)
+    }
+
+    /// Records a warning, unless the cause and the object have been logged. Returns whether it did.
+    fn warn(&mut self, cause: Cause, error: &StoreError, now: Instant) -> bool {
+        let object = match error {
+            StoreError::NotFound { key } | StoreError::Damaged { key, .. } => Some(key),
+            _ => None,
+        };
+        let is_new = match self.warnings.get(&cause) {
+            Some(Warning { objects, .. }) => {
+                objects.len() < OBJECTS_MAX && object.is_some_and(|key| !objects.contains(key))
+            }
+            None => self.warnings.len() < FAILURES_MAX,
+        };
+        if is_new {
+            let mut objects = self.warnings.remove(&cause).map(|warning| warning.objects).unwrap_or_default();
+            objects.extend(object.cloned());
+            self.warnings.insert(cause, Warning { at: now, is_resolved: false, objects });
         }
-        self.warnings.insert(cause, Warning { at: now, is_resolved: false });
-        Some(message)
+        is_new
     }
 
     /// Returns the logged cause that has ended, if any.
@@ -248,5 +268,13 @@ mod tests {
         }
         assert!(state.succeed(Task::Check, "").is_some());
         assert_eq!(state.problems(now), []);
+    }
+
+    #[test]
+    fn each_bad_object_of_a_partition_is_logged_once() {
+        let (mut state, now) = (State::default(), Instant::now());
+        let mut logs = |key: usize| state.fail(Task::Read, "t-0", &StoreError::damaged(key, "bad"), now).is_some();
+        assert_eq!([0, 0, 1, 0, 1].map(&mut logs), [true, false, true, false, false]);
+        assert_eq!((2..100).filter(|key| logs(*key)).count(), OBJECTS_MAX - 2);
     }
 }

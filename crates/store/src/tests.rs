@@ -82,7 +82,9 @@ async fn only_the_latest_generation_of_the_owner_may_write() {
         async |cluster_id, generation, claim| directory.store(cluster_id, generation, claim).check_owner().await;
     assert!(matches!(check("a", 0, Claim::Never).await, Err(StoreError::OwnerMissing { .. })));
     assert_eq!(check("a", 0, Claim::IfUnowned).await, Ok(()));
-    assert!(matches!(check("b", 7, Claim::IfUnowned).await, Err(StoreError::OtherCluster { .. })));
+    let other = check("b", 7, Claim::IfUnowned).await.expect_err("it has an owner");
+    assert!(matches!(other, StoreError::OtherCluster { .. }));
+    assert!(other.to_string().contains("`hanzo-stream restore`"), "{other}");
     assert_eq!(check("a", 1, Claim::Never).await, Ok(()));
     assert!(matches!(check("a", 0, Claim::IfUnowned).await, Err(StoreError::Superseded { restored: 1, .. })));
     fs::write(directory.0.join("cluster"), "{").expect("writes");

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use stream_remote::backup::{BackupId, Blob, FormatError, Key, Latest, MANIFESTS, Manifest, Writer};
+use stream_remote::backup::{BackupId, Blob, Key, Latest, MANIFESTS, Manifest, Writer};
 use stream_types::WallMillis;
 
 use crate::{Store, StoreError};
@@ -90,7 +90,9 @@ impl History {
         while let Some(id) = self.untried.pop_last() {
             let key = Key::Manifest(writer, id);
             let read = store.get(&key.to_string()).await;
-            match read.and_then(|bytes| Manifest::decode(&bytes, writer, id).map_err(|error| damaged(key, &error))) {
+            match read
+                .and_then(|bytes| Manifest::decode(&bytes, writer, id).map_err(|error| StoreError::damaged(key, error)))
+            {
                 Ok(manifest) => {
                     let time = self.latest.filter(|latest| latest.id == id).map_or(manifest.time, |latest| latest.time);
                     self.current = Some(Found { manifest, time });
@@ -110,10 +112,6 @@ impl History {
 pub async fn read_blob(store: &Store, writer: Writer, blob: &Blob) -> Result<Bytes, StoreError> {
     let key = blob.key(writer);
     let bytes = store.get_range(&key.to_string(), blob.range()).await?;
-    blob.verify(&bytes).map_err(|error| damaged(key, &error))?;
+    blob.verify(&bytes).map_err(|error| StoreError::damaged(key, error))?;
     Ok(bytes)
-}
-
-fn damaged(key: Key, error: &FormatError) -> StoreError {
-    StoreError::Damaged { key: key.to_string(), reason: error.to_string() }
 }

@@ -43,7 +43,7 @@ impl RemoteReader {
         let bytes = self.0.store.get(&key).await?;
         self.count(began, bytes.len());
         let index = SegmentIndex::decode(&bytes, &segment.id);
-        let index = Arc::new(index.map_err(|error| StoreError::Damaged { key, reason: error.to_string() })?);
+        let index = Arc::new(index.map_err(|error| StoreError::damaged(key, error))?);
         let (charge, bytes_max) = (self.0.memory.charge(index_bytes(&index)), self.index_bytes_max());
         self.0.state.lock().indexes.insert(cache_key, Arc::clone(&index), charge, bytes_max);
         self.start_expiry();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_remote::tier::{FormatError, Manifest, ManifestLoader, PartitionKey, SegmentId, SegmentIndex, SegmentState};
+use stream_remote::tier::{Manifest, ManifestLoader, PartitionKey, SegmentId, SegmentIndex, SegmentState};
 use stream_types::TieredRange;
 use tokio::time::Instant;
 
@@ -44,9 +44,10 @@ impl Manifests {
         }
         let mut loader = ManifestLoader::new(key, range, previous.as_deref());
         while let Some(next) = loader.next_key() {
-            loader.accept(&self.store.get(&next).await?).map_err(damaged(next))?;
+            loader.accept(&self.store.get(&next).await?).map_err(|error| StoreError::damaged(next, error))?;
         }
-        let manifest = Arc::new(loader.finish().map_err(damaged(key.manifest(&range.manifest)))?);
+        let manifest = loader.finish().map_err(|error| StoreError::damaged(key.manifest(&range.manifest), error))?;
+        let manifest = Arc::new(manifest);
         let mut cache = self.cache.lock();
         cache.retain(|_, cached| cached.used.elapsed() < IDLE_MAX);
         if cache.get(&key).is_none_or(|cached| cached.manifest.id() < range.manifest) {
@@ -58,16 +59,12 @@ impl Manifests {
     /// Reads a segment's index.
     pub async fn index(&self, key: PartitionKey, id: &SegmentId) -> Result<SegmentIndex, StoreError> {
         let key = key.index(id);
-        SegmentIndex::decode(&self.store.get(&key).await?, id).map_err(damaged(key))
+        SegmentIndex::decode(&self.store.get(&key).await?, id).map_err(|error| StoreError::damaged(key, error))
     }
 
     /// Reads the log's state at the end of a segment.
     pub async fn state(&self, key: PartitionKey, id: &SegmentId) -> Result<SegmentState, StoreError> {
         let key = key.state(id);
-        SegmentState::decode(&self.store.get(&key).await?, id).map_err(damaged(key))
+        SegmentState::decode(&self.store.get(&key).await?, id).map_err(|error| StoreError::damaged(key, error))
     }
-}
-
-fn damaged(key: String) -> impl FnOnce(FormatError) -> StoreError {
-    move |error| StoreError::Damaged { key, reason: error.to_string() }
 }
