@@ -348,6 +348,24 @@ def test_a_dead_store_delays_no_local_read_and_skips_no_record(node, node_bucket
     assert consume(node, topic, 2) == dict.fromkeys((0, 1), expected(range(400)))
 
 
+def test_the_status_says_what_a_hung_store_keeps_it_from_checking(node, node_bucket):
+    topic = tiered_topic(node, "unchecked", remote=100)
+    node.wait_for_coordinator("unchecked")
+    with node.connect() as connection:
+        offsets = [{"name": topic, "partitions": [{"partition_index": 0, "committed_offset": 0, "committed_metadata": ""}]}]
+        response = connection.ask("OffsetCommit", 5, group_id="unchecked", generation_id_or_member_epoch=-1, member_id="", topics=offsets)
+        assert response.topics[0].partitions[0].error_code == 0
+    node.expect_complaint("the object store .* (is unavailable|did not respond)")
+    try:
+        node_bucket.hang()
+        [unchecked] = json.loads(node.command("cluster", "status", "--output", "json", "--timeout", "60s"))["not_seen"]
+        assert unchecked == f"whether groups are about to lose records of partition {topic}-0: KAFKA_STORAGE_ERROR"
+    finally:
+        node_bucket.start()
+    wait_for(lambda: not status(node)["not_seen"], SECONDS, "the status is complete")
+    node.command("groups", "delete", "unchecked")
+
+
 @pytest.mark.parametrize(("pattern", "fault"), [(".log", "damaged"), (".log", "missing"), (".index", "damaged"), ("/manifest", "missing")])
 def test_a_bad_object_gives_one_message_and_a_finding(node, node_bucket, pattern, fault):
     topic = tiered_topic(node, f"{fault}-{pattern[1:]}", remote=100)

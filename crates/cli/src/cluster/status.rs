@@ -141,7 +141,10 @@ async fn look(client: &Client) -> Result<Status, CliError> {
     } else {
         let about_to_be_deleted = about_to_be_deleted(client, &status.topics, &brokers.sizes, wall_millis());
         match timeout_at(deadline, about_to_be_deleted).await {
-            Ok(Ok(problems)) => status.problems.extend(problems),
+            Ok(Ok((problems, unchecked))) => {
+                status.problems.extend(problems);
+                status.unseen.extend(unchecked);
+            }
             Ok(Err(error)) => status.unseen.push(unseen(UNREAD, &error)),
             Err(_) => status.unseen.push(format!("{UNREAD}: it took longer than --timeout")),
         }

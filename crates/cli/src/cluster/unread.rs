@@ -6,10 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use stream_client::{Client, ClientError, ConfigResource, OffsetSpec, Topic};
+use stream_client::{Client, ClientError, ConfigResource, FoundOffsets, OffsetSpec, Topic};
 use stream_types::lag::GroupOffsets;
 
 use super::problems::{Problem, Sizes};
+use crate::error::short_reason;
 use crate::retention::{ConfigLevel, Retention};
 
 /// The part of a retention limit from which unread records are reported.
@@ -75,14 +76,15 @@ pub(crate) async fn committed(client: &Client) -> Result<Committed, ClientError>
     Ok(committed)
 }
 
-/// The [`problems`] of these topics. Offline partitions are reported elsewhere.
+/// The [`problems`] of these topics, and which partitions could not be checked and why. Offline partitions are reported elsewhere.
 pub(super) async fn about_to_be_deleted(
     client: &Client,
     topics: &[Topic],
     sizes: &Sizes,
     now: i64,
-) -> Result<Vec<Problem>, ClientError> {
+) -> Result<(Vec<Problem>, Option<String>), ClientError> {
     let (mut committed, mut found) = (committed(client).await?, Vec::new());
+    let mut unchecked = BTreeMap::new();
     for topic in topics {
         let Some(mut behind) = committed.remove(&topic.name) else { continue };
         let online = topic.partitions.iter().filter(|partition| partition.leader >= 0).map(|partition| partition.index);
@@ -94,16 +96,20 @@ pub(super) async fn about_to_be_deleted(
         }
         let configs = client.describe_configs(&ConfigResource::topic(&topic.name), false).await?;
         let retention = Retention::after(&configs, ConfigLevel::Topic, &[]);
-        let starts = client.list_offsets_online(&topic.name, &online, OffsetSpec::Earliest).await?.found;
+        let starts = client.list_offsets_online(&topic.name, &online, OffsetSpec::Earliest).await?;
         let first_young = match retention.millis.map(|millis| OffsetSpec::At(now - Unread::old_after_ms(millis))) {
-            Some(time) => client.list_offsets_online(&topic.name, &online, time).await?.found,
-            None => BTreeMap::new(),
+            Some(time) => client.list_offsets_online(&topic.name, &online, time).await?,
+            None => FoundOffsets::default(),
         };
         for (group, partition, committed) in behind {
-            let (Some(start), Some(end)) = (starts.get(&partition), ends.get(&partition)) else { continue };
+            // A lookup by time in tiered records fails while the object store is down.
+            if let Some(error) = starts.offline.get(&partition).or_else(|| first_young.offline.get(&partition)) {
+                unchecked.insert(format!("{}-{partition}", topic.name), short_reason(error));
+            }
+            let (Some(start), Some(end)) = (starts.found.get(&partition), ends.get(&partition)) else { continue };
             let offsets = GroupOffsets { committed, log_start: start.offset, end: end.offset };
             let is_old =
-                |offset| first_young.get(&partition).is_some_and(|young| !(0..=offset).contains(&young.offset));
+                |offset| first_young.found.get(&partition).is_some_and(|young| !(0..=offset).contains(&young.offset));
             let size = sizes.get(&(topic.name.clone(), partition)).and_then(|size| u64::try_from(*size).ok());
             let position = offsets.left().start;
             let unread = Unread {
@@ -123,7 +129,14 @@ pub(super) async fn about_to_be_deleted(
             }
         }
     }
-    Ok(problems(&found))
+    Ok((problems(&found), describe_unchecked(&unchecked)))
+}
+
+/// One line for all partitions, from the reason for each.
+fn describe_unchecked(reasons: &BTreeMap<String, String>) -> Option<String> {
+    let (partition, reason) = reasons.first_key_value()?;
+    let more = if reasons.len() > 1 { format!(" and {} more", reasons.len() - 1) } else { String::new() };
+    Some(format!("whether groups are about to lose records of partition {partition}{more}: {reason}"))
 }
 
 #[cfg(test)]
