@@ -93,6 +93,21 @@ def wait_until_tiered(deployment: Deployment, topic: str, offset: int) -> None:
     wait_for(lambda: last_tiered() >= offset, 60, f"{topic} is tiered up to {offset}")
 
 
+def check_a_dry_run_names_bad_segments(broker, store) -> None:
+    assert "the backup is intact" in run(broker, "restore", "--dry-run")
+    log, index = (max(key for key in store.keys("tier/") if key.endswith(suffix)) for suffix in (".log", ".index"))
+    for key, word in ((log, "missing"), (index, "missing"), (log, "damaged")):
+        intact = store.read(key)
+        if word == "missing":
+            store.delete(key)
+        else:
+            store.write(key, intact[:-1])
+        report = run(broker, "restore", "--dry-run")
+        [warning] = re.findall("^warning: .*", report, re.MULTILINE)
+        assert key in warning and word in warning and "audit_log-0" in warning and "the backup is damaged" in report
+        store.write(key, intact)
+
+
 def test_the_volume_is_lost_while_clients_keep_running(node_on, store):
     node = node_on(store)
     broker, producer = node.brokers[1], producer_of(node)
@@ -126,6 +141,7 @@ def test_the_volume_is_lost_while_clients_keep_running(node_on, store):
         before = store.sizes()
         assert "run `hanzo-stream restore`" in run(broker, "server", status=2)
         assert "dry run" in run(broker, "restore", "--dry-run")
+        check_a_dry_run_names_bad_segments(broker, store)
         assert not broker.data.exists() and store.sizes() == before
         report = run(broker, "restore")
         assert re.search(r"^backup +20.* \(\d+ s ago\) by broker 1$", report, re.MULTILINE), report
@@ -362,6 +378,8 @@ def test_a_store_that_cannot_be_read_changes_nothing(node_on, minio, bucket):
     assert "does not exist" in refusal("restore", f"hanzo.store.url={minio.bucket(create=False).url}", status=4)
     assert "has no backup" in refusal("restore", f"hanzo.store.url={bucket.url}-other", status=2)
     assert "but hanzo.cluster.id is other" in refusal("restore", "hanzo.cluster.id=other", status=2)
+    assert "did you mean hanzo.store.region?" in run(broker, "restore", "--dry-run", "--set", "hanzo.store.regoin=eu-west-1")
+    assert "a similar argument exists: '--dry-run'" in run(broker, "restore", "--dryrun", status=2)
     bucket.hang()
     impatient = "hanzo.store.request.timeout.ms=300", "hanzo.start.wait.ms=0"
     assert "no new cluster is founded" in refusal("server", *impatient, status=2)

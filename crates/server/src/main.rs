@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use stream_server::adopt::{self, AdoptArguments, ReportFormat};
-use stream_server::config::{Arguments, Loaded, ServerConfig};
+use stream_server::config::{Arguments, Loaded, ServerConfig, Warning};
 use stream_server::ephemeral::EphemeralDir;
 use stream_server::offline::{self, Confirmation, OfflineError, RestoreOptions};
 use stream_server::{node, telemetry};
@@ -283,6 +283,11 @@ fn repair(
     let StoppedNodeArguments { config, set, data_dir, dry_run } = node;
     let loaded = stream_server::load_config(&Arguments { config_file: config, set, data_dir, ephemeral: false });
     let loaded = loaded.map_err(|error| OfflineError::Refused(error.to_string()));
+    let warnings = loaded.iter().flat_map(|loaded| &loaded.warnings);
+    // The other warnings concern a running broker.
+    for warning in warnings.filter(|warning| matches!(warning, Warning::Unknown { .. })) {
+        eprintln!("hanzo-stream: warning: {warning}");
+    }
     match loaded.and_then(|loaded| command(&loaded.config, dry_run)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -8,6 +8,7 @@
 mod logs;
 mod plan;
 mod report;
+mod segments;
 mod target;
 
 use std::collections::BTreeMap;
@@ -57,10 +58,12 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
     let unread = follow_archive(config, &store, &mut plan, options)?;
     plan.warnings.extend(unread);
     if options.dry_run {
+        let unreadable = store.block_on(segments::check(&store, &plan))?;
+        plan.warnings.extend(unreadable);
         report::print(config, &plan, &[]);
         let state = if plan.warnings.is_empty() { "is intact" } else { "is damaged (see the warnings)" };
         print_line(&format!(
-            "this was a dry run, and nothing was changed: the backup {state}; tiered segments were not read"
+            "this was a dry run, and nothing was changed: the backup {state}; tiered segments were listed, not read"
         ));
         return Ok(());
     }
