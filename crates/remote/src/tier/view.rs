@@ -117,7 +117,7 @@ impl PartitionView {
         Some(common.map_or(Offset::ZERO, |segment| segment.end).max(self.local_start))
     }
 
-    /// Whether this log was started anew after the manifest's records were written, as on a replaced disk.
+    /// Whether this log was recreated after the manifest's records were written, as on a replaced disk.
     pub(super) fn has_no_history_of(&self, manifest: &Manifest) -> bool {
         let first = self.epochs.first().filter(|first| first.start_offset < self.log_end);
         !manifest.is_empty() && first.is_none_or(|first| first.epoch > manifest.last_epoch)

@@ -43,7 +43,7 @@ struct Last {
     validator: Arc<Validator>,
 }
 
-/// Whether somebody waits for the thread that validates.
+/// Whether validation may block its thread.
 #[derive(Clone, Copy)]
 pub(super) enum Pace {
     /// Only schemas that are at hand and quick are used: others leave the batch unvalidated.
