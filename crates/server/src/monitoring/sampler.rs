@@ -28,6 +28,8 @@ struct Sampler {
 #[derive(Debug, Default)]
 struct Groups {
     ask_at: Monotonic,
+    /// How long the last sample took.
+    took: Duration,
     lags: Vec<(Box<str>, f32)>,
     ages: Vec<(Box<str>, f32)>,
     generations: Vec<(Box<str>, i32)>,
@@ -117,7 +119,9 @@ impl Groups {
         self.lags = values(|total| Some(total.lag as f64));
         self.ages = values(|total| total.age_seconds);
         let took: Duration = broker.clock.monotonic().since(now).saturating_sub(report.waited);
-        self.ask_at = now.plus(took.saturating_mul(GROUPS_PART));
+        // The shorter of two counts: one stall would otherwise freeze the lag for minutes.
+        self.ask_at = now.plus(took.min(self.took).saturating_mul(GROUPS_PART));
+        self.took = took;
     }
 }
 
