@@ -8,7 +8,7 @@ use stream_log::LogReader;
 use stream_remote::tier::{Action, CopyError, Outcome, PartitionKey, SegmentCopy, SegmentId};
 use tokio::sync::Semaphore;
 
-use super::throttle::Throttle;
+use super::throttle::{Throttle, upload_rate};
 use super::{CommitError, TierHost, TierStatus};
 use crate::{Store, StoreError, backoff};
 
@@ -94,7 +94,8 @@ impl<H: TierHost> Context<H> {
                 Err(error) => return copy_failed(error),
             };
             let Some(chunk) = chunk else { break };
-            self.throttle.acquire(chunk.len(), || self.host.copy_bytes_per_second()).await;
+            let rate = || upload_rate(self.host.copy_bytes_per_second(), self.status.backlog_bytes());
+            self.throttle.acquire(chunk.len(), rate).await;
             upload.write(chunk).await?;
         }
         let now = self.host.now().wall;

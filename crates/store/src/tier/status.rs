@@ -31,6 +31,10 @@ impl TierStatus {
         self.0.deleted_objects.load(Ordering::Relaxed)
     }
 
+    pub(super) fn backlog_bytes(&self) -> u64 {
+        self.0.backlogs.lock().values().map(|backlog| backlog.bytes).sum()
+    }
+
     /// The backlog of each partition that has an uploader.
     pub fn backlogs(&self) -> Vec<(LedPartition, Backlog)> {
         self.0.backlogs.lock().iter().map(|(led, backlog)| (led.clone(), *backlog)).collect()

@@ -1,4 +1,6 @@
 //! Paces all uploads of a broker to one byte rate.
+//!
+//! Segments tend to roll together. Uploading them at full speed would take the CPU from producers, so there is a rate even without a limit.
 
 use std::time::Duration;
 
@@ -7,6 +9,16 @@ use tokio::time::Instant;
 
 /// How often a waiting upload looks for a changed rate.
 const RECHECK: Duration = Duration::from_millis(500);
+/// The default of `remote.log.manager.copy.max.bytes.per.second`.
+const NO_LIMIT: u64 = i64::MAX as u64;
+const DEFAULT_BYTES_PER_SECOND_MIN: u64 = 64_000_000;
+/// The default rate would upload the backlog in this time, so it rises until it matches any rate of ingest.
+const BACKLOG_SECONDS: u64 = 60;
+
+/// The bytes per second for uploads: the configured limit, or else a rate that follows the backlog.
+pub(super) fn upload_rate(limit: u64, backlog_bytes: u64) -> u64 {
+    if limit < NO_LIMIT { limit } else { DEFAULT_BYTES_PER_SECOND_MIN.max(backlog_bytes / BACKLOG_SECONDS) }
+}
 
 /// The bytes that were sent ahead of the rate, and when that was computed.
 #[derive(Debug)]
@@ -43,6 +55,14 @@ impl Throttle {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_default_rate_follows_the_backlog_and_a_limit_replaces_it() {
+        assert_eq!(upload_rate(NO_LIMIT, 1 << 30), 64_000_000);
+        assert_eq!(upload_rate(NO_LIMIT, 30_000_000_000), 500_000_000);
+        assert_eq!(upload_rate(1000, 30_000_000_000), 1000);
+        assert_eq!(upload_rate(2_000_000_000, 0), 2_000_000_000);
+    }
 
     #[test]
     fn uploads_keep_to_the_rate_and_follow_a_change() {
