@@ -67,10 +67,10 @@ class Generator:
         self.is_ready = False
 
     @staticmethod
-    def rdkafka(bootstrap: str, *clients: str, events: Path | None = None) -> "Generator":
+    def rdkafka(bootstrap: str, *clients: str) -> "Generator":
         library = python_package("confluent_kafka.libs/librdkafka*")
         program = compiled("rdkafka_load", library, f"-Wl,-rpath,{library.parent}", "-pthread")
-        return Generator(program, events or events_file(), bootstrap, *clients)
+        return Generator(program, events_file(), bootstrap, *clients)
 
     @staticmethod
     def java() -> "Generator":

@@ -101,7 +101,7 @@ class Runner:
             if self.java and not had_java:
                 clients[turns[0]](self.options.warm_seconds / 5)
             for name, run in clients.items():
-                run(self.options.warm_seconds / 10 if name == "kafka" else 0.5)
+                run(self.options.warm_seconds / 10)
                 # Only now: the JIT compiler and the creation of topics are not what is measured.
                 brokers[name].sync_control[DELAY_US] = load.sync_delay_us
                 for process in brokers[name].processes:
