@@ -84,16 +84,6 @@ pub(super) fn resolve(
     Ok(Some((CaptureSettings { endpoint, service }, tls)))
 }
 
-/// Refuses a start without tokens: SDKs drop the events that get 401.
-pub(super) fn require_tokens(tokens: &str) -> Result<(), ConfigError> {
-    if !tokens.is_empty() {
-        return Ok(());
-    }
-    let problem =
-        format!("{LISTENER} would respond to every event with 401; give token:team_id, such as phc_abc:team_1");
-    Err(ConfigError::Missing { key: TOKENS, problem })
-}
-
 fn topic_name(reader: Reader<'_>, key: &str) -> Result<String, ConfigError> {
     let name = reader.text_or_default(key);
     if is_internal_topic(name) || name == SCHEMAS_TOPIC {
@@ -137,9 +127,14 @@ impl CaptureProcessConfig {
         })
     }
 
-    /// Only the start needs tokens: a reload may revoke the last one.
+    /// Refuses a start without tokens, because SDKs drop the events that get 401. A reload may revoke the last one.
     pub(crate) fn require_tokens(&self) -> Result<(), ConfigError> {
-        require_tokens(&self.tokens)
+        if !self.tokens.is_empty() {
+            return Ok(());
+        }
+        let problem =
+            format!("{LISTENER} would respond to every event with 401; give token:team_id, such as phc_abc:team_1");
+        Err(ConfigError::Missing { key: TOKENS, problem })
     }
 }
 

@@ -78,6 +78,8 @@ pub enum Warning {
         /// The files.
         paths: Vec<PathBuf>,
     },
+    /// Capture is on without static tokens. The cluster may have dynamic ones.
+    NoCaptureTokens,
 }
 
 impl fmt::Display for Warning {
@@ -121,6 +123,9 @@ impl fmt::Display for Warning {
                  {}:{host}",
                 names.join(", "),
                 if host.parse::<std::net::IpAddr>().is_ok() { "IP" } else { "DNS" }
+            ),
+            Warning::NoCaptureTokens => f.write_str(
+                "hanzo.capture.tokens is not set: unless it is set dynamically, capture responds to every event with 401",
             ),
             Warning::OpenSecrets { paths } => {
                 let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();

@@ -173,8 +173,8 @@ impl ServerConfig {
         let mut config = build(settings, machine, declared)?;
         config.is_ephemeral = arguments.ephemeral;
         ports::check(&config)?;
-        if config.capture.is_some() {
-            capture::require_tokens(config.settings.text(capture::TOKENS).unwrap_or_default())?;
+        if config.capture.is_some() && config.settings.text(capture::TOKENS).is_none_or(str::is_empty) {
+            warnings.push(Warning::NoCaptureTokens);
         }
         (config.store, config.archive_url) =
             super::store::resolve(Reader { settings: &config.settings }, &config.log_dirs, outside)?.unzip();

@@ -439,9 +439,10 @@ fn capture_and_rest_need_ports_of_their_own() {
 }
 
 #[test]
-fn capture_needs_tokens() {
+fn capture_without_static_tokens_is_a_warning() {
     let listener = ("hanzo.capture.listener", "localhost:3000");
-    for error in [refused(&[listener]), refused(&[listener, ("hanzo.capture.tokens", " ")])] {
-        assert!(error.starts_with("hanzo.capture.tokens is not set: hanzo.capture.listener would"), "{error}");
-    }
+    let warnings = |set: &[(&str, &str)]| load("", &[], set).unwrap().warnings;
+    assert_eq!(warnings(&[listener]), [Warning::NoCaptureTokens]);
+    assert_eq!(warnings(&[listener, ("hanzo.capture.tokens", " ")]), [Warning::NoCaptureTokens]);
+    assert_eq!(warnings(&[listener, ("hanzo.capture.tokens", "a:1")]), []);
 }
