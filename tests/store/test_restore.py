@@ -106,6 +106,13 @@ def check_a_dry_run_names_bad_segments(broker, store) -> None:
         [warning] = re.findall("^warning: .*", report, re.MULTILINE)
         assert key in warning and word in warning and "audit_log-0" in warning and "the backup is damaged" in report
         store.write(key, intact)
+    logs = {key: store.read(key) for key in store.keys("tier/") if key.endswith(".log")}
+    for key in logs:
+        store.delete(key)
+    report = run(broker, "restore", "--dry-run")
+    assert len(logs) > 1 and all(key in report for key in logs), report
+    for key, intact in logs.items():
+        store.write(key, intact)
 
 
 def test_the_volume_is_lost_while_clients_keep_running(node_on, store):
@@ -348,13 +355,19 @@ def test_a_partition_continues_after_its_last_archived_record(node_on, directory
     broker.settings["hanzo.backup.interval.ms"] = SETTINGS["hanzo.backup.interval.ms"]
     broker.restart()
     node.create_topic("behind", config=TIERED | archived | {"hanzo.archive.interval.ms": "3600000"})
+    # A leader's first round is due at once; after it, records wait for the interval.
+    send(producer, "plain", b"archived")
+    wait_for(lambda: offsets("plain") == [0, 1, 2, 3], 60, "the first round has run")
+    node.command("topics", "alter", "plain", "--config", "hanzo.archive.interval.ms=3600000")
+    node.sync()
+    send(producer, "plain", b"lost")
     for topic in ("tiered", "behind"):
         for value in large(11):
             send(producer, topic, value)
         wait_until_tiered(node, topic, 2)
     wait_for_backup(node)
     lose_volume(broker)
-    run(broker, "restore")
+    assert "\nlost, not archived plain-0 offsets 4 to 4\n" in run(broker, "restore")
     broker.start()
     assert read(node, "tiered") == [b"in the backup", b"after", *large(11)]
     wait_for(lambda: offsets("behind") == list(range(11)), 60, "the archive catches up")

@@ -36,6 +36,10 @@ pub(super) fn print(config: &ServerConfig, plan: &Plan, facts: &[(&str, String)]
     if let Some(advanced) = advanced {
         print_fact("archive", &format!("ahead of the backup, so offsets are skipped in {advanced}"));
     }
+    let gaps = archive_gaps(plan);
+    if !gaps.is_empty() {
+        print_fact("lost, not archived", &short_list(&gaps));
+    }
     facts.iter().for_each(|(name, value)| print_fact(name, value));
     for warning in plan.warnings.iter().cloned().chain(warnings(plan)) {
         print_line(&format!("warning: {warning}"));
@@ -51,6 +55,14 @@ fn empty_topics<'a>(config: &ServerConfig, plan: &'a Plan) -> Vec<&'a str> {
     names
         .filter(|name| contents(&plan.image, &static_config, name) == Contents::Bounds && !filled.contains(name))
         .collect()
+}
+
+/// The offsets of archived topics that are in neither the archive nor the backup.
+fn archive_gaps(plan: &Plan) -> Vec<String> {
+    let is_archived = |one: &&PartitionPlan| plan.image.archive_settings(&one.name.topic).is_some();
+    let empty = plan.partitions.iter().filter(is_archived).filter(|one| !one.has_records());
+    let behind = empty.filter(|one| one.archived_end < one.end);
+    behind.map(|one| format!("{} offsets {} to {}", one.name, one.archived_end, one.end.plus(-1))).collect()
 }
 
 fn warnings(plan: &Plan) -> Vec<String> {

@@ -10,7 +10,10 @@ use stream_types::TieredRange;
 
 use super::plan::{PartitionPlan, Plan};
 
-/// Returns a warning for each partition with an object that is missing or has the wrong size.
+/// Objects of one partition that are looked up and named.
+const OBJECTS_MAX: usize = 20;
+
+/// Returns a warning for each object that is missing, and for each segment of the wrong size.
 pub(super) async fn check(store: &Store, plan: &Plan) -> Result<Vec<String>, StoreError> {
     let mut warnings = Vec::new();
     for partition in plan.partitions.iter().filter(|partition| partition.remote.is_some()) {
@@ -25,7 +28,7 @@ async fn check_partition(
     store: &Store,
     partition: &PartitionPlan,
     range: TieredRange,
-) -> Result<Option<String>, StoreError> {
+) -> Result<Vec<String>, StoreError> {
     let key = PartitionKey { topic_id: partition.id.topic_id, partition: partition.id.index };
     let manifest = Manifests::new(store.clone()).get(key, range).await?;
     let listing = store.list(&key.directory()).await?;
@@ -40,7 +43,13 @@ async fn check_partition(
         }
     }
     // Some servers omit objects from a listing.
+    let mut warnings = Vec::new();
     for (position, (object, expected)) in suspects.iter().enumerate() {
+        if warnings.len() == OBJECTS_MAX {
+            let more = suspects.len() - position;
+            warnings.push(format!("the listing shows {more} more such segments of {}", partition.name));
+            break;
+        }
         let error = match (store.size(object).await, *expected) {
             (Ok(size), Some(expected)) if size != expected => {
                 StoreError::damaged(object, format!("it has {size} bytes instead of {expected}"))
@@ -49,11 +58,7 @@ async fn check_partition(
             (Err(error @ StoreError::NotFound { .. }), _) => error,
             (Err(error), _) => return Err(error),
         };
-        let more = match suspects.len() - position - 1 {
-            0 => String::new(),
-            count => format!(", nor probably {count} more"),
-        };
-        return Ok(Some(format!("{error}; consumers of {} cannot read this tiered segment{more}", partition.name)));
+        warnings.push(format!("{error}; consumers of {} cannot read this tiered segment", partition.name));
     }
-    Ok(None)
+    Ok(warnings)
 }
