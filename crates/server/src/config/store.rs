@@ -15,6 +15,8 @@ const ENDPOINT: &str = "hanzo.store.endpoint";
 const REGION: &str = "hanzo.store.region";
 const CREDENTIALS: &str = "hanzo.store.credentials";
 const ARCHIVE_URL: &str = "hanzo.archive.url";
+/// Below these names the broker deletes the objects that it does not know.
+const RESERVED: [&str; 2] = ["tier", "backup"];
 
 /// The store and the URL of the archive; none without `hanzo.store.url`.
 pub(super) fn resolve(
@@ -29,13 +31,13 @@ pub(super) fn resolve(
         return Err(ConfigError::Missing { key: URL, problem: format!("{key} needs it; give s3://BUCKET/PREFIX") });
     };
     let archive_url = parse(reader, ARCHIVE_URL, str::parse::<StoreUrl>)?.unwrap_or_else(|| url.join("archive"));
-    // The broker deletes objects there that it does not know.
     let is_reserved = |name: &&str| archive_url.below(&url.join(name)).is_some();
-    if url.below(&archive_url).is_some() || ["tier", "backup"].iter().any(is_reserved) {
+    if url.below(&archive_url).is_some() || RESERVED.iter().any(is_reserved) {
         let problem = format!("it overlaps the broker's own objects in {url}; give it a directory of its own");
         return Err(reader.invalid(ARCHIVE_URL, problem));
     }
     check_outside(reader, URL, &url, log_dirs)?;
+    check_not_reserved(reader, &url, log_dirs)?;
     check_outside(reader, ARCHIVE_URL, &archive_url, log_dirs)?;
     let region = reader.text_or_default(REGION);
     if !region.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
@@ -62,6 +64,15 @@ fn check_outside(reader: Reader<'_>, key: &str, url: &StoreUrl, log_dirs: &[Path
         dir.display()
     );
     Err(reader.invalid(key, problem))
+}
+
+/// Refuses a data directory whose files would be taken for stale objects.
+fn check_not_reserved(reader: Reader<'_>, url: &StoreUrl, log_dirs: &[PathBuf]) -> Result<(), ConfigError> {
+    let StoreUrl::Directory(store) = url else { return Ok(()) };
+    let is_reserved = |dir: &PathBuf| RESERVED.iter().any(|name| dir.starts_with(store.join(name)));
+    let Some(dir) = log_dirs.iter().filter_map(|dir| normalized(dir)).find(is_reserved) else { return Ok(()) };
+    let problem = format!("the data directory {} (log.dirs) is among its objects; move one of them", dir.display());
+    Err(reader.invalid(URL, problem))
 }
 
 /// The absolute path, without `.` and `..`.

@@ -417,6 +417,7 @@ fn a_store_inside_a_data_directory_is_refused() {
     assert!(set(&[dirs, beside]).store.is_some());
     let error = refused(&[dirs, beside, ("hanzo.archive.url", "file:///a/archive")]);
     assert!(error.starts_with("hanzo.archive.url=file:///a/archive (--set): it is inside"), "{error}");
+    assert!(refused(&[("log.dirs", "/mnt/data-store/backup"), beside]).contains("is among its objects"));
     let below_default = format!("file://{}/data/store", std::env::current_dir().unwrap().display());
     assert!(refused(&[("hanzo.store.url", &below_default)]).contains("inside the data directory"));
 }
