@@ -102,9 +102,12 @@ pub async fn purge(client: &Client, topic: &Topic) -> Result<BTreeMap<i32, i64>,
         None => Ok(starts),
         Some(error) if starts.is_empty() => Err(error).tried(tried),
         Some(error) => {
-            let (done, all, reason) = (starts.len(), topic.partitions.len(), short_reason(&error));
-            let failed = list(&failed);
-            let reason = format!("only {done} of {all} partitions were purged; these failed with {reason}: {failed}");
+            let (done, all, failed) = (starts.len(), topic.partitions.len(), list(&failed));
+            let cause = match &error {
+                ClientError::Refused { message: Some(message), .. } => format!("{}: {message}", short_reason(&error)),
+                _ => short_reason(&error),
+            };
+            let reason = format!("only {done} of {all} partitions were purged; not purged: {failed} ({cause})");
             Err(CliError::refused(tried(), reason))
         }
     }
