@@ -10,7 +10,7 @@ use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
 use serde::Deserialize;
 use serde::de::value::MapAccessDeserializer;
-use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::error::Category;
 use serde_json::value::RawValue;
 use stream_client::ProducerRecord;
@@ -72,7 +72,8 @@ impl Format {
         let Object(Body { records }) = serde_json::from_slice(body).map_err(|error| {
             let message: String = error.to_string().chars().take(MESSAGE_CHARACTERS_MAX).collect();
             match error.classify() {
-                Category::Data => Refusal::new(422, message),
+                // The parser stops at the first wrong type, before it sees a syntax error.
+                Category::Data if serde_json::from_slice::<IgnoredAny>(body).is_ok() => Refusal::new(422, message),
                 _ => Refusal::new(400, format!("the body is not JSON: {message}")),
             }
         })?;
@@ -196,6 +197,7 @@ mod tests {
         let deep = "[".repeat(200_000) + &"]".repeat(200_000);
         assert_eq!(value(Format::Json, &deep), Ok(Some(deep.clone().into())));
         assert_eq!(value(Format::Json, &deep[..300_000]), Err(400));
+        assert_eq!(Format::Json.decode(b"[1,").expect_err("a refusal").code, 400);
     }
 
     #[test]
