@@ -127,7 +127,7 @@ class Workload:
         def state() -> str:
             return (
                 f"progress: {self.acknowledged - acknowledged} records acknowledged, {sum(self._committed.values()) - committed} committed, "
-                f"{self.lives - lives} topics created again"
+                f"{self.lives - lives} topics created again; failed deliveries: {self._failed[:3]}"
             )
 
         wait_for(all_did, seconds, state)
@@ -291,13 +291,31 @@ class Workload:
             for number in range(40):
                 self._send(producer, Record(logs[number % PARTITIONS], f"life-{life}", number))
             self._flush(producer)
-            self._read("fans", logs, lambda logs=logs: sum(self._committed.get(log, 0) for log in logs) >= 40)
+            self._read("fans", logs, self._has_committed(onlooker, "fans", logs, 40))
             self._note_committed(onlooker, "fans", logs)
             onlooker.close()
             self.lives = life
             if self._writers_stop.wait(0.2):
                 return
             self._delete(next(known for known, those in self._logs.items() if those is logs))
+
+    def _has_committed(self, onlooker: Consumer, group: str, logs: list[Log], records: int) -> Callable[[], bool]:
+        """A commit can succeed although its response is lost, and after a rebalance nobody repeats it. So when the acknowledged commits
+        fall short for long, the condition also asks the coordinator."""
+        ask_at = time.monotonic() + 5
+
+        def has_committed() -> bool:
+            nonlocal ask_at
+            offsets = {log: self._committed.get(log, 0) for log in logs}
+            if time.monotonic() > ask_at:
+                since = len(self.events)
+                self._note_committed(onlooker, group, logs, once=True)
+                reads = [event for event in self.events[since:] if isinstance(event, CommittedRead) and event.group == group]
+                offsets |= {read.log: read.offset or 0 for read in reads}
+                ask_at = time.monotonic() + 5
+            return sum(offsets.values()) >= records
+
+        return has_committed
 
     def _consumer(self, group: str, **settings) -> Consumer:
         own = {"group.id": group, "enable.auto.commit": False, "auto.offset.reset": "earliest", "fetch.wait.max.ms": 100}
