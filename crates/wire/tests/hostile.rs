@@ -86,6 +86,7 @@ fn address_space_peak() -> Option<u64> {
     Some(line.split_whitespace().nth(1)?.parse::<u64>().ok()? * 1024)
 }
 
+/// The only test of this file: the thread of another one would add its allocator arena to the peak.
 #[test]
 fn no_bytes_make_a_decoder_panic_or_take_what_they_announce() {
     let before = address_space_peak();
@@ -104,13 +105,4 @@ fn no_bytes_make_a_decoder_panic_or_take_what_they_announce() {
     if let (Some(before), Some(after)) = (before, address_space_peak()) {
         assert!(after - before < 64 << 20, "{} bytes more", after - before);
     }
-}
-
-#[test]
-fn millions_of_empty_names_are_refused() {
-    let count = 4_000_000u32;
-    let mut bytes = count.to_be_bytes().to_vec();
-    bytes.resize(bytes.len() + 2 * count as usize, 0);
-    let refused = decode_body::<stream_wire::metadata::MetadataRequest>(bytes.into(), 0);
-    assert!(matches!(refused, Err(stream_codec::DecodeError::Memory { .. })), "{refused:?}");
 }
