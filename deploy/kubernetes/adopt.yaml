@@ -22,7 +22,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: adopt
-          image: hanzoai/stream:0.3.0
+          image: hanzoai/stream:0.4.0
           args: [adopt, --dry-run, /bitnami/kafka/data]
           securityContext:
             allowPrivilegeEscalation: false

@@ -468,7 +468,7 @@ tests:
       - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
       - {series: 'process_open_fds{job="hanzo-stream",instance="kafka-0:8080"}', values: '900x5 950x10'}
       - {series: 'process_max_fds{job="hanzo-stream",instance="kafka-0:8080"}', values: '1000x15'}
-      - {series: 'hanzo_build_info{job="hanzo-stream",instance="kafka-0:8080",version="0.3.0"}', values: '1x15'}
+      - {series: 'hanzo_build_info{job="hanzo-stream",instance="kafka-0:8080",version="0.4.0"}', values: '1x15'}
       - {series: 'process_open_fds{job="other",instance="x"}', values: '1000x15'}
       - {series: 'process_max_fds{job="other",instance="x"}', values: '1000x15'}
     promql_expr_test:

@@ -20,4 +20,4 @@ resources:
   - prometheus-rule.yaml
 images:
   - name: hanzoai/stream
-    newTag: 0.3.0
+    newTag: 0.4.0

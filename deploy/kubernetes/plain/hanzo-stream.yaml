@@ -94,7 +94,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: kafka
-          image: "hanzoai/stream:0.3.0"
+          image: "hanzoai/stream:0.4.0"
           imagePullPolicy: IfNotPresent
           ports:
             - {name: kafka, containerPort: 9092}
