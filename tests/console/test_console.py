@@ -146,9 +146,13 @@ def test_a_record_has_an_address(browser):
     browser.open("/topics/large/messages")
     browser.click(".record summary")
     assert "the beginning of 5.0 MB" in browser.text()
-    browser.click("text=Show all")
-    browser.waitForLoadState()
-    assert LARGE in browser.text()
+    browser.click("text=Show more")
+    browser.waitForURL("**limit=1")
+    text = browser.text()
+    assert LARGE[:100_000] in text and len(text) < 200_000 and "the beginning of 5.0 MB" in text
+    download = browser.getAttribute("text=Download the whole record", "href")
+    [line] = browser.evaluate("async (url) => (await fetch(url)).text()", download).splitlines()
+    assert json.loads(line)["value"] == LARGE
 
 
 def test_pages_are_live(browser, filled):

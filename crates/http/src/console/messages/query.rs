@@ -13,6 +13,8 @@ const LIMIT_MAX: usize = 500;
 /// Shown of each key and value in a list, and of a single record (bytes).
 const LISTED_BYTES_MAX: usize = 2 * 1024;
 const SINGLE_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// The same for a single record on a page: a browser needs about two seconds to lay out each megabyte.
+pub(super) const SINGLE_PAGE_BYTES_MAX: usize = 128 * 1024;
 const WHERES_MAX: usize = 10;
 pub(super) const COLUMNS_MAX: usize = 10;
 
@@ -41,7 +43,11 @@ pub(super) fn parse(address: &Address) -> (MessageQuery, Vec<Fault>) {
     };
     let is_page = address.parts().first().is_none_or(|part| part != "api");
     let rendering = Rendering {
-        bytes_max: if limit == 1 { SINGLE_BYTES_MAX } else { LISTED_BYTES_MAX },
+        bytes_max: match (limit, is_page) {
+            (1, true) => SINGLE_PAGE_BYTES_MAX,
+            (1, false) => SINGLE_BYTES_MAX,
+            _ => LISTED_BYTES_MAX,
+        },
         view,
         // A page indents while it highlights.
         is_indented: address.text("as") == Some("json") && !is_page,

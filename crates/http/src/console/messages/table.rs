@@ -7,7 +7,7 @@ use serde_json::Value;
 use stream_schema::parse_json;
 
 use super::highlight::{highlight, is_json};
-use super::query::COLUMNS_MAX;
+use super::query::{COLUMNS_MAX, SINGLE_PAGE_BYTES_MAX};
 use crate::console::address::{Address, path};
 use crate::console::parts::figure::{many, size};
 use crate::console::parts::text::{foreign, inert};
@@ -147,6 +147,8 @@ fn preview(payload: &Payload, chars_max: usize) -> Markup {
 
 fn expanded(query: &MessageQuery, record: &Message, link: &str) -> Markup {
     let Message { key, value, headers, .. } = record;
+    let mut payloads = [key, value].into_iter().chain(headers.iter().map(|(_, value)| value)).flatten();
+    let is_truncated = record.headers_left_out > 0 || payloads.any(|payload| payload.is_cut);
     html! {
         @match record.transaction {
             Some("aborted") => p.note { "The transaction was aborted: read_committed consumers never get this record." },
@@ -155,8 +157,11 @@ fn expanded(query: &MessageQuery, record: &Message, link: &str) -> Markup {
         }
         @if let Some(value) = value {
             div.whole { (payload(value, query.rendering.view == View::Decoded)) }
-            @if value.is_cut && !query.is_one() { a.note href=(link) { "Show all" } }
+            @if value.is_cut && !query.is_one() {
+                a.note href=(link) { @if value.bytes > SINGLE_PAGE_BYTES_MAX { "Show more" } @else { "Show all" } }
+            }
         }
+        @if is_truncated && query.is_one() { p.note { a href=(format!("{link}&file=jsonl")) { "Download the whole record" } } }
         @if key.is_some() || !headers.is_empty() {
             dl {
                 @if let Some(key) = key { dt { "Key" } dd { (payload(key, false)) } }

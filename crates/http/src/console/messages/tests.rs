@@ -39,11 +39,23 @@ fn uncommitted_records_are_labelled() {
 
 #[test]
 fn long_values_are_whole_where_they_are_alone() {
-    let value = "x".repeat(1_000_000);
+    let value = "x".repeat(query::SINGLE_PAGE_BYTES_MAX);
     let list = shown("", value.as_bytes());
-    assert!(list.len() < 12_000 && list.contains("Show all") && list.contains("the beginning of 1.0 MB"), "{list}");
-    assert!(shown("partition=0&from=7&limit=1", value.as_bytes()).contains(&value));
+    assert!(list.len() < 12_000 && list.contains("Show all") && list.contains("the beginning of 131"), "{list}");
+    let page = shown("partition=0&from=7&limit=1", value.as_bytes());
+    assert!(page.contains(&value) && !page.contains("Download"));
     assert!(shown("partition=0&from=9&limit=1", b"x").contains("no record at offset 9."));
+}
+
+#[test]
+fn a_value_that_is_too_large_for_a_page_is_a_download() {
+    let value = "x".repeat(5_000_000);
+    assert!(shown("", value.as_bytes()).contains("Show more"));
+    let page = shown("partition=0&from=7&limit=1", value.as_bytes());
+    assert!(page.len() < 150_000 && page.contains("the beginning of 5.0 MB"));
+    assert!(page.contains("?partition=0&amp;from=7&amp;limit=1&amp;file=jsonl\">Download the whole record"));
+    let (api, _) = query::parse(&Address::parse("/api/v1/topics/orders/messages", "partition=0&from=7&limit=1"));
+    assert!(!Payload::of(value.as_bytes(), api.rendering).is_cut);
 }
 
 #[test]
