@@ -25,20 +25,20 @@ pub struct Report {
 pub struct Scenario {
     /// What it is called on the command line.
     pub name: &'static str,
-    /// Seeds in an ordinary test run.
+    /// Seeds in an ordinary test run: at least as many as any planted bug gets, or a bug of its kind would pass.
     pub seeds: u64,
     run: fn(u64, &mut Trace) -> Checked,
 }
 
 /// Every scenario.
 pub const SCENARIOS: &[Scenario] = &[
-    Scenario { name: "cluster", seeds: 28, run: run_cluster },
-    Scenario { name: "elections", seeds: 20, run: run_elections },
+    Scenario { name: "cluster", seeds: 40, run: run_cluster },
+    Scenario { name: "elections", seeds: 400, run: run_elections },
     Scenario { name: "backup", seeds: 40, run: crate::backup::run },
-    Scenario { name: "broker", seeds: 60, run: run_broker },
+    Scenario { name: "broker", seeds: 400, run: run_broker },
     Scenario { name: "archive", seeds: 100, run: run_archive },
     Scenario { name: "replication", seeds: 500, run: run_replication },
-    Scenario { name: "tier", seeds: 60, run: crate::tier::run },
+    Scenario { name: "tier", seeds: 400, run: crate::tier::run },
     Scenario { name: "transactions", seeds: 200, run: run_transactions },
     Scenario { name: "consumers", seeds: 100, run: run_consumers },
 ];

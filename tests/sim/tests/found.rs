@@ -43,7 +43,7 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("delete-records-ignores-followers", "replication", 200),
     ("a-follower-does-not-save-its-log-start", "replication", 400),
     ("missed-tombstones-go-unnoticed", "replication", 200),
-    ("a-discarded-replica-rejoins-the-isr", "replication", 1_500),
+    ("a-discarded-replica-rejoins-the-isr", "replication", 500),
     ("a-fenced-follower-gets-records", "replication", 40),
     ("a-manifest-does-not-wait-for-its-objects", "backup", 40),
     ("only-the-newest-backup-is-kept", "backup", 40),
@@ -73,6 +73,15 @@ const BUGS: &[(&str, &str, u64)] = &[
 
 /// Seeds that found a rare bug last time. Trying them first saves the search.
 const HINTS: &[(&str, u64)] = &[("a-discarded-replica-rejoins-the-isr", 397)];
+
+#[test]
+fn correct_code_gets_every_seed_that_a_bug_gets() {
+    for (bug, scenario, seeds) in BUGS {
+        let usual = Scenario::named(scenario).expect("there is such a scenario").seeds;
+        assert!(*seeds <= usual, "{bug} gets {seeds} seeds: raise those of {scenario} from {usual}");
+        assert!(HINTS.iter().all(|(name, seed)| name != bug || seed < seeds), "{bug} has a hint beyond its seeds");
+    }
+}
 
 #[test]
 fn every_bug_is_found() {
