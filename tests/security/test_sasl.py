@@ -14,6 +14,9 @@ from lib.admin import create_topic
 from lib.broker import wait_for
 from lib.commands import kafka_tool, kcat
 from lib.identity_provider import IdentityProvider, encode
+from lib.metrics import metric, samples
+from lib.prometheus import scrape
+from lib.scram import Scram, handshake, say
 from lib.wire import Connection, framed, request_header
 
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule"
@@ -366,13 +369,50 @@ def test_a_new_key_is_found_when_a_token_names_it(guarded, provider):
     wait_for(lambda: authenticate(guarded, provider.token("second")) != REFUSED, 60, "the new key", every=0.5)
 
 
-def test_failures_and_successes_are_counted_and_failures_are_in_the_audit_trail(guarded):
-    with Connection(guarded.address("CLIENT")) as connection, pytest.raises(PermissionError):
-        connection.log_in("mallory", WRONG)
-    assert any("audit: authentication failed" in line and "mallory" in line for line in guarded.log_lines())
+def log_in_with_scram(guarded, user: tuple[str, str], hash_name: str) -> bool:
+    client = Scram(*user, hash_name)
+    with Connection(guarded.address("CLIENT")) as connection:
+        challenge = say(handshake(connection, client.mechanism), client.first())
+        return challenge.error_code == 0 and say(connection, client.final(bytes(challenge.auth_bytes).decode())).error_code == 0
 
 
-def test_secrets_are_in_no_log(guarded):
+def log_in_with_plain(guarded, user: tuple[str, str]) -> bool:
+    with Connection(guarded.address("CLIENT")) as connection:
+        return say(handshake(connection, "PLAIN"), plain(user)).error_code == 0
+
+
+def test_failures_and_successes_are_counted_and_failures_are_in_the_audit_trail(own_broker, guarded):
+    # A broker of its own: clients of other tests may still be logging in at the file's.
+    broker = own_broker(guarded.settings, listeners=guarded.protocols)
+    broker.start()
+    users = [ALICE, ("mallory", WRONG), ALICE, (ALICE[0], WRONG), ALICE]
+    assert [log_in_with_plain(broker, user) for user in users] == [True, False, True, False, True]
+    assert not log_in_with_scram(broker, ("mallory", WRONG), "sha512")
+
+    metrics = scrape(broker.http_port)
+    counted = {
+        mechanism: [sum(samples(metrics, "kafka_authentications_total", mechanism=mechanism, result=result)) for result in ("success", "failure")]
+        for mechanism in ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
+    }
+    assert counted == {"PLAIN": [3, 2], "SCRAM-SHA-256": [0, 0], "SCRAM-SHA-512": [0, 1]}
+    assert metric(metrics, "hanzo_audit_authentication_failed_total") == 3
+    wait_for(lambda: is_audited(broker, "mallory"), SECONDS, broker.log_tail)
+
+
+def is_audited(broker, user: str) -> bool:
+    return any("audit: authentication failed" in line and user in line for line in broker.log_lines())
+
+
+def test_secrets_are_in_no_log(guarded, provider):
+    good_token, bad_token = provider.token(), provider.token(aud="others")
+    wait_for(lambda: authenticate(guarded, good_token) != REFUSED, SECONDS, "the identity provider's keys")
+    assert authenticate(guarded, bad_token) == REFUSED
+    for hash_name in ("sha256", "sha512"):
+        assert log_in_with_scram(guarded, BOB, hash_name) and not log_in_with_scram(guarded, (BOB[0], WRONG), hash_name)
+    assert log_in_with_plain(guarded, ALICE) and not log_in_with_plain(guarded, (ALICE[0], WRONG))
+    assert not log_in_with_plain(guarded, ("the-last-login", WRONG))
+    wait_for(lambda: is_audited(guarded, "the-last-login"), SECONDS, guarded.log_tail)
+
     lines = "\n".join(guarded.log_lines())
-    for secret in (ALICE[1], BOB[1], WRONG):
+    for secret in (ALICE[1], BOB[1], WRONG, good_token.rpartition(".")[2], bad_token.rpartition(".")[2]):
         assert secret not in lines
