@@ -6,6 +6,7 @@
 """
 
 import itertools
+import signal
 import time
 from contextlib import ExitStack
 from pathlib import Path
@@ -30,6 +31,13 @@ def pytest_addoption(parser):
     group.addoption("--long", action="store_true", help="many more rounds of the random tests")
     group.addoption("--record", action="store_true", help="write the transcripts of tests/tools/names anew, with Kafka's own tools")
     group.addoption("--seed", type=int, default=None, help="seed of the random tests (default: a new one, printed)")
+
+
+def pytest_configure():
+    """Programs start with default signals, also under `nohup` or `&`: they inherit an ignored signal, but not a handler."""
+    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):
+        if signal.getsignal(number) == signal.SIG_IGN:
+            signal.signal(number, lambda *_: None)
 
 
 class _RunningElsewhere:
