@@ -52,6 +52,8 @@ class Broker:
         self.protocols = {"PLAINTEXT": "PLAINTEXT", **(listeners or {})}
         self.ports = {name: self.port if name == "PLAINTEXT" else free_port() for name in self.protocols}
         self.process: subprocess.Popen | None = None
+        # Whether `start` has seen the current process serve.
+        self.has_served = False
         self._expected_complaints: list[re.Pattern] = []
 
     @property
@@ -93,6 +95,7 @@ class Broker:
     def launch(self) -> None:
         """Starts the process and waits for nothing."""
         assert not self.is_alive(), "the broker runs already"
+        self.has_served = False
         secrets.plant(self.settings, {**os.environ, **secrets.STORE_ENVIRONMENT})
         with open(self.log_file, "ab") as log:
             self.process = subprocess.Popen(
@@ -103,10 +106,12 @@ class Broker:
         """Starts the process and waits until it serves; returns the seconds from exec to the first good Metadata."""
         self.launch()
         try:
-            return probe.wait_until_serving(self.bootstrap, self.seconds_to_start, self.is_alive)
+            seconds = probe.wait_until_serving(self.bootstrap, self.seconds_to_start, self.is_alive)
         except Exception as error:
             self.kill()
             raise RuntimeError(f"{error}\n--- {self.log_file.name} ends with\n{self.log_tail()}") from error
+        self.has_served = True
+        return seconds
 
     def stop(self, seconds: float = 60.0) -> None:
         """SIGTERM, and the clean exit that must follow."""

@@ -2,6 +2,7 @@
 
 import itertools
 import signal
+import ssl
 import subprocess
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -18,8 +19,13 @@ _clusters = itertools.count(1)
 _CLUSTER_AUTHORIZATION_FAILED = 31
 _QUORUM = [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]
 
+# A command with one of these words may change metadata.
+_CHANGES = {"add", "alter", "apply", "create", "delete", "elect-leaders", "execute", "forget", "reassign", "remove", "upgrade"}
+
 
 class Cluster:
+    tls: ssl.SSLContext | None = None
+
     def __init__(
         self,
         directory: Path,
@@ -57,7 +63,7 @@ class Cluster:
         if len(listed) > 1 and any(map(self._is_broker, numbers)) and (voters := {int(voter.partition("@")[0]) for voter in listed}) <= new:
             # A new cluster serves while its first node is still the only voter, and would not survive the loss of that node.
             self.wait_for_quorum(*voters)
-        self._await_metadata()
+        self._sync_if_possible()
 
     def wait_for_quorum(self, *voters: int) -> None:
         """Until exactly these nodes vote, and each has the whole metadata log: any one of three may fail then."""
@@ -75,23 +81,59 @@ class Cluster:
             return quorum.error_code == 0 and ends == [(voter, quorum.high_watermark) for voter in sorted(voters)]
 
         wait_for(is_complete, 60, lambda: f"the voters {voters} have caught up: {seen}", every=0.02)
-        self._await_metadata()
+        self.sync()
 
-    def sync(self) -> None:
-        """Waits until every broker that runs has applied all earlier metadata changes."""
-        self._await_metadata()
+    def sync(self, seconds: float = 60) -> None:
+        """The metadata barrier: waits until every broker that serves has applied all earlier changes, and raises otherwise.
 
-    def _await_metadata(self) -> None:
-        """A broker responds to a change once it has applied all earlier ones, even if the change is empty like this election.
-
-        Leaves out brokers that do not listen or need a login, and gives up without a controller: tests provoke all of these.
+        Every method here that changes metadata ends with it. A test calls it after a change by a client of its own.
         """
-        for number in self._responsive() if len(self.brokers) > 1 else ():
-            broker = self.brokers[number]
-            if "PLAINTEXT" in broker.ports and self._is_broker(number):
-                with suppress(OSError), Connection(broker.bootstrap, timeout=20) as connection:
-                    if connection.ask("ElectLeaders", 2, election_type=0, topic_partitions=[], timeout_ms=20_000).error_code != 0:
-                        return
+        if len(self.brokers) == 1:
+            return
+        responses: dict[int, int | OSError] = {}
+
+        def ask_all(request: Callable[[int], int]) -> list[int | OSError]:
+            responses.clear()
+            for number in filter(self._is_broker, self._responsive()):
+                try:
+                    responses[number] = request(number)
+                except OSError as error:
+                    # A broker that was only launched does not listen before it has caught up.
+                    if self.brokers[number].has_served or not isinstance(error, ConnectionRefusedError):
+                        responses[number] = error
+            return list(responses.values())
+
+        def have_controller() -> bool:
+            return all(code in (0, _CLUSTER_AUTHORIZATION_FAILED) for code in ask_all(self._elect_nothing))
+
+        wait_for(have_controller, seconds, lambda: f"every broker reaches the controller; error codes: {responses}", every=0.02)
+        if _CLUSTER_AUTHORIZATION_FAILED not in responses.values():
+            return
+        # The test's ACLs deny the election. The broker that acknowledged a change has applied it, so the others must get as far.
+        newest = max(map(self.metadata_offset, list(responses)))
+
+        def have_caught_up() -> bool:
+            return all(isinstance(offset, int) and offset >= newest for offset in ask_all(self.metadata_offset))
+
+        wait_for(have_caught_up, seconds, lambda: f"every broker has metadata offset {newest}: {responses}", every=0.02)
+
+    def _elect_nothing(self, number: int) -> int:
+        """A broker responds to a change once it has applied all earlier ones, even if the change is empty."""
+        with self.connect(number) as connection:
+            return connection.ask("ElectLeaders", 2, election_type=0, topic_partitions=[], timeout_ms=20_000).error_code
+
+    def metadata_offset(self, number: int) -> int:
+        """How far the broker has applied the metadata log. Needs no login and no permission."""
+        with Connection(self.brokers[number].bootstrap, 30, self.tls) as connection:
+            return connection.ask("ApiVersions", 3, client_software_name="tests", client_software_version="1").finalized_features_epoch
+
+    def _sync_if_possible(self) -> None:
+        """For methods that also work while the test has stopped most voters. No metadata can change then."""
+        running = self._responsive()
+        listed = [self.brokers[number].settings.get("controller.quorum.voters", "") for number in running]
+        voters = {int(voter.partition("@")[0]) for voters in listed for voter in voters.split(",") if voter}
+        if 2 * len(voters.intersection(running)) > len(voters):
+            self.sync()
 
     def _responsive(self) -> list[int]:
         return [number for number, broker in self.brokers.items() if broker.is_alive() and number not in self._frozen]
@@ -131,9 +173,9 @@ class Cluster:
 
     def command(self, *arguments: str, broker: int | None = None) -> str:
         """What `hanzo-stream` prints that is asked of this broker, or of any. Every broker knows what it has changed."""
-        done = self.run(*arguments, broker=broker)
+        done = self._run(arguments, broker)
         assert done.returncode == 0, f"{arguments}: {done.stdout}{done.stderr}"
-        self._await_metadata()
+        self._sync_if_possible()
         return done.stdout
 
     def refusal(self, *arguments: str, broker: int | None = None) -> str:
@@ -142,8 +184,14 @@ class Cluster:
         assert done.returncode == 1, f"{arguments}: {done.returncode} {done.stdout}{done.stderr}"
         return done.stderr
 
-    def run(self, *arguments: str, broker: int | None = None) -> subprocess.CompletedProcess[str]:
-        """All that `hanzo-stream` says, whatever its exit status."""
+    def run(self, *arguments: str, broker: int | None = None, **options) -> subprocess.CompletedProcess[str]:
+        """All that `hanzo-stream` says, whatever its exit status. If it succeeds with a change, every broker knows that."""
+        done = self._run(arguments, broker, **options)
+        if done.returncode == 0 and _CHANGES & {str(word).removeprefix("--") for word in arguments}:
+            self._sync_if_possible()
+        return done
+
+    def _run(self, arguments: tuple[str, ...], broker: int | None) -> subprocess.CompletedProcess[str]:
         bootstrap = self.brokers[broker].bootstrap if broker else self.bootstrap
         command = [release_binary(), *arguments, "--bootstrap-server", bootstrap]
         return subprocess.run(command, check=False, capture_output=True, text=True, timeout=120)
@@ -158,12 +206,12 @@ class Cluster:
         admin = self.admin()
         wait_for(lambda: len(admin.list_topics(timeout=20).brokers) >= replicas, 30, f"{replicas} brokers serve")
         admin.create_topics([NewTopic(name, partitions, replicas, config=config or {})])[name].result(60)
-        self._await_metadata()
+        self.sync()
         return name
 
     def partitions(self, topic: str):
         """What the cluster says of each partition: leader, replicas, in-sync replicas. Never older than an earlier result."""
-        self._await_metadata()
+        self._sync_if_possible()
         return self.admin().list_topics(topic, timeout=20).topics[topic].partitions
 
     def leader_of(self, topic: str, partition: int = 0) -> int:
@@ -185,7 +233,7 @@ class Cluster:
 
     def controller(self) -> int:
         """The active controller."""
-        self._await_metadata()
+        self._sync_if_possible()
         return wait_for(lambda: max(self.admin().list_topics(timeout=20).controller_id, 0), 30, "there is a controller")
 
     def wait_until_appended(self, topic: str, number: int, value: bytes) -> None:

@@ -1,7 +1,6 @@
 """The production cluster, and one plain node with the same interface. docs/testing.md describes both."""
 
 import base64
-import itertools
 import ssl
 import subprocess
 import urllib.request
@@ -34,7 +33,6 @@ class Deployment(Cluster):
     """What a test needs of either deployment. `broker` is a node id; `user` is ignored where there are no logins."""
 
     replication_factor = 1
-    tls: ssl.SSLContext | None = None
     scheme = "http"
 
     def __init__(
@@ -42,7 +40,6 @@ class Deployment(Cluster):
     ):
         super().__init__(directory, count, settings, listeners, kind=lambda _: kind)
         self.directory = directory
-        self._barriers = itertools.count(10**9)
 
     # Clients
 
@@ -73,7 +70,7 @@ class Deployment(Cluster):
         bootstrap = self.brokers[broker or self.running()[-1]].bootstrap
         return ["--bootstrap-server", bootstrap, "--command-config", str(self.properties(user))]
 
-    def run(self, *arguments, broker: int | None = None, user: str = ADMIN, stdin: str = "") -> subprocess.CompletedProcess[str]:
+    def _run(self, arguments: tuple, broker: int | None, user: str = ADMIN, stdin: str = "") -> subprocess.CompletedProcess[str]:
         command = [release_binary(), *arguments, *self.flags(user, broker)]
         return subprocess.run(command, check=False, input=stdin, capture_output=True, text=True, timeout=120)
 
@@ -164,25 +161,6 @@ class Deployment(Cluster):
         self.sync()
         return name
 
-    def sync(self) -> None:
-        """Waits until every running broker has applied all earlier metadata changes: topics, configurations, ACLs."""
-        if len(self.brokers) == 1:
-            return
-        # Brokers apply metadata in order, so a broker that shows this quota has everything before it.
-        mark = float(next(self._barriers))
-        entity = [{"entity_type": "client-id", "entity_name": "metadata-barrier"}]
-        with self.connect() as connection:
-            entry = {"entity": entity, "ops": [{"key": "producer_byte_rate", "value": mark, "remove": False}]}
-            [result] = connection.ask("AlterClientQuotas", 1, entries=[entry], validate_only=False).entries
-        assert result.error_code == 0, result
-
-        def shows_mark(number: int) -> bool:
-            with self.connect(number) as connection:
-                entries = connection.ask("DescribeClientQuotas", 1, components=[], strict=False).entries
-            return any(quota.value == mark for entry in entries or [] for quota in entry.values)
-
-        wait_for(lambda: all(map(shows_mark, self.running())), _SECONDS, "every broker has the latest metadata", every=0.01)
-
     # Logs
 
     def expect_complaint(self, pattern: str) -> None:
@@ -243,6 +221,7 @@ class _SecuredNode(WithVariables):
 
         self.launch()
         wait_for(serves, self.seconds_to_start, lambda: f"the broker serves:\n{self.log_tail()}")
+        self.has_served = True
 
 
 class ProductionCluster(Deployment):
@@ -288,7 +267,6 @@ class ProductionCluster(Deployment):
 
     def start(self, *numbers: int) -> None:
         super().start(*numbers)
-        self.sync()
         self._startup_complaints = set(super().unexpected_complaints())
 
     def complaints_since_start(self) -> list[str]:
@@ -324,4 +302,3 @@ class ProductionCluster(Deployment):
     def allow(self, user: str, *flags: str) -> None:
         """Runs `acls add` with these flags, and waits until every broker has the ACLs."""
         self.command("acls", "add", "--principal", f"User:{user}", *flags)
-        self.sync()
