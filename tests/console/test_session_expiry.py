@@ -1,10 +1,11 @@
-"""Sessions end by the clock. libfaketime moves the broker's wall clock, and leaves its timers alone."""
+"""Sessions end by the clock."""
 
 from pathlib import Path
 
 import pytest
 
 from lib.broker import WithVariables
+from lib.clock import Clock
 from lib.production import Deployment, deployed
 from lib.proxy import Visitor
 
@@ -14,22 +15,13 @@ SETTINGS = {"sasl.enabled.mechanisms": "PLAIN", "sasl.jaas.config": USERS, "hanz
 
 class Site:
     def __init__(self, directory: Path):
-        self.clock = directory / "clock"
-        self.set_clock(0)
+        self.clock = Clock(directory)
         self.deployment = Deployment(directory, 1, SETTINGS, WithVariables, {"CLIENTS": "SASL_PLAINTEXT"})
-        [library] = Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")
-        self.deployment.brokers[1].variables = {
-            "LD_PRELOAD": str(library),
-            "FAKETIME_TIMESTAMP_FILE": str(self.clock),
-            "FAKETIME_NO_CACHE": "1",
-            "FAKETIME_DONT_FAKE_MONOTONIC": "1",
-        }
+        self.deployment.brokers[1].variables = self.clock.variables
 
     def set_clock(self, minutes: int) -> None:
         """To so many minutes ahead of the real time."""
-        new = self.clock.with_suffix(".new")
-        new.write_text(f"+{minutes}m\n")
-        new.rename(self.clock)
+        self.clock.shift(60 * minutes)
 
     def log_in(self) -> Visitor:
         visitor = Visitor()

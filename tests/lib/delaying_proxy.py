@@ -11,7 +11,7 @@ from lib.ports import free_port
 from lib.probe import read_exactly
 
 
-def _read_frame(connection: socket.socket) -> bytes:
+def read_frame(connection: socket.socket) -> bytes:
     size = read_exactly(connection, 4)
     return size + read_exactly(connection, int.from_bytes(size))
 
@@ -44,7 +44,7 @@ class DelayingProxy:
         upstream, request = self._held.pop()
         with upstream:
             upstream.sendall(request)
-            return _read_frame(upstream)[4:]
+            return read_frame(upstream)[4:]
 
     def _accept(self) -> None:
         with suppress(OSError):
@@ -54,10 +54,10 @@ class DelayingProxy:
     def _forward(self, client: socket.socket) -> None:
         with suppress(OSError), client, socket.create_connection(("127.0.0.1", self._upstream_port), timeout=60) as upstream:
             while True:
-                request = _read_frame(client)
+                request = read_frame(client)
                 if self._wanted == list(struct.unpack_from(">h", request, 4)):
                     self._wanted.clear()
                     self._held.append((upstream.dup(), request))
                     return
                 upstream.sendall(request)
-                client.sendall(_read_frame(upstream))
+                client.sendall(read_frame(upstream))

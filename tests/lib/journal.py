@@ -14,9 +14,9 @@ BLOCK = 4096
 GUARD = "1-after-hanzo-stream-replay-journal"
 
 
-def write_until_journaled(broker: Broker, topic: str) -> None:
+def write_until_journaled(broker: Broker, topic: str, value: bytes | None = None) -> None:
     """The broker creates the journal in the background, after the first append."""
-    path, value = broker.data / FILE, os.urandom(16)
+    path, value = broker.data / FILE, value or os.urandom(16)
     with Connection(broker.bootstrap, 60) as connection:
 
         def is_journaled() -> bool:

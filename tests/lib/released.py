@@ -1,12 +1,23 @@
 """Data directories that releases left, and what a broker needs to open one."""
 
+import json
+import os
 import subprocess
+import sys
 from pathlib import Path
 
-from lib.broker import TOOLS
+from lib.broker import REPOSITORY, TOOLS
 
-# Of the last release; tests/setup/released builds it.
-BINARY = TOOLS / "released" / "2ddb31d" / "hanzo-stream"
+RELEASES = REPOSITORY / "tests" / "released"
+
+
+def binary(commit: str) -> Path:
+    """tests/setup/released builds it."""
+    return TOOLS / f"released-{commit}" / "hanzo-stream"
+
+
+# Of 0.2.0, the last release without a journal and without transactions.
+BINARY = binary("2ddb31d")
 
 SETTINGS = {
     # The directories have ACLs and users, which nothing is opened without.
@@ -23,3 +34,33 @@ def unpack(release: Path, data: Path) -> None:
     """Copies what the release left to a new directory."""
     data.mkdir(parents=True)
     subprocess.run(["tar", "--extract", "--file", release / "stopped.tar.xz", "-C", data], check=True)
+
+
+def select_for_recording() -> Path:
+    """Makes the release that the command line names the binary under test, and returns its folder."""
+    if len(sys.argv) != 2 or not binary(sys.argv[1]).exists():
+        sys.exit("name the commit of a release that `tests/setup/released COMMIT` has built")
+    os.environ["HANZO_STREAM_BINARY"] = str(binary(sys.argv[1]))
+    (RELEASES / sys.argv[1]).mkdir(exist_ok=True)
+    return RELEASES / sys.argv[1]
+
+
+def save(recording: Path, directory: Path, members: list[str], facts: dict) -> None:
+    """A recording is an archive of `members`, and a JSON file with what the release's own binary showed to clients."""
+    recording.with_suffix(".json").write_text(json.dumps(facts, indent=1, sort_keys=True) + "\n")
+    # Without boot-id the directories look the same on every machine: as after a reboot.
+    tar = ["tar", "--create", "--xz", "--sparse", "--exclude=boot-id", "--file", recording.with_suffix(".tar.xz")]
+    subprocess.run([*tar, *members], cwd=directory, check=True)
+
+
+def having(name: str) -> list[Path]:
+    """The recordings of this name, of every release."""
+    found = sorted(path.with_name(name) for path in RELEASES.glob(f"*/{name}.tar.xz"))
+    assert found, f"no release has {name}.tar.xz"
+    return found
+
+
+def load(recording: Path, directory: Path) -> dict:
+    """Unpacks a recording, and returns its facts."""
+    subprocess.run(["tar", "--extract", "--file", recording.with_suffix(".tar.xz"), "-C", directory], check=True)
+    return json.loads(recording.with_suffix(".json").read_text())

@@ -1,7 +1,6 @@
-"""Records the data directories of a three-node cluster with the binary of 2ddb31d; test_cluster.py opens them."""
+"""Records the data directories of a three-node cluster with the binary of a release; test_cluster.py opens them."""
 
 import json
-import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,18 +13,18 @@ from lib import released, seen, workload
 from lib.broker import wait_for
 from lib.cluster import Cluster
 from lib.rest import Rest
+from lib.router import Partition, Router
+from lib.transactional import TransactionalProducer
 
-RELEASE = Path(__file__).resolve().parent / "2ddb31d"
 ENDINGS = {"stopped": Cluster.stop, "killed": Cluster.kill}
 SETTINGS = {**released.SETTINGS, **workload.SETTINGS, "hanzo.cluster.id": "released-cluster", "offsets.topic.num.partitions": "3"}
+SETTINGS["transaction.state.log.num.partitions"] = "3"
 
 
 @contextmanager
-def three_nodes(directory: Path, binary: Path | None = None) -> Iterator[Cluster]:
+def three_nodes(directory: Path) -> Iterator[Cluster]:
     cluster = Cluster(directory, settings=SETTINGS)
     try:
-        for broker in cluster.brokers.values():
-            broker.binary, broker.seconds_to_start = binary, 60
         cluster.start()
         wait_until_in_sync(cluster)
         yield cluster
@@ -78,15 +77,30 @@ def fill(cluster: Cluster) -> None:
     wait_until_in_sync(cluster)
 
 
+def write_transactions(cluster: Cluster) -> None:
+    with Router(cluster.connect, list(cluster.brokers)) as router:
+        router.create_internal_topics()
+        producer = TransactionalProducer(router, "ledger")
+        producer.must(producer.init)
+        for offset, commit in enumerate((True, False, True, False)):
+            for number in range(3):
+                producer.must(producer.produce, Partition("orders", number), b"committed" if commit else b"aborted")
+            producer.must(producer.commit_offset, "books", Partition("orders", 0), offset)
+            producer.must(producer.end, commit)
+        producer.describe()
+    wait_until_in_sync(cluster)
+
+
 def main() -> None:
+    release = released.select_for_recording()
     for name, end in ENDINGS.items():
-        with tempfile.TemporaryDirectory() as directory, three_nodes(Path(directory), released.BINARY) as cluster:
+        with tempfile.TemporaryDirectory() as directory, three_nodes(Path(directory)) as cluster:
             fill(cluster)
-            (RELEASE / f"cluster-{name}.json").write_text(json.dumps(client_view(cluster), indent=1, sort_keys=True) + "\n")
+            if release.name != "2ddb31d":
+                write_transactions(cluster)
+            view = client_view(cluster)
             end(cluster)
-            # Without boot-id the directories look the same on every machine: as after a reboot.
-            tar = ["tar", "--create", "--xz", "--sparse", "--exclude=boot-id", "--file", RELEASE / f"cluster-{name}.tar.xz"]
-            subprocess.run([*tar, *(f"node-{number}/data" for number in cluster.brokers)], cwd=directory, check=True)
+            released.save(release / f"cluster-{name}", Path(directory), [f"node-{number}/data" for number in cluster.brokers], view)
 
 
 if __name__ == "__main__":

@@ -1,24 +1,23 @@
-"""The data directories of a three-node cluster of 2ddb31d open whole, after a clean stop and after kill -9.
+"""The data directories of a three-node cluster of each release open whole, after a clean stop and after kill -9.
 
 `cluster-*.tar.xz` hold the directories, and `cluster-*.json` what the release's own binary showed to clients. They were recorded with:
 
-    tests/setup/released
-    cd tests && ../.tools/python/bin/python -m released.record_cluster
+    tests/setup/released COMMIT
+    cd tests && ../.tools/python/bin/python -m released.record_cluster COMMIT
 """
-
-import json
-import subprocess
 
 import pytest
 
+from lib import released
 from lib.broker import wait_for
-from released.record_cluster import ENDINGS, RELEASE, client_view, produce, three_nodes
+from released.record_cluster import ENDINGS, client_view, produce, three_nodes
+
+RECORDINGS = [recording for ending in ENDINGS for recording in released.having(f"cluster-{ending}")]
 
 
-@pytest.mark.parametrize("ending", ENDINGS)
-def test_the_directories_of_a_cluster_open_whole(tmp_path, ending):
-    subprocess.run(["tar", "--extract", "--file", RELEASE / f"cluster-{ending}.tar.xz", "-C", tmp_path], check=True)
-    expected = json.loads((RELEASE / f"cluster-{ending}.json").read_text())
+@pytest.mark.parametrize("recording", RECORDINGS, ids=lambda recording: f"{recording.parent.name}-{recording.name}")
+def test_the_directories_of_a_cluster_open_whole(tmp_path, recording):
+    expected = released.load(recording, tmp_path)
     with three_nodes(tmp_path) as cluster:
         assert client_view(cluster) == expected
 

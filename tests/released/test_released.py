@@ -61,7 +61,8 @@ def test_its_data_directory_opens_whole(release, broker_on_its_data, killed):
     assert now == json.loads((release / "seen.json").read_text())
 
 
-def test_transactions_and_consumer_groups_wait_for_the_upgrade_command(broker_on_its_data):
+@pytest.mark.parametrize("release", [HERE / "f9cd4f0", HERE / "2ddb31d"], ids=lambda release: release.name)
+def test_transactions_and_consumer_groups_wait_for_the_upgrade_command(release, broker_on_its_data):
     broker = broker_on_its_data()
     broker.expect_complaint("hanzo-stream cluster upgrade")
     before = cluster(broker)
@@ -105,7 +106,7 @@ def test_its_metrics_are_there(release, broker_on_its_data):
         assert documented.get(name) == set(labels), name
 
 
-@pytest.mark.parametrize("release", [HERE / "2ddb31d"], ids=["2ddb31d"])
+@pytest.mark.parametrize("release", [HERE / name for name in RELEASES if name != "f9cd4f0"], ids=lambda release: release.name)
 def test_its_routes_are_there(release, broker_on_its_data):
     """The suite console holds the OpenAPI document to what is served."""
     paths = Rest(f"http://127.0.0.1:{broker_on_its_data().http_port}").get("/api/v1/openapi.json")["paths"]

@@ -20,6 +20,7 @@ from lib.produce import delete_records
 from lib.production import Deployment, OneNode
 from lib.quorum import digests, new_producer_id
 from lib.router import Partition, Router
+from lib.tiered import wait_until_tiered
 from lib.transactional import TransactionalProducer
 from lib.workload import NO_REBOOTSTRAP
 
@@ -82,15 +83,6 @@ def committed(deployment: Deployment, group: str, topic: str, *commits: int) -> 
 
 def consume_until(consumer: Consumer, value: bytes) -> None:
     wait_for(lambda: any(message.value() == value for message in consumer.consume(100, 0.1)), 90, f"the consumer gets {value}", every=0)
-
-
-def wait_until_tiered(deployment: Deployment, topic: str, offset: int) -> None:
-    def last_tiered() -> int:
-        with deployment.connect(deployment.leader_of(topic)) as connection:
-            topics = [{"name": topic, "partitions": [{"partition_index": 0, "timestamp": -5, "current_leader_epoch": -1}]}]
-            return connection.ask("ListOffsets", 9, replica_id=-1, topics=topics).topics[0].partitions[0].offset
-
-    wait_for(lambda: last_tiered() >= offset, 60, f"{topic} is tiered up to {offset}")
 
 
 def check_a_dry_run_names_bad_segments(broker, store) -> None:

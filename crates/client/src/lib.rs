@@ -45,6 +45,7 @@ pub use admin::health::Finding;
 pub use admin::list_groups::ListedGroup;
 pub use admin::list_offsets::{FoundOffset, FoundOffsets, OffsetSpec};
 pub use admin::list_partition_reassignments::Reassignment;
+pub use admin::lost_records::LostRecords;
 pub use admin::offset_fetch::CommittedOffset;
 pub use admin::producers::ActiveProducer;
 pub use admin::scram_users::ScramUser;

@@ -202,3 +202,29 @@ fn decode_raft(reader: &mut Reader, from: Replica, to: Replica) -> Result<Messag
     message.set_entries(entries.into());
     Ok(message)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_of_7c5f953_are_decoded_and_encoded_as_before() {
+        let (mut hellos, mut types) = (0, Vec::new());
+        for line in include_str!("../../../tests/released/7c5f953/quorum-messages.txt").lines() {
+            let digits = (0..line.len()).step_by(2).map(|start| &line[start..start + 2]);
+            let bytes: Bytes = digits.map(|digits| u8::from_str_radix(digits, 16).unwrap()).collect();
+            let envelope = Envelope::decode(bytes.clone()).unwrap();
+            assert_eq!(envelope.encode(), bytes);
+            assert_eq!(envelope.cluster_id.as_deref().unwrap_or("released-cluster"), "released-cluster");
+            match envelope.body {
+                Body::Raft(message) => types.push(message.msg_type),
+                _ => hellos += 1,
+            }
+        }
+        use MessageType::*;
+        let appends = [MsgAppend, MsgAppendResponse, MsgHeartbeat, MsgHeartbeatResponse];
+        let votes = [MsgRequestVote, MsgRequestVoteResponse, MsgRequestPreVote, MsgRequestPreVoteResponse];
+        assert_eq!((hellos, types.len()), (2, 8));
+        assert!(appends.iter().chain(&votes).all(|kind| types.contains(kind)), "{types:?}");
+    }
+}

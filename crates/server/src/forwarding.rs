@@ -40,7 +40,7 @@ pub(crate) struct Envelope {
 
 /// The original caller.
 #[derive(Debug, Serialize, Deserialize)]
-struct Caller {
+pub(crate) struct Caller {
     principal: String,
     address: SocketAddr,
     /// For the audit log.

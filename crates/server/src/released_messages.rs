@@ -1,13 +1,28 @@
-//! The JSON that nodes exchange stays compatible with 2ddb31d in both directions. It is derived from Rust names, so a rename
+//! What nodes exchange stays compatible with every release in both directions. The JSON is derived from Rust names, so a rename
 //! fails here: keep the old name with `#[serde(rename)]`, and give a new field `#[serde(default)]`.
 
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use stream_client::{Client, Finding};
+use stream_codec::{Message, decode_body, to_bytes};
 use stream_metadata::Command;
 use stream_quorum::{MemberChange, QuorumStatus};
+use stream_types::NodeId;
+use stream_wire::node_message::{NodeMessageRequest, NodeMessageResponse};
 
+use crate::broker::ArchiveGroupRequest;
+use crate::health::known_nodes;
+use crate::peers::{self, MessageKind};
+use crate::{audit_records, forwarding, lag, reports};
+
+/// Every variant of the JSON that 2ddb31d sends.
 const MESSAGES: &str = include_str!("../../../tests/released/2ddb31d/node-messages.txt");
+/// Requests and their responses, as tests/released/record_messages.py captured them between nodes.
+const EXCHANGES: &str = include_str!("../../../tests/released/7c5f953/node-messages.txt");
 
 #[test]
 fn every_released_message_is_decoded_and_encoded_as_before() {
@@ -25,14 +40,100 @@ fn every_released_message_is_decoded_and_encoded_as_before() {
     }
 }
 
-fn check<T: Serialize + DeserializeOwned>(json: &str) {
-    let message: T = serde_json::from_str(json).unwrap_or_else(|error| panic!("cannot decode {json}: {error}"));
-    let sent = serde_json::to_value(&message).expect("a message can be encoded");
-    let released = serde_json::from_str(json).expect("it was decoded above");
-    assert!(extends(&sent, &released), "2ddb31d expects {released}\nbut gets {sent}");
+#[test]
+fn a_request_and_a_response_of_every_kind_are_as_in_7c5f953() {
+    let lines: Vec<&str> = EXCHANGES.lines().collect();
+    let mut kinds = BTreeSet::new();
+    for exchange in lines.chunks(2) {
+        let (request, response) = (body::<NodeMessageRequest>(exchange[0]), body::<NodeMessageResponse>(exchange[1]));
+        if response.error_code != 0 {
+            continue;
+        }
+        kinds.insert(request.kind);
+        match MessageKind::from_code(request.kind) {
+            Some(kind) => check_peer_exchange(kind, &request.content, &response.content),
+            None => check_broker_exchange(request.kind, &request.content, &response.content),
+        }
+    }
+    assert_eq!(kinds.len(), 15, "{kinds:?}");
 }
 
-/// Whether `sent` is `released` with at most more fields, which 2ddb31d ignores.
+fn check_peer_exchange(kind: MessageKind, request: &Bytes, response: &Bytes) {
+    match kind {
+        // The crate `quorum` checks its own encoding.
+        MessageKind::Quorum => assert!(!request.is_empty() && response.is_empty()),
+        MessageKind::Command => {
+            check::<Command>(request);
+            check::<crate::controller::Decided>(response);
+        }
+        MessageKind::Status => check::<QuorumStatus>(response),
+        MessageKind::Members => check::<MemberChange>(request),
+        MessageKind::Collect => assert_eq!(peers::pack(peers::unpack(response.clone())), response),
+        MessageKind::Schemas => {
+            check::<stream_schema::registry::Request>(request);
+            check::<crate::registry::Reply>(response);
+        }
+        MessageKind::Voters => {
+            assert_eq!(request, "released-cluster");
+            check::<Vec<(NodeId, String)>>(response);
+        }
+    }
+}
+
+fn check_broker_exchange(kind: i8, request: &Bytes, response: &Bytes) {
+    let open_envelope = || {
+        let (caller, enclosed) = request.split_at(request.iter().position(|byte| *byte == b'\n').unwrap());
+        check::<forwarding::Caller>(caller);
+        &enclosed[1..]
+    };
+    match kind {
+        Finding::MESSAGE_KIND => {
+            check::<u64>(request);
+            assert_extends(&Finding::encode_all(&Finding::decode_all(response).unwrap()), response);
+        }
+        known_nodes::MESSAGE_KIND => assert!(request.is_empty() && matches!(response[..], [0 | 1])),
+        audit_records::MESSAGE_KIND => check::<audit_records::AuditBatch>(request),
+        lag::remote::MESSAGE_KIND => {
+            check::<Vec<lag::Position>>(request);
+            check::<Vec<Option<lag::Backlog>>>(response);
+        }
+        Client::LOST_RECORDS_MESSAGE_KIND => check::<Vec<stream_client::LostRecords>>(response),
+        // It encloses Kafka's own protocol.
+        forwarding::MESSAGE_KIND => assert_eq!(open_envelope().is_empty(), response.is_empty()),
+        reports::MESSAGE_KIND => {
+            check::<reports::Query>(open_envelope());
+            check::<reports::Report>(response);
+        }
+        ArchiveGroupRequest::MESSAGE_KIND => check::<ArchiveGroupRequest>(request),
+        _ => panic!("7c5f953 sends the kind {kind}"),
+    }
+}
+
+/// Decodes a line of [`EXCHANGES`], which must encode to the same bytes again.
+fn body<M: Message>(line: &str) -> M {
+    let mut pieces = line.splitn(3, ' ').nth(2).unwrap().split('%');
+    let mut bytes = Vec::from(pieces.next().unwrap());
+    for piece in pieces {
+        bytes.push(u8::from_str_radix(&piece[..2], 16).unwrap());
+        bytes.extend_from_slice(&piece.as_bytes()[2..]);
+    }
+    let message = decode_body::<M>(bytes.clone().into(), 0).unwrap_or_else(|error| panic!("{line}: {error}"));
+    assert_eq!(to_bytes(&message, 0).unwrap(), bytes, "{line}");
+    message
+}
+
+fn check<T: Serialize + DeserializeOwned>(json: &(impl AsRef<[u8]> + ?Sized)) {
+    let json = std::str::from_utf8(json.as_ref()).unwrap();
+    let message: T = serde_json::from_str(json).unwrap_or_else(|error| panic!("cannot decode {json}: {error}"));
+    assert_extends(&serde_json::to_vec(&message).unwrap(), json.as_bytes());
+}
+
+fn assert_extends(sent: &[u8], released: &[u8]) {
+    let [sent, released] = [sent, released].map(|json| serde_json::from_slice::<Value>(json).unwrap());
+    assert!(extends(&sent, &released), "the release expects {released}\nbut gets {sent}");
+}
+
+/// Whether `sent` is `released` with at most more fields, which the release ignores.
 fn extends(sent: &Value, released: &Value) -> bool {
     match (sent, released) {
         (Value::Object(sent), Value::Object(released)) => {

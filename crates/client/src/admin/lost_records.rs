@@ -5,15 +5,18 @@ use bytes::Bytes;
 use crate::client::{Client, Target};
 use crate::error::ClientError;
 
+/// Topic, partition and the number of lost records. Sent as a JSON array.
+pub type LostRecords = (String, i32, i64);
+
 impl Client {
-    /// The kind of NodeMessage. Its content is the group's id, and the response is a JSON list of the rows below.
+    /// The kind of NodeMessage. Its content is the group's id, and the response is a JSON list of [`LostRecords`].
     pub const LOST_RECORDS_MESSAGE_KIND: i8 = 71;
 
-    /// Topic, partition and lost records, where the coordinator knows them. Offsets that had no record do not count.
+    /// The lost records of each partition, where the coordinator knows them. Offsets that had no record do not count.
     ///
     /// # Errors
     /// As [`Client::findings`].
-    pub async fn lost_records(&self, group: &str, coordinator: i32) -> Result<Vec<(String, i32, i64)>, ClientError> {
+    pub async fn lost_records(&self, group: &str, coordinator: i32) -> Result<Vec<LostRecords>, ClientError> {
         let connection = self.connection(Target::Node(coordinator), self.config().timeout).await?;
         let (group, wait) = (Bytes::from(group.to_owned()), self.config().request_timeout);
         let content = connection.node_message(-1, Client::LOST_RECORDS_MESSAGE_KIND, group, wait).await?;

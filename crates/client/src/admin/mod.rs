@@ -24,7 +24,7 @@ pub(crate) mod list_config_resources;
 pub(crate) mod list_groups;
 pub(crate) mod list_offsets;
 pub(crate) mod list_partition_reassignments;
-mod lost_records;
+pub(crate) mod lost_records;
 pub(crate) mod members;
 mod next_record;
 pub(crate) mod offset_commit;

@@ -18,10 +18,9 @@ use stream_types::NodeId;
 
 use crate::broker::Broker;
 use crate::coordinator::Committed;
-use backlog::Position;
 use remote::Requests;
 
-pub(crate) use backlog::{Backlog, Retention};
+pub(crate) use backlog::{Backlog, Position, Retention};
 
 /// Together well below Prometheus' default scrape timeout of 10 seconds.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(3);

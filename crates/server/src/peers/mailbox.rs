@@ -65,7 +65,7 @@ pub(super) async fn empty(link: Link, from: NodeId, receive: impl Fn(NodeId, Byt
     }
 }
 
-fn pack(messages: impl IntoIterator<Item = Bytes>) -> Bytes {
+pub(crate) fn pack(messages: impl IntoIterator<Item = Bytes>) -> Bytes {
     let mut packed = BytesMut::new();
     for message in messages {
         packed.put_u32(message.len() as u32);
@@ -74,7 +74,7 @@ fn pack(messages: impl IntoIterator<Item = Bytes>) -> Bytes {
     packed.freeze()
 }
 
-fn unpack(mut packed: Bytes) -> Vec<Bytes> {
+pub(crate) fn unpack(mut packed: Bytes) -> Vec<Bytes> {
     let mut messages = Vec::new();
     while packed.remaining() >= size_of::<u32>() {
         let len = packed.get_u32() as usize;

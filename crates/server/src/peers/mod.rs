@@ -25,6 +25,8 @@ use addresses::Addresses;
 pub(crate) use addresses::{AddressMap, join_address, split_address};
 use link::Link;
 use mailbox::Mailbox;
+#[cfg(test)]
+pub(crate) use mailbox::{pack, unpack};
 
 /// Nodes that nobody can connect to and whose messages are kept.
 const MAILBOXES_MAX: usize = 1_000;

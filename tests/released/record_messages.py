@@ -1,0 +1,224 @@
+"""Records what the nodes of a release send each other, with a proxy in front of every listener.
+
+`node-messages.txt` gets requests and their responses: the kind, `request` or `response`, and the body of the NodeMessage with its
+unprintable bytes escaped as in a URL. `quorum-messages.txt` gets the content of kind 0 in hex. Unit tests read both.
+
+    cd tests && ../.tools/python/bin/python -m released.record_messages COMMIT
+"""
+
+import io
+import json
+import re
+import socket
+import string
+import struct
+import tempfile
+import threading
+from collections.abc import Iterator
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from urllib.parse import quote
+
+from lib import archive, backups, released
+from lib.broker import WithVariables, wait_for
+from lib.delaying_proxy import read_frame
+from lib.group_members import BareGroup
+from lib.object_store import Directory
+from lib.ports import free_port
+from lib.production import Deployment, deployed
+from lib.proxy import Visitor
+from lib.router import SECONDS, Router
+from lib.transactional import TransactionalProducer
+
+NODE_MESSAGE = 10_000
+QUORUM, COMMAND, COLLECT, FORWARDED = 0, 1, 4, 72
+KINDS = {*range(7), 64, 65, 66, 70, 71, 72, 73, 80}
+# Commands that 2ddb31d did not have. Its own file has the others.
+COMMANDS = {"ReportLogs", "CommitManifest", "CommitArchive", "AlterConsoleSession"}
+SETTINGS = {
+    **backups.SETTINGS,
+    "hanzo.cluster.id": "released-cluster",
+    "default.replication.factor": "3",
+    "hanzo.audit.topic": "trail",
+    "hanzo.http.metrics.auth": "required",
+    "sasl.enabled.mechanisms": "PLAIN",
+    "sasl.jaas.config": 'org.apache.kafka.common.security.plain.PlainLoginModule required user_ada="only-for-tests";',
+}
+PAGES = ["overview", "cluster", "clients", "topics", "topics/orders", "topics/orders/messages", "groups", "groups/readers", "transactions"]
+PAGES += ["history?topic=orders", "history?group=readers"]
+
+
+class Recorder:
+    """Keeps the smallest exchange of each shape."""
+
+    def __init__(self):
+        self.exchanges: dict[tuple, tuple[bytes, bytes]] = {}
+
+    def listen(self, stack: ExitStack, upstream_port: int) -> str:
+        """Returns the address of a new proxy."""
+        listener = stack.enter_context(socket.create_server(("127.0.0.1", port := free_port())))
+
+        def accept() -> None:
+            with suppress(OSError):
+                while True:
+                    threading.Thread(target=self._serve, args=(listener.accept()[0], upstream_port), daemon=True).start()
+
+        threading.Thread(target=accept, daemon=True).start()
+        return f"127.0.0.1:{port}"
+
+    def _serve(self, client: socket.socket, upstream_port: int) -> None:
+        requests: dict[bytes, bytes] = {}
+
+        def send_requests(upstream: socket.socket) -> None:
+            for frame in frames(client):
+                key, _, correlation_id, client_id_length = struct.unpack_from(">hh4sh", frame, 4)
+                if key == NODE_MESSAGE:
+                    requests[correlation_id] = frame[15 + max(client_id_length, 0) :]
+                with suppress(OSError):
+                    upstream.sendall(frame)
+            with suppress(OSError):
+                upstream.shutdown(socket.SHUT_RDWR)
+
+        with suppress(OSError), client, socket.create_connection(("127.0.0.1", upstream_port)) as upstream:
+            threading.Thread(target=send_requests, args=(upstream,), daemon=True).start()
+            for frame in frames(upstream):
+                if request := requests.pop(frame[4:8], None):
+                    self._keep(request, frame[9:])
+                client.sendall(frame)
+            client.shutdown(socket.SHUT_RDWR)
+
+    def _keep(self, request: bytes, response: bytes) -> None:
+        kind, content = parse_request(request)
+        key = kind, shape(kind, content), response[:2], shape(kind, read_bytes(io.BytesIO(response[2:])), is_response=True)
+        self.exchanges[key] = min(self.exchanges.get(key, (request, response)), (request, response), key=lambda pair: len(b"".join(pair)))
+
+    def lacks(self) -> set:
+        succeeded = [parse_request(request) for request, response in list(self.exchanges.values()) if response[:2] == b"\0\0"]
+        commands = {name for kind, content in succeeded if kind == COMMAND for name in json.loads(content)}
+        return (KINDS - {kind for kind, _ in succeeded}) | (COMMANDS - commands)
+
+    def write(self, release: Path) -> None:
+        lines, quorum = [], {}
+        for key, exchange in sorted(self.exchanges.items()):
+            for side, body in zip(("request", "response"), exchange, strict=True):
+                lines.append(f"{key[0]} {side} {quote(body, string.punctuation.replace('%', '') + ' ')}\n")
+            if key[0] == QUORUM:
+                quorum[key[1]] = parse_request(exchange[0])[1].hex() + "\n"
+        (release / "node-messages.txt").write_text("".join(lines))
+        (release / "quorum-messages.txt").write_text("".join(quorum.values()))
+
+
+def frames(connection: socket.socket) -> Iterator[bytes]:
+    with suppress(OSError):
+        while True:
+            yield read_frame(connection)
+
+
+def read_bytes(stream: io.BytesIO) -> bytes:
+    """Kafka's COMPACT_BYTES."""
+    length = shift = 0
+    while (byte := stream.read(1)[0]) & 0x80:
+        length, shift = length | (byte & 0x7F) << shift, shift + 7
+    return stream.read((length | byte << shift) - 1)
+
+
+def parse_request(body: bytes) -> tuple[int, bytes]:
+    """The kind and the content, which follow the sender's id and address."""
+    stream = io.BytesIO(body[4:])
+    read_bytes(stream)
+    return stream.read(1)[0], read_bytes(stream)
+
+
+def shape(kind: int, content: bytes, is_response: bool = False) -> str:
+    """Equal for contents that differ only in their values."""
+    if not content:
+        return ""
+    if kind == QUORUM:
+        # After the version, the cluster id, the sender and the receiver: hello or Raft, and its first field.
+        body = 45 + int.from_bytes(content[1:5])
+        return content[body : body + 2].hex()
+    if kind in (COLLECT, FORWARDED):
+        return "some"
+    return " ".join(sorted(set(re.findall(r'"(\w+)":', content.decode(errors="replace")))))
+
+
+def cluster_behind_proxies(stack: ExitStack, directory: Path, recorder: Recorder) -> Deployment:
+    """Three voters, and node 4, which is only a broker."""
+    settings = SETTINGS | Directory(directory / "store").settings()
+    cluster = stack.enter_context(deployed(Deployment(directory, 4, settings, WithVariables, {"CLIENTS": "SASL_PLAINTEXT"})))
+    cluster.replication_factor = 3
+    voters = ",".join(f"{number}@{recorder.listen(stack, cluster.brokers[number].controller_port)}" for number in (1, 2, 3))
+    for number, broker in cluster.brokers.items():
+        if number == 4:
+            broker.settings |= {"process.roles": "broker", "listeners": broker.listener_settings()["advertised.listeners"]}
+        broker.settings["controller.quorum.voters"] = voters
+        broker.settings["advertised.listeners"] = f"PLAINTEXT://{recorder.listen(stack, broker.port)},CLIENTS://{broker.address('CLIENTS')}"
+    return cluster
+
+
+def use_every_feature(cluster: Deployment) -> None:
+    tiered = {"remote.storage.enable": "true", "segment.bytes": "1048576"}
+    cluster.create_topic("orders", 4, config=tiered | archive.ARCHIVED)
+    for partition in range(4):
+        for _ in range(3):
+            archive.send(cluster, "orders", [b"." * 500_000], partition=partition)
+        archive.wait_for_group_offset(cluster, "orders", 3, partition=partition)
+    with Router(cluster.connect, list(cluster.brokers)) as router:
+        router.create_internal_topics()
+        group = BareGroup(router, "readers", "orders")
+        epoch = group.join("member").member_epoch
+        assert [group.commit("member", epoch, partition).error_code for partition in range(4)] == [0] * 4
+        # `groups describe` requests the lost records of a group that is behind the log start.
+        archive.send(cluster, cluster.create_topic("clicks"), [b"a", b"b", b"c"])
+        assert BareGroup(router, "readers", "clicks").commit("member", epoch).error_code == 0
+        cluster.command("topics", "purge", "clicks", "--yes")
+        producer = TransactionalProducer(router, "open")
+        producer.must(producer.init)
+        producer.must(producer.produce, *router.create_topic("ledger", 1, 3), b"open")
+    for number in cluster.brokers:
+        cluster.command("topics", "create", f"created-at-{number}", broker=number)
+        cluster.rest(broker=number).register(f"subject-{number}", {"type": "object"})
+        for command in (("cluster", "status"), ("cluster", "quorum"), ("groups", "describe", "readers")):
+            cluster.command(*command, broker=number)
+        visitor, console = Visitor(), cluster.http_url(number)
+        visitor.log_in(console, "ada", "only-for-tests")
+        assert [visitor.request(f"{console}/api/v1/{page}").status for page in PAGES] == [200] * len(PAGES)
+        visitor.log_out(console)
+
+
+def change_the_quorum(cluster: Deployment, recorder: Recorder) -> None:
+    """A crash of all nodes, an empty disk and the removal of a voter."""
+    cluster.kill()
+    for broker in cluster.brokers.values():
+        (broker.data / "hanzo-metadata" / "boot-id").unlink()
+    cluster.brokers[1].launch()
+    cluster.brokers[4].launch()
+    wait_for(lambda: 6 not in recorder.lacks(), SECONDS, "a node without a controller requests the voters")
+    cluster.start(2, 3)
+    cluster.command("cluster", "status", "--wait")
+    backups.lose_volume(cluster.brokers[3])
+    cluster.start(3)
+    cluster.wait_for_quorum(1, 2, 3)
+    cluster.command("cluster", "quorum", "--remove", str(min({1, 2, 3} - {cluster.controller()})), broker=4)
+
+
+def main() -> None:
+    release, recorder = released.select_for_recording(), Recorder()
+    with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
+        cluster = cluster_behind_proxies(stack, Path(directory), recorder)
+        cluster.start()
+        use_every_feature(cluster)
+        change_the_quorum(cluster, recorder)
+        wait_for(lambda: not recorder.lacks(), SECONDS, lambda: f"every kind is recorded; missing are {recorder.lacks()}")
+    # Reports name the log directories.
+    recorder.exchanges = {key: tuple(hide(directory, body) for body in pair) for key, pair in recorder.exchanges.items()}
+    recorder.write(release)
+
+
+def hide(directory: str, body: bytes) -> bytes:
+    """Replaces the path with one of the same length."""
+    return body.replace(directory.encode(), b"/" + b"d" * (len(directory.encode()) - 1))
+
+
+if __name__ == "__main__":
+    main()
