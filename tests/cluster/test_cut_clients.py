@@ -22,6 +22,7 @@ def test_clients_reach_one_broker_of_three(own_cluster, topic_name):
         cut = sorted(set(cluster.brokers) - {left})
         for number in cut:
             hosts.cut(number, CLIENT)
+        cluster.unreachable.update(cut)
         settings = {"bootstrap.servers": cluster.bootstrap, "log_level": 0, "socket.connection.setup.timeout.ms": 1000}
         producer = Producer(settings | {"acks": "all"})
         offsets = []

@@ -79,6 +79,7 @@ def test_clients_that_use_up_max_connections_do_not_lock_followers_out(own_clust
 
         wait_for(lambda: connect() and len(clients) == 10, 30, "ten clients are connected")
         assert not connect()
+        cluster.unreachable.add(1)
         cluster.start(2)
         wait_for(lambda: produce(clients[0], topic, Batch([b"replicated"]).encode()).error_code == 0, 60, "the follower is in sync")
         assert not connect()

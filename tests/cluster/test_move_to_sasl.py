@@ -180,6 +180,7 @@ def test_a_cluster_moves_while_clients_run(cluster, request):
         broker.stop()
         del broker.ports["PLAINTEXT"]
         broker.port = broker.ports["CLIENTS"]
+        cluster.unreachable.add(number)
         broker.launch()
         cluster.command("cluster", "status", "--wait=90s", "--command-config", str(properties), broker=number)
     billing.finish()

@@ -5,6 +5,8 @@ import urllib.request
 
 import pytest
 
+from lib.ports import free_port
+
 
 def test_the_default_broker_does_not_own_the_data(production, topic_name):
     topic = production.create_topic(topic_name(), 3, avoid=2)
@@ -26,3 +28,14 @@ def test_every_port_needs_a_login_and_acls(production, topic_name):
     production.allow(user, "--producer", "--topic", topic)
     assert production.run("produce", topic, user=user, stdin="one\n").returncode == 0
     assert f'kafka_topic_messages_in_total{{topic="{topic}"}} 1' in production.scrape()
+
+
+def test_the_metadata_barrier_raises_for_a_broker_that_it_cannot_reach(production):
+    broker = production.brokers[4]
+    production.sync()
+    broker.port, port = free_port(), broker.port
+    try:
+        with pytest.raises(TimeoutError, match="4: ConnectionRefusedError"):
+            production.sync(seconds=0)
+    finally:
+        broker.port = port

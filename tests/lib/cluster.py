@@ -37,6 +37,8 @@ class Cluster:
     ):
         self.brokers: dict[int, HanzoStream] = {}
         self._frozen: set[int] = set()
+        # Brokers that run, but that the test has made unreachable for `connect`. The barrier leaves them out.
+        self.unreachable: set[int] = set()
         name = f"cluster-of-the-tests-{next(_clusters)}"
         for number in range(1, count + 1):
             own = {"node.id": str(number), "hanzo.cluster.id": name, **(settings or {})}
@@ -94,7 +96,7 @@ class Cluster:
 
         def ask_all(request: Callable[[int], int]) -> list[int | OSError]:
             responses.clear()
-            for number in filter(self._is_broker, self._responsive()):
+            for number in filter(self._is_broker, sorted(set(self._responsive()) - self.unreachable)):
                 try:
                     responses[number] = request(number)
                 except OSError as error:
