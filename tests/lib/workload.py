@@ -90,6 +90,7 @@ class Workload:
         self._committed: dict[Log, int] = {}
         self._failed: list[str] = []
         self._writers_stop, self._others_stop, self._all_end = threading.Event(), threading.Event(), threading.Event()
+        self._is_reading_a_life = False
         self._writers: list[Future] = []
         self._others: list[Future] = []
 
@@ -160,7 +161,10 @@ class Workload:
     def end_clients(self) -> None:
         """At once, with what they know by now: for a cluster that has lost what it had acknowledged."""
         self.__exit__()
-        self._wait_for_the_end(self._writers)
+        *producers, recreator = self._writers
+        self._wait_for_the_end(producers)
+        # Like the other consumers, it may be blocked in a commit until a broker is back. It writes nothing after that.
+        wait_for(lambda: recreator.done() or self._is_reading_a_life, _SECONDS, "the recreated topic is no longer written")
 
     @staticmethod
     def _wait_for_the_end(threads: list[Future]) -> None:
@@ -170,7 +174,7 @@ class Workload:
     def check(self, rules: tuple[Rule, ...] = PROMISES) -> Final:
         """With the clients stopped: reads everything, stops the brokers in order, compares their files, and holds all against the promises."""
         # Who was committing when the last broker went waits for the answer of the next one.
-        self._wait_for_the_end(self._others)
+        self._wait_for_the_end([*self._writers, *self._others])
         logs = [log for logs in self._logs.values() for log in logs]
         assigned = {}
         for topic in {log.topic for log in logs}:
@@ -291,9 +295,11 @@ class Workload:
             for number in range(40):
                 self._send(producer, Record(logs[number % PARTITIONS], f"life-{life}", number))
             self._flush(producer)
+            self._is_reading_a_life = True
             self._read("fans", logs, self._has_committed(onlooker, "fans", logs, 40))
             self._note_committed(onlooker, "fans", logs)
             onlooker.close()
+            self._is_reading_a_life = False
             self.lives = life
             if self._writers_stop.wait(0.2):
                 return
