@@ -151,7 +151,7 @@ def test_a_record_has_an_address(browser):
     text = browser.text()
     assert LARGE[:100_000] in text and len(text) < 200_000 and "the beginning of 5.0 MB" in text
     download = browser.getAttribute("text=Download the whole record", "href")
-    [line] = browser.evaluate("async (url) => (await fetch(url)).text()", download).splitlines()
+    [line] = browser.evaluate(f"fetch({json.dumps(download)}).then(response => response.text())").splitlines()
     assert json.loads(line)["value"] == LARGE
 
 

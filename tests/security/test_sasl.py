@@ -383,7 +383,7 @@ def log_in_with_plain(guarded, user: tuple[str, str]) -> bool:
 
 def test_failures_and_successes_are_counted_and_failures_are_in_the_audit_trail(own_broker, guarded):
     # A broker of its own: clients of other tests may still be logging in at the file's.
-    broker = own_broker(guarded.settings, listeners=guarded.protocols)
+    broker = own_broker({**guarded.settings, "hanzo.http.metrics.auth": "open"}, listeners=guarded.protocols)
     broker.start()
     users = [ALICE, ("mallory", WRONG), ALICE, (ALICE[0], WRONG), ALICE]
     assert [log_in_with_plain(broker, user) for user in users] == [True, False, True, False, True]
