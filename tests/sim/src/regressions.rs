@@ -94,4 +94,9 @@ pub const REGRESSIONS: &[Regression] = &[
         seed: 648,
         found: "batches that got NOT_ENOUGH_REPLICAS_AFTER_APPEND were truncated, and the next batch was out of order",
     },
+    Regression {
+        scenario: "tier",
+        seed: 358,
+        found: "DeleteRecords passed the end of an uncommitted upload, and the objects in between were never deleted",
+    },
 ];

@@ -97,7 +97,8 @@ impl PartitionView {
             let is_archived = archive_limit.is_none_or(|limit| segment.end <= limit)
                 || planted::is("tiered-retention-ignores-the-archive");
             if segment.end > self.log_start && !((is_old || is_excess) && is_archived) {
-                break;
+                // DeleteRecords may have passed offsets that were never committed. Their failed uploads are garbage too.
+                return if segment.id.base <= self.log_start { start.map(|_| segment.id.base) } else { start };
             }
             start = Some(segment.end);
         }
