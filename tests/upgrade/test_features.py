@@ -46,6 +46,7 @@ def test_one_old_node_blocks_every_feature(tmp_path, role):
             broker.binary, broker.seconds_to_start = released.BINARY, 60
         old.launch()
         cluster.start(1, 2)
+        cluster.wait_for_quorum(1, 2, 3)
         cluster.command("cluster", "status", "--wait", broker=1)
         for broker in (first, second):
             broker.stop()

@@ -1,5 +1,6 @@
 """Three nodes of 0.3.0 are upgraded one by one, rolled back and upgraded for good, beside transactions, tiering, archive and backups."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -74,6 +75,10 @@ class Upgrade:
         assert read_committed(self.cluster.client(), AUDIT_LOG) == self.committed
 
 
+def errors(cluster: Deployment) -> list[str]:
+    return [line for broker in cluster.brokers.values() for line in broker.log_lines() if " ERROR " in line]
+
+
 @pytest.mark.timeout(900)
 def test_upgrade_and_rollback_with_transactions_and_tiering(tmp_path, topic_name, seed):
     store = Directory(tmp_path / "store")
@@ -104,6 +109,7 @@ def test_upgrade_and_rollback_with_transactions_and_tiering(tmp_path, topic_name
 
         cluster.command("cluster", "upgrade")
         assert "cluster upgrade" not in cluster.command("cluster", "status", "--wait")
+        assert errors(cluster) == []
         cluster.kill()
         cluster.start()
         upgrade.wait_for_progress()
@@ -118,4 +124,5 @@ def test_upgrade_and_rollback_with_transactions_and_tiering(tmp_path, topic_name
         ledger.check()
         cluster.start()
         workload.check()
-    assert [line for broker in cluster.brokers.values() for line in broker.log_lines() if " ERROR " in line] == []
+    # After all nodes were killed, a replica may set records aside that its new leader lacks. The checks show that none was acknowledged.
+    assert [line for line in errors(cluster) if not re.search(r"are set aside in \S+\.diverged ", line)] == []
