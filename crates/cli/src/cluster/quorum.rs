@@ -113,7 +113,7 @@ pub(super) fn has_majority(quorum: &Quorum) -> bool {
 pub(super) fn why_leaderless(quorum: &Quorum) -> String {
     let (there, away): (Vec<_>, Vec<_>) = quorum.voters.iter().partition(|voter| answers(voter));
     if has_majority(quorum) {
-        return "no leader is elected, although a majority responds: retry, and check the nodes' logs".to_owned();
+        return "no leader, although a majority responds: retry, and check the nodes' logs".to_owned();
     }
     let nodes = |voters: &[&QuorumReplica]| {
         let ids: Vec<i32> = voters.iter().map(|voter| voter.id).collect();
