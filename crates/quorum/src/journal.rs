@@ -292,7 +292,8 @@ impl Journal {
         }
         let path = self.dir.join(format!("{:020}{SUFFIX}", base - 1));
         let content = self.disk.read(&path, SEGMENT_READ_BYTES_MAX).map_err(|error| self.error("reading", error))?;
-        let mut rest = Bytes::from(content);
+        let content = Bytes::from(content);
+        let mut rest = content.clone();
         let mut position = 0;
         let before = recovered.len();
         while !rest.is_empty() {
@@ -309,14 +310,28 @@ impl Journal {
         }
         if is_last {
             self.open_active()?;
-            if torn {
-                let file = self.active.clone().expect("it was just opened");
-                file.set_len(position).map_err(|error| self.error("cutting", error))?;
-                file.sync_data().map_err(|error| self.error("syncing", error))?;
-            }
+            let synced = recovered.last().map_or(0, |last| last.synced);
+            self.settle_tail(&content[..position as usize], synced.max(base - 1), torn)?;
         }
         debug_assert_eq!(recovered.len() - before, self.positions.len() - (base - self.first) as usize);
         Ok(())
+    }
+
+    /// Makes the last segment durable as `content`. Entries after index `synced` are written again: after a failed fsync they are in the
+    /// page cache only, which calls them clean.
+    fn settle_tail(&self, content: &[u8], synced: u64, is_torn: bool) -> Result<(), QuorumError> {
+        let file = self.active.as_ref().expect("it was just opened");
+        if is_torn {
+            file.set_len(content.len() as u64).map_err(|error| self.error("cutting", error))?;
+        }
+        if let Some(position) = self.positions.get((synced + 1 - self.first) as usize) {
+            match file.write_at(&content[*position as usize..], *position) {
+                // Only a copy-on-write file system needs space for this, and a node starts on a full disk.
+                Err(error) if !is_no_space(&error) => return Err(self.error("writing", error)),
+                _ => {}
+            }
+        }
+        file.sync_data().map_err(|error| self.error("syncing", error))
     }
 
     fn error(&self, action: &'static str, error: io::Error) -> QuorumError {
@@ -408,6 +423,22 @@ mod tests {
             assert!(terms.len() >= 4, "seed {seed}: {terms:?}");
             assert!(replaced.is_err() || terms[4] == 2, "seed {seed}: {terms:?}");
         }
+    }
+
+    #[test]
+    fn entries_that_a_failed_sync_left_in_the_cache_are_durable_once_they_are_read_back() {
+        use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+        let disk = MemoryDisk::new(0);
+        disk.create_dir(Path::new(DIR)).and_then(|()| disk.sync_dir(Path::new("/"))).unwrap();
+        let open = || Journal::open(Arc::new(disk.clone()), Path::new(DIR), 0).unwrap();
+        let (mut journal, _) = open();
+        journal.append(&entries(1, 2, 1), 0, WallMillis(0)).and_then(|()| journal.sync()).unwrap();
+        journal.append(&entries(3, 4, 1), 0, WallMillis(0)).unwrap();
+        disk.inject(disk.operations(), Fault::Io);
+        assert!(journal.sync().is_err());
+        assert_eq!(open().1.len(), 4);
+        disk.crash(Loss::Everything);
+        assert_eq!(open().1.len(), 4);
     }
 
     #[test]
