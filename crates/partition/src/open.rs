@@ -100,7 +100,8 @@ impl<Token> Replica<Token> {
         let cut = log.cut_off().cloned();
         let mut work = None;
         // Without syncs, files that a recovery has left to be synced would stay open.
-        if shared.flush_policy != FlushPolicy::Never || plan.flush_messages < i64::MAX || log.holds_files() {
+        let syncs = shared.flush_policy != FlushPolicy::Never || plan.flush_messages < i64::MAX;
+        if syncs || log.holds_files() || self.standing.lock().assignment.adding.contains(&shared.node_id) {
             match plan.with_many {
                 true => work = log.take_unsynced(),
                 false => log.sync_now()?,

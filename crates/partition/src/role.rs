@@ -27,6 +27,8 @@ pub struct Assignment {
     pub replicas: Vec<NodeId>,
     /// Those of them that are in sync.
     pub isr: Vec<NodeId>,
+    /// Those of them that a reassignment is adding.
+    pub adding: Vec<NodeId>,
     /// The ELR and the last known ELR (KIP-966). Nothing more is committed while there are any.
     pub eligible: Vec<NodeId>,
     /// The last election by log comparison.
@@ -43,6 +45,7 @@ impl Assignment {
             partition_epoch,
             replicas: vec![node],
             isr: vec![node],
+            adding: Vec::new(),
             eligible: Vec::new(),
             election: None,
         }
@@ -105,6 +108,7 @@ impl<Token> Standing<Token> {
     pub(crate) fn sync_need(&self) -> SyncNeed {
         match (&self.role, self.terms.map(|terms| terms.flush_policy)) {
             (Role::Leading(leader), _) => leader.sync_need(),
+            (Role::Following(follower), _) if follower.syncs_before_fetch() => SyncNeed::Now,
             (Role::Idle | Role::Following(_), Some(FlushPolicy::Always)) => SyncNeed::Now,
             (Role::Idle | Role::Following(_), Some(FlushPolicy::Auto)) => SyncNeed::Soon,
             (Role::Idle | Role::Following(_), Some(FlushPolicy::Never) | None) => SyncNeed::Never,
@@ -195,8 +199,17 @@ impl<Token> Standing<Token> {
         let mut effects = refuse(sent_away, &Refusal::NotLeader);
         effects.replies.extend(refuse(too_few, &Refusal::TooFewReplicasLeft).replies);
         effects.replies.extend(answers(committed));
-        if let Some(leader) = self.leader() {
-            reader.set_high_watermark(leader.high_watermark());
+        match &mut self.role {
+            Role::Leading(leader) => {
+                reader.set_high_watermark(leader.high_watermark());
+            }
+            Role::Following(follower) => {
+                let is_adding = self.assignment.adding.contains(&node);
+                follower.set_adding(is_adding);
+                // It may have written records before it knew.
+                effects.syncs_soon = is_adding && follower.next_fetch().is_none();
+            }
+            Role::Idle => {}
         }
         effects
     }

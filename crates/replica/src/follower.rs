@@ -1,7 +1,7 @@
 //! A follower's view of its partition: from where it fetches, and what it makes of the answers.
 //!
 //! Invariants: `high_watermark ≤ log_end`; the fetch offset is the end of what this replica may
-//! vouch for, which under `always` is what it has synced, otherwise all that it has written.
+//! vouch for, which under `always` and while a reassignment adds it is what it has synced, otherwise all that it has written.
 //! A follower never cuts below its high watermark unless the leader's log ends there.
 
 use stream_types::{LeaderEpoch, NodeId, Offset};
@@ -78,6 +78,7 @@ pub struct Follower {
     last_epoch: LeaderEpoch,
     high_watermark: Offset,
     has_matched_leader: bool,
+    is_adding: bool,
 }
 
 impl Follower {
@@ -94,7 +95,17 @@ impl Follower {
         let EpochEnd { epoch: last_epoch, end_offset: log_end } = log_end;
         assert!(synced <= log_end, "nothing is durable that was not written");
         let high_watermark = high_watermark.min(log_end);
-        Follower { leader, epoch, flush_policy, log_end, synced, last_epoch, high_watermark, has_matched_leader: false }
+        Follower {
+            leader,
+            epoch,
+            flush_policy,
+            log_end,
+            synced,
+            last_epoch,
+            high_watermark,
+            has_matched_leader: false,
+            is_adding: false,
+        }
     }
 
     /// Follows another leader, or the same in a newer epoch.
@@ -102,6 +113,16 @@ impl Follower {
         assert!(epoch >= self.epoch, "leader epochs only grow");
         self.leader = leader;
         self.epoch = epoch;
+    }
+
+    /// Says whether a reassignment is adding this replica. The old replicas are deleted when it joins the ISR, so it may be the only copy.
+    pub fn set_adding(&mut self, is_adding: bool) {
+        self.is_adding = is_adding;
+    }
+
+    /// Whether it fetches only beyond what it has synced.
+    pub fn syncs_before_fetch(&self) -> bool {
+        self.flush_policy == FlushPolicy::Always || self.is_adding
     }
 
     /// The epoch that is followed.
@@ -122,7 +143,7 @@ impl Follower {
     /// The next fetch, or none while what was written waits for its sync. The caller adds the log start.
     pub fn next_fetch(&self) -> Option<FetchPosition> {
         // Fetching from an offset vouches for everything below it.
-        if self.flush_policy == FlushPolicy::Always && self.synced < self.log_end {
+        if self.syncs_before_fetch() && self.synced < self.log_end {
             return None;
         }
         Some(FetchPosition {
@@ -237,6 +258,18 @@ mod tests {
         assert_eq!(follower.next_fetch(), None);
         follower.synced(Offset(20));
         assert_eq!(follower.next_fetch().unwrap().fetch_offset, Offset(20));
+    }
+
+    #[test]
+    fn a_replica_that_is_being_added_vouches_only_for_what_it_has_synced() {
+        for flush_policy in [FlushPolicy::Auto, FlushPolicy::Never] {
+            let mut follower = follower(flush_policy);
+            follower.set_adding(true);
+            follower.appended(end(3, 20), Offset(10));
+            assert_eq!(follower.next_fetch(), None);
+            follower.set_adding(false);
+            assert_eq!(follower.next_fetch().unwrap().fetch_offset, Offset(20));
+        }
     }
 
     #[test]

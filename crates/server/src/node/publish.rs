@@ -322,6 +322,7 @@ fn assignment(broker: &Broker, image: &PartitionImage) -> Assignment {
         partition_epoch: image.partition_epoch,
         replicas: image.replicas.clone(),
         isr: image.isr.clone(),
+        adding: image.adding_replicas.clone(),
         eligible: image.eligible_or_last_known(),
         election: image.recovery.election,
     }

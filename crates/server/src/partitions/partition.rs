@@ -216,7 +216,8 @@ impl Partition {
     pub(crate) fn assign(self: &Arc<Self>, now: Monotonic, assignment: Assignment) {
         let Some(mut writer) = self.try_writer() else {
             // A stopping worker takes no part any more.
-            let _ = self.worker.send(WorkerEvent::Assign { partition: Arc::clone(self), assignment });
+            let _ =
+                self.worker.send(WorkerEvent::Assign { partition: Arc::clone(self), assignment: Box::new(assignment) });
             return;
         };
         let effects = writer.assign(now, assignment);
@@ -255,8 +256,9 @@ impl Partition {
     ) -> Result<bool, LogError> {
         let is_done = self.writer().restart_tiered(now, start, |end| log_dirs.write_end(self, end))?;
         if is_done {
-            // Under `always` a follower fetches only once its log is synced.
+            // Under `always`, and while it is being added, a follower fetches only once its log is synced.
             self.sync_at_once();
+            self.sync_soon();
         }
         Ok(is_done)
     }

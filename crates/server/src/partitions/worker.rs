@@ -81,7 +81,7 @@ pub(crate) enum WorkerEvent {
     /// Append batches, in this order.
     Append(Routed),
     /// Take over what a newer metadata image assigns.
-    Assign { partition: Arc<Partition>, assignment: Assignment },
+    Assign { partition: Arc<Partition>, assignment: Box<Assignment> },
     /// Take in what the partition's leader answered; how to go on.
     Follow { partition: Arc<Partition>, answered: Box<Answered>, log_dirs: Arc<LogDirs>, reply: oneshot::Sender<Pace> },
     /// Give up a damaged log, to copy the leader's from its start; whether it could be done now.
@@ -367,7 +367,7 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
             let _ = reply.send(result);
         }
         WorkerEvent::Assign { partition, assignment } => {
-            let effects = partition.writer().assign(context.clock.monotonic(), assignment);
+            let effects = partition.writer().assign(context.clock.monotonic(), *assignment);
             partition.carry_out(effects);
         }
         WorkerEvent::Follow { partition, answered, log_dirs, reply } => {

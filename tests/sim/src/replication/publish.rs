@@ -29,6 +29,7 @@ impl Replication<'_> {
                 partition_epoch: state.partition_epoch,
                 replicas: state.replicas.clone(),
                 isr: state.isr.clone(),
+                adding: state.adding_replicas.clone(),
                 eligible: state.eligible_or_last_known(),
                 election: state.recovery.election,
             };
