@@ -23,6 +23,7 @@ LEFT_OUT = {
     "hanzo-stream capture": "runs until it is stopped: the suite capture",
     "hanzo-stream restore": "needs a stopped node: the suite cluster",
     "hanzo-stream replay-journal": "needs a stopped node: the suite power",
+    "hanzo-stream repair-log": "needs a stopped node: the suite faults",
     "hanzo-stream recover-quorum": "needs a stopped node: the suite cluster",
     "/hanzo-set-aside": "needs records that were set aside: the suite cluster",
     ".1.committed": "reads and removes them",

@@ -30,6 +30,11 @@ impl DiskError {
     pub fn is_no_space(&self) -> bool {
         is_no_space(&self.source)
     }
+
+    /// Whether a file cannot be read. Unlike a failed write, that says nothing about the other files of its directory.
+    pub fn is_damage(&self) -> bool {
+        self.operation == "read" && is_unreadable(&self.source)
+    }
 }
 
 pub(crate) fn is_no_space(error: &io::Error) -> bool {
@@ -41,6 +46,13 @@ pub(crate) fn is_out_of_descriptors(error: &io::Error) -> bool {
     /// EMFILE and ENFILE.
     const TOO_MANY_OPEN_FILES: [i32; 2] = [24, 23];
     error.raw_os_error().is_some_and(|code| TOO_MANY_OPEN_FILES.contains(&code))
+}
+
+/// Whether a read failed because of what is stored: a bad sector, or a checksum or structure of the file system.
+pub(crate) fn is_unreadable(error: &io::Error) -> bool {
+    /// EIO, EBADMSG and EUCLEAN.
+    const UNREADABLE: [i32; 3] = [5, 74, 117];
+    error.raw_os_error().is_some_and(|code| UNREADABLE.contains(&code))
 }
 
 /// Shortens `map_err` at every call of the disk.
@@ -60,8 +72,8 @@ pub enum LogError {
     /// The disk refused.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// A batch that had been synced is damaged. Nothing was cut off.
-    #[error("{}: batch at position {position}, offset {offset}, is damaged below the recovery point {recovery_point}: {reason}", segment.display())]
+    /// A batch is damaged, and no crash explains it. Nothing was cut off.
+    #[error("{}: batch at position {position}, offset {offset}, is damaged: {reason}", segment.display())]
     Corrupt {
         /// The segment's file.
         segment: PathBuf,
@@ -69,8 +81,6 @@ pub enum LogError {
         position: u64,
         /// The offset that the batch should begin with, or a smaller one after compaction.
         offset: Offset,
-        /// Everything below was synced once.
-        recovery_point: Offset,
         /// What is wrong with it.
         reason: String,
     },
@@ -144,6 +154,15 @@ impl ReadError {
     /// ([`crate::disk::file::without_waiting`]).
     pub fn would_wait(&self) -> bool {
         matches!(self, ReadError::Disk(error) if error.source.kind() == io::ErrorKind::WouldBlock)
+    }
+
+    /// Whether the log's files are damaged, so that a retry on this replica is of no use.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            ReadError::Corrupt { .. } => true,
+            ReadError::Disk(error) => is_unreadable(&error.source),
+            _ => false,
+        }
     }
 
     /// What `error` means, which came up when a segment's file was read.

@@ -14,7 +14,7 @@ use stream_types::{Now, Offset, PartitionIndex, Uuid, WallMillis};
 
 use crate::config::LogConfig;
 use crate::dir_health::DirHealth;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{DirEntry, Disk, DiskFile};
 use crate::empty_offsets::EmptyOffsets;
 use crate::epoch::Epochs;
 use crate::error::{AppendError, Context, DiskError, LogError};
@@ -132,7 +132,7 @@ pub(crate) struct Parts {
 
 impl Log {
     /// Creates an empty log whose first offset is 0 in `dir`. Nothing is synced: the first
-    /// [`Log::take_sync`] does that.
+    /// [`Log::take_sync`] does that. Refuses a directory that has records.
     pub fn create(
         disk: Arc<dyn Disk>,
         dir: &Path,
@@ -140,6 +140,15 @@ impl Log {
         config: LogConfig,
         now: WallMillis,
     ) -> Result<Log, LogError> {
+        let has_records = |entry: &DirEntry| {
+            entry.name.ends_with(name::LOG) && disk.file_len(&dir.join(&entry.name)).is_ok_and(|bytes| bytes > 0)
+        };
+        if disk.list(dir).is_ok_and(|entries| entries.iter().any(has_records)) {
+            let reason = "it has segments that were not there at startup: restart the broker, or move it away";
+            return Err(
+                DiskError::new("create a log in", dir, io::Error::new(io::ErrorKind::AlreadyExists, reason)).into()
+            );
+        }
         Log::create_at(disk, dir, topic_id, config, Offset::ZERO, now)
     }
 
@@ -309,14 +318,13 @@ impl Log {
         }
     }
 
-    /// Turns an error of the disk into what becomes of the log: no space is survived, all else is
-    /// not.
+    /// Turns an error of the disk into what becomes of the log: it survives a full disk and damage, and nothing else.
     pub(crate) fn write_failed(&mut self, error: DiskError) -> AppendError {
         if error.is_no_space() {
             return AppendError::NoSpace(error);
         }
         let reason = error.to_string();
-        if error.source.kind() == io::ErrorKind::InvalidData {
+        if error.source.kind() == io::ErrorKind::InvalidData || error.is_damage() {
             return AppendError::Damaged { reason };
         }
         self.set_offline(&reason);

@@ -85,7 +85,7 @@ impl Log {
     }
 
     pub(crate) fn storage_failed(&mut self, error: DiskError) -> LogError {
-        if !error.is_no_space() {
+        if !error.is_no_space() && !error.is_damage() {
             self.set_offline(&error.to_string());
         }
         LogError::Disk(error)

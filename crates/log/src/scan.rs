@@ -8,6 +8,7 @@ use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchError, BatchHeader, HEADER_BYTES, Marker, check_checksum};
 
 use crate::disk::{DiskFile, read_up_to};
+use crate::error::is_unreadable;
 
 /// Read at once when headers are looked for near a known position (bytes).
 pub(crate) const LOOKUP_CHUNK_BYTES: usize = 4 * 1024;
@@ -30,19 +31,31 @@ pub(crate) enum Step {
     Bad(BatchError),
 }
 
+/// Why a range of a segment is damaged.
+#[derive(Debug, thiserror::Error)]
+pub enum RangeError {
+    /// A batch is not as it was written.
+    #[error("records are corrupt on disk: {0}")]
+    Corrupt(BatchError),
+    /// The disk cannot read it.
+    #[error("records cannot be read from the disk: {0}")]
+    Unreadable(io::Error),
+}
+
 /// Reads a range of a segment that begins with a batch, and may end inside one, and compares the checksums. The batches that match become
-/// trusted. An I/O error is left to the next read.
+/// trusted. An I/O error that is no damage is left to the next read.
 ///
 /// # Errors
 /// What is wrong with the first batch that is damaged.
-pub fn check_range(file: &Arc<dyn DiskFile>, position: u64, len: usize) -> Result<(), BatchError> {
+pub fn check_range(file: &Arc<dyn DiskFile>, position: u64, len: usize) -> Result<(), RangeError> {
     let mut scanner = Scanner::new(Arc::clone(file), position, position + len as u64, WALK_CHUNK_BYTES.min(len));
     scanner.buffer = CHECK_BUFFER.take();
     loop {
         match scanner.step_checked() {
             Ok(Step::Batch(header)) => scanner.skip(&header),
+            Err(error) if is_unreadable(&error) => return Err(RangeError::Unreadable(error)),
             Ok(Step::End | Step::Bad(BatchError::Truncated { .. })) | Err(_) => break,
-            Ok(Step::Bad(error)) => return Err(error),
+            Ok(Step::Bad(error)) => return Err(RangeError::Corrupt(error)),
         }
     }
     if let Some(trusted) = file.trusted() {

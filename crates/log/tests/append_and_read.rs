@@ -245,6 +245,7 @@ fn damage_below_the_recovery_point_is_reported_and_left_alone() {
     let opened = Log::open(disk(), &dir, TOPIC_ID, config(), recovery(false, 10), WallMillis(0));
     assert!(matches!(opened, Err(LogError::Corrupt { offset: Offset(5), .. })), "{opened:?}");
     assert_eq!(std::fs::read(&path).expect("reads"), bytes);
+    std::fs::write(&path, &bytes[..middle]).expect("writes");
     let log = open(&disk(), &dir, config(), recovery(false, 3));
     assert_eq!(log.reader().log_end(), Offset(5));
     drop(log);

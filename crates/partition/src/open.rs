@@ -129,10 +129,13 @@ impl<Token> Replica<Token> {
     }
 }
 
-/// Whether the directory cannot be trusted any more. A file that is missing or may not be opened is one log's trouble, and
+/// Whether the directory cannot be trusted any more. A file that is missing, in the way or may not be opened is one log's trouble, and
 /// lack of space passes.
 fn is_of_the_disk(error: &LogError) -> bool {
     let LogError::Disk(disk) = error else { return false };
-    let is_one_logs = matches!(disk.source.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied);
+    let is_one_logs = matches!(
+        disk.source.kind(),
+        io::ErrorKind::NotFound | io::ErrorKind::AlreadyExists | io::ErrorKind::PermissionDenied
+    );
     !error.is_no_space() && !is_one_logs
 }

@@ -42,6 +42,9 @@ enum Command {
     /// Complete the segments of a crashed node, before a rollback
     #[command(after_help = REPLAY_JOURNAL_EXAMPLES)]
     ReplayJournal(StoppedNodeArguments),
+    /// Keep the intact records of a damaged partition that has no other replica
+    #[command(after_help = REPAIR_LOG_EXAMPLES)]
+    RepairLog(RepairLogCommand),
     #[command(flatten)]
     Client(stream_cli::Command),
 }
@@ -114,6 +117,24 @@ Examples:
       only needed before another program uses the directories: a broker replays at startup
 
 Exit status: 0 done, 2 refused (such as a running node), 4 the journal is damaged or the storage failed.";
+
+const REPAIR_LOG_EXAMPLES: &str = "\
+Examples:
+  hanzo-stream repair-log orders-0 --config server.properties --dry-run
+      reads the whole log, and names the offsets that are lost
+  hanzo-stream repair-log orders-0 --config server.properties
+      sets the damaged bytes aside; every other record keeps its offset
+
+Exit status: 0 done, 2 refused (such as a running node, or other replicas), 4 the storage failed.";
+
+#[derive(Args)]
+struct RepairLogCommand {
+    /// The topic and the partition's number, such as orders-0
+    partition: String,
+
+    #[command(flatten)]
+    node: StoppedNodeArguments,
+}
 
 #[derive(Args)]
 struct RestoreCommand {
@@ -271,6 +292,9 @@ fn main() -> ExitCode {
             offline::recover_quorum(config, confirmation)
         }),
         Command::ReplayJournal(node) => repair(node, offline::replay_journal),
+        Command::RepairLog(RepairLogCommand { partition, node }) => {
+            repair(node, |config, dry_run| offline::repair_log(config, &partition, dry_run))
+        }
         Command::Client(command) => stream_cli::run(command, CommandLine::command()),
     }
 }

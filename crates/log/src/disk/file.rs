@@ -7,14 +7,16 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use rustix::fs::{
-    AtFlags, FallocateFlags, FlockOperation, Mode, OFlags, fallocate, fcntl_lock, openat, renameat, syncfs, unlinkat,
+    AtFlags, FallocateFlags, FlockOperation, Mode, OFlags, fallocate, fcntl_lock, fstatfs, openat, renameat, syncfs,
+    unlinkat,
 };
 use rustix::io::{Errno, ReadWriteFlags, preadv2, pwritev};
 use rustix::system::uname;
-use stream_types::planted;
+use stream_types::{WallMillis, planted};
 
 use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, TrustedRanges};
 use crate::open_files::{wait_for_descriptor, with_room};
@@ -79,16 +81,35 @@ impl Drop for OsLock {
     }
 }
 
+/// The file systems whose syncfs(2) is known to be as durable as fsync of every file: ext2 to ext4, XFS, Btrfs, F2FS and tmpfs, by their
+/// magic numbers in statfs(2). With FUSE it does not reach the daemon.
+const SYNCFS_FILE_SYSTEMS: [u32; 5] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010, 0x0102_1994];
+
 #[derive(Debug)]
-struct OsVolume(File);
+struct OsVolume {
+    dir: File,
+    is_reliable: bool,
+}
+
+impl OsVolume {
+    fn open(path: &Path) -> io::Result<OsVolume> {
+        let dir = File::open(path)?;
+        let is_known = fstatfs(&dir).is_ok_and(|stat| SYNCFS_FILE_SYSTEMS.contains(&(stat.f_type as u32)));
+        let is_link = |entry: fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_symlink());
+        // A partition behind a link may be on another file system.
+        let has_links = with_room(|| fs::read_dir(path))?.flatten().any(is_link);
+        let is_reliable = is_known && !has_links && syncfs_tells_errors(&uname().release().to_string_lossy());
+        Ok(OsVolume { dir, is_reliable })
+    }
+}
 
 impl DiskVolume for OsVolume {
     fn sync_all(&self) -> io::Result<()> {
-        Ok(uninterrupted(|| syncfs(&self.0))?)
+        Ok(uninterrupted(|| syncfs(&self.dir))?)
     }
 
-    fn tells_errors(&self) -> bool {
-        syncfs_tells_errors(&uname().release().to_string_lossy())
+    fn is_reliable(&self) -> bool {
+        self.is_reliable
     }
 }
 
@@ -175,7 +196,9 @@ impl Disk for FileDisk {
         for entry in with_room(|| fs::read_dir(dir))? {
             let entry = entry?;
             if let Ok(name) = entry.file_name().into_string() {
-                entries.push(DirEntry { name, is_dir: entry.file_type()?.is_dir() });
+                let kind = entry.file_type()?;
+                let leads_to_dir = || fs::metadata(entry.path()).ok().is_none_or(|target| target.is_dir());
+                entries.push(DirEntry { name, is_dir: kind.is_dir() || (kind.is_symlink() && leads_to_dir()) });
             }
         }
         Ok(entries)
@@ -211,8 +234,13 @@ impl Disk for FileDisk {
         Some(stat.f_bavail.saturating_mul(stat.f_frsize))
     }
 
+    fn modified(&self, path: &Path) -> Option<WallMillis> {
+        let since_epoch = fs::metadata(path).ok()?.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
+        i64::try_from(since_epoch.as_millis()).ok().map(WallMillis)
+    }
+
     fn volume(&self, dir: &Path) -> io::Result<Arc<dyn DiskVolume>> {
-        Ok(Arc::new(OsVolume(File::open(dir)?)))
+        Ok(Arc::new(OsVolume::open(dir)?))
     }
 
     /// Takes the lock that a JVM takes, and so Apache Kafka, and no other: over NFS, flock(2) is the same lock, and the two would
@@ -328,6 +356,11 @@ impl DiskFile for OsFile {
             Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => Ok(()),
             Err(errno) => Err(errno.into()),
         }
+    }
+
+    fn set_modified(&self, time: WallMillis) {
+        // A failure leaves a later time, which only delays retention.
+        let _ = self.file.set_modified(UNIX_EPOCH + Duration::from_millis(time.0.unsigned_abs()));
     }
 
     fn as_fd(&self) -> Option<BorrowedFd<'_>> {

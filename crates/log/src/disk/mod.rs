@@ -17,18 +17,23 @@ pub mod watched;
 
 use std::fmt;
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::Arc;
 
+use stream_types::WallMillis;
+
 pub use self::trusted::TrustedRanges;
+
+const COPY_CHUNK_BYTES: usize = 1024 * 1024;
 
 /// A name in a directory.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct DirEntry {
     /// The name, without the directory. Names that are not UTF-8 are not listed.
     pub name: String,
-    /// Whether it is a directory.
+    /// Whether it is a directory, or a symbolic link to one. A broken link counts too: its disk may not be mounted yet.
     pub is_dir: bool,
 }
 
@@ -40,8 +45,8 @@ pub trait DiskVolume: Send + Sync + fmt::Debug {
     /// Makes everything durable that was written or named before: every file and directory. Fails too if
     /// anything could not be written since the volume was opened, or since it failed last.
     fn sync_all(&self) -> io::Result<()>;
-    /// Whether [`DiskVolume::sync_all`] can be believed. Where not, every file has to be synced by itself.
-    fn tells_errors(&self) -> bool {
+    /// Whether [`DiskVolume::sync_all`] reaches every log and reports errors. Where not, every file has to be synced by itself.
+    fn is_reliable(&self) -> bool {
         true
     }
 }
@@ -90,6 +95,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
 
     /// How much may still be written to the file system of a directory, if that is known.
     fn free_bytes(&self, _dir: &Path) -> Option<u64> {
+        None
+    }
+
+    /// When a file was last written, if that is known.
+    fn modified(&self, _path: &Path) -> Option<WallMillis> {
         None
     }
 
@@ -155,6 +165,9 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
         None
     }
 
+    /// Sets what [`Disk::modified`] says, where the file system allows it.
+    fn set_modified(&self, _time: WallMillis) {}
+
     /// Writes all of `buffer`.
     fn write_at(&self, buffer: &[u8], position: u64) -> io::Result<()> {
         self.write_vectored_at(&[IoSlice::new(buffer)], position)
@@ -175,6 +188,22 @@ pub fn read_up_to(file: &dyn DiskFile, buffer: &mut [u8], position: u64) -> io::
         }
     }
     Ok(filled)
+}
+
+/// Writes a range of `source` to `position` of `target`.
+pub(crate) fn copy_range(
+    source: &dyn DiskFile,
+    range: Range<u64>,
+    target: &dyn DiskFile,
+    position: u64,
+) -> io::Result<()> {
+    let mut buffer = Vec::new();
+    for start in range.clone().step_by(COPY_CHUNK_BYTES) {
+        buffer.resize((range.end - start).min(COPY_CHUNK_BYTES as u64) as usize, 0);
+        read_exact(source, &mut buffer, start)?;
+        target.write_at(&buffer, position + start - range.start)?;
+    }
+    Ok(())
 }
 
 /// Fills `buffer` or fails with `UnexpectedEof`.

@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 
+use stream_types::WallMillis;
+
 use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, TrustedRanges};
 
 /// The operations in progress in one log directory.
@@ -108,6 +110,10 @@ impl Disk for WatchedDisk {
         self.inner.volume(dir)
     }
 
+    fn modified(&self, path: &Path) -> Option<WallMillis> {
+        self.at(path).run(|| self.inner.modified(path))
+    }
+
     fn free_bytes(&self, dir: &Path) -> Option<u64> {
         self.at(dir).run(|| self.inner.free_bytes(dir))
     }
@@ -175,6 +181,10 @@ impl DiskFile for Watched<dyn DiskFile> {
 
     fn allocate(&self, position: u64, len: u64) -> io::Result<()> {
         self.in_flight.run(|| self.inner.allocate(position, len))
+    }
+
+    fn set_modified(&self, time: WallMillis) {
+        self.in_flight.run(|| self.inner.set_modified(time));
     }
 
     fn as_fd(&self) -> Option<BorrowedFd<'_>> {

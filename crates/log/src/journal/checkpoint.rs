@@ -81,14 +81,14 @@ pub(super) fn sync_segments(
     log_dir: &Path,
     paths: &[PathBuf],
 ) -> Result<(), DiskError> {
-    if paths.len() >= LOGS_WORTH_A_VOLUME_SYNC && volume.tells_errors() {
+    if paths.len() >= LOGS_WORTH_A_VOLUME_SYNC && volume.is_reliable() {
         return volume.sync_all().context("sync", log_dir);
     }
     let is_gone = |result: &io::Result<()>| result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
     for path in paths {
         let opened = match disk.open(path) {
             // The caller may hold a log's lock, and the volume is open already.
-            Err(error) if is_out_of_descriptors(&error) && volume.tells_errors() => {
+            Err(error) if is_out_of_descriptors(&error) && volume.is_reliable() => {
                 return volume.sync_all().context("sync", log_dir);
             }
             Err(error) if is_out_of_descriptors(&error) => wait_for_descriptor(|| disk.open(path)),

@@ -31,12 +31,14 @@ pub enum SetAsideReason {
     Committed,
     /// The leader lacks records from before an election by log comparison, or whole segments from before this replica's restart.
     Diverged,
-    /// Recovery ended the log below the high watermark, or before later segments.
+    /// Recovery ended the log below the high watermark, before intact batches, or at damage in the last batch.
     Recovery,
     /// The log is damaged, and is replicated again.
     Damaged,
     /// The leader has removed tombstones that this replica never received, so the log is replicated again.
     MissedTombstones,
+    /// The operator has repaired the only copy of a log.
+    Unreadable,
 }
 
 /// Records that were taken out of a log in one step.
@@ -69,7 +71,8 @@ pub struct Entry {
 }
 
 impl SetAsideReason {
-    const ALL: [Self; 5] = [Self::Committed, Self::Diverged, Self::Recovery, Self::Damaged, Self::MissedTombstones];
+    const ALL: [Self; 6] =
+        [Self::Committed, Self::Diverged, Self::Recovery, Self::Damaged, Self::MissedTombstones, Self::Unreadable];
 
     fn name(self) -> &'static str {
         match self {
@@ -78,6 +81,7 @@ impl SetAsideReason {
             Self::Recovery => "recovery",
             Self::Damaged => "damaged",
             Self::MissedTombstones => "missed-tombstones",
+            Self::Unreadable => "unreadable",
         }
     }
 }
@@ -87,9 +91,8 @@ impl fmt::Display for SetAside {
         let cause = match self.reason {
             SetAsideReason::Committed => "the leader lacks committed records of this replica",
             SetAsideReason::Diverged => "the leader lacks records of this replica, which may have been committed",
-            SetAsideReason::Recovery => {
-                "recovery found an incomplete segment before records that may have been committed"
-            }
+            SetAsideReason::Recovery => "recovery has ended the log before records that may have been committed",
+            SetAsideReason::Unreadable => "the log was repaired",
             SetAsideReason::Damaged => "the log is damaged and is replicated again",
             SetAsideReason::MissedTombstones => {
                 "this replica missed tombstones for longer than delete.retention.ms and is replicated again"

@@ -1,14 +1,17 @@
 //! Setting records aside. They are durable in their new place before the log deletes anything.
 
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 
 use stream_types::{Offset, Uuid};
 
 use super::{DIR, SetAside, SetAsideReason, entries, unless_removed};
-use crate::disk::{Disk, DiskFile, read_exact};
+use crate::disk::{Disk, DiskFile, copy_range};
 use crate::error::{Context, DiskError, LogError};
 use crate::name;
+use crate::open::remove_if_there;
+use crate::partition_metadata::read_topic_id;
 use crate::scan::WALK_CHUNK_BYTES;
 
 /// Leaves room for the rest of a directory's name.
@@ -21,17 +24,20 @@ pub(crate) struct SetAsideWriter<'a> {
     report: SetAside,
 }
 
-/// Sets all segments of a log aside that cannot be opened.
+/// Sets all segments of a log aside that cannot be opened, and removes a `partition.metadata` that cannot be read.
 pub fn damaged_log(disk: &dyn Disk, dir: &Path, topic_id: Uuid) -> Result<Option<SetAside>, LogError> {
     let listed = unless_removed(disk.list(dir)).context("list", dir)?;
     let parsed = listed.iter().filter_map(|entry| name::parse(&entry.name));
     let mut segments: Vec<Offset> =
         parsed.filter(|(_, suffix)| *suffix == name::LOG).map(|(offset, _)| offset).collect();
     segments.sort();
-    let Some(first) = segments.first() else { return Ok(None) };
-    let mut writer = SetAsideWriter::new(disk, dir, topic_id, SetAsideReason::Damaged, *first)?;
+    let first = segments.first().copied().unwrap_or(Offset::ZERO);
+    let mut writer = SetAsideWriter::new(disk, dir, topic_id, SetAsideReason::Damaged, first)?;
     for base_offset in segments.into_iter().rev() {
         writer.move_segment(base_offset)?;
+    }
+    if matches!(read_topic_id(disk, dir), Err(LogError::Malformed { .. })) {
+        remove_if_there(disk, &dir.join(name::PARTITION_METADATA))?;
     }
     Ok(writer.finish())
 }
@@ -58,8 +64,13 @@ impl<'a> SetAsideWriter<'a> {
         let (disk, from) = (self.disk, name::path(self.dir, base_offset, name::LOG));
         let bytes = unless_removed(disk.file_len(&from)).context("measure", &from)?;
         self.store(base_offset, bytes, |to| {
-            disk.open(&from)?.sync_data()?;
-            disk.rename(&from, to)
+            let file = disk.open(&from)?;
+            file.sync_data()?;
+            match disk.rename(&from, to) {
+                // The partition's directory is a link to another disk. The caller removes the file.
+                Err(error) if error.kind() == io::ErrorKind::CrossesDevices => copy_to(disk, &*file, 0..bytes, to, 0),
+                renamed => renamed,
+            }
         })
     }
 
@@ -70,21 +81,15 @@ impl<'a> SetAsideWriter<'a> {
         position: u64,
         reserve_bytes: u64,
     ) -> Result<(), DiskError> {
-        let (disk, dir) = (self.disk, self.dir);
-        let bytes = file.len().context("measure a segment in", dir)?.saturating_sub(position);
-        self.store(self.report.offset, bytes, |to| {
-            let target = disk.create(to)?;
-            let mut buffer = Vec::new();
-            for done in (0..bytes).step_by(WALK_CHUNK_BYTES) {
-                // Checked for every chunk, because other logs write too.
-                if disk.free_bytes(dir).is_some_and(|free| free.saturating_sub(reserve_bytes) < bytes - done) {
-                    return Err(io::ErrorKind::StorageFull.into());
-                }
-                buffer.resize((bytes - done).min(WALK_CHUNK_BYTES as u64) as usize, 0);
-                read_exact(file, &mut buffer, position + done)?;
-                target.write_at(&buffer, done)?;
-            }
-            target.sync_data()
+        let end = file.len().context("measure a segment in", self.dir)?;
+        self.copy(file, position.min(end)..end, reserve_bytes)
+    }
+
+    /// Copies a range of `file`, if `reserve_bytes` stay free.
+    pub(crate) fn copy(&mut self, file: &dyn DiskFile, range: Range<u64>, reserve_bytes: u64) -> Result<(), DiskError> {
+        let disk = self.disk;
+        self.store(self.report.offset, range.end - range.start, |to| {
+            copy_to(disk, file, range.clone(), to, reserve_bytes)
         })
     }
 
@@ -126,4 +131,17 @@ impl<'a> SetAsideWriter<'a> {
         // A rename is durable only between directories whose own entries are.
         self.report.dir.ancestors().skip(1).take(2).chain([self.dir]).try_for_each(|dir| self.disk.sync_dir(dir))
     }
+}
+
+/// Writes a range of `file` to a new file, durably.
+fn copy_to(disk: &dyn Disk, file: &dyn DiskFile, range: Range<u64>, to: &Path, reserve_bytes: u64) -> io::Result<()> {
+    let target = disk.create(to)?;
+    for start in range.clone().step_by(WALK_CHUNK_BYTES) {
+        // Checked for every chunk, because other logs write too.
+        if disk.free_bytes(to).is_some_and(|free| free.saturating_sub(reserve_bytes) < range.end - start) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        copy_range(file, start..range.end.min(start + WALK_CHUNK_BYTES as u64), &*target, start - range.start)?;
+    }
+    target.sync_data()
 }

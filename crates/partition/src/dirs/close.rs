@@ -63,7 +63,7 @@ impl LogDirs {
 
 /// Closes the logs of one directory durably.
 pub(super) fn close_all(dir: &OneDir, logs: Vec<Log>) -> Result<(), LogError> {
-    if logs.len() < LOGS_WORTH_A_VOLUME_SYNC || !dir.volume.tells_errors() {
+    if logs.len() < LOGS_WORTH_A_VOLUME_SYNC || !dir.volume.is_reliable() {
         for log in logs {
             log.close()?;
         }

@@ -14,6 +14,7 @@ mod notes;
 mod previous_run;
 mod recover;
 mod relocate;
+mod repair;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -42,6 +43,7 @@ pub use notes::TOPIC_IDS;
 pub use previous_run::RunFacts;
 pub use recover::{recover, recover_with};
 pub use relocate::Relocation;
+pub use repair::plan_repair;
 
 /// Where a partition's log is, and what is known of it before it is opened.
 #[derive(Debug, Clone)]
@@ -137,6 +139,7 @@ pub struct LogDirs {
     /// What was noted before this start.
     notes_at_start: Vec<Notes>,
     notes: Mutex<Vec<Notes>>,
+    damaged_checkpoints: Vec<LogError>,
     caretaker: Arc<dyn Caretaker>,
 }
 
@@ -168,13 +171,13 @@ impl LogDirs {
         let missing = MissingDirs::new(held[metadata_index].path.clone(), here, missing);
         let mut dirs = Vec::new();
         let mut places = Places::default();
-        let mut all_notes = Vec::new();
+        let (mut all_notes, mut damaged_checkpoints) = (Vec::new(), Vec::new());
         for (index, held) in held.into_iter().enumerate() {
             let path = &held.path;
             let replayed = replay_journal(&**disk, path)?;
             caretaker.remove(log_dir::deleted(&**disk, path)?);
             let partitions = log_dir::partitions(&**disk, path)?;
-            let (notes, removed_logs) = load_notes(&**disk, path, &partitions)?;
+            let (notes, removed_logs) = load_notes(&**disk, path, &partitions, &mut damaged_checkpoints)?;
             let previous = PreviousRun::read(&**disk, path, &partitions, removed_logs);
             all_notes.push(notes);
             places.counts.push(partitions.len());
@@ -202,8 +205,14 @@ impl LogDirs {
             missing,
             notes_at_start: all_notes.clone(),
             notes: Mutex::new(all_notes),
+            damaged_checkpoints,
             caretaker,
         })
+    }
+
+    /// The checkpoint files that were damaged at startup, and now end in `.damaged`.
+    pub fn damaged_checkpoints(&self) -> &[LogError] {
+        &self.damaged_checkpoints
     }
 
     /// The directories that are offline.
@@ -233,7 +242,7 @@ impl LogDirs {
 
     /// Whether so many logs are quicker synced together, and can be.
     pub fn are_worth_a_volume_sync(&self, logs: usize) -> bool {
-        logs >= LOGS_WORTH_A_VOLUME_SYNC && self.dirs.iter().all(|dir| dir.volume.tells_errors())
+        logs >= LOGS_WORTH_A_VOLUME_SYNC && self.dirs.iter().all(|dir| dir.volume.is_reliable())
     }
 
     /// How many directories there are.
@@ -279,19 +288,12 @@ impl LogDirs {
         if known.is_none() {
             self.remove_old_marker(dir);
         }
-        let noted = |noted| self.notes_at_start[found.dir].get(noted, id, topic_id).unwrap_or(Offset::ZERO);
+        let recovery = Recovery { clean: dir.clean, ..self.notes_at_start[found.dir].recovery(id, topic_id) };
         Ok(Place {
             dir: self.partition_dir(found.dir, id),
             exists: known.is_some(),
-            recovery: Recovery {
-                clean: dir.clean,
-                recovery_point: noted(Noted::RecoveryPoint),
-                log_start: noted(Noted::LogStart),
-                high_watermark: noted(Noted::HighWatermark),
-                first_dirty: noted(Noted::FirstDirty),
-                ..Recovery::default()
-            },
-            high_watermark: noted(Noted::HighWatermark),
+            recovery,
+            high_watermark: recovery.high_watermark,
             health: Arc::clone(&dir.health),
             journal: Arc::clone(&dir.journal),
         })

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use stream_log::checkpoint::{self, CLEANER, Checkpoint, LOG_START, RECOVERY_POINT, REPLICATION};
 use stream_log::disk::Disk;
-use stream_log::{DiskError, LogError, log_dir, read_topic_id};
+use stream_log::{DiskError, LogError, Recovery, log_dir, read_topic_id};
 use stream_types::{Offset, PartitionIndex, TopicPartition, Uuid, planted};
 
 /// Topic, partition and topic id in each line, after the version and the number of lines as in Kafka's files.
@@ -43,11 +43,32 @@ pub(super) struct Notes {
 }
 
 impl Notes {
-    /// Reads the files, and sees to it that every offset has an id from now on: a topic of the same name may be created next.
-    pub(super) fn load(disk: &dyn Disk, dir: &Path) -> Result<Notes, LogError> {
-        let mut notes = Notes { topic_ids: read_topic_ids(disk, dir)?, ..Notes::default() };
+    /// Reads the files, and says which are damaged. Those count as empty: a log is then read further, and less of it is deleted.
+    pub(super) fn read(disk: &dyn Disk, dir: &Path) -> Result<(Notes, Vec<LogError>), LogError> {
+        let (mut notes, mut damaged) = (Notes::default(), Vec::new());
+        match read_topic_ids(disk, dir) {
+            // Any offset might be that of an earlier topic of the same name.
+            Err(error @ LogError::Malformed { .. }) => return Ok((notes, vec![error])),
+            ids => notes.topic_ids = ids?,
+        }
         for (name, offsets) in FILES.into_iter().zip(&mut notes.offsets) {
-            *offsets = checkpoint::read(disk, dir, name)?;
+            match checkpoint::read(disk, dir, name) {
+                Err(error @ LogError::Malformed { .. }) => damaged.push(error),
+                read => *offsets = read?,
+            }
+        }
+        Ok((notes, damaged))
+    }
+
+    /// As [`Notes::read`]. Renames the damaged files, and sees to it that every offset has an id from now on: a topic of the same name
+    /// may be created next.
+    pub(super) fn load(disk: &dyn Disk, dir: &Path) -> Result<(Notes, Vec<LogError>), LogError> {
+        let (mut notes, damaged) = Notes::read(disk, dir)?;
+        for error in &damaged {
+            let LogError::Malformed { path, .. } = error else { continue };
+            // The offsets go before the ids that they depend on.
+            let dependent = FILES.iter().filter(|_| path.ends_with(TOPIC_IDS)).map(|name| dir.join(name));
+            dependent.chain([path.clone()]).try_for_each(|path| rename_damaged(disk, dir, path))?;
         }
         let mut settled = notes.clone();
         let has_no_id = |id: &&TopicPartition| !notes.topic_ids.contains_key(id);
@@ -64,7 +85,19 @@ impl Notes {
         match notes.write(disk, dir, settled) {
             // What has no id goes on counting for everybody.
             Err(error) if !error.is_no_space() => Err(error),
-            _ => Ok(notes),
+            _ => Ok((notes, damaged)),
+        }
+    }
+
+    /// What is noted of a log, for a directory that was not shut down cleanly.
+    pub(super) fn recovery(&self, id: &TopicPartition, topic_id: Uuid) -> Recovery {
+        let noted = |noted| self.get(noted, id, topic_id).unwrap_or(Offset::ZERO);
+        Recovery {
+            recovery_point: noted(Noted::RecoveryPoint),
+            log_start: noted(Noted::LogStart),
+            high_watermark: noted(Noted::HighWatermark),
+            first_dirty: noted(Noted::FirstDirty),
+            ..Recovery::default()
         }
     }
 
@@ -142,6 +175,15 @@ impl Notes {
     }
 }
 
+fn rename_damaged(disk: &dyn Disk, dir: &Path, path: PathBuf) -> Result<(), DiskError> {
+    match disk.rename(&path, &path.with_extension("damaged")).and_then(|()| disk.sync_dir(dir)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(DiskError { operation: "rename", path, source: Arc::new(error) })
+        }
+        _ => Ok(()),
+    }
+}
+
 fn read_topic_ids(disk: &dyn Disk, dir: &Path) -> Result<BTreeMap<TopicPartition, Uuid>, LogError> {
     let path = dir.join(TOPIC_IDS);
     let bytes = match disk.read(&path, FILE_BYTES_MAX) {
@@ -177,13 +219,15 @@ fn write_topic_ids(disk: &dyn Disk, dir: &Path, ids: &BTreeMap<TopicPartition, U
 }
 
 /// What is noted of the logs of one directory, and those of them that are gone. A log that begins in its place is not to be measured by what
-/// was noted of it.
+/// was noted of it. Adds the files that are damaged to `damaged`.
 pub(super) fn load_notes(
     disk: &dyn Disk,
     path: &Path,
     partitions: &[(TopicPartition, PathBuf)],
+    damaged: &mut Vec<LogError>,
 ) -> Result<(Notes, Vec<(Uuid, PartitionIndex)>), LogError> {
-    let mut notes = Notes::load(disk, path)?;
+    let (mut notes, found_damaged) = Notes::load(disk, path)?;
+    damaged.extend(found_damaged);
     let there: HashSet<&TopicPartition> = partitions.iter().map(|(id, _)| id).collect();
     let mut left = notes.clone();
     let gone = notes.topic_ids.iter().filter(|(id, _)| !there.contains(id));

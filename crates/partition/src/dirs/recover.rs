@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stream_log::disk::Disk;
 use stream_log::journal::Replayed;
 use stream_log::{Log, LogConfig, LogError, Recovery, log_dir};
-use stream_types::{Offset, TopicPartition, Uuid, WallMillis};
+use stream_types::{TopicPartition, Uuid, WallMillis};
 
 use super::journals::replay_journal;
 use super::notes::{Noted, Notes};
@@ -57,20 +57,11 @@ pub fn recover_with<E: From<LogError>>(
     mut visit: impl FnMut(&TopicPartition, &mut Log) -> Result<(), E>,
 ) -> Result<Replayed, E> {
     let replayed = replay_journal(&**disk, dir)?;
-    let mut notes = Notes::load(&**disk, dir)?;
+    let (mut notes, _) = Notes::load(&**disk, dir)?;
     let mut after = notes.clone();
     for (id, path) in log_dir::partitions(&**disk, dir)? {
         let Some(topic_id) = topic_id(&id) else { continue };
-        let noted = |noted| notes.get(noted, &id, topic_id).unwrap_or(Offset::ZERO);
-        let recovery = Recovery {
-            clean: false,
-            recovery_point: noted(Noted::RecoveryPoint),
-            log_start: noted(Noted::LogStart),
-            high_watermark: noted(Noted::HighWatermark),
-            first_dirty: noted(Noted::FirstDirty),
-            may_lack_txn_indexes: true,
-            abandons_transactions: false,
-        };
+        let recovery = Recovery { may_lack_txn_indexes: true, ..notes.recovery(&id, topic_id) };
         let mut log = Log::open(Arc::clone(disk), &path, topic_id, CONFIG, recovery, now)?;
         visit(&id, &mut log)?;
         let start = log.reader().log_start();

@@ -4,6 +4,7 @@ mod archive;
 mod backup;
 mod capture;
 pub(crate) mod coordinators;
+mod damage;
 mod feature_level;
 mod hung_disk;
 pub(crate) mod inter_broker;
@@ -31,6 +32,7 @@ const SOURCES: &[Source] = &[
     recovery::findings,
     hung_disk::findings,
     min_isr::findings,
+    damage::findings,
     set_aside::findings,
     strays::findings,
     journal::findings,

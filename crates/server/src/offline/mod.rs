@@ -1,4 +1,4 @@
-//! Commands that fill or repair the data directories of a stopped node: `restore`, `recover-quorum` and `replay-journal`.
+//! Commands that fill or repair the data directories of a stopped node: `restore`, `recover-quorum`, `replay-journal` and `repair-log`.
 //!
 //! Each checks everything before it writes, replaces the metadata last and in one atomic step, and can be repeated after a crash.
 
@@ -8,6 +8,7 @@ mod error;
 mod fence_producers;
 mod from_store;
 mod recover_quorum;
+mod repair_log;
 mod replay_journal;
 mod restore;
 mod stopped_node;
@@ -15,5 +16,6 @@ mod stopped_node;
 pub use error::OfflineError;
 pub use from_store::{RestoreOptions, restore_from_store};
 pub use recover_quorum::{Confirmation, recover_quorum};
+pub use repair_log::repair_log;
 pub use replay_journal::replay_journal;
 pub use restore::restore_in_place;

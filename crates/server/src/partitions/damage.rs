@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_log::disk::DiskFile;
-use stream_log::{AppendError, check_range};
+use stream_log::{AppendError, RangeError, check_range};
 use stream_partition::FollowError;
 use stream_types::Monotonic;
 
@@ -20,22 +20,25 @@ const SAID_AGAIN: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(super) struct Doubts {
     is_damaged: AtomicBool,
+    /// The first damage that was found.
+    damage: Mutex<Option<Box<str>>>,
     /// Why the leader could not be followed, and when that was said.
     not_followed: Mutex<Option<(String, Monotonic)>>,
 }
 
 impl Partition {
-    /// Reads a range of one of the log's files and verifies its checksums; whether it is intact. May wait for the disk.
+    /// Reads a range of one of the log's files and verifies its checksums; whether it may be sent. May wait for the disk.
     pub(crate) fn verify(&self, file: &Arc<dyn DiskFile>, position: u64, len: usize) -> bool {
         // Only a leader's log never gets shorter by itself.
         let is_cut = self.is_leading() && file.len().is_ok_and(|size| size < position + len as u64);
-        let error = match check_range(file, position, len) {
+        let checked = check_range(file, position, len);
+        match &checked {
             Ok(()) if !is_cut => return true,
-            Ok(()) => "a log file has become shorter".to_owned(),
-            Err(error) => format!("records are corrupt on disk: {error}"),
-        };
-        self.found_damaged(&error);
-        false
+            Ok(()) => self.found_damaged("a log file has become shorter"),
+            Err(error) => self.found_damaged(&error.to_string()),
+        }
+        // Where no other broker has the records, the client gets the batches before the damage, and finds that by its checksum.
+        !self.has_others_in_sync() && !matches!(checked, Err(RangeError::Unreadable(_)))
     }
 
     /// Says why the partition's leader cannot be followed.
@@ -54,14 +57,15 @@ impl Partition {
 
     /// The log has records that are damaged, for a reason that is said once.
     pub(crate) fn found_damaged(&self, reason: &str) {
-        if self.note_damaged() {
+        if self.note_damaged(reason) {
             tracing::error!(partition = %self.id,
                 "{reason}; if another replica is in sync, the log is replicated from it");
         }
     }
 
     /// As [`Partition::found_damaged`], where somebody else says why; whether it is news.
-    pub(super) fn note_damaged(&self) -> bool {
+    pub(super) fn note_damaged(&self, reason: &str) -> bool {
+        self.doubts.damage.lock().get_or_insert_with(|| reason.into());
         let is_news = !self.doubts.is_damaged.swap(true, Ordering::AcqRel);
         self.worker.unopened.note_damaged();
         is_news
@@ -72,8 +76,14 @@ impl Partition {
         self.doubts.is_damaged.load(Ordering::Acquire)
     }
 
-    /// The log begins anew.
+    /// What is damaged in the log.
+    pub(crate) fn damage(&self) -> Option<Box<str>> {
+        self.is_damaged().then(|| self.doubts.damage.lock().clone()).flatten()
+    }
+
+    /// The log was emptied, or has opened after all.
     pub(super) fn is_repaired(&self) {
+        *self.doubts.damage.lock() = None;
         self.doubts.is_damaged.store(false, Ordering::Release);
     }
 }

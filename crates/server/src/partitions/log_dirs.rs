@@ -81,7 +81,7 @@ impl LogDirs {
         })
     }
 
-    /// Reports what was replayed, and lets the logs use the journals.
+    /// Reports what was replayed or damaged, and lets the logs use the journals.
     pub(crate) fn start_journals(&self, bytes_max: u64, disk_reserve_bytes: u64) {
         for (dir, replayed) in self.replayed() {
             if replayed.bytes > 0 {
@@ -95,6 +95,9 @@ impl LogDirs {
             if let Some(damage) = replayed.damage_message(dir) {
                 tracing::error!("{damage}");
             }
+        }
+        for error in self.damaged_checkpoints() {
+            tracing::error!("a checkpoint file is damaged, and was renamed to end in .damaged: {error}");
         }
         self.enable_journals(JournalConfig { bytes_max, disk_reserve_bytes, id: clock::random_u64() });
     }

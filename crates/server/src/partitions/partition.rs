@@ -203,7 +203,7 @@ impl Partition {
         if let Some(Cut { offset, bytes, reason }) = opened.cut {
             tracing::info!(
                 partition = %self.id,
-                "recovery truncated {bytes} bytes from offset {offset} on, which were not synced before the crash: {reason}"
+                "recovery after a crash truncated {bytes} bytes from offset {offset} on: {reason}"
             );
         }
         self.report_set_aside(self.writer().log());

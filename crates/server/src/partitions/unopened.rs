@@ -133,6 +133,9 @@ impl Partition {
         let lack = lack(error);
         let reason = match limit(error) {
             Some(limit) => format!("{error}; {limit}"),
+            None if matches!(error, LogError::Corrupt { .. } | LogError::EndsBelowRecoveryPoint { .. }) => {
+                format!("{error}; without another replica, `hanzo-stream repair-log` keeps what is intact")
+            }
             None => error.to_string(),
         };
         let before = self.unopened.lock().as_ref().map(|unopened| (unopened.pause, Arc::clone(&unopened.reason)));
@@ -144,8 +147,8 @@ impl Partition {
             self.worker.unopened.say(self, lack, &reason);
         }
         let is_lost = matches!(error, LogError::EndsBelowRecoveryPoint { .. }) && pause > LOST_AFTER;
-        if is_lost || matches!(error, LogError::Corrupt { .. }) {
-            self.note_damaged();
+        if is_lost || matches!(error, LogError::Corrupt { .. } | LogError::Malformed { .. }) {
+            self.note_damaged(&error.to_string());
         }
         let retry = Some(Retry { plan, due: now.plus(pause) });
         self.set_unopened(Unopened { reason: reason.into(), retry, pause, misses_log_dir: false });

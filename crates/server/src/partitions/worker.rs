@@ -360,7 +360,11 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
             let again = Box::new(OpenPlan { with_many: false, ..*plan.clone() });
             let result = partition.open(context, *plan);
             match &result {
-                Ok(_) => drop(partition.clear_unopened()),
+                Ok(_) => {
+                    partition.clear_unopened();
+                    // The operator may have brought its files back.
+                    partition.is_repaired();
+                }
                 Err(error) => partition.could_not_open(error, again, context.clock.monotonic()),
             }
             // Nobody listens when it was tried again.

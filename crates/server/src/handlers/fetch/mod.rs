@@ -129,7 +129,7 @@ impl ReadFailure {
         if error.would_wait() {
             return ReadFailure::WouldWait;
         }
-        if let ReadError::Corrupt { .. } = error {
+        if error.is_damage() {
             partition.found_damaged(&error.to_string());
         }
         ReadFailure::Answer(error_map::read_error(&partition.id, error))
@@ -283,9 +283,9 @@ impl Plan {
         let Pass { results, files, failed, .. } = pass;
         for (wanted, data) in self.wanted.iter().zip(results) {
             let Ok(partition) = &wanted.partition else { continue };
-            let are_intact = ranges(files, data)
+            let may_be_sent = ranges(files, data)
                 .all(|range| is_trusted(range) || partition.verify(&range.file, range.position, range.len));
-            if !are_intact && partition.has_others_in_sync() {
+            if !may_be_sent {
                 *failed = true;
                 *data = failed_data(wanted, ErrorCode::KafkaStorageError, Some(partition));
             }

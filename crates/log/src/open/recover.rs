@@ -1,0 +1,254 @@
+//! Recovery after an unclean stop.
+//!
+//! - Every segment that reaches to the recovery point or above is read with its checksums, and its indexes are rebuilt: one that ends
+//!   there may have been closed, and its indexes not synced.
+//! - Batches above the recovery point are written again. After a failed fsync they are in the page cache only, which calls them clean.
+//! - Above the recovery point the log ends at a torn batch (`damage.rs`), or where a segment does not begin at the end of the one before
+//!   and compaction does not explain it (`gaps.rs`). The rest is truncated, last segment first, so that a crash on the way leaves it to be
+//!   truncated again. It is set aside if it has intact batches, is not torn, or begins below the high watermark.
+//! - Nothing is truncated for damage below the recovery point, or before intact batches: the log does not open.
+
+use std::sync::Arc;
+
+use stream_codec::batch::BatchHeader;
+use stream_types::{Offset, planted};
+
+use super::{Cut, Opening, remove_segment};
+use crate::damage::SegmentFile;
+use crate::disk::DiskFile;
+use crate::error::{Context, DiskError, LogError};
+use crate::log::Active;
+use crate::name;
+use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
+use crate::segment::Segment;
+use crate::set_aside::{SetAsideReason, SetAsideWriter};
+use crate::sync::UNSYNCED_FILES_MAX;
+use crate::transaction::save_index;
+
+/// Consecutive batches that are written to their place again.
+#[derive(Default)]
+struct Rewrite {
+    position: u64,
+    bytes: Vec<u8>,
+}
+
+impl Opening<'_> {
+    /// Walks the segments that reach above the recovery point; the log's end and the active segment.
+    pub(super) fn recover(&mut self) -> Result<(Offset, Active), LogError> {
+        let point = self.recovery.recovery_point;
+        let first = self.segments.partition_point(|segment| segment.base_offset < point).saturating_sub(1);
+        let first_base = self.segments.get(first).map_or(Offset::ZERO, |segment| segment.base_offset);
+        self.remove_snapshots_after(first_base)?;
+        if !planted::is("recovery-forgets-producers") {
+            self.load_producers(first_base)?;
+        }
+        let mut next_offset = first_base;
+        let mut active = None;
+        let mut index = first;
+        while let Some(segment) = self.segments.get(index).cloned() {
+            let has_lost_neighbour = segment.base_offset > next_offset.max(self.compacted_end) && next_offset >= point;
+            if segment.base_offset < next_offset || (index > first && has_lost_neighbour) {
+                if next_offset < point {
+                    let (segment, reason) = (segment.log_path(), "segments overlap".to_owned());
+                    return Err(LogError::Corrupt { segment, position: 0, offset: next_offset, reason });
+                }
+                let bytes = self.discard(index, next_offset, None)?;
+                self.note_cut(next_offset, bytes, "the next segment begins elsewhere");
+                break;
+            }
+            if let Some(finished) = active.take() {
+                self.close_recovered(finished, segment.base_offset)?;
+                self.write_snapshot(segment.base_offset)?;
+            }
+            let (recovered, end, is_cut) = self.recover_segment(index, &segment)?;
+            next_offset = end;
+            active = Some(recovered);
+            index += 1;
+            if is_cut {
+                break;
+            }
+        }
+        // When all records are deleted, the last epoch starts at the log's end. Elections still compare it.
+        let is_all_deleted = next_offset > Offset::ZERO && next_offset == self.log_start();
+        self.epochs.truncate_end(next_offset.plus(i64::from(is_all_deleted)));
+        let active = active.expect("there is at least one segment, and the first is always walked");
+        Ok((next_offset, active))
+    }
+
+    /// Walks one segment and cuts off what is bad, with all segments after it.
+    fn recover_segment(&mut self, index: usize, segment: &Segment) -> Result<(Active, Offset, bool), LogError> {
+        let path = segment.log_path();
+        let anew = Arc::new(Segment::without_indexes(self.disk, self.dir, segment.base_offset, 0));
+        if let Some(place) = self.segments.get_mut(index) {
+            *place = Arc::clone(&anew);
+        }
+        let file = anew.file().context("open", &path)?;
+        let mut active = Active::new(Arc::clone(&anew), self.now);
+        active.file = Some(Arc::downgrade(&file));
+        let mut next_offset = segment.base_offset;
+        let mut scanner = Scanner::new(Arc::clone(&file), 0, segment.size(), WALK_CHUNK_BYTES);
+        let mut rewrite = Rewrite::default();
+        let reason = loop {
+            let position = scanner.position();
+            match scanner.step_checked().context("read", &path)? {
+                Step::Batch(header) => {
+                    if let Some(reason) = misplaced(&header, segment.base_offset, next_offset) {
+                        break Some(reason.to_owned());
+                    }
+                    active.index(&header, position, self.config.index_interval_bytes);
+                    self.replay.apply(&mut scanner, &header).context("read", &path)?;
+                    self.epochs.assign(header.partition_leader_epoch, header.base_offset);
+                    next_offset = header.next_offset();
+                    if next_offset > self.recovery.recovery_point {
+                        rewrite.push(position, scanner.batch(&header).context("read", &path)?);
+                    }
+                    if rewrite.bytes.len() >= WALK_CHUNK_BYTES {
+                        rewrite.flush(&*file, segment)?;
+                    }
+                    scanner.skip(&header);
+                }
+                Step::End => break None,
+                Step::Bad(error) => break Some(error.to_string()),
+            }
+        };
+        rewrite.flush(&*file, segment)?;
+        let size = scanner.position();
+        let is_cut = reason.is_some();
+        if let Some(reason) = reason {
+            let file = SegmentFile { file, base_offset: segment.base_offset, size: segment.size() };
+            self.end_at_bad_batch(index, &file, size, next_offset, &reason)?;
+        }
+        anew.set_size(size);
+        anew.set_max_timestamp(active.max_timestamp);
+        Ok((active, next_offset, is_cut))
+    }
+
+    /// Truncates the log at the bad batch at `position` of the segment `index`, unless that would take intact batches for a torn tail.
+    fn end_at_bad_batch(
+        &mut self,
+        index: usize,
+        segment: &SegmentFile,
+        position: u64,
+        offset: Offset,
+        reason: &str,
+    ) -> Result<(), LogError> {
+        let (path, point) = (name::path(self.dir, segment.base_offset, name::LOG), self.recovery.recovery_point);
+        let corrupt = |reason| LogError::Corrupt { segment: path.clone(), position, offset, reason };
+        if offset < point {
+            return Err(corrupt(format!("{reason}, below the recovery point {point}")));
+        }
+        let diagnosis = segment.diagnose(position).context("read", &path)?;
+        let has_later_segments = self.segments.iter().skip(index + 1).any(|later| later.size() > 0);
+        if !diagnosis.is_torn && (diagnosis.has_intact_batches || has_later_segments) {
+            return Err(corrupt(format!("{reason}, and intact batches follow")));
+        }
+        let is_committed = offset.max(self.recovery.log_start) < self.recovery.high_watermark;
+        let keeps_tail = is_committed || has_later_segments || diagnosis.has_intact_batches || !diagnosis.is_torn;
+        let later_bytes = self.discard(index + 1, offset, keeps_tail.then_some((&*segment.file, position)))?;
+        segment.file.set_len(position).context("cut", &path)?;
+        segment.file.sync_data().context("sync", &path)?;
+        self.note_cut(offset, segment.size - position + later_bytes, reason);
+        Ok(())
+    }
+
+    /// Completes the indexes of a recovered segment that is not the last.
+    fn close_recovered(&mut self, mut active: Active, end: Offset) -> Result<(), LogError> {
+        active.index_time();
+        let segment = &active.segment;
+        let indexes = [
+            segment.offset_index.finish().context("write", segment.offset_index.path())?,
+            segment.time_index.finish().context("write", segment.time_index.path())?,
+        ];
+        self.dirty.extend(indexes);
+        let aborted = self.replay.transactions.aborted.get(segment.base_offset..end);
+        self.dirty.extend(save_index(&**self.disk, &segment.path(name::TXN_INDEX), aborted)?);
+        self.dirty.push(segment.file().context("open", &segment.log_path())?);
+        segment.close_files();
+        if self.dirty.len() >= UNSYNCED_FILES_MAX {
+            // A log may have more segments than this process may open files.
+            for file in self.dirty.drain(..) {
+                file.sync_data().context("sync a file in", self.dir)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn write_snapshot(&mut self, offset: Offset) -> Result<(), LogError> {
+        let path = name::path(self.dir, offset, name::SNAPSHOT);
+        let file = self.disk.create(&path).context("create", &path)?;
+        file.write_at(&self.replay.to_snapshot(), 0).context("write", &path)?;
+        self.dirty.push(file);
+        Ok(())
+    }
+
+    fn remove_snapshots_after(&mut self, offset: Offset) -> Result<(), LogError> {
+        while let Some(snapshot) = self.snapshots.pop_if(|snapshot| *snapshot > offset) {
+            let path = name::path(self.dir, snapshot, name::SNAPSHOT);
+            self.disk.remove(&path).context("remove", &path)?;
+        }
+        Ok(())
+    }
+
+    /// Ends the log at `end`: sets the segments from `index` on aside, durably, and returns their size. `tail` is a file that is set aside
+    /// too, from the position where the caller truncates it afterwards.
+    fn discard(&mut self, index: usize, end: Offset, tail: Option<(&dyn DiskFile, u64)>) -> Result<u64, LogError> {
+        let (disk, dir) = (&**self.disk, self.dir);
+        let later = self.segments.split_off(index);
+        let bytes = later.iter().map(|segment| segment.size()).sum();
+        let mut writer = SetAsideWriter::new(disk, dir, self.topic_id, SetAsideReason::Recovery, end)?;
+        if let Some((file, position)) = tail {
+            writer.copy_tail(file, position, self.config.disk_reserve_bytes)?;
+        }
+        for segment in later.iter().rev() {
+            writer.move_segment(segment.base_offset)?;
+            remove_segment(disk, dir, segment.base_offset)?;
+        }
+        if !later.is_empty() {
+            disk.sync_dir(dir).context("sync", dir)?;
+        }
+        self.set_aside = writer.finish();
+        Ok(bytes)
+    }
+
+    fn note_cut(&mut self, offset: Offset, bytes: u64, reason: &str) {
+        if bytes > 0 {
+            self.cut = Some(Cut { offset, bytes, reason: reason.to_owned() });
+        }
+    }
+}
+
+impl Rewrite {
+    fn push(&mut self, position: u64, batch: &[u8]) {
+        if self.bytes.is_empty() {
+            self.position = position;
+        }
+        self.bytes.extend_from_slice(batch);
+    }
+
+    fn flush(&mut self, file: &dyn DiskFile, segment: &Segment) -> Result<(), DiskError> {
+        if self.bytes.is_empty() {
+            return Ok(());
+        }
+        let written = file.write_at(&self.bytes, self.position).context("write", &segment.log_path());
+        self.bytes.clear();
+        // Only a copy-on-write file system needs space for this. The log has to open there too, or retention could free none.
+        written.or_else(|error| if error.is_no_space() { Ok(()) } else { Err(error) })
+    }
+}
+
+/// Why a batch cannot stand where it is.
+fn misplaced(header: &BatchHeader, base_offset: Offset, next_offset: Offset) -> Option<&'static str> {
+    if header.base_offset < next_offset {
+        return Some("offsets go back");
+    }
+    if header.last_offset_delta < 0 {
+        return Some("last offset is before the first");
+    }
+    // What follows without a gap was appended here: older versions believed clients that claimed billions of records, and
+    // what came after such a batch is no less acknowledged.
+    let is_next = header.base_offset == next_offset;
+    if !is_next && header.last_offset().0 - base_offset.0 > i64::from(i32::MAX) {
+        return Some("last offset is out of the segment's range");
+    }
+    None
+}

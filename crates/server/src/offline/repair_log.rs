@@ -1,0 +1,93 @@
+//! `hanzo-stream repair-log`: brings a damaged partition back that has no other replica, without the records that cannot be read.
+
+use std::path::PathBuf;
+
+use stream_log::journal::needs_replay;
+use stream_log::{Loss, log_dir, read_topic_id};
+use stream_partition::dirs;
+use stream_types::{NodeId, TopicPartition, Uuid};
+
+use super::error::OfflineError;
+use super::stopped_node::{StoppedNode, list, print_fact, print_line, restore_owner};
+use crate::config::ServerConfig;
+
+/// Sets the damaged parts of the partition's log aside, and names the offsets that are lost.
+///
+/// # Errors
+/// When the directories are not those of a stopped node with the partition's only replica, or the storage fails.
+pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Result<(), OfflineError> {
+    let id = log_dir::parse_partition_dir(partition).ok_or_else(|| {
+        OfflineError::Refused(format!("{partition:?} is no partition: write its topic and its number, as in orders-0"))
+    })?;
+    let node = StoppedNode::open(config)?;
+    let (dir, topic_id) = locate(&node, &id)?;
+    if needs_replay(&*node.disk, &dir)? {
+        return Err(OfflineError::Refused(format!(
+            "the journal of {} may have the damaged records: run `hanzo-stream replay-journal` first",
+            dir.display()
+        )));
+    }
+    let plan = dirs::plan_repair(&node.disk, &dir, &id, topic_id)?;
+    let mut facts = vec![("partition", id.to_string())];
+    facts.extend(plan.losses.iter().map(|loss| ("lost", describe(loss))));
+    if plan.rebuilds_epochs {
+        facts.push(("leader epochs", "their checkpoint is damaged, and is rebuilt from the batches".to_owned()));
+    }
+    facts.push(("kept", format!("{} records; the next one gets offset {}", plan.kept_records, plan.log_end)));
+    node.report(&facts);
+    if plan.is_empty() {
+        print_line("no damage was found; nothing was changed");
+    } else if dry_run {
+        print_line("this was a dry run; nothing was changed");
+    } else {
+        log_dir::take_clean_shutdown(&*node.disk, &dir)?;
+        let entries = plan.run(topic_id);
+        restore_owner(&dir)?;
+        restore_owner(&log_dir::partition_dir(&dir, &id))?;
+        entries?.iter().for_each(|entry| print_fact("set aside", &entry.display().to_string()));
+        print_line("repaired; start the broker");
+    }
+    Ok(())
+}
+
+/// The log directory that holds the partition, and its topic's id.
+fn locate(node: &StoppedNode, id: &TopicPartition) -> Result<(PathBuf, Uuid), OfflineError> {
+    let refuse = |reason: String| Err(OfflineError::Refused(reason));
+    let found = node.image.topic(&id.topic).and_then(|topic| Some((topic.id, topic.partition(id.partition)?)));
+    let Some((topic_id, assigned)) = found else { return refuse(format!("the cluster has no partition {id}")) };
+    let others: Vec<NodeId> = assigned.replicas.iter().copied().filter(|replica| *replica != node.id()).collect();
+    if !others.is_empty() {
+        return refuse(format!(
+            "{id} has replicas on other brokers ({}), which would keep the records that this one loses: start the brokers, and a damaged \
+             replica is replicated again",
+            list(&others)
+        ));
+    }
+    let holds_it = |dir: &&PathBuf| {
+        read_topic_id(&*node.disk, &log_dir::partition_dir(dir, id)).is_ok_and(|found| found == Some(topic_id))
+    };
+    match node.dirs.iter().filter(holds_it).collect::<Vec<_>>()[..] {
+        [dir] => Ok((dir.clone(), topic_id)),
+        [] => refuse(format!(
+            "no log directory has {id} with topic_id {topic_id} in its partition.metadata: name every one of log.dirs; if that file is \
+             damaged, remove it and start the broker"
+        )),
+        _ => refuse(format!("several log directories have {id}: start the broker once, which chooses one")),
+    }
+}
+
+fn describe(loss: &Loss) -> String {
+    let (first, last) = (loss.offsets.start.get(), loss.offsets.end.get() - 1);
+    let offsets = match last - first {
+        ..0 => format!("no offset that is known to be in use, at {first}"),
+        0 => format!("offset {first}"),
+        _ => format!("offsets {first} to {last}"),
+    };
+    match loss.segment.as_ref().and_then(|path| path.file_name()) {
+        Some(file) => {
+            let (bytes, position) = (loss.bytes.end - loss.bytes.start, loss.bytes.start);
+            format!("{offsets}: {bytes} damaged bytes at position {position} of {}", file.display())
+        }
+        None => format!("{offsets}: a segment is missing or too short"),
+    }
+}

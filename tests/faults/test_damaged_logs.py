@@ -1,0 +1,218 @@
+"""One node with damaged files, links and a disk that cannot read: intact records are never destroyed, and the damage is named."""
+
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from lib import strace
+from lib.batch import Batch, read_batches
+from lib.broker import wait_for
+from lib.committed import read_committed
+from lib.health import status
+from lib.produce import EARLIEST, end_offset, fetch, offset_for, produce
+from lib.production import OneNode, deployed
+from lib.quorum import digests, offline
+from lib.router import SECONDS, Partition
+
+ORDERS = Partition("orders", 0)
+KAFKA_STORAGE_ERROR = 56
+VALUES = [b"%d" % number for number in range(100)]
+SEGMENT = "orders-0/00000000000000000000.log"
+CHECKPOINTS = [*(f"{kind}-offset-checkpoint" for kind in ("recovery-point", "log-start", "replication")), "hanzo-checkpoint-topic-ids"]
+
+
+@pytest.fixture
+def node(tmp_path):
+    """Has `orders` with ten batches of ten records. Without a journal, which would repair recent damage by itself."""
+    with deployed(OneNode(tmp_path, {"hanzo.journal.bytes": "0"})) as node:
+        node.start()
+        node.create_topic("orders")
+        for first in range(0, len(VALUES), 10):
+            write(node, *VALUES[first : first + 10])
+        yield node
+    assert node.unexpected_complaints() == []
+
+
+def write(node: OneNode, *values: bytes, topic: str = "orders") -> int:
+    with node.connect() as connection:
+        response = produce(connection, topic, Batch(list(values)).encode())
+    assert response.error_code == 0
+    return response.base_offset
+
+
+def flip_in_third_batch(segment: Path) -> None:
+    content = bytearray(segment.read_bytes())
+    position = 0
+    for _ in range(2):
+        position += 12 + int.from_bytes(content[position + 8 : position + 12])
+    content[position + 70] ^= 1
+    segment.write_bytes(content)
+
+
+def findings(node: OneNode, section: str) -> dict[str, str]:
+    return {found["kind"]: found["message"] for found in status(node)[section]}
+
+
+@pytest.mark.parametrize("checkpoint", ["before the damage", "behind it"])
+def test_a_flipped_bit_takes_the_partition_offline_until_it_is_repaired(node, checkpoint):
+    broker = node.brokers[1]
+    broker.expect_complaint("cannot open the log.*offset 20, is damaged.*repair-log")
+    if checkpoint == "behind it":
+        broker.restart()
+    broker.kill()
+    if checkpoint == "before the damage":
+        (broker.data / "recovery-point-offset-checkpoint").unlink(missing_ok=True)
+    flip_in_third_batch(broker.data / SEGMENT)
+    damaged = (broker.data / SEGMENT).read_bytes()
+    broker.start()
+    assert node.run("cluster", "status", "--check").returncode == 1
+    assert "repair-log orders-0" in findings(node, "problems")["damaged-log"]
+    assert "stop the node first" in offline(broker.data, "repair-log", "orders-0", status=2)
+    broker.stop()
+    assert (broker.data / SEGMENT).read_bytes() == damaged
+
+    before = digests(broker.data)
+    report = offline(broker.data, "repair-log", "orders-0", "--dry-run")
+    assert "offsets 20 to 29" in report and "90 records; the next one gets offset 100" in report and "dry run" in report
+    assert digests(broker.data) == before
+    [kept] = re.findall(r"^set aside +(.*)$", offline(broker.data, "repair-log", "orders-0"), re.MULTILINE)
+    [bad_batch] = [path.read_bytes() for path in Path(kept).iterdir()]
+    assert len(damaged) - len(bad_batch) == (broker.data / SEGMENT).stat().st_size and bad_batch in damaged
+    assert "no damage was found" in offline(broker.data, "repair-log", "orders-0")
+
+    broker.start()
+    assert write(node, b"after") == 100
+    assert read_committed(node.client(), ORDERS) == [*VALUES[:20], *VALUES[30:], b"after"]
+    node.command("cluster", "status", "--check")
+
+
+def test_a_repair_names_what_it_refuses(node):
+    node.stop()
+    data = node.brokers[1].data
+    before = digests(data)
+    for partition, reason in (("orders", "as in orders-0"), ("orders-1", "no partition orders-1"), ("../orders-0", "is no partition")):
+        assert reason in offline(data, "repair-log", partition, status=2)
+    assert digests(data) == before
+
+
+def test_a_lost_segment_is_repaired_without_reusing_its_offsets(node):
+    broker = node.brokers[1]
+    broker.stop()
+    (broker.data / SEGMENT).unlink()
+    assert "offsets 0 to 99: a segment is missing" in offline(broker.data, "repair-log", "orders-0")
+    broker.start()
+    assert read_committed(node.client(), ORDERS) == []
+    assert write(node, b"after") == 100
+
+
+def test_consumers_reach_the_end_of_a_log_that_has_lost_its_last_batch(node):
+    broker = node.brokers[1]
+    broker.stop()
+    os.truncate(broker.data / SEGMENT, (broker.data / SEGMENT).stat().st_size - 5)
+    assert "offsets 90 to 99" in offline(broker.data, "repair-log", "orders-0")
+    broker.start()
+    assert read_committed(node.client(), ORDERS) == VALUES[:90]
+    assert node.command("consume", "orders", "--from-beginning", "-e").split() == [value.decode() for value in VALUES[:90]]
+
+
+def test_a_log_is_healthy_again_when_its_file_is_restored(node):
+    broker, path = node.brokers[1], node.brokers[1].data / "orders-0/leader-epoch-checkpoint"
+    broker.expect_complaint("cannot open the log")
+    broker.stop()
+    intact = path.read_bytes()
+    path.write_bytes(bytes(len(intact)))
+    broker.start()
+    assert "leader-epoch-checkpoint" in findings(node, "problems")["damaged-log"]
+    path.write_bytes(intact)
+    node.command("cluster", "status", "--wait")
+    assert read_committed(node.client(), ORDERS) == VALUES
+
+
+@pytest.mark.parametrize("name", CHECKPOINTS)
+def test_a_zeroed_checkpoint_does_not_stop_the_node(node, name):
+    broker = node.brokers[1]
+    broker.expect_complaint(f"a checkpoint file is damaged.*{name}")
+    broker.stop()
+    (broker.data / name).write_bytes(bytes((broker.data / name).stat().st_size))
+    broker.start()
+    assert read_committed(node.client(), ORDERS) == VALUES
+    assert name in findings(node, "notes")["checkpoint-damaged"] and (broker.data / f"{name}.damaged").exists()
+    broker.restart()
+    assert "checkpoint-damaged" not in findings(node, "notes") and write(node, b"after") == 100
+
+
+def test_a_bad_sector_is_an_error_of_its_partition_and_a_problem(node, tmp_path):
+    broker = node.brokers[1]
+    broker.expect_complaint("Input/output error")
+    write(node, b"other", topic=node.create_topic("other"))
+    broker.restart()
+    reads = "pread64,preadv2,sendfile"
+    with strace.Injected(broker.pid, tmp_path, f"{reads}:error=EIO", calls=reads, path=broker.data / SEGMENT), node.connect() as connection:
+        assert fetch(connection, "orders", 0).error_code == KAFKA_STORAGE_ERROR
+        assert len(read_batches(fetch(connection, "other", 0).records)) == 1
+    assert "orders-0" in findings(node, "problems")["damaged-log"]
+    assert node.run("cluster", "status", "--check").returncode == 1
+
+
+@pytest.fixture
+def other_disk():
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
+        yield Path(directory)
+
+
+def test_a_partition_behind_a_link_is_served_and_waits_for_its_disk(node, other_disk):
+    broker, link = node.brokers[1], node.brokers[1].data / "orders-0"
+    broker.expect_complaint("cannot open the log")
+    node.create_topic("other")
+    broker.stop()
+    away = Path(shutil.move(link, other_disk / "not-mounted"))
+    link.symlink_to(other_disk / "orders")
+    broker.start()
+    write(node, b"other", topic="other")
+    with node.connect() as connection:
+        assert fetch(connection, "orders", 0).error_code == KAFKA_STORAGE_ERROR
+        away.rename(other_disk / "orders")
+        wait_for(lambda: offset_for(connection, "orders", EARLIEST).error_code == 0, SECONDS, "the log is opened")
+    assert write(node, b"after") == 100
+    broker.kill()
+    broker.start()
+    assert read_committed(node.client(), ORDERS) == [*VALUES, b"after"]
+
+    broker.stop()
+    flip_in_third_batch(broker.data / SEGMENT)
+    offline(broker.data, "repair-log", "orders-0")
+    broker.start()
+    with node.connect() as connection:
+        assert link.is_symlink() and end_offset(connection, "orders") == 101
+
+
+@pytest.mark.parametrize(("file_system", "is_trusted"), [("tmpfs", True), ("ramfs", False)])
+def test_syncfs_is_used_only_on_known_file_systems(tmp_path, file_system, is_trusted):
+    """ramfs stands for FUSE, whose daemon does not hear of a syncfs."""
+    (disk := tmp_path / "disk").mkdir()
+    subprocess.run(["mount", "-t", file_system, "none", disk], check=True)
+    try:
+        with deployed(OneNode(tmp_path)) as node:
+            node.brokers[1].data = disk / "data"
+            node.start()
+            with strace.Injected(node.brokers[1].pid, tmp_path, calls="syncfs,fdatasync") as traced:
+                node.create_topic("wide", 70)
+    finally:
+        subprocess.run(["umount", "--lazy", disk], check=True)
+    calls = re.findall(r"(syncfs|fdatasync)\(", "\n".join(traced.lines()))
+    assert ("syncfs" in calls, calls.count("fdatasync") < 70) == (is_trusted, is_trusted)
+
+
+def test_the_tail_is_written_again_after_an_unclean_stop(node):
+    """After a failed fsync it would be in the page cache only. The log's own tests lose the power then."""
+    broker = node.brokers[1]
+    broker.kill()
+    (broker.data / "recovery-point-offset-checkpoint").unlink(missing_ok=True)
+    os.utime(broker.data / SEGMENT, (0, 0))
+    broker.start()
+    assert read_committed(node.client(), ORDERS) == VALUES and (broker.data / SEGMENT).stat().st_mtime > 0
