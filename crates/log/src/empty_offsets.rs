@@ -127,6 +127,11 @@ pub struct Expiry {
 }
 
 impl Expiry {
+    /// See [`LogReader::verify_timestamps`]. Not for the log's own thread.
+    pub fn verify_timestamps(&self) {
+        self.reader.verify_timestamps(self.end);
+    }
+
     /// Stores which of their offsets have no record. Reads segments: not for the log's own thread.
     pub fn save_empty_offsets(&self) -> Result<(), DiskError> {
         // Offsets that cannot be read count as records, and must not stop retention.

@@ -69,7 +69,7 @@ pub use producer::{ActiveProducer, VerificationGuard};
 pub use read::{LogSlice, SlicePart};
 pub use reader::{CommitPosition, LogReader, LogSize, ReadBound};
 pub use repair::{Loss, RepairPlan};
-pub use retain::Removal;
+pub use retain::{Removal, RetentionHold};
 pub use scan::{RangeError, check_range};
 pub use set_aside::{SetAside, SetAsideReason};
 pub use sync::{LOGS_WORTH_A_VOLUME_SYNC, SyncWork};

@@ -52,6 +52,8 @@ pub struct Log {
     pub(crate) is_compaction_cancelled: bool,
     /// When expiry was looked at last.
     pub(crate) last_expiry: Option<Now>,
+    /// See [`Log::set_trusts_clock`].
+    pub(crate) trusts_clock: bool,
     /// What the tail cache's memory is part of.
     pub(crate) memory: Option<Arc<MemoryBudget>>,
     pub(crate) cut: Option<Cut>,
@@ -233,6 +235,7 @@ impl Log {
             is_compacting: false,
             is_compaction_cancelled: false,
             last_expiry: None,
+            trusts_clock: true,
             memory: None,
             cut: None,
             set_aside: Vec::new(),

@@ -3,14 +3,17 @@
 //! - Segments wholly below the log's first offset (DeleteRecords).
 //! - `retention.bytes`: as long as what is left is at least that much.
 //! - `retention.ms`: while the largest timestamp of the oldest segment is older. If that is true of the
-//!   active segment too, a new one is begun first.
+//!   active segment too, a new one is begun first. The timestamp is that of a batch whose checksum matches, not the time index's.
+//!   A segment without one ages from its last modification, as in Apache Kafka.
 //!
 //! A tiered log has local limits instead, keeps its log start, and deletes only closed segments that are uploaded (`tiered/`).
+//! There a timestamp in the future counts as none (KAFKA-20609).
 //!
 //! The wall clock decides, but when it has jumped since the last check, compared with the monotonic
 //! one, nothing goes by age this time.
 
 use std::io;
+use std::sync::Arc;
 
 use stream_types::{Now, Offset, WallMillis};
 
@@ -19,10 +22,39 @@ use crate::error::{Context, LogError};
 use crate::held_dir::HeldDir;
 use crate::log::Log;
 use crate::name;
+use crate::reader::LogReader;
 use crate::segment::Segment;
 
 /// Difference between what the two clocks say has passed that counts as a jump (milliseconds).
 const CLOCK_JUMP_MILLIS: u64 = 60_000;
+/// A closed segment is overdue once it was last modified this much longer ago than its retention. Uploads take minutes.
+const OVERDUE_MILLIS: i64 = 60 * 60 * 1000;
+
+/// Why the oldest segment stays although it is overdue.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RetentionHold {
+    /// It reaches above the limit that the caller gave.
+    AboveLimit,
+    /// It is not in tiered storage yet.
+    NotUploaded,
+    /// It has a record with this later timestamp.
+    Timestamp {
+        /// Milliseconds since 1970.
+        timestamp: i64,
+        /// The offset after the segment.
+        end: Offset,
+    },
+}
+
+/// What a timestamp from the time index is good for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Ageing {
+    /// Nothing goes by age.
+    Off,
+    Planning,
+    /// It has to be verified.
+    Deleting,
+}
 
 /// Files that are no longer part of the log; they have another name and go when this runs, or when the
 /// log is opened next.
@@ -56,11 +88,28 @@ impl Removal {
     }
 }
 
+impl LogReader {
+    /// Reads what [`Log::expire`] needs to trust the timestamps of the segments below `end`, so that it need not on the log's own thread.
+    pub fn verify_timestamps(&self, end: Offset) {
+        let segments = self.view.read().segments.clone();
+        for segment in segments.iter().take_while(|segment| segment.base_offset < end) {
+            // `expire` meets the same error, and returns it.
+            let _ = segment.verify_timestamp();
+        }
+    }
+}
+
 impl Log {
+    /// Whether this broker's clock may advance the log start. A follower's must not: the next leader passes its start on to all replicas.
+    /// It still deletes below its leader's start, by size, and what is in tiered storage.
+    pub fn set_trusts_clock(&mut self, trusts_clock: bool) {
+        self.trusts_clock = trusts_clock;
+    }
+
     /// What [`Log::expire`] would delete, if anything. Given [`Expiry::end`] as the high watermark, it deletes no more than that.
     pub fn plan_expiry(&self, now: Now, high_watermark: Offset) -> Result<Option<Expiry>, LogError> {
         self.check_online()?;
-        let count = if self.is_compacting { 0 } else { self.count_expired(now, high_watermark, true)? };
+        let count = if self.is_compacting { 0 } else { self.count_expired(now, high_watermark, Ageing::Planning)? };
         if count == 0 {
             return Ok(None);
         }
@@ -82,7 +131,8 @@ impl Log {
         if self.is_compacting {
             return self.take_out(0);
         }
-        let mut count = self.count_expired(now, high_watermark, may_age)?;
+        let ageing = if may_age { Ageing::Deleting } else { Ageing::Off };
+        let mut count = self.count_expired(now, high_watermark, ageing)?;
         let segment_count = self.reader.view.read().segments.len();
         if count == segment_count && self.active.segment.size() > 0 {
             self.roll_now(now.wall)?;
@@ -102,7 +152,7 @@ impl Log {
     }
 
     /// How many of the oldest segments may go.
-    fn count_expired(&self, now: Now, high_watermark: Offset, may_age: bool) -> Result<usize, LogError> {
+    fn count_expired(&self, now: Now, high_watermark: Offset, ageing: Ageing) -> Result<usize, LogError> {
         let view = self.reader.view.read();
         let (segments, log_start, log_end) = (view.segments.clone(), view.log_start, view.end.offset);
         drop(view);
@@ -123,8 +173,15 @@ impl Log {
             if !is_below_start && tiered_limit.is_some_and(|limit| is_active || end > limit) {
                 break;
             }
-            if !(is_below_start || is_excess || (may_age && self.is_expired(segment, limits.ms, now.wall)?)) {
-                break;
+            if !(is_below_start || is_excess) {
+                let may_age =
+                    ageing != Ageing::Off && (self.trusts_clock || tiered_limit.is_some() || end <= log_start);
+                if may_age && ageing == Ageing::Deleting && self.is_expired(segment, limits.ms, now.wall)? {
+                    segment.verify_timestamp().context("read", &segment.log_path())?;
+                }
+                if !may_age || !self.is_expired(segment, limits.ms, now.wall)? {
+                    break;
+                }
             }
             excess = excess.saturating_sub(segment.size());
             count += 1;
@@ -139,9 +196,32 @@ impl Log {
         now: WallMillis,
     ) -> Result<bool, LogError> {
         let Some(retention_ms) = retention_ms else { return Ok(false) };
-        let max_timestamp = segment.max_timestamp().context("read", &segment.log_path())?;
-        let age = now.0.saturating_sub(max_timestamp.map_or(self.active.created.0, |max| max.timestamp));
-        Ok(age > retention_ms)
+        let timestamp = segment.known_timestamp().context("read", &segment.log_path())?;
+        let is_usable =
+            |timestamp: &i64| *timestamp >= 0 && (*timestamp <= now.0 || self.config.local_retention.is_none());
+        let since = timestamp.filter(is_usable).or_else(|| segment.modified().map(|time| time.0)).or(timestamp);
+        Ok(now.0.saturating_sub(since.unwrap_or(self.active.created.0)) > retention_ms)
+    }
+
+    /// Why retention by time is overdue, if it is. `limit` is as for [`Log::plan_expiry`], which has found nothing.
+    pub fn retention_hold(&self, now: WallMillis, limit: Offset) -> Result<Option<RetentionHold>, LogError> {
+        let Some(retention_ms) = self.local_limits().ms.filter(|_| !self.is_compacting) else { return Ok(None) };
+        let (oldest, end) = match &self.reader.view.read().segments[..] {
+            [oldest, next, ..] => (Arc::clone(oldest), next.base_offset),
+            _ => return Ok(None),
+        };
+        let age = oldest.modified().map_or(0, |modified| now.0.saturating_sub(modified.0));
+        if age <= retention_ms.saturating_add(OVERDUE_MILLIS) {
+            return Ok(None);
+        }
+        if end > limit {
+            return Ok(Some(RetentionHold::AboveLimit));
+        }
+        if self.tiered_limit().is_some_and(|uploaded| end > uploaded) {
+            return Ok(Some(RetentionHold::NotUploaded));
+        }
+        let timestamp = oldest.known_timestamp().context("read", &oldest.log_path())?;
+        Ok(timestamp.map(|timestamp| RetentionHold::Timestamp { timestamp, end }))
     }
 
     /// Takes the `count` oldest segments out of the log; at least one stays.

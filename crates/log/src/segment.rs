@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use stream_codec::batch::{BatchError, BatchHeader};
-use stream_types::Offset;
+use stream_types::{Offset, WallMillis};
 
 use crate::compact::Files;
 use crate::disk::{Disk, DiskFile};
@@ -54,6 +54,18 @@ pub(crate) struct Segment {
     file: Arc<KeptFile>,
     is_retired: AtomicBool,
     max_timestamp: Mutex<Option<MaxTimestamp>>,
+    timestamp_source: Mutex<TimestampSource>,
+}
+
+/// What [`Segment::max_timestamp`] rests on.
+#[derive(Clone, Copy, Debug)]
+enum TimestampSource {
+    /// This process has seen every batch.
+    Batches,
+    /// The time index, which has no checksum.
+    Index,
+    /// The index, and the first `size` bytes were found to have this largest timestamp.
+    Verified { size: u64, timestamp: Option<i64> },
 }
 
 impl Segment {
@@ -81,6 +93,7 @@ impl Segment {
             file: KeptFile::pinned(Arc::clone(&files.log)),
             is_retired: AtomicBool::new(false),
             max_timestamp: Mutex::new(files.max_timestamp),
+            timestamp_source: Mutex::new(TimestampSource::Batches),
         }
     }
 
@@ -102,6 +115,7 @@ impl Segment {
             file: Arc::default(),
             is_retired: AtomicBool::new(false),
             max_timestamp: Mutex::new(None),
+            timestamp_source: Mutex::new(if anew { TimestampSource::Batches } else { TimestampSource::Index }),
         }
     }
 
@@ -240,6 +254,58 @@ impl Segment {
         };
         *self.max_timestamp.lock() = found;
         Ok(found)
+    }
+
+    /// The largest timestamp as far as it is known without reading batches.
+    pub(crate) fn known_timestamp(&self) -> io::Result<Option<i64>> {
+        let source = *self.timestamp_source.lock();
+        let claimed = || Ok(self.max_timestamp()?.map(|max| max.timestamp));
+        match source {
+            TimestampSource::Verified { size, timestamp } if size == self.size() => Ok(timestamp),
+            TimestampSource::Verified { timestamp, .. } => claimed().map(|claimed| claimed.max(timestamp)),
+            TimestampSource::Batches | TimestampSource::Index => claimed(),
+        }
+    }
+
+    /// Makes [`Segment::known_timestamp`] rest on batches whose checksums match. Reads from the time index's last entry on if that is
+    /// right, and else the whole segment.
+    pub(crate) fn verify_timestamp(&self) -> io::Result<()> {
+        let (source, size) = (*self.timestamp_source.lock(), self.size());
+        let (position, mut timestamp) = match source {
+            TimestampSource::Batches => return Ok(()),
+            TimestampSource::Verified { size: verified, .. } if verified >= size => return Ok(()),
+            TimestampSource::Verified { size, timestamp } => (size, timestamp),
+            TimestampSource::Index => (self.position_of_last_time_entry(size).unwrap_or(0), None),
+        };
+        let mut scanner = Scanner::new(self.file()?, position, size, WALK_CHUNK_BYTES);
+        loop {
+            match scanner.step_checked()? {
+                Step::Batch(header) => {
+                    timestamp = timestamp.max(Some(header.max_timestamp).filter(|timestamp| *timestamp >= 0));
+                    scanner.skip(&header);
+                }
+                Step::End => break,
+                Step::Bad(_) => {
+                    // The rest is not newer than the file, unless the index knows of a timestamp in the future.
+                    let claimed = self.max_timestamp()?.map(|max| max.timestamp);
+                    timestamp = timestamp.max(claimed).max(self.modified().map(|time| time.0));
+                    break;
+                }
+            }
+        }
+        *self.timestamp_source.lock() = TimestampSource::Verified { size, timestamp };
+        Ok(())
+    }
+
+    /// `None` unless the batch there has the entry's timestamp. No earlier batch has a larger one then.
+    fn position_of_last_time_entry(&self, size: u64) -> Option<u64> {
+        let entry = self.time_index.last().ok()??;
+        let located = self.locate(self.base_offset.plus(entry.relative_offset.into()), size).ok()??;
+        (located.header.max_timestamp == entry.timestamp).then_some(located.position)
+    }
+
+    pub(crate) fn modified(&self) -> Option<WallMillis> {
+        self.disk.modified(&self.log_path())
     }
 
     pub(crate) fn set_max_timestamp(&self, found: Option<MaxTimestamp>) {

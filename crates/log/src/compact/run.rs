@@ -234,6 +234,10 @@ impl CompactionPlan {
             })?;
         }
         let files = writer.finish()?;
+        // Retention goes by this time if no batch has a timestamp.
+        if let Some(modified) = old.iter().filter_map(|segment| segment.modified()).max() {
+            files.log.set_modified(modified);
+        }
         files.write_txn_index(&aborted)?;
         Ok((files, aborted))
     }

@@ -14,6 +14,7 @@ pub(crate) mod min_isr;
 pub(crate) mod open_transactions;
 pub(crate) mod readiness;
 mod recovery;
+mod retention;
 mod set_aside;
 mod store;
 mod strays;
@@ -36,6 +37,7 @@ const SOURCES: &[Source] = &[
     set_aside::findings,
     strays::findings,
     journal::findings,
+    retention::findings,
     store::findings,
     backup::findings,
     coordinators::findings,

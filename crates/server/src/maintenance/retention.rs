@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_log::{Expiry, Log, LogError, Removal};
+use stream_log::{Expiry, Log, LogError, Removal, RetentionHold};
 use stream_types::{Now, Offset};
 
 use super::rounds::{on_each_log, on_log};
@@ -12,6 +12,13 @@ use crate::partitions::Partition;
 
 /// What differs by more than this between the two clocks is a jump of the wall clock.
 const CLOCK_JUMP: Duration = Duration::from_secs(60);
+
+/// What a check has found.
+enum Planned {
+    Delete(Expiry),
+    /// Nothing goes; with the reason if something is overdue.
+    Keep(Option<RetentionHold>),
+}
 
 /// Whether the wall clock has jumped between the two moments.
 pub(super) fn has_jumped(last: Now, now: Now) -> bool {
@@ -23,23 +30,59 @@ pub(super) fn has_jumped(last: Now, now: Now) -> bool {
 /// Rolls aged segments and removes what need not be kept; whether a local log begins later than before. Waits for the logs' own
 /// threads and for the disk.
 pub(crate) fn expire(broker: &Broker, partitions: &[Arc<Partition>]) -> bool {
-    let (clock, image) = (broker.clock, broker.image());
+    let (clock, image, disk_space) = (broker.clock, broker.image(), Arc::clone(&broker.disk_space));
     let mut moved = false;
     let work = move |partition: &Arc<Partition>, log: &mut Log| {
+        // A follower on a full disk does not fetch, so it would never learn its leader's log start.
+        log.set_trusts_clock(partition.is_leading() || disk_space.is_full_at(&log.reader().dir()));
         plan(log, clock.now(), image.archive_limit(&partition.id.topic, partition.id.partition))
     };
     on_each_log(partitions, work, |partition, planned| {
-        match planned.and_then(|expiry| expiry.map_or(Ok(false), |expiry| delete(broker, partition, &expiry))) {
-            Ok(has_moved) => moved |= has_moved,
-            // It was said when it happened.
-            Err(LogError::Offline { .. }) => {}
-            Err(error) => tracing::error!(partition = %partition.id, "retention failed: {error}"),
-        }
+        let overdue = planned.and_then(|planned| match planned {
+            Planned::Delete(expiry) => {
+                delete(broker, partition, &expiry).map(|has_moved| moved |= has_moved).map(|()| None)
+            }
+            Planned::Keep(hold) => Ok(hold.and_then(|hold| explain(partition, hold))),
+        });
+        let overdue = overdue.unwrap_or_else(|error| report(partition, &error));
+        *partition.overdue_retention.lock() = overdue.map(String::into_boxed_str);
     });
     moved
 }
 
-fn plan(log: &mut Log, now: Now, archive_limit: Option<Offset>) -> Result<Option<Expiry>, LogError> {
+/// The reason for a note, unless the failure is reported elsewhere.
+fn report(partition: &Partition, error: &LogError) -> Option<String> {
+    match error {
+        LogError::Offline { .. } => None,
+        LogError::Disk(error) if error.is_damage() => {
+            partition.found_damaged(&error.to_string());
+            None
+        }
+        _ => {
+            tracing::error!(partition = %partition.id, "retention failed: {error}");
+            Some(format!("retention failed: {error}"))
+        }
+    }
+}
+
+/// What to tell the operator. A follower waits for its leader, which reports its own reason.
+fn explain(partition: &Partition, hold: RetentionHold) -> Option<String> {
+    if let (RetentionHold::Timestamp { end, .. }, Some(reader)) = (hold, partition.reader()) {
+        // If the time index is wrong, the next check deletes the segment.
+        reader.verify_timestamps(end);
+    }
+    partition.is_leading().then(|| match hold {
+        RetentionHold::AboveLimit => "its oldest segment is not archived or not committed yet".to_owned(),
+        RetentionHold::NotUploaded => "its oldest segment is not in tiered storage yet".to_owned(),
+        RetentionHold::Timestamp { timestamp, end } => format!(
+            "a record before offset {end} has the timestamp {}; fix that producer's clock, and set retention.bytes or delete the \
+             records if the disk cannot wait",
+            stream_cli::format_moment(timestamp)
+        ),
+    })
+}
+
+fn plan(log: &mut Log, now: Now, archive_limit: Option<Offset>) -> Result<Planned, LogError> {
     match log.roll_if_due(now.wall) {
         // Without space for a new segment, old ones can go all the same.
         Err(LogError::Disk(error)) if error.is_no_space() => {}
@@ -50,16 +93,17 @@ fn plan(log: &mut Log, now: Now, archive_limit: Option<Offset>) -> Result<Option
     let reader = log.reader();
     let high_watermark = reader.high_watermark();
     let limit = archive_limit.map_or(high_watermark, |limit| limit.max(reader.log_start()).min(high_watermark));
-    let expiry = log.plan_expiry(now, limit)?;
-    if expiry.is_none() {
-        // Only producer state expires: an upload that is committed just now must not take out segments whose files would stay.
-        let _empty = log.expire(now, Offset::ZERO)?;
+    if let Some(expiry) = log.plan_expiry(now, limit)? {
+        return Ok(Planned::Delete(expiry));
     }
-    Ok(expiry)
+    // Only producer state expires: an upload that is committed just now must not take out segments whose files would stay.
+    let _empty = log.expire(now, Offset::ZERO)?;
+    log.retention_hold(now.wall, limit).map(Planned::Keep)
 }
 
 /// Deletes the planned segments; whether the local start has moved.
 fn delete(broker: &Broker, partition: &Arc<Partition>, expiry: &Expiry) -> Result<bool, LogError> {
+    expiry.verify_timestamps();
     let saved = expiry.save_empty_offsets();
     let (clock, end) = (broker.clock, expiry.end);
     let expired = on_log(partition, move |log| {

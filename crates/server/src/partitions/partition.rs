@@ -43,6 +43,8 @@ pub(crate) struct Partition {
     /// Why the log is not open, since that was tried.
     pub(super) unopened: Mutex<Option<Unopened>>,
     pub(super) doubts: Doubts,
+    /// Why retention was overdue at its last check.
+    pub(crate) overdue_retention: Mutex<Option<Box<str>>>,
     /// Whether other brokers copy it no faster than they may, and this one.
     is_slow_leader: AtomicBool,
     is_slow_follower: AtomicBool,
@@ -85,6 +87,7 @@ impl Partition {
             follower_waiters: FetchWaiters::default(),
             unopened: Mutex::new(None),
             doubts: Doubts::default(),
+            overdue_retention: Mutex::new(None),
             is_slow_leader: AtomicBool::new(is_slow_leader),
             is_slow_follower: AtomicBool::new(is_slow_follower),
             route: AppendRoute::default(),
