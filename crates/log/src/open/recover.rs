@@ -78,12 +78,12 @@ impl Opening<'_> {
     /// Walks one segment and cuts off what is bad, with all segments after it.
     fn recover_segment(&mut self, index: usize, segment: &Segment) -> Result<(Active, Offset, bool), LogError> {
         let path = segment.log_path();
-        let anew = Arc::new(Segment::without_indexes(self.disk, self.dir, segment.base_offset, 0));
+        let indexed = Arc::new(Segment::without_indexes(self.disk, self.dir, segment.base_offset, 0));
         if let Some(place) = self.segments.get_mut(index) {
-            *place = Arc::clone(&anew);
+            *place = Arc::clone(&indexed);
         }
-        let file = anew.file().context("open", &path)?;
-        let mut active = Active::new(Arc::clone(&anew), self.now);
+        let file = indexed.file().context("open", &path)?;
+        let mut active = Active::new(Arc::clone(&indexed), self.now);
         active.file = Some(Arc::downgrade(&file));
         let mut next_offset = segment.base_offset;
         let mut scanner = Scanner::new(Arc::clone(&file), 0, segment.size(), WALK_CHUNK_BYTES);
@@ -118,8 +118,8 @@ impl Opening<'_> {
             let file = SegmentFile { file, base_offset: segment.base_offset, size: segment.size() };
             self.end_at_bad_batch(index, &file, size, next_offset, &reason)?;
         }
-        anew.set_size(size);
-        anew.set_max_timestamp(active.max_timestamp);
+        indexed.set_size(size);
+        indexed.set_max_timestamp(active.max_timestamp);
         Ok((active, next_offset, is_cut))
     }
 
