@@ -27,7 +27,8 @@ def recorded(request, tmp_path) -> dict:
 @pytest.fixture
 def node(recorded, tmp_path):
     """Not started yet."""
-    with deployed(OneNode(tmp_path, KILLED_SETTINGS)) as node:
+    # Its clock is set back to the recording, and the producers' is not.
+    with deployed(OneNode(tmp_path, KILLED_SETTINGS | {"log.message.timestamp.after.max.ms": str(2**63 - 1)})) as node:
         assert journal.is_guarded(node.brokers[1].data)
         yield node
         node.stop()
