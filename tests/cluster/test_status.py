@@ -93,8 +93,8 @@ def test_a_coordinator_that_cannot_load_its_groups(own_cluster):
     elsewhere = segment.rename(broker.directory / "elsewhere")
     broker.start()
     wait_for(lambda: gauge(broker, "hanzo_stuck_coordinators") == 1, 60, broker.log_tail, every=0.5)
-    refusal = cluster.refusal("cluster", "status", "--check")
-    assert "the group coordinator of broker 1 is stuck: it has not loaded __consumer_offsets-0" in refusal
+    assert "broker 1 has a damaged log of __consumer_offsets-0" in cluster.refusal("cluster", "status", "--check")
+    assert "the group coordinator of broker 1 is stuck: it has not loaded __consumer_offsets-0" in cluster.command("cluster", "status")
     elsewhere.rename(segment)
     wait_for_problems(cluster, [])
     assert gauge(broker, "hanzo_stuck_coordinators") == 0

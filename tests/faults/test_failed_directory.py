@@ -238,6 +238,7 @@ def test_a_read_that_fails_fails_alone(own_broker, topic_name, tmp_path):
     """As with Kafka a read error takes nothing offline. The client is told KAFKA_STORAGE_ERROR, which it retries (Kafka: UNKNOWN_SERVER_ERROR)."""
     broker = own_broker()
     broker.expect_complaint("read failed: .*Input/output error")
+    broker.expect_complaint("Input/output error .*; if another replica is in sync")
     broker.start()
     with Connection(broker.bootstrap, 30) as connection:
         topic = create_topic(connection, topic_name(), partitions=2)
