@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 use stream_types::Offset;
 
+use crate::disk::DirEntry;
+
 pub(crate) const LOG: &str = ".log";
 pub(crate) const INDEX: &str = ".index";
 pub(crate) const TIME_INDEX: &str = ".timeindex";
@@ -50,6 +52,14 @@ pub(crate) fn parse(name: &str) -> Option<(Offset, &str)> {
     }
     let offset: i64 = digits.parse().ok().filter(|offset| *offset <= OFFSET_MAX.0)?;
     Some((Offset(offset), suffix))
+}
+
+/// The base offsets of the segments in a directory, ascending.
+pub(crate) fn segments(entries: &[DirEntry]) -> Vec<Offset> {
+    let parsed = entries.iter().filter_map(|entry| parse(&entry.name));
+    let mut segments: Vec<Offset> = parsed.filter(|(_, suffix)| *suffix == LOG).map(|(base, _)| base).collect();
+    segments.sort();
+    segments
 }
 
 #[cfg(test)]

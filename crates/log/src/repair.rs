@@ -64,11 +64,7 @@ impl RepairPlan {
     /// # Errors
     /// When the disk refuses.
     pub fn of(disk: Arc<dyn Disk>, dir: &Path, recovery: Recovery) -> Result<RepairPlan, LogError> {
-        let names = disk.list(dir).context("list", dir)?;
-        let parsed = names.iter().filter_map(|entry| name::parse(&entry.name));
-        let mut segments: Vec<Offset> =
-            parsed.filter(|(_, suffix)| *suffix == name::LOG).map(|(base, _)| base).collect();
-        segments.sort();
+        let segments = name::segments(&disk.list(dir).context("list", dir)?);
         let compacted_end = OffsetFile::new(name::COMPACTED_END);
         compacted_end.load(&*disk, dir)?;
         let gaps_end = compacted_end.get().max(recovery.first_dirty).max(recovery.log_start);

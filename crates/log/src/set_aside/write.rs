@@ -26,11 +26,7 @@ pub(crate) struct SetAsideWriter<'a> {
 
 /// Sets all segments of a log aside that cannot be opened, and removes a `partition.metadata` that cannot be read.
 pub fn damaged_log(disk: &dyn Disk, dir: &Path, topic_id: Uuid) -> Result<Option<SetAside>, LogError> {
-    let listed = unless_removed(disk.list(dir)).context("list", dir)?;
-    let parsed = listed.iter().filter_map(|entry| name::parse(&entry.name));
-    let mut segments: Vec<Offset> =
-        parsed.filter(|(_, suffix)| *suffix == name::LOG).map(|(offset, _)| offset).collect();
-    segments.sort();
+    let segments = name::segments(&unless_removed(disk.list(dir)).context("list", dir)?);
     let first = segments.first().copied().unwrap_or(Offset::ZERO);
     let mut writer = SetAsideWriter::new(disk, dir, topic_id, SetAsideReason::Damaged, first)?;
     for base_offset in segments.into_iter().rev() {
