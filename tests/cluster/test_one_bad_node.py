@@ -51,15 +51,19 @@ def test_a_follower_whose_clock_is_ahead_deletes_only_what_its_leader_has(cluste
     assert cluster.leader_of(TOPIC) == 3 and read(cluster) == list(RECORDS)
 
 
+def start_with_records(cluster) -> None:
+    cluster.start()
+    create(cluster, [1, 2, 3])
+    write(cluster, RECORDS)
+
+
 def has_repaired(broker) -> bool:
     return any("the damaged log is discarded" in line for line in broker.log_lines())
 
 
 @pytest.mark.parametrize("name", ["leader-epoch-checkpoint", "partition.metadata"])
 def test_a_replica_with_a_zeroed_file_is_replicated_again(cluster, name):
-    cluster.start()
-    create(cluster, [1, 2, 3])
-    write(cluster, RECORDS)
+    start_with_records(cluster)
     victim = cluster.brokers[3]
     victim.stop()
     path = victim.data / f"{TOPIC}-0" / name
@@ -73,9 +77,7 @@ def test_a_replica_with_a_zeroed_file_is_replicated_again(cluster, name):
 
 
 def test_a_leader_with_a_bad_sector_steps_aside(cluster, tmp_path):
-    cluster.start()
-    create(cluster, [1, 2, 3])
-    write(cluster, RECORDS)
+    start_with_records(cluster)
     victim = cluster.brokers[1]
     # Its next process has not read or written the records.
     victim.stop()
