@@ -47,8 +47,8 @@ pub(super) struct SessionStore {
     local: Mutex<HashMap<String, ConsoleSession>>,
     /// Shared sessions whose logout is not committed yet.
     ending: Mutex<HashSet<String>>,
-    /// Shared sessions with a renewal in flight.
-    renewing: Mutex<HashSet<String>>,
+    /// The idle expiry of each shared session's newest renewal in flight.
+    renewing: Mutex<HashMap<String, i64>>,
     /// When the last attempt to catch up began. Requests that arrived before then share it.
     last_catch_up: tokio::sync::Mutex<Option<Monotonic>>,
     has_caught_up: AtomicBool,
@@ -97,14 +97,19 @@ impl SessionStore {
             local.idle_expiry = idle_expiry;
             return;
         }
-        if idle_expiry - session.idle_expiry < RENEW_AFTER_MS || !self.renewing.lock().insert(id.to_owned()) {
+        let mut renewing = self.renewing.lock();
+        if idle_expiry - renewing.get(id).copied().unwrap_or(session.idle_expiry) < RENEW_AFTER_MS {
             return;
         }
+        renewing.insert(id.to_owned(), idle_expiry);
         let (store, id) = (Arc::clone(self), id.to_owned());
         tokio::spawn(async move {
             // After a failure, the next request tries again.
             store.commit(AlterConsoleSession::Renew { id: id.clone(), idle_expiry }).await;
-            store.renewing.lock().remove(&id);
+            let mut renewing = store.renewing.lock();
+            if renewing.get(&id) == Some(&idle_expiry) {
+                renewing.remove(&id);
+            }
         });
     }
 
@@ -152,7 +157,10 @@ impl SessionStore {
         if !is_current || self.ending.lock().contains(id) {
             return None;
         }
-        self.broker.image().security().console_sessions.get(id).cloned()
+        // Read first: a renewal ends only after the image has it.
+        let renewed = self.renewing.lock().get(id).copied().unwrap_or(0);
+        let session = self.broker.image().security().console_sessions.get(id).cloned()?;
+        Some(ConsoleSession { idle_expiry: session.idle_expiry.max(renewed), ..session })
     }
 
     async fn commit(&self, change: AlterConsoleSession) -> bool {
