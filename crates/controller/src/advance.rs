@@ -14,6 +14,10 @@ impl<Token> QuorumController<Token> {
     /// # Errors
     /// When the node must end.
     pub fn advance(&mut self, now: Now, random: &mut dyn RandomSource) -> Result<Turn<Token>, ControllerError> {
+        if let Some(record) = self.leading.and_then(|_| features::founding_record(&self.speculative, random)) {
+            // The next turn retries.
+            let _ = self.propose(&[record]);
+        }
         let effects = self.node.advance(now)?;
         let is_idle = effects == Effects::default();
         let Effects { installed_snapshot, committed, leadership, messages, snapshot_wanted, .. } = effects;
@@ -29,6 +33,7 @@ impl<Token> QuorumController<Token> {
                 Arc::make_mut(&mut self.committed).replay_entry(entry.data.clone())?;
             }
         }
+        self.node.set_founding_id(self.committed.founding_id());
         match leadership {
             Some(leadership) => self.change_leadership(now, random, leadership),
             None if self.leading.is_none() => self.speculative = Arc::clone(&self.committed),

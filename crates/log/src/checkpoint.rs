@@ -74,7 +74,7 @@ pub(crate) fn entries(bytes: &[u8]) -> Result<(usize, impl Iterator<Item = &str>
 
 fn parse_line(line: &str) -> Option<(TopicPartition, Offset)> {
     let mut words = line.split_ascii_whitespace();
-    let topic = words.next()?;
+    let topic = words.next().filter(|topic| crate::log_dir::is_topic_name(topic))?;
     let partition = PartitionIndex(words.next()?.parse().ok()?);
     let offset = Offset(words.next()?.parse().ok()?);
     words.next().is_none().then(|| (TopicPartition::new(topic, partition), offset))
@@ -106,7 +106,7 @@ mod tests {
         for text in ["", "0", "0\n", "0\n0\n"] {
             assert_eq!(read_text(text).expect("no entries"), Checkpoint::new(), "{text:?}");
         }
-        for text in ["\n", "1\n", "0\nx\n", "0\n1\n", "0\n0\na 0 1\n", "0\n1\na 0\n"] {
+        for text in ["\n", "1\n", "0\nx\n", "0\n1\n", "0\n0\na 0 1\n", "0\n1\na 0\n", "0\n1\n/ 0 1\n"] {
             assert!(matches!(read_text(text), Err(LogError::Malformed { .. })), "{text:?}");
         }
     }

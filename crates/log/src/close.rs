@@ -6,11 +6,10 @@ use std::sync::Arc;
 use stream_types::Offset;
 
 use crate::append::Undo;
+use crate::delete::{self, Mark};
 use crate::error::{Context, LogError};
 use crate::log::Log;
-use crate::log_dir::{self, Mark};
 use crate::name;
-use crate::open::remove_if_there;
 use crate::segment::Segment;
 use crate::sync::SyncWork;
 
@@ -74,7 +73,7 @@ impl Log {
             let Some((offset, name::SNAPSHOT)) = name::parse(&entry.name) else { continue };
             let is_at_segment = view.segments.binary_search_by_key(&offset, |segment| segment.base_offset).is_ok();
             if offset != end && !is_at_segment {
-                remove_if_there(&**self.disk(), &dir.join(&entry.name))?;
+                delete::remove_auxiliary(&**self.disk(), &dir.join(&entry.name))?;
             }
         }
         Ok(())
@@ -100,10 +99,9 @@ impl Log {
         }
     }
 
-    /// Gives the log's name free: its directory is marked as deleted, and no more than that, so that a topic of the same name can
-    /// be created at once. Returns where it is now, for [`log_dir::remove`]. Who reads is told that the topic is deleted; what is
-    /// being synced or compacted ends in the directory that it began in.
-    pub fn delete(self) -> Result<PathBuf, LogError> {
+    /// Frees the log's name: its directory is marked, and no more than that, so that a topic of the same name can be created at once.
+    /// Returns where it is now. Readers are told that the topic is deleted; a sync or compaction ends in the directory that it began in.
+    pub fn retire(self, mark: Mark) -> Result<PathBuf, LogError> {
         let segments = {
             let mut view = self.reader.view.write();
             view.is_deleted = true;
@@ -113,6 +111,6 @@ impl Log {
         for segment in segments {
             segment.retire();
         }
-        log_dir::mark(&**self.disk(), self.dir(), self.reader.topic_id, Mark::Deleted)
+        delete::mark(&**self.disk(), self.dir(), self.reader.topic_id, mark)
     }
 }

@@ -14,12 +14,12 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use stream_types::Offset;
 
+use crate::delete::{Cause, remove_auxiliary};
 use crate::dir_health::DirHealth;
 use crate::disk::{Disk, read_exact};
 use crate::error::{Context, LogError};
 use crate::log::{Active, Log};
 use crate::name;
-use crate::open::{remove_if_there, remove_segment};
 use crate::partition_metadata;
 use crate::reader::LogReader;
 use crate::segment::Segment;
@@ -152,7 +152,7 @@ impl LogCopy {
         if log_start < local_start {
             self.write(name::REMOTE_START, log_start.to_string().as_bytes())?;
         } else {
-            remove_if_there(&*self.disk, &self.dir.join(name::REMOTE_START))?;
+            remove_auxiliary(&*self.disk, &self.dir.join(name::REMOTE_START))?;
         }
         partition_metadata::write(&*self.disk, &self.dir, log.reader.topic_id)?;
         partition_metadata::open(&*self.disk, &self.dir)?.sync_data().context("sync a file in", &self.dir)?;
@@ -167,8 +167,9 @@ impl LogCopy {
         let gone: Vec<Offset> =
             self.segments.iter().filter(|(_, copied)| !is_there(copied)).map(|(base_offset, _)| *base_offset).collect();
         for base_offset in gone {
-            remove_segment(&*self.disk, &self.dir, base_offset)?;
-            remove_if_there(&*self.disk, &name::path(&self.dir, base_offset, name::SNAPSHOT))?;
+            let deletion = Cause::Copied.permit(base_offset..name::OFFSET_MAX, &self.dir)?;
+            deletion.remove_segment(&*self.disk, &self.dir, base_offset)?;
+            remove_auxiliary(&*self.disk, &name::path(&self.dir, base_offset, name::SNAPSHOT))?;
             if let Some(copied) = self.segments.remove(&base_offset) {
                 self.progress.bytes.fetch_sub(copied.bytes, Ordering::Relaxed);
             }

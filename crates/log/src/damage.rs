@@ -5,13 +5,17 @@
 use std::io;
 use std::sync::Arc;
 
-use stream_codec::batch::{BatchHeader, HEADER_BYTES};
+use stream_codec::batch::{BatchHeader, HEADER_BYTES, crc32c};
 use stream_types::Offset;
 
 use crate::disk::{DiskFile, read_up_to};
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 
 const SECTOR_BYTES: u64 = 512;
+/// In a batch, behind its checksum.
+const CHECKSUMMED_FROM: usize = 21;
+/// A larger last batch with a wrong length counts as torn.
+const BATCH_BYTES_MAX: u64 = 64 << 20;
 
 /// A segment's file.
 #[derive(Debug)]
@@ -41,6 +45,7 @@ impl SegmentFile {
         let is_torn = match next {
             // A wrong length looks like a short file, and the records of a torn batch may contain batches. Only real ones fill the file.
             Some(next) if is_short && self.is_intact_from(next)? => self.has_zeroed_sector(position, next)?,
+            None if is_short && self.has_wrong_length(position, &header)? => false,
             _ => is_short || self.has_zeroed_sector(position, position + claimed)?,
         };
         Ok(Diagnosis { is_torn, has_intact_batches: next.is_some() })
@@ -67,6 +72,17 @@ impl SegmentFile {
 
     pub(crate) fn scanner(&self, position: u64, chunk: usize) -> Scanner {
         Scanner::new(Arc::clone(&self.file), position, self.size, chunk)
+    }
+
+    /// Whether the rest of the file has the checksum of the batch at `position`, which is then complete.
+    fn has_wrong_length(&self, position: u64, header: &[u8]) -> io::Result<bool> {
+        let (Ok(header), rest) = (BatchHeader::parse(header), self.size - position) else { return Ok(false) };
+        if !(HEADER_BYTES as u64..=BATCH_BYTES_MAX).contains(&rest) {
+            return Ok(false);
+        }
+        let mut bytes = vec![0; rest as usize];
+        read_up_to(&*self.file, &mut bytes, position)?;
+        Ok(crc32c(&bytes[CHECKSUMMED_FROM..]) == header.crc)
     }
 
     fn is_intact_from(&self, position: u64) -> io::Result<bool> {

@@ -5,7 +5,6 @@
 //! [`RANGES_MAX`] ranges are kept in a file, which a log without such offsets does not have. Every other offset counts as a record:
 //! a large loss may be overstated, but no loss is invented or hidden.
 
-use std::io;
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
 use std::sync::Arc;
@@ -90,11 +89,7 @@ impl EmptyOffsets {
         }
         let _writing = self.writing.lock();
         *self.state.lock() = State::default();
-        let path = dir.join(FILE_NAME);
-        match disk.remove(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            removed => removed.context("remove", &path),
-        }
+        crate::delete::remove_auxiliary(disk, &dir.join(FILE_NAME))
     }
 
     /// The content of the file, if the log needs one.

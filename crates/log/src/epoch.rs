@@ -81,6 +81,18 @@ impl Epochs {
         true
     }
 
+    /// As [`Epochs::assign`], and drops the later epochs that contradict it.
+    pub(crate) fn assign_over(&mut self, epoch: LeaderEpoch, offset: Offset) {
+        self.0.retain(|entry| entry.epoch <= epoch || epoch.0 < 0);
+        self.assign(epoch, offset);
+    }
+
+    /// The epoch that wrote `offset`, and where the next begins.
+    pub(crate) fn span_of(&self, offset: Offset) -> (Option<LeaderEpoch>, Offset) {
+        let next = self.0.get(self.0.partition_point(|entry| entry.start_offset <= offset));
+        (self.epoch_of(offset), next.map_or(name::OFFSET_MAX, |next| next.start_offset))
+    }
+
     pub(crate) fn entries(&self) -> &[EpochStart] {
         &self.0
     }

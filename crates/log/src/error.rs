@@ -31,9 +31,9 @@ impl DiskError {
         is_no_space(&self.source)
     }
 
-    /// Whether a file cannot be read. Unlike a failed write, that says nothing about the other files of its directory.
+    /// Whether a file cannot be read, or not parsed. Unlike a failed write, that says nothing about the other files of its directory.
     pub fn is_damage(&self) -> bool {
-        self.operation == "read" && is_unreadable(&self.source)
+        self.operation == "read" && (is_unreadable(&self.source) || self.source.kind() == io::ErrorKind::InvalidData)
     }
 }
 
@@ -147,6 +147,15 @@ impl LogError {
     pub fn is_no_space(&self) -> bool {
         matches!(self, LogError::Disk(error) if error.is_no_space())
     }
+
+    /// Whether a file is damaged, so that a retry is of no use.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            LogError::Disk(error) => error.is_damage(),
+            LogError::Corrupt { .. } | LogError::Malformed { .. } => true,
+            _ => false,
+        }
+    }
 }
 
 impl ReadError {
@@ -159,7 +168,7 @@ impl ReadError {
     /// Whether the log's files are damaged, so that a retry on this replica is of no use.
     pub fn is_damage(&self) -> bool {
         match self {
-            ReadError::Corrupt { .. } => true,
+            ReadError::Corrupt { .. } | ReadError::Missing { .. } | ReadError::Unverified { .. } => true,
             ReadError::Disk(error) => is_unreadable(&error.source),
             _ => false,
         }
@@ -308,6 +317,18 @@ pub enum ReadError {
         position: u64,
         /// What is wrong with it.
         source: BatchError,
+    },
+    /// The offset is in a segment that is missing, or behind the end of one that is too short.
+    #[error("the records at offsets {} to {} are missing: a segment was removed or truncated", offsets.start, offsets.end.plus(-1))]
+    Missing {
+        /// All that are missing there.
+        offsets: std::ops::Range<Offset>,
+    },
+    /// A batch has failed [`crate::LogReader::verify`].
+    #[error("{reason}")]
+    Unverified {
+        /// How.
+        reason: String,
     },
     /// An earlier write or sync failed.
     #[error("log is offline: {reason}")]

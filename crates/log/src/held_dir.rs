@@ -38,7 +38,9 @@ impl HeldDir {
         self.dir.rename(from, to).context("rename", &self.path(from))
     }
 
+    /// As [`crate::delete::remove_auxiliary`].
     pub(crate) fn remove_if_there(&self, name: &str) -> Result<(), DiskError> {
+        assert!(!name.ends_with(crate::name::LOG), "removing a segment takes a cause");
         match self.dir.remove(name) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error).context("remove", &self.path(name)),
             _ => Ok(()),

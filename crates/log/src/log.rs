@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use parking_lot::{Mutex, RwLock};
@@ -18,6 +18,7 @@ use crate::disk::{DirEntry, Disk, DiskFile};
 use crate::empty_offsets::EmptyOffsets;
 use crate::epoch::Epochs;
 use crate::error::{AppendError, Context, DiskError, LogError};
+use crate::extent::{Continuity, Extent};
 use crate::journal::Journal;
 use crate::memory::MemoryBudget;
 use crate::name;
@@ -26,6 +27,7 @@ use crate::open::Cut;
 use crate::partition_metadata;
 use crate::producer::Producers;
 use crate::reader::{LogReader, Mark, Place, View};
+use crate::retain::RetentionRole;
 use crate::segment::{MaxTimestamp, Segment};
 use crate::set_aside::SetAside;
 use crate::sync::Dirty;
@@ -52,11 +54,12 @@ pub struct Log {
     pub(crate) is_compaction_cancelled: bool,
     /// When expiry was looked at last.
     pub(crate) last_expiry: Option<Now>,
-    /// See [`Log::set_trusts_clock`].
-    pub(crate) trusts_clock: bool,
+    pub(crate) retention_role: RetentionRole,
     /// What the tail cache's memory is part of.
     pub(crate) memory: Option<Arc<MemoryBudget>>,
     pub(crate) cut: Option<Cut>,
+    /// See [`Log::take_rebuilt`].
+    pub(crate) rebuilt: Vec<PathBuf>,
     /// Not reported yet.
     pub(crate) set_aside: Vec<SetAside>,
     /// See `gaps.rs`.
@@ -116,6 +119,8 @@ pub struct Recovery {
     /// The cluster has not enabled transactions, so those that an older release left open have no coordinator. A starting broker
     /// may have old metadata, so this alone abandons none.
     pub abandons_transactions: bool,
+    /// From the last checkpoint, unless an earlier release or Apache Kafka has run since.
+    pub extent: Option<Extent>,
 }
 
 pub(crate) struct Parts {
@@ -209,6 +214,7 @@ impl Log {
             tail: Tail::new(config.tail_cache_bytes_max),
             epochs: parts.epochs,
             remote: RemoteTier::default(),
+            continuity: Continuity::default(),
             offline: None,
             is_deleted: false,
             dir: Arc::clone(&parts.dir),
@@ -235,9 +241,10 @@ impl Log {
             is_compacting: false,
             is_compaction_cancelled: false,
             last_expiry: None,
-            trusts_clock: true,
+            retention_role: RetentionRole::Leader,
             memory: None,
             cut: None,
+            rebuilt: Vec::new(),
             set_aside: Vec::new(),
             compacted_end: OffsetFile::new(name::COMPACTED_END),
             journal: None,
@@ -252,6 +259,11 @@ impl Log {
     /// What was cut off when the log was opened.
     pub fn cut_off(&self) -> Option<&Cut> {
         self.cut.as_ref()
+    }
+
+    /// The files that contradicted the batches when the log was opened, and were built again.
+    pub fn take_rebuilt(&mut self) -> Vec<PathBuf> {
+        std::mem::take(&mut self.rebuilt)
     }
 
     /// What recovery and truncation have set aside since the last call.

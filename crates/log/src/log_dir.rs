@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use stream_types::{NodeId, PartitionIndex, TopicPartition, Uuid};
 
-use crate::disk::{DirEntry, Disk, DiskLock};
+use crate::disk::{Disk, DiskLock};
 use crate::error::{Context, LogError};
 use crate::journal::GUARDED_VERSION;
 
@@ -17,8 +17,6 @@ pub const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 pub const META_PROPERTIES: &str = "meta.properties";
 
 pub(crate) const FILE_BYTES_MAX: usize = 64 * 1024;
-/// Longest name of a directory (Linux: NAME_MAX).
-const FILE_NAME_BYTES_MAX: usize = 255;
 
 /// The content of `meta.properties`, version 1 (KIP-631).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -89,8 +87,9 @@ pub fn write_meta_properties(disk: &dyn Disk, log_dir: &Path, meta: &MetaPropert
 /// is known as one: call it before a log is opened.
 pub fn take_clean_shutdown(disk: &dyn Disk, log_dir: &Path) -> Result<bool, LogError> {
     let path = log_dir.join(CLEAN_SHUTDOWN);
-    match disk.remove(&path) {
-        Ok(()) => {
+    match disk.file_len(&path) {
+        Ok(_) => {
+            crate::delete::remove_auxiliary(disk, &path)?;
             disk.sync_dir(log_dir).context("sync", log_dir)?;
             Ok(true)
         }
@@ -136,81 +135,16 @@ pub fn parse_partition_dir(name: &str) -> Option<TopicPartition> {
     Some(TopicPartition::new(topic, PartitionIndex(partition.parse().ok()?)))
 }
 
-fn is_topic_name(topic: &str) -> bool {
+pub(crate) fn is_topic_name(topic: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     !matches!(topic, "" | "." | "..") && topic.bytes().all(is_allowed)
-}
-
-/// Why a directory is no partition any more; it says so in its name, in Kafka's words.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mark {
-    /// Its topic is deleted: the directory is to be removed.
-    Deleted,
-    /// Nobody knows its topic: it is kept for whoever looks after the machine.
-    Stray,
-}
-
-impl Mark {
-    fn suffix(self) -> &'static str {
-        match self {
-            Mark::Deleted => "-delete",
-            Mark::Stray => "-stray",
-        }
-    }
-}
-
-/// Renames the directory of a partition of the topic with this id, so that it is none any more; where it is then. Not durable
-/// before the log directory is synced: until then a power loss brings the partition back.
-pub fn mark(disk: &dyn Disk, dir: &Path, topic_id: Uuid, mark: Mark) -> Result<PathBuf, LogError> {
-    let mut id = topic_id;
-    let mut marked = marked_as(dir, id, mark);
-    // The partition was here before, and its files are still being removed.
-    while disk.list(&marked).is_ok() {
-        id = Uuid((u128::from_be_bytes(id.0).wrapping_add(1)).to_be_bytes());
-        marked = marked_as(dir, id, mark);
-    }
-    disk.rename(dir, &marked).context("rename", dir)?;
-    Ok(marked)
-}
-
-/// What the directory of a partition is called once it is marked, with an id that tells it from others of its name.
-pub fn marked_as(dir: &Path, id: Uuid, mark: Mark) -> PathBuf {
-    let name = dir.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    let (topic, partition) = name.rsplit_once('-').unwrap_or((name, ""));
-    let hex: String = id.0.iter().map(|byte| format!("{byte:02x}")).collect();
-    let end = format!("-{partition}.{hex}{}", mark.suffix());
-    // The id is enough to tell topics apart whose names are too long for this.
-    let kept = topic.len().min(FILE_NAME_BYTES_MAX - end.len());
-    dir.with_file_name(format!("{}{end}", topic.get(..kept).unwrap_or_default()))
-}
-
-/// Directories that are marked as deleted, and were not removed before the process ended.
-pub fn deleted(disk: &dyn Disk, log_dir: &Path) -> Result<Vec<PathBuf>, LogError> {
-    let entries = disk.list(log_dir).context("list", log_dir)?;
-    let is_deleted =
-        |entry: &DirEntry| entry.is_dir && entry.name.ends_with(Mark::Deleted.suffix()) && entry.name.contains('.');
-    Ok(entries.into_iter().filter(is_deleted).map(|entry| log_dir.join(entry.name)).collect())
-}
-
-/// Removes directories that are marked as deleted, for good. May take its time. Returns those in which a compaction that has not noticed
-/// yet has just written something: they are to be removed again.
-pub fn remove(disk: &dyn Disk, log_dir: &Path, deleted: &[PathBuf]) -> Result<Vec<PathBuf>, LogError> {
-    // Only when the marks are durable: half of a partition must not be taken for a whole one after a power loss.
-    disk.sync_dir(log_dir).context("sync", log_dir)?;
-    let mut left = Vec::new();
-    for dir in deleted {
-        match disk.remove_dir_all(dir) {
-            Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => left.push(dir.clone()),
-            result => result.context("remove", dir)?,
-        }
-    }
-    Ok(left)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::checkpoint::{self, Checkpoint};
+    use crate::delete::{Cause, Mark, mark, marked, remove_marked};
     use crate::disk::file::FileDisk;
     use crate::scratch::Scratch;
     use stream_types::Offset;
@@ -270,9 +204,9 @@ mod tests {
         for name in ["b-0", "a-1", "a-0.00ff-delete", "hanzo-metadata"] {
             std::fs::create_dir(scratch.path().join(name)).expect("creates");
         }
-        let marked = deleted(&FileDisk, scratch.path()).expect("lists");
+        let marked = marked(&FileDisk, scratch.path()).expect("lists").deleted;
         assert_eq!(marked, [scratch.path().join("a-0.00ff-delete")]);
-        remove(&FileDisk, scratch.path(), &marked).expect("removes");
+        remove_marked(&FileDisk, scratch.path(), &marked).expect("removes");
         assert!(!marked[0].exists());
         let found = partitions(&FileDisk, scratch.path()).expect("lists");
         let names: Vec<_> = found.iter().map(|(partition, _)| partition.to_string()).collect();
@@ -284,8 +218,8 @@ mod tests {
         let scratch = Scratch::new();
         let id = Uuid([0xab; 16]);
         let long = "n".repeat(249);
-        for (name, mark_as) in [("a-1", Mark::Deleted), ("a-2", Mark::Stray), (&format!("{long}-1234"), Mark::Deleted)]
-        {
+        let deleted = Mark::Deleted(Cause::TopicDeleted { topic_id: id });
+        for (name, mark_as) in [("a-1", deleted), ("a-2", Mark::Stray), (&format!("{long}-1234"), deleted)] {
             let dir = scratch.path().join(name);
             std::fs::create_dir(&dir).expect("creates");
             let marked = mark(&FileDisk, &dir, id, mark_as).expect("renames");
@@ -293,6 +227,6 @@ mod tests {
             let name = marked.file_name().and_then(|name| name.to_str()).expect("has a name");
             assert!(name.contains(&"ab".repeat(16)) && parse_partition_dir(name).is_none(), "{name}");
         }
-        assert_eq!(deleted(&FileDisk, scratch.path()).expect("lists").len(), 2);
+        assert_eq!(marked(&FileDisk, scratch.path()).expect("lists").deleted.len(), 2);
     }
 }

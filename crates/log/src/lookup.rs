@@ -31,14 +31,17 @@ impl LogReader {
     pub fn offset_for_time(&self, timestamp: i64, bound: ReadBound) -> Result<Option<TimestampOffset>, ReadError> {
         let (segments, log_start, limit) = self.lookup_range(bound)?;
         for segment in &segments {
-            let max = segment.max_timestamp().context("read", &segment.log_path())?;
-            if max.is_none_or(|max| max.timestamp < timestamp) {
+            // A wrong time index must not make a consumer skip records.
+            let is_earlier = || segment.known_timestamp().map(|max| max < Some(timestamp));
+            let is_skipped = || Ok(is_earlier()? && segment.verify_timestamp().and_then(|()| is_earlier())?);
+            if is_skipped().context("read", &segment.log_path())? {
                 continue;
             }
             let entry = segment
                 .time_index
                 .last_where(|entry| entry.timestamp < timestamp)
-                .context("read", segment.time_index.path())?;
+                .context("read", segment.time_index.path())?
+                .filter(|entry| segment.position_of_time_entry(*entry, segment.size()).is_some());
             // The batch of the entry has smaller timestamps only, and so has everything before it.
             let from =
                 entry.map_or(segment.base_offset, |entry| segment.base_offset.plus(entry.relative_offset.into()));

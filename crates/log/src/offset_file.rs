@@ -25,7 +25,11 @@ pub(crate) struct OffsetFile {
 
 impl OffsetFile {
     pub(crate) fn new(name: &'static str) -> OffsetFile {
-        OffsetFile { name, offset: AtomicI64::new(0), writing: Mutex::new(()) }
+        OffsetFile::with(name, Offset::ZERO)
+    }
+
+    pub(crate) fn with(name: &'static str, offset: Offset) -> OffsetFile {
+        OffsetFile { name, offset: AtomicI64::new(offset.get()), writing: Mutex::new(()) }
     }
 
     pub(crate) fn load(&self, disk: &dyn Disk, dir: &Path) -> Result<(), LogError> {

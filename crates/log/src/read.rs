@@ -16,6 +16,7 @@ use crate::disk::{DiskFile, read_exact};
 use crate::error::{Context, DiskError, ReadError};
 use crate::reader::{LogReader, Mark, Place, ReadBound, View};
 use crate::segment::{Located, Segment};
+use crate::verify::RangeError;
 
 /// A read from memory in more pieces than this is made from the file instead.
 const TAIL_PIECES_MAX: usize = 128;
@@ -142,14 +143,32 @@ impl LogReader {
         }
     }
 
-    /// As [`LogReader::read`], with the bytes read and cut into whole batches, whose checksums are not
-    /// looked at.
+    /// As [`LogReader::read`], with the bytes read and cut into whole batches. Their offsets are verified; a wrong checksum is left to the
+    /// caller.
     pub fn read_batches(&self, offset: Offset, max_bytes: usize, bound: ReadBound) -> Result<Vec<Batch>, ReadError> {
         let slice = self.read(offset, max_bytes, bound, true)?;
+        if let [SlicePart::File { file, position, len }] = &slice.parts[..]
+            && !file.trusted().is_some_and(|trusted| trusted.contains(*position..position + *len as u64))
+            && let Err(error @ RangeError::WrongOffset { .. }) = self.verify(offset, file, *position, *len)
+        {
+            return Err(ReadError::Unverified { reason: error.to_string() });
+        }
         let bytes = slice.to_bytes().context("read", &self.dir())?;
         let mut batches = Vec::new();
         for batch in BatchIter::new(bytes) {
             batches.push(batch.map_err(|source| self.corrupt(offset, source))?);
+        }
+        Ok(batches)
+    }
+
+    /// As [`LogReader::read_batches`], with the checksums verified too.
+    pub fn read_intact(&self, offset: Offset, max_bytes: usize, bound: ReadBound) -> Result<Vec<Batch>, ReadError> {
+        let batches = self.read_batches(offset, max_bytes, bound)?;
+        for batch in &batches {
+            stream_codec::batch::check_checksum(batch.bytes(), batch.header()).map_err(|error| {
+                let reason = format!("the batch at offset {} is damaged: {error}", batch.header().base_offset);
+                ReadError::Unverified { reason }
+            })?;
         }
         Ok(batches)
     }
@@ -167,6 +186,9 @@ impl LogReader {
         if offset < view.log_start || offset > view.end.offset {
             return Err(ReadError::OffsetOutOfRange { offset, log_start: view.log_start, log_end: view.end.offset });
         }
+        if let Some(missing) = view.missing().find(|missing| missing.contains(&offset)) {
+            return Err(ReadError::Missing { offsets: missing.clone() });
+        }
         let local_start = view.local_start();
         if offset < local_start {
             return Err(ReadError::Tiered { offset, local_start });
@@ -181,7 +203,8 @@ impl LogReader {
         }
         let first = view.segment_index(offset);
         let segments = view.segments.get(first..).unwrap_or_default();
-        let wanted = segments.iter().take_while(|segment| segment.base_offset < limit.offset());
+        let end = view.missing().find(|missing| missing.start > offset).map_or(limit.offset(), |missing| missing.start);
+        let wanted = segments.iter().take_while(|segment| segment.base_offset < limit.offset().min(end));
         Ok(Plan::File(wanted.cloned().collect(), limit))
     }
 
@@ -275,14 +298,17 @@ impl LogReader {
     ) -> io::Result<Option<(u64, Offset)>> {
         let target = u32::try_from(start + wanted).unwrap_or(u32::MAX);
         let entry = segment.offset_index.last_where(|entry| entry.position <= target)?;
-        let position = match entry.map(|entry| u64::from(entry.position)) {
-            Some(position) if position >= start + (wanted / 2).max(first_size as u64) => position,
-            _ => start + first_size as u64,
-        };
-        if position - start < wanted / 2 {
+        let entry = entry.filter(|entry| u64::from(entry.position) >= start + (wanted / 2).max(first_size as u64));
+        let position = entry.map_or(start + first_size as u64, |entry| entry.position.into());
+        if !(wanted / 2..=wanted).contains(&(position - start)) {
             return Ok(None);
         }
         let Some(header) = header_at(file, position)? else { return Ok(None) };
+        // An index has no checksum. Nor has the base offset, and a reader that went on at a wrong one would skip records.
+        let indexed = entry.map(|entry| segment.base_offset.plus(entry.relative_offset.into()));
+        if indexed.is_some_and(|indexed| indexed.0 - i64::from(header.last_offset_delta) != header.base_offset.0) {
+            return Ok(None);
+        }
         let batch_size = Some(header.size());
         self.remember(Hint { segment: Arc::downgrade(segment), offset: header.base_offset, position, batch_size });
         Ok(Some((position - start, header.base_offset)))

@@ -19,6 +19,7 @@ use crate::disk::Disk;
 use crate::empty_offsets::EmptyOffsets;
 use crate::epoch::Epochs;
 use crate::error::ReadError;
+use crate::extent::Continuity;
 use crate::offset_file::OffsetFile;
 use crate::producer::{ActiveProducer, Producers, Verdict};
 use crate::read::Hint;
@@ -75,6 +76,7 @@ pub(crate) struct View {
     pub(crate) tail: Tail,
     pub(crate) epochs: Epochs,
     pub(crate) remote: RemoteTier,
+    pub(crate) continuity: Continuity,
     pub(crate) offline: Option<String>,
     /// The topic was deleted: segments are still listed, but their files can no longer be opened.
     pub(crate) is_deleted: bool,
@@ -244,6 +246,12 @@ impl LogReader {
             segment,
             position,
         })
+    }
+
+    /// Records from here on are known not to be committed, as far as this replica has heard. A checkpoint may be older than the log.
+    pub fn uncommitted_from(&self) -> Offset {
+        let view = self.view.read();
+        view.high_watermark.offset().max(self.opened_at.min(view.end.offset))
     }
 
     /// The offset below which every transaction has a committed marker, at most the high watermark.

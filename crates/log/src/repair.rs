@@ -12,9 +12,11 @@ use stream_codec::batch::{BatchBuilder, BatchHeader};
 use stream_types::{LeaderEpoch, Offset, Uuid, WallMillis};
 
 use crate::damage::SegmentFile;
+use crate::delete::Cause;
 use crate::disk::{Disk, DiskFile, copy_range};
 use crate::epoch::Epochs;
 use crate::error::{Context, DiskError, LogError};
+use crate::extent::Extent;
 use crate::held_dir::HeldDir;
 use crate::log::{Active, Recovery};
 use crate::name;
@@ -22,11 +24,14 @@ use crate::offset_file::OffsetFile;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
 use crate::set_aside::{SetAsideReason, SetAsideWriter};
+use crate::verify::{RangeError, check_epoch};
 
 /// Kafka's default of `index.interval.bytes`.
 const INDEX_INTERVAL_BYTES: u32 = 4096;
 /// A segment that is being written without its damage.
 const REPAIRED: &str = ".repaired";
+/// In a batch, behind its base offset and its length.
+const EPOCH_POSITION: u64 = 12;
 
 /// Consecutive offsets without an intact batch.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -39,6 +44,16 @@ pub struct Loss {
     pub bytes: Range<u64>,
 }
 
+/// A batch whose leader epoch contradicts the log's epochs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct WrongEpoch {
+    /// Its base offset.
+    pub offset: Offset,
+    segment: Offset,
+    position: u64,
+    expected: LeaderEpoch,
+}
+
 /// What a repair does, found by reading the whole log.
 #[derive(Debug)]
 pub struct RepairPlan {
@@ -48,14 +63,21 @@ pub struct RepairPlan {
     pub kept_records: u64,
     /// The offset of the next record.
     pub log_end: Offset,
-    /// Whether `leader-epoch-checkpoint` cannot be read, and is written from the batches.
+    /// Whether `leader-epoch-checkpoint` is damaged, and is written from the batches.
     pub rebuilds_epochs: bool,
+    /// Batches that are intact but for their leader epoch, which no checksum covers. They get the one of the checkpoint.
+    pub wrong_epochs: Vec<WrongEpoch>,
     disk: Arc<dyn Disk>,
     dir: Arc<Path>,
     segments: Vec<Offset>,
     /// The offset after the last intact batch.
     intact_end: Offset,
+    /// As the batches have them.
     epochs: Epochs,
+    do_epochs_ascend: bool,
+    /// As the next start will have them.
+    stored_epochs: Epochs,
+    extent: Option<Extent>,
 }
 
 impl RepairPlan {
@@ -67,18 +89,26 @@ impl RepairPlan {
         let segments = name::segments(&disk.list(dir).context("list", dir)?);
         let compacted_end = OffsetFile::new(name::COMPACTED_END);
         compacted_end.load(&*disk, dir)?;
-        let gaps_end = compacted_end.get().max(recovery.first_dirty).max(recovery.log_start);
+        let known_gaps_end = recovery.extent.map_or(recovery.first_dirty, |extent| extent.gaps_end);
+        let gaps_end = compacted_end.get().max(known_gaps_end).max(recovery.log_start);
         let start = segments.first().copied().unwrap_or(recovery.log_start);
+        let missing = recovery.extent.and_then(|extent| extent.missing_before(start, recovery.log_start));
+        let missing = missing.filter(|missing| missing.end > compacted_end.get());
+        let stored_epochs = Epochs::load(&*disk, dir);
         let mut plan = RepairPlan {
-            losses: Vec::new(),
+            losses: Vec::from_iter(missing.map(|offsets| Loss { offsets, segment: None, bytes: 0..0 })),
             kept_records: 0,
             log_end: start,
-            rebuilds_epochs: matches!(Epochs::load(&*disk, dir), Err(LogError::Malformed { .. })),
+            rebuilds_epochs: stored_epochs.as_ref().is_err_and(LogError::is_damage),
+            wrong_epochs: Vec::new(),
             disk,
             dir: dir.into(),
             segments: segments.clone(),
             intact_end: start,
             epochs: Epochs::default(),
+            stored_epochs: stored_epochs.unwrap_or_default(),
+            do_epochs_ascend: true,
+            extent: recovery.extent,
         };
         let known_end = recovery.recovery_point.max(recovery.high_watermark);
         for (index, base) in segments.iter().enumerate() {
@@ -89,6 +119,10 @@ impl RepairPlan {
                 plan.lose(next_base, None, 0..0);
             }
         }
+        // Batches that agree with each other outweigh the checkpoint.
+        if plan.wrong_epochs.len() > 1 && plan.do_epochs_ascend {
+            (plan.rebuilds_epochs, plan.wrong_epochs, plan.stored_epochs) = (true, Vec::new(), plan.epochs.clone());
+        }
         if recovery.recovery_point > plan.log_end.max(gaps_end) {
             plan.lose(known_end, None, 0..0);
         }
@@ -97,7 +131,7 @@ impl RepairPlan {
 
     /// Whether there is nothing to repair.
     pub fn is_empty(&self) -> bool {
-        self.losses.is_empty() && !self.rebuilds_epochs
+        self.losses.is_empty() && self.wrong_epochs.is_empty() && !self.rebuilds_epochs
     }
 
     fn open(&self, base_offset: Offset) -> io::Result<SegmentFile> {
@@ -115,7 +149,7 @@ impl RepairPlan {
         let (segment, path) = (self.open(base)?, name::path(&self.dir, base, name::LOG));
         self.log_end = self.log_end.max(base);
         let (mut position, mut damaged_from) = (0, None);
-        let mut batches = IntactBatches::new(&segment);
+        let mut batches = IntactBatches::from(&segment, 0);
         let mut current = batches.next()?;
         while let Some((at, header)) = current {
             current = batches.next()?;
@@ -124,7 +158,8 @@ impl RepairPlan {
             }
             position = at + header.size() as u64;
             // The checksum does not cover the base offset. One that is too high runs into the next batch or segment.
-            let limit = current.map(|(_, next)| next.base_offset).or(next_base).filter(|limit| *limit > self.log_end);
+            let limit = current.map(|(_, next)| next.base_offset).or(next_base).or(Some(known_end));
+            let limit = limit.filter(|limit| *limit > self.log_end);
             let has_jumped =
                 header.base_offset > self.log_end && limit.is_some_and(|limit| limit < header.next_offset());
             if header.base_offset < self.log_end || has_jumped {
@@ -134,6 +169,7 @@ impl RepairPlan {
             if let Some(from) = damaged_from.take() {
                 self.lose(header.base_offset, Some(path.clone()), from..at);
             }
+            self.compare_epoch(base, at, &header);
             self.epochs.assign(header.partition_leader_epoch, header.base_offset);
             self.kept_records += u64::try_from(header.record_count).unwrap_or(0);
             (self.log_end, self.intact_end) = (header.next_offset(), header.next_offset());
@@ -142,6 +178,20 @@ impl RepairPlan {
             self.lose(next_base.unwrap_or(known_end), Some(path), from..segment.size);
         }
         Ok(())
+    }
+
+    fn compare_epoch(&mut self, segment: Offset, position: u64, header: &BatchHeader) {
+        self.do_epochs_ascend &= self.epochs.latest() <= Some(header.partition_leader_epoch);
+        // The checkpoint may lack the latest epochs.
+        let is_latest = self.stored_epochs.entries().last().is_none_or(|last| last.start_offset <= header.base_offset);
+        if is_latest && !self.extent.is_some_and(|extent| extent.contradicts_epoch(header)) {
+            self.stored_epochs.assign(header.partition_leader_epoch, header.base_offset);
+        }
+        if let Err(RangeError::WrongEpoch { offset, expected, .. }) =
+            check_epoch(header, self.stored_epochs.epoch_of(header.last_offset()))
+        {
+            self.wrong_epochs.push(WrongEpoch { offset, segment, position, expected });
+        }
     }
 
     /// Repairs the log, whose directory must not count as shut down cleanly. Returns where the damaged bytes are.
@@ -153,6 +203,7 @@ impl RepairPlan {
         if self.rebuilds_epochs {
             dir.replace(name::EPOCH_CHECKPOINT, self.epochs.to_text().as_bytes())?;
         }
+        self.wrong_epochs.iter().try_for_each(|batch| self.correct_epoch(batch))?;
         let Some(last) = self.losses.last() else { return Ok(Vec::new()) };
         // Recovery accepts the gaps from now on, as it does those of compaction.
         let compacted_end = OffsetFile::new(name::COMPACTED_END);
@@ -180,9 +231,17 @@ impl RepairPlan {
         Ok(entries)
     }
 
+    fn correct_epoch(&self, batch: &WrongEpoch) -> Result<(), DiskError> {
+        let path = name::path(&self.dir, batch.segment, name::LOG);
+        let file = self.disk.open(&path).context("open", &path)?;
+        let deletion = Cause::Accepted.permit(batch.offset..batch.offset, &self.dir)?;
+        let written = deletion.overwrite(&*file, &batch.expected.get().to_be_bytes(), batch.position + EPOCH_POSITION);
+        written.and_then(|()| file.sync_data()).context("write", &path)
+    }
+
     /// In a segment of its own. If there is one at `offset` already, it has no intact batch.
     fn write_empty_batch(&self, dir: &HeldDir, offset: Offset) -> Result<(), LogError> {
-        let epoch = Epochs::load(&*self.disk, &self.dir)?.epoch_of(offset).unwrap_or(LeaderEpoch::NONE);
+        let epoch = self.stored_epochs.epoch_of(offset).unwrap_or(LeaderEpoch::NONE);
         let batch = BatchBuilder::new().base_offset(offset).leader_epoch(epoch).last_offset_delta(0).build();
         self.remove_indexes(dir, offset)?;
         Ok(dir.replace(&name::file(offset, name::LOG), &batch.expect("an empty batch is not too large"))?)
@@ -192,8 +251,7 @@ impl RepairPlan {
         let mut writer =
             SetAsideWriter::new(&*self.disk, &self.dir, topic_id, SetAsideReason::Unreadable, loss.offsets.start)?;
         writer.copy(segment, loss.bytes.clone(), 0)?;
-        let kept = writer.finish().filter(|kept| kept.dropped_bytes == 0).map(|kept| kept.dir);
-        kept.ok_or_else(|| DiskError::new("set records aside from", &self.dir, io::ErrorKind::StorageFull.into()))
+        Ok(writer.finish().expect("a loss in a segment has bytes").dir)
     }
 
     fn rewrite(&self, dir: &HeldDir, segment: &SegmentFile, losses: &[&Loss]) -> Result<(), LogError> {
@@ -210,7 +268,7 @@ impl RepairPlan {
             return Err(DiskError::new("write", &dir.path(&temporary), error).into());
         }
         self.remove_indexes(dir, segment.base_offset)?;
-        Ok(dir.rename(&temporary, &log)?)
+        Ok(Cause::Accepted.permit(segment.base_offset..self.log_end, &self.dir)?.replace(dir, &temporary, &log)?)
     }
 
     /// They have the old positions. A segment without any is only slower.
@@ -225,7 +283,7 @@ impl RepairPlan {
         let file = self.open(base)?;
         let segment = Arc::new(Segment::without_indexes(&self.disk, &self.dir, base, file.size));
         let mut active = Active::new(Arc::clone(&segment), WallMillis(0));
-        let mut batches = IntactBatches::new(&file);
+        let mut batches = IntactBatches::from(&file, 0);
         while let Some((position, header)) = batches.next()? {
             active.index(&header, position, INDEX_INTERVAL_BYTES);
         }
@@ -236,17 +294,17 @@ impl RepairPlan {
 }
 
 /// The batches of a segment whose checksums match, with their positions.
-struct IntactBatches<'a> {
+pub(crate) struct IntactBatches<'a> {
     segment: &'a SegmentFile,
     scanner: Scanner,
 }
 
 impl<'a> IntactBatches<'a> {
-    fn new(segment: &'a SegmentFile) -> Self {
-        IntactBatches { segment, scanner: segment.scanner(0, WALK_CHUNK_BYTES) }
+    pub(crate) fn from(segment: &'a SegmentFile, position: u64) -> Self {
+        IntactBatches { segment, scanner: segment.scanner(position, WALK_CHUNK_BYTES) }
     }
 
-    fn next(&mut self) -> io::Result<Option<(u64, BatchHeader)>> {
+    pub(crate) fn next(&mut self) -> io::Result<Option<(u64, BatchHeader)>> {
         loop {
             let position = self.scanner.position();
             match self.scanner.step_checked()? {

@@ -6,7 +6,7 @@
 //!   active segment too, a new one is begun first. The timestamp is that of a batch whose checksum matches, not the time index's.
 //!   A segment without one ages from its last modification, as in Apache Kafka.
 //!
-//! A tiered log has local limits instead, keeps its log start, and deletes only closed segments that are uploaded (`tiered/`).
+//! Only a leader advances the log start ([`RetentionRole`]). A tiered log has local limits instead, keeps its log start, and deletes only closed segments that are uploaded (`tiered/`).
 //! There a timestamp in the future counts as none (KAFKA-20609).
 //!
 //! The wall clock decides, but when it has jumped since the last check, compared with the monotonic
@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use stream_types::{Now, Offset, WallMillis};
 
+use crate::delete::{Cause, Deletion};
 use crate::empty_offsets::Expiry;
 use crate::error::{Context, LogError};
 use crate::held_dir::HeldDir;
@@ -44,6 +45,17 @@ pub enum RetentionHold {
         /// The offset after the segment.
         end: Offset,
     },
+}
+
+/// What retention may delete on this replica. Every replica deletes below its log start, and what is in tiered storage.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RetentionRole {
+    /// It advances the log start by time and by size.
+    Leader,
+    /// By size only, because its clock may be ahead.
+    LeaderWithoutClock,
+    /// Not at all: if it became the leader, it would pass its start on to all replicas.
+    Follower,
 }
 
 /// What a timestamp from the time index is good for.
@@ -100,10 +112,25 @@ impl LogReader {
 }
 
 impl Log {
-    /// Whether this broker's clock may advance the log start. A follower's must not: the next leader passes its start on to all replicas.
-    /// It still deletes below its leader's start, by size, and what is in tiered storage.
-    pub fn set_trusts_clock(&mut self, trusts_clock: bool) {
-        self.trusts_clock = trusts_clock;
+    /// For the following retention checks.
+    pub fn set_retention_role(&mut self, role: RetentionRole) {
+        self.retention_role = role;
+    }
+
+    /// Lets the next checkpoint say which segments are about to go, so that a start does not miss them. Whether there are any.
+    /// [`Log::announced_end`] is the limit for the expiry that follows that checkpoint.
+    pub fn announce_expiry(&mut self, now: Now, high_watermark: Offset) -> Result<bool, LogError> {
+        self.check_online()?;
+        let count = if self.is_compacting { 0 } else { self.count_expired(now, high_watermark, Ageing::Planning)? };
+        let mut view = self.reader.view.write();
+        let end = view.segments.get(count).map_or(view.end.offset, |kept| kept.base_offset);
+        view.continuity.expiring_end = if count > 0 { end } else { Offset::ZERO };
+        Ok(count > 0)
+    }
+
+    /// See [`Log::announce_expiry`].
+    pub fn announced_end(&self) -> Offset {
+        self.reader.view.read().continuity.expiring_end
     }
 
     /// What [`Log::expire`] would delete, if anything. Given [`Expiry::end`] as the high watermark, it deletes no more than that.
@@ -129,7 +156,7 @@ impl Log {
             self.reader.producers.lock().expire(now.wall, expiration);
         }
         if self.is_compacting {
-            return self.take_out(0);
+            return self.take_out(0, high_watermark);
         }
         let ageing = if may_age { Ageing::Deleting } else { Ageing::Off };
         let mut count = self.count_expired(now, high_watermark, ageing)?;
@@ -139,7 +166,7 @@ impl Log {
         } else {
             count = count.min(segment_count - 1);
         }
-        self.take_out(count)
+        self.take_out(count, high_watermark)
     }
 
     fn clock_has_jumped(&mut self, now: Now) -> bool {
@@ -169,13 +196,14 @@ impl Log {
                 break;
             }
             let is_below_start = !is_active && end <= log_start;
-            let is_excess = excess > 0 && segment.size() <= excess;
+            let keeps_start = tiered_limit.is_some() || end <= log_start;
+            let may_advance = keeps_start || self.retention_role != RetentionRole::Follower;
+            let is_excess = may_advance && excess > 0 && segment.size() <= excess;
             if !is_below_start && tiered_limit.is_some_and(|limit| is_active || end > limit) {
                 break;
             }
             if !(is_below_start || is_excess) {
-                let may_age =
-                    ageing != Ageing::Off && (self.trusts_clock || tiered_limit.is_some() || end <= log_start);
+                let may_age = ageing != Ageing::Off && (keeps_start || self.retention_role == RetentionRole::Leader);
                 if may_age && ageing == Ageing::Deleting && self.is_expired(segment, limits.ms, now.wall)? {
                     segment.verify_timestamp().context("read", &segment.log_path())?;
                 }
@@ -221,14 +249,25 @@ impl Log {
             return Ok(Some(RetentionHold::NotUploaded));
         }
         let timestamp = oldest.known_timestamp().context("read", &oldest.log_path())?;
+        // An expired one stays for a reason that is reported elsewhere, or only until the next check.
+        let timestamp = timestamp.filter(|timestamp| now.0.saturating_sub(*timestamp) <= retention_ms);
+        let timestamp = timestamp.filter(|_| self.retention_role != RetentionRole::LeaderWithoutClock);
         Ok(timestamp.map(|timestamp| RetentionHold::Timestamp { timestamp, end }))
     }
 
     /// Takes the `count` oldest segments out of the log; at least one stays.
-    fn take_out(&mut self, count: usize) -> Result<Removal, LogError> {
+    fn take_out(&mut self, count: usize, high_watermark: Offset) -> Result<Removal, LogError> {
         // Before anything changes, because there may be too many open files.
         let dir = (count > 0).then(|| HeldDir::open(&**self.disk(), self.dir())).transpose()?;
         let first = self.reader.view.read().segments.get(count).expect("the active segment stays").base_offset;
+        let cause = match (self.reader.log_start(), self.tiered_limit()) {
+            (start, _) if first <= start => Cause::LogStart { start },
+            (_, Some(end)) => Cause::Uploaded { end },
+            (start, None) if self.retention_role == RetentionRole::Follower => Cause::LogStart { start },
+            (_, None) => Cause::Retention { end: high_watermark },
+        };
+        let deletion = cause
+            .permit(self.reader.local_start().min(first)..if count > 0 { first } else { Offset::ZERO }, self.dir())?;
         let start = if count > 0 { self.prepare_local_deletion(first)? } else { Offset::ZERO };
         let taken: Vec<_> = {
             let mut view = self.reader.view.write();
@@ -244,18 +283,18 @@ impl Log {
         let mut removal = Removal { segment_count: taken.len(), bytes: 0, dir, names: Vec::new() };
         for segment in taken {
             removal.bytes += segment.size();
-            self.put_aside(&segment, &mut removal.names)?;
+            self.put_aside(deletion, &segment, &mut removal.names)?;
         }
         Ok(removal)
     }
 
     /// Renames a segment's files so that they no longer look like a segment.
-    fn put_aside(&mut self, segment: &Segment, names: &mut Vec<String>) -> Result<(), LogError> {
+    fn put_aside(&mut self, deletion: Deletion, segment: &Segment, names: &mut Vec<String>) -> Result<(), LogError> {
         segment.retire();
         for suffix in name::SEGMENT_SUFFIXES.into_iter().chain([name::SNAPSHOT]) {
             let path = name::path(self.dir(), segment.base_offset, suffix);
             let aside = name::file(segment.base_offset, &format!("{suffix}{}", name::EXPIRED));
-            match self.disk().rename(&path, &self.dir().join(&aside)) {
+            match deletion.rename(&**self.disk(), &path, &self.dir().join(&aside)) {
                 Ok(()) => names.push(aside),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => {

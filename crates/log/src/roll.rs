@@ -142,7 +142,7 @@ impl Log {
         let segment = Arc::clone(&self.active.segment);
         let offset_index = segment.offset_index.finish().context("write", segment.offset_index.path())?;
         let time_index = segment.time_index.finish().context("write", segment.time_index.path())?;
-        file.set_len(segment.size()).context("trim", &segment.log_path())?;
+        crate::delete::trim(&*file, segment.size()).context("trim", &segment.log_path())?;
         Ok([file, offset_index, time_index].into_iter().chain(self.save_txn_index()?).collect())
     }
 

@@ -1,6 +1,5 @@
 //! Walking a segment's batches in order.
 
-use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
 
@@ -8,17 +7,11 @@ use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchError, BatchHeader, HEADER_BYTES, Marker, check_checksum};
 
 use crate::disk::{DiskFile, read_up_to};
-use crate::error::is_unreadable;
 
 /// Read at once when headers are looked for near a known position (bytes).
 pub(crate) const LOOKUP_CHUNK_BYTES: usize = 4 * 1024;
 /// Read at once when a whole segment is walked (bytes).
 pub(crate) const WALK_CHUNK_BYTES: usize = 1024 * 1024;
-
-thread_local! {
-    /// Kept between calls of [`check_range`]: a new buffer has to be zeroed and faulted in.
-    static CHECK_BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
-}
 
 /// What stands at the scanner's position.
 #[derive(Debug)]
@@ -29,42 +22,6 @@ pub(crate) enum Step {
     End,
     /// Something else.
     Bad(BatchError),
-}
-
-/// Why a range of a segment is damaged.
-#[derive(Debug, thiserror::Error)]
-pub enum RangeError {
-    /// A batch is not as it was written.
-    #[error("records are corrupt on disk: {0}")]
-    Corrupt(BatchError),
-    /// The disk cannot read it.
-    #[error("records cannot be read from the disk: {0}")]
-    Unreadable(io::Error),
-}
-
-/// Reads a range of a segment that begins with a batch, and may end inside one, and compares the checksums. The batches that match become
-/// trusted. An I/O error that is no damage is left to the next read.
-///
-/// # Errors
-/// What is wrong with the first batch that is damaged.
-pub fn check_range(file: &Arc<dyn DiskFile>, position: u64, len: usize) -> Result<(), RangeError> {
-    let mut scanner = Scanner::new(Arc::clone(file), position, position + len as u64, WALK_CHUNK_BYTES.min(len));
-    scanner.buffer = CHECK_BUFFER.take();
-    loop {
-        match scanner.step_checked() {
-            Ok(Step::Batch(header)) => scanner.skip(&header),
-            Err(error) if is_unreadable(&error) => return Err(RangeError::Unreadable(error)),
-            Ok(Step::End | Step::Bad(BatchError::Truncated { .. })) | Err(_) => break,
-            Ok(Step::Bad(error)) => return Err(RangeError::Corrupt(error)),
-        }
-    }
-    if let Some(trusted) = file.trusted() {
-        trusted.add_verified(position..scanner.position);
-    }
-    if scanner.buffer.len() <= WALK_CHUNK_BYTES {
-        CHECK_BUFFER.set(scanner.buffer);
-    }
-    Ok(())
 }
 
 /// Reads forward from one batch to the next; skips bodies unless asked for them.
@@ -84,6 +41,12 @@ impl Scanner {
     /// Walks from `position` up to `end`, which has to be at most the file's length.
     pub(crate) fn new(file: Arc<dyn DiskFile>, position: u64, end: u64, chunk: usize) -> Scanner {
         Scanner { file, position, end, chunk, buffer: Vec::new(), filled: 0, buffer_at: position }
+    }
+
+    /// Exchanges the buffer, so that a caller can use one for many walks.
+    pub(crate) fn swap_buffer(&mut self, buffer: Vec<u8>) -> Vec<u8> {
+        self.filled = 0;
+        std::mem::replace(&mut self.buffer, buffer)
     }
 
     /// Where the batch that is looked at begins.

@@ -216,19 +216,49 @@ impl Segment {
         }
     }
 
+    /// Whether `file` is this segment's.
+    pub(crate) fn holds(&self, file: &Arc<dyn DiskFile>) -> bool {
+        self.file.get().is_some_and(|own| Arc::ptr_eq(&own, file))
+    }
+
     /// The first batch whose last offset is at least `offset`, among the first `end` bytes.
     pub(crate) fn locate(&self, offset: Offset, end: u64) -> io::Result<Option<Located>> {
-        let relative = u32::try_from(offset.0 - self.base_offset.0).unwrap_or(0);
+        scan_for(self.scanner_before(offset, end)?, self.base_offset, offset)
+    }
+
+    /// The position of a batch that ends at `offset` or before, or 0.
+    pub(crate) fn indexed_position(&self, offset: Offset, end: u64) -> io::Result<u64> {
+        Ok(self.scanner_before(offset, end)?.position())
+    }
+
+    /// The offset after the last whole batch, by the headers behind the last index entry; and whether the file ends with that batch.
+    pub(crate) fn scan_end(&self) -> io::Result<(Offset, bool)> {
+        let (mut scanner, mut end) = (self.scanner_before(name::OFFSET_MAX, self.size())?, self.base_offset);
+        loop {
+            match scanner.step()? {
+                Step::Batch(header) if header.base_offset <= name::OFFSET_MAX => {
+                    end = header.next_offset();
+                    scanner.skip(&header);
+                }
+                step => return Ok((end, matches!(step, Step::End))),
+            }
+        }
+    }
+
+    fn scanner_before(&self, offset: Offset, end: u64) -> io::Result<Scanner> {
+        let relative = (offset.0 - self.base_offset.0).clamp(0, u32::MAX.into()) as u32;
         let entry = self.offset_index.last_where(|entry| entry.relative_offset <= relative)?;
         if let Some(entry) = entry.filter(|entry| relative > 0 && u64::from(entry.position) < end) {
             let mut scanner = self.scanner(entry.position.into(), end)?;
             let indexed = self.base_offset.plus(entry.relative_offset.into());
             // An index that does not point at the batch it means is wrong altogether.
-            if matches!(scanner.step()?, Step::Batch(header) if header.last_offset() == indexed) {
-                return scan_for(scanner, offset);
+            let is_meant =
+                |header: BatchHeader| indexed.0 - i64::from(header.last_offset_delta) == header.base_offset.0;
+            if matches!(scanner.step()?, Step::Batch(header) if is_meant(header)) {
+                return Ok(scanner);
             }
         }
-        scan_for(self.scanner(0, end)?, offset)
+        self.scanner(0, end)
     }
 
     fn scanner(&self, position: u64, end: u64) -> io::Result<Scanner> {
@@ -299,7 +329,11 @@ impl Segment {
 
     /// `None` unless the batch there has the entry's timestamp. No earlier batch has a larger one then.
     fn position_of_last_time_entry(&self, size: u64) -> Option<u64> {
-        let entry = self.time_index.last().ok()??;
+        self.position_of_time_entry(self.time_index.last().ok()??, size)
+    }
+
+    /// `None` unless the batch at the entry's offset has the entry's timestamp.
+    pub(crate) fn position_of_time_entry(&self, entry: TimeEntry, size: u64) -> Option<u64> {
         let located = self.locate(self.base_offset.plus(entry.relative_offset.into()), size).ok()??;
         (located.header.max_timestamp == entry.timestamp).then_some(located.position)
     }
@@ -325,17 +359,23 @@ impl Segment {
     }
 }
 
-/// The first batch from the scanner's position on whose last offset is at least `offset`.
-fn scan_for(mut scanner: Scanner, offset: Offset) -> io::Result<Option<Located>> {
+/// The first batch from the scanner's position on whose last offset is at least `offset`. None may begin before `next_offset`.
+fn scan_for(mut scanner: Scanner, mut next_offset: Offset, offset: Offset) -> io::Result<Option<Located>> {
     loop {
         let position = scanner.position();
-        match scanner.step()? {
-            Step::Batch(header) if header.last_offset() >= offset => return Ok(Some(Located { header, position })),
-            Step::Batch(header) => scanner.skip(&header),
-            Step::End => return Ok(None),
-            Step::Bad(source) => {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, DamagedBatch { position, source }));
+        let source = match scanner.step()? {
+            Step::Batch(header) if !(next_offset..=name::OFFSET_MAX).contains(&header.base_offset) => {
+                BatchError::Overlap { base_offset: header.base_offset.0, expected: next_offset.0 }
             }
-        }
+            Step::Batch(header) if header.last_offset() >= offset => return Ok(Some(Located { header, position })),
+            Step::Batch(header) => {
+                next_offset = header.next_offset();
+                scanner.skip(&header);
+                continue;
+            }
+            Step::End => return Ok(None),
+            Step::Bad(source) => source,
+        };
+        return Err(io::Error::new(io::ErrorKind::InvalidData, DamagedBatch { position, source }));
     }
 }

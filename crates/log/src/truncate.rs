@@ -7,10 +7,11 @@ use std::sync::Arc;
 
 use stream_types::{LeaderEpoch, Offset, WallMillis, planted};
 
+use crate::delete::{Cause, Deletion, remove_auxiliary};
 use crate::error::{Context, LogError};
+use crate::extent::Continuity;
 use crate::log::{Active, Log};
 use crate::name;
-use crate::open::remove_segment;
 use crate::producer::{self, Replay, Snapshots};
 use crate::reader::{Mark, Place};
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
@@ -35,9 +36,9 @@ impl Log {
         Ok(self.log_end())
     }
 
-    /// As [`Log::reset`], for a log without checkpoints, and without setting anything aside.
+    /// As [`Log::reset`], for a log without checkpoints, whose records are given up.
     pub fn truncate_fully(&mut self, offset: Offset, now: WallMillis) -> Result<(), LogError> {
-        self.reset(offset, None, now, |_| Ok(()))
+        self.restart_for(Cause::Accepted, offset, None, now, |_| Ok(()))
     }
 
     /// Removes all batches that reach `offset` or beyond, durably. Before that, `lower_checkpoints` is called with an offset that no
@@ -72,13 +73,16 @@ impl Log {
             };
         }
         self.prepare_truncation()?;
-        let boundary = self.boundary(offset).map_err(|error| self.fail(error))?;
+        let boundary =
+            self.boundary(offset).map_err(|error| if error.is_damage() { error } else { self.fail(error) })?;
         let reason = self.reason_to_keep(&boundary, leader_start, election_epoch);
+        let cause = self.cause_of_truncation(reason, leader_start);
         if let Some(start) = self.restart_offset(&boundary, offset) {
-            return self.reset(start, reason, now, lower_checkpoints);
+            return self.restart_for(cause, start, reason, now, lower_checkpoints);
         }
         let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
-        let begin = |reason| SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, boundary.end);
+        let deletion = cause.permit(boundary.first_removed..self.log_end(), &dir)?;
+        let begin = |reason| SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, boundary.end)?.reserve();
         let mut writer = reason.map(begin).transpose()?;
         if let Some(writer) = &mut writer {
             // First: after a crash, a lowered checkpoint would no longer say that these records were committed.
@@ -88,7 +92,7 @@ impl Log {
         }
         self.forget_synced(boundary.end);
         let result = lower_checkpoints(boundary.end)
-            .and_then(|()| self.cut(&boundary, &mut writer, now).map_err(|error| self.fail(error)));
+            .and_then(|()| self.cut(deletion, &boundary, &mut writer, now).map_err(|error| self.fail(error)));
         self.set_aside.extend(writer.and_then(SetAsideWriter::finish));
         result
     }
@@ -102,17 +106,44 @@ impl Log {
         now: WallMillis,
         lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<(), LogError> {
+        self.restart_for(self.cause_of_truncation(reason, offset), offset, reason, now, lower_checkpoints)
+    }
+
+    fn cause_of_truncation(&self, set_aside: Option<SetAsideReason>, leader_start: Offset) -> Cause {
+        let (high_watermark, log_start) = (self.reader.high_watermark(), self.reader.log_start().max(leader_start));
+        set_aside.map_or(Cause::Uncommitted { high_watermark, log_start }, |_| Cause::Copied)
+    }
+
+    pub(crate) fn restart_for(
+        &mut self,
+        cause: Cause,
+        offset: Offset,
+        reason: Option<SetAsideReason>,
+        now: WallMillis,
+        lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
         self.check_online()?;
         self.prepare_truncation()?;
         let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
-        let begin = |reason| SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, self.reader.local_start());
+        let deletion = cause.permit(self.first_stored()..self.log_end(), &dir)?;
+        let begin = |reason| {
+            SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, self.reader.local_start())?.reserve()
+        };
         let mut writer = reason.map(begin).transpose()?;
         // A crash may leave any prefix of the log.
         self.forget_synced(Offset::ZERO);
+        self.reader.view.write().continuity.expiring_end = offset;
         lower_checkpoints(Offset::ZERO)?;
-        let result = self.restart(offset, &mut writer, now).map_err(|error| self.fail(error));
+        let result = self.restart(deletion, offset, &mut writer, now).map_err(|error| self.fail(error));
         self.set_aside.extend(writer.and_then(SetAsideWriter::finish));
         result
+    }
+
+    /// The offset of the first batch. Compaction may have left none at the start of the log.
+    fn first_stored(&self) -> Offset {
+        let first = Arc::clone(&self.reader.view.read().segments[0]);
+        let located = first.locate(first.base_offset, first.size()).ok().flatten();
+        located.map_or(first.base_offset, |located| located.header.base_offset)
     }
 
     fn prepare_truncation(&mut self) -> Result<(), LogError> {
@@ -136,10 +167,17 @@ impl Log {
         let mut scanner = Scanner::new(segment.file().context("open", &path)?, 0, position, WALK_CHUNK_BYTES);
         let mut end = segment.base_offset;
         while let Step::Batch(header) = scanner.step().context("read", &path)? {
+            if !(end..=first_removed).contains(&header.base_offset) {
+                break;
+            }
             end = header.next_offset();
             scanner.skip(&header);
         }
-        Ok(Boundary { index, segment, position: scanner.position(), end, first_removed })
+        if scanner.position() < position {
+            let reason = "the batches before a truncation cannot be read".to_owned();
+            return Err(LogError::Corrupt { segment: path, position: scanner.position(), offset: end, reason });
+        }
+        Ok(Boundary { index, segment, position, end, first_removed })
     }
 
     /// Where the log begins again, if a truncation to `offset` leaves nothing of it.
@@ -179,13 +217,14 @@ impl Log {
 
     fn restart(
         &mut self,
+        deletion: Deletion,
         offset: Offset,
         writer: &mut Option<SetAsideWriter<'_>>,
         now: WallMillis,
     ) -> Result<(), LogError> {
         // The first segment goes last, or a crash could leave a log that looks complete and lacks its beginning.
-        self.remove_segments(1, writer)?;
-        self.remove_segments(0, writer)?;
+        self.remove_segments(deletion, 1, writer)?;
+        self.remove_segments(deletion, 0, writer)?;
         self.remove_start_file()?;
         self.dirty.files.clear();
         let path = name::path(self.dir(), offset, name::LOG);
@@ -194,6 +233,7 @@ impl Log {
         self.disk().sync_dir(self.dir()).context("sync", self.dir())?;
         self.active = Active::new(Arc::clone(&segment), now);
         self.reader.view.write().segments.push(segment);
+        self.reader.view.write().continuity = Continuity::default();
         self.reader.view.write().log_start = offset;
         self.reader.view.write().transactions.aborted.remove(Offset::ZERO..offset);
         self.remove_snapshots()?;
@@ -204,22 +244,23 @@ impl Log {
     pub(crate) fn remove_snapshots(&self) -> Result<(), LogError> {
         for snapshot in producer::list_snapshots(&**self.disk(), self.dir())? {
             let path = name::path(self.dir(), snapshot, name::SNAPSHOT);
-            self.disk().remove(&path).context("remove", &path)?;
+            remove_auxiliary(&**self.disk(), &path)?;
         }
         Ok(())
     }
 
     fn cut(
         &mut self,
+        deletion: Deletion,
         boundary: &Boundary,
         writer: &mut Option<SetAsideWriter<'_>>,
         now: WallMillis,
     ) -> Result<(), LogError> {
         let (segment, position) = (&boundary.segment, boundary.position);
         let path = segment.log_path();
-        self.remove_segments(boundary.index + 1, writer)?;
+        self.remove_segments(deletion, boundary.index + 1, writer)?;
         let file = segment.file().context("open", &path)?;
-        file.set_len(position).context("cut", &path)?;
+        deletion.truncate(&*file, position).context("cut", &path)?;
         file.sync_data().context("sync", &path)?;
         segment.set_size(position);
         self.active = self.walk_again(segment, now)?;
@@ -232,7 +273,12 @@ impl Log {
     }
 
     /// Removes segments from the last down to the one at `index`.
-    fn remove_segments(&mut self, index: usize, writer: &mut Option<SetAsideWriter<'_>>) -> Result<(), LogError> {
+    fn remove_segments(
+        &mut self,
+        deletion: Deletion,
+        index: usize,
+        writer: &mut Option<SetAsideWriter<'_>>,
+    ) -> Result<(), LogError> {
         loop {
             let segment = {
                 let mut view = self.reader.view.write();
@@ -247,7 +293,7 @@ impl Log {
             if let Some(writer) = writer {
                 writer.move_segment(segment.base_offset)?;
             }
-            remove_segment(&**self.disk(), self.dir(), segment.base_offset)?;
+            deletion.remove_segment(&**self.disk(), self.dir(), segment.base_offset)?;
         }
         self.disk().sync_dir(self.dir()).context("sync", self.dir())?;
         Ok(())
@@ -276,7 +322,7 @@ impl Log {
         for entry in self.disk().list(dir).context("list", dir)? {
             if entry.name.ends_with(name::SWAP) {
                 let path = dir.join(entry.name);
-                self.disk().remove(&path).context("remove", &path)?;
+                remove_auxiliary(&**self.disk(), &path)?;
             }
         }
         Ok(())
@@ -292,7 +338,7 @@ impl Log {
         let mut snapshots = producer::list_snapshots(&**self.disk(), &dir)?;
         while let Some(snapshot) = snapshots.pop_if(|snapshot| *snapshot > end) {
             let path = name::path(&dir, snapshot, name::SNAPSHOT);
-            self.disk().remove(&path).context("remove", &path)?;
+            remove_auxiliary(&**self.disk(), &path)?;
         }
         let segments = self.reader.view.read().segments.clone();
         let tombstone_horizon = self.reader.tombstone_horizon.get();
@@ -307,6 +353,9 @@ impl Log {
             let mut view = self.reader.view.write();
             view.tail.clear();
             view.ends.clear();
+            let Continuity { missing, gaps_end, expiring_end } = &mut view.continuity;
+            missing.retain(|missing| missing.end <= end);
+            (*gaps_end, *expiring_end) = (end.min(*gaps_end), end.min(*expiring_end));
             view.end =
                 Place { offset: end, segment: self.active.segment.base_offset, position: self.active.segment.size() };
             view.log_start = view.log_start.min(end);

@@ -158,7 +158,7 @@ impl Log {
         };
         if is_no_space(&error) {
             self.sync_before_write = true;
-            let cut = file.set_len(position).context("truncate a torn append of", &path);
+            let cut = crate::delete::trim(&*file, position).context("truncate a torn append of", &path);
             cut.map_err(|error| {
                 self.set_offline(&error.to_string());
                 AppendError::Offline { reason: error.to_string() }

@@ -115,6 +115,24 @@ fn a_follower_gets_the_marker_of_its_records_or_copies_the_log_again() {
 }
 
 #[test]
+fn a_follower_that_has_the_removed_markers_continues() {
+    let ((_, _, mut leader), (_, _, mut follower)) = (new_log(0), new_log(1));
+    let mut first_dirty = 0;
+    append(&mut leader, records("other", 1, 1000));
+    for time in [100, 200, 300, 400] {
+        replicate(&leader.reader(), &mut follower, leader.reader().log_end());
+        write(&mut leader, 7, "key", Some("value")).expect("appends");
+        end(&mut leader, 7, true).expect("appends");
+        compact_all(&mut leader, &mut first_dirty, time);
+    }
+    // It is away during two passes, the second of which removes a marker that it has.
+    let before = markers(&leader);
+    compact_all(&mut leader, &mut first_dirty, 500);
+    assert!(markers(&leader).len() < before.len());
+    assert!(!follower.has_missed_tombstones(leader.reader().tombstone_horizon(), Offset(0)));
+}
+
+#[test]
 fn compaction_at_random_points_matches_the_model_on_leader_and_new_follower() {
     for seed in 0..10 * seeds() {
         let (_, disk, mut log) = new_log(seed);

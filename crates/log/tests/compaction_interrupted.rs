@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use stream_codec::batch::BatchBuilder;
 use stream_codec::compression::Compression;
+use stream_log::delete::{Cause, Mark};
 use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
 use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
@@ -14,6 +15,8 @@ use stream_log::{Log, LogConfig, ReadBound};
 use stream_types::{Offset, WallMillis};
 use support::compacted::*;
 use support::*;
+
+const DELETED: Mark = Mark::Deleted(Cause::Accepted);
 
 #[test]
 fn a_result_that_comes_too_late_changes_nothing() {
@@ -168,7 +171,7 @@ fn work_on_a_deleted_log_leaves_the_next_of_its_name_alone() {
         let reader = log.reader();
         log.close_idle();
         log.close_idle();
-        log.delete().expect("gives its name free");
+        log.retire(DELETED).expect("gives its name free");
 
         let mut next =
             Log::create(Arc::clone(&disk), &dir, stream_types::Uuid([8; 16]), compacted(1000), WallMillis(0))

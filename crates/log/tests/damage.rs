@@ -272,7 +272,7 @@ fn a_future_timestamp_holds_up_retention_and_is_reported() {
 fn a_followers_clock_deletes_only_below_its_leaders_start() {
     let scratch = Scratch::new();
     let mut log = aged(&scratch, &weekly(), &[DAY]);
-    log.set_trusts_clock(false);
+    log.set_retention_role(stream_log::RetentionRole::Follower);
     assert_eq!(expire(&mut log, 200), 0);
     log.advance_log_start(Offset(1)).expect("advances");
     assert_eq!(expire(&mut log, 201), 1);

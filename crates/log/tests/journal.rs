@@ -7,6 +7,7 @@ mod support;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stream_log::delete::{Cause, Mark};
 use stream_log::disk::Disk;
 use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::journal::{self, Journal, JournalConfig, Replayed};
@@ -32,6 +33,8 @@ enum Step {
     Close,
 }
 use Step::*;
+
+const DELETED: Mark = Mark::Deleted(Cause::Accepted);
 
 const WORKLOADS: [&[Step]; 3] = [
     // The ring wraps inside a frame, and later is full.
@@ -239,7 +242,7 @@ fn replay_does_not_revive_compacted_records() {
 #[test]
 fn replay_does_not_recreate_a_deleted_partition() {
     let mut node = Node::after(&[Maintain, Round(9)]);
-    node.logs.remove(0).delete().expect("deletes");
+    node.logs.remove(0).retire(DELETED).expect("deletes");
     node.memory.crash(Loss::Nothing);
     assert_eq!(node.replay().expect("replays").segments, 1);
     assert!(node.disk.list(&dir(0)).is_err());
@@ -251,7 +254,7 @@ fn a_partition_that_returns_gets_no_records_of_its_old_log() {
     let mut old = node.logs.remove(0);
     append(&mut old, records("waiting", 1, 0));
     let waiting = old.take_sync().expect("has work");
-    old.delete().expect("deletes");
+    old.retire(DELETED).expect("deletes");
     node.create_log(0);
     assert_eq!(node.journal.commit([&waiting].into_iter()).expect("commits"), [false]);
     (node.appended[0], node.acknowledged[0]) = (Vec::new(), 0);

@@ -5,11 +5,14 @@ mod support;
 use std::sync::Arc;
 
 use stream_codec::compression::Compression;
+use stream_log::delete::{Cause, Mark};
 use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
 use stream_log::{Log, LogConfig, LogError, ReadBound, ReadError};
 use stream_types::{LeaderEpoch, Monotonic, Now, Offset, WallMillis};
 use support::*;
+
+const DELETED: Mark = Mark::Deleted(Cause::Accepted);
 
 fn disk() -> Arc<dyn Disk> {
     Arc::new(FileDisk)
@@ -256,11 +259,11 @@ fn a_deleted_log_gives_its_name_free_and_ends_every_read() {
     let reader = log.reader();
     log.close_idle();
     log.close_idle();
-    let marked = log.delete().expect("renames");
+    let marked = log.retire(DELETED).expect("renames");
     assert!(!dir.exists() && marked.is_dir());
     let deleted = reader.read(Offset(0), 100, ReadBound::LogEnd, true);
     assert!(matches!(deleted, Err(stream_log::ReadError::Deleted)));
-    stream_log::log_dir::remove(&FileDisk, scratch.path(), &[marked]).expect("removes");
+    stream_log::delete::remove_marked(&FileDisk, scratch.path(), &[marked]).expect("removes");
     assert_eq!(std::fs::read_dir(scratch.path()).expect("lists").count(), 0);
 }
 

@@ -6,15 +6,18 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stream_codec::batch::{BatchBuilder, BatchIter};
+use stream_log::delete::Cause;
 use stream_log::disk::Disk;
 use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
-use stream_log::set_aside::{Limits, prune};
+use stream_log::set_aside::{Disposal, Limits, prune};
 use stream_log::{Log, LogConfig, Recovery, SetAsideReason};
-use stream_types::{Offset, WallMillis};
+use stream_types::{NodeId, Offset, WallMillis};
 use support::compacted::{KEY_BYTES, commit, compact, compacted};
 use support::*;
 
 const DIR: &str = "data/t-0";
+
+const REPLICATED: Disposal = Disposal::Evictable(Cause::Replicated { topic_id: TOPIC_ID, leader: NodeId(2) });
 
 struct Fixture {
     memory: MemoryDisk,
@@ -139,17 +142,22 @@ fn a_torn_tail_is_kept_only_below_the_high_watermark() {
 }
 
 #[test]
-fn nothing_is_copied_into_the_disk_reserve() {
+fn a_full_disk_deletes_nothing_that_may_be_the_last_copy() {
     let mut fixture = Fixture::filled(1, 9);
     fixture.memory.set_capacity(Some(10_000));
+    assert!(fixture.log.truncate_to(Offset(5), WallMillis(0)).is_err_and(|error| error.is_no_space()));
+    assert_eq!([fixture.offsets(), fixture.offsets_aside()].concat(), Vec::from_iter(0..9));
+    fixture.memory.set_capacity(None);
     fixture.log.truncate_to(Offset(5), WallMillis(0)).expect("truncates");
-    assert_eq!(
-        (fixture.log.take_set_aside()[0].dropped_bytes, fixture.offsets_aside()),
-        (batch_bytes(), vec![6, 7, 8])
-    );
-    let limits = Limits { bytes_max: u64::MAX, disk_reserve_bytes: 10_000 };
-    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |_| false).expect("prunes");
-    assert_eq!((pruned.evicted_bytes, fixture.offsets_aside()), (3 * batch_bytes(), vec![]));
+    assert_eq!(fixture.offsets_aside(), [5, 6, 7, 8]);
+
+    fixture.memory.set_capacity(Some(10_000));
+    let limits = Limits { bytes_max: 0, disk_reserve_bytes: 10_000 };
+    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |_| Disposal::Keep).expect("prunes");
+    assert_eq!(pruned.evicted_bytes, 0);
+    let limits = Limits { bytes_max: u64::MAX, ..limits };
+    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |_| REPLICATED).expect("prunes");
+    assert_eq!((pruned.evicted_bytes, fixture.offsets_aside()), (4 * batch_bytes(), vec![]));
 }
 
 #[test]
@@ -159,9 +167,10 @@ fn the_oldest_files_go_above_the_limit_and_all_with_their_topic() {
         fixture.log.truncate_to(Offset(to), WallMillis(0)).expect("truncates");
     }
     let limits = Limits { bytes_max: 4 * batch_bytes(), disk_reserve_bytes: 0 };
-    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |_| false).expect("prunes");
+    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |_| REPLICATED).expect("prunes");
     assert_eq!((pruned.kept_bytes, fixture.offsets_aside()), (3 * batch_bytes(), vec![3, 4, 5]));
-    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |entry| entry.topic_id == TOPIC_ID).expect("prunes");
+    let deleted = Disposal::Obsolete(Cause::TopicDeleted { topic_id: TOPIC_ID });
+    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |_| deleted).expect("prunes");
     assert_eq!((pruned.evicted_bytes, fixture.offsets_aside()), (0, vec![]));
 }
 

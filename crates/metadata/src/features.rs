@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use stream_codec::stored::metadata::FeatureLevelRecord;
+use stream_codec::stored::metadata::{FeatureLevelRecord, FoundingIdRecord};
+use stream_types::Uuid;
 
+use crate::RandomSource;
 use crate::image::{MetadataImage, SupportedVersions};
 use crate::record::MetadataRecord;
 
@@ -22,8 +24,11 @@ pub const HANZO_VERSION: &str = "hanzo.version";
 /// The level of [`HANZO_VERSION`] that enables the records and commands of safe recovery.
 const RECOVERY_LEVEL: i16 = 1;
 
+/// The level of [`HANZO_VERSION`] that enables the founding id, and the refusal of duplicate brokers.
+const IDENTITY_LEVEL: i16 = 2;
+
 /// The highest level of [`HANZO_VERSION`] that this release supports.
-pub const HANZO_VERSION_LATEST: i16 = RECOVERY_LEVEL;
+pub const HANZO_VERSION_LATEST: i16 = IDENTITY_LEVEL;
 
 /// Lowest and highest level of each feature, and the level of a new cluster.
 const FEATURES: &[(&str, i16, i16, i16)] = &[
@@ -37,6 +42,20 @@ const FEATURES: &[(&str, i16, i16, i16)] = &[
 /// Whether every node supports safe recovery. Until then nothing may be written or sent that release 2ddb31d cannot read.
 pub fn is_recovery_enabled(image: &MetadataImage) -> bool {
     image.features().get(HANZO_VERSION).is_some_and(|level| *level >= RECOVERY_LEVEL)
+}
+
+/// Whether every node tells clones from the nodes and the cluster that they copy. Until then release 0.3.0 has to read everything.
+pub fn are_identity_checks_enabled(image: &MetadataImage) -> bool {
+    image.features().get(HANZO_VERSION).is_some_and(|level| *level >= IDENTITY_LEVEL)
+}
+
+/// The record that gives a cluster its founding id, if that is due.
+pub fn founding_record(image: &MetadataImage, random: &mut dyn RandomSource) -> Option<MetadataRecord> {
+    (image.founding_id().is_none() && are_identity_checks_enabled(image)).then(|| {
+        let mut bytes = [0; 16];
+        random.fill(&mut bytes);
+        FoundingIdRecord { founding_id: Uuid::from_random(bytes) }.into()
+    })
 }
 
 /// Whether every node can store console sessions. They came with the same level as safe recovery.
@@ -62,7 +81,7 @@ pub fn are_consumer_groups_enabled(image: &MetadataImage) -> bool {
 /// The features that an upgraded cluster has not enabled yet, by name.
 pub fn disabled(image: &MetadataImage) -> Vec<&'static str> {
     let enabled = [
-        (HANZO_VERSION, is_recovery_enabled(image)),
+        (HANZO_VERSION, are_identity_checks_enabled(image)),
         (TRANSACTION_VERSION, are_transactions_enabled(image)),
         (GROUP_VERSION, are_consumer_groups_enabled(image)),
     ];

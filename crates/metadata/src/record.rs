@@ -12,12 +12,12 @@ use crate::error::MetadataError;
 use stream_codec::stored::metadata::{
     AbortTransactionRecord, AccessControlEntryRecord, ArchiveProgressRecord, BeginTransactionRecord,
     BrokerRegistrationChangeRecord, ClearElrRecord, ClientQuotaRecord, ConfigRecord, ConsoleSessionRecord,
-    DeclaredAclsRecord, DelegationTokenRecord, EndTransactionRecord, FeatureLevelRecord, FenceBrokerRecord, NoOpRecord,
-    PartitionChangeRecord, PartitionRecord, PartitionRecoveryRecord, ProducerIdsRecord, RegisterBrokerRecord,
-    RegisterControllerRecord, RemoveAccessControlEntryRecord, RemoveConsoleSessionRecord, RemoveDelegationTokenRecord,
-    RemoveTopicRecord, RemoveUserScramCredentialRecord, StoreGenerationRecord, TieredManifestRecord,
-    TieredTopicRemovalRecord, TopicRecord, UnfenceBrokerRecord, UnregisterBrokerRecord, UnregisterControllerRecord,
-    UserScramCredentialRecord, ZkMigrationStateRecord,
+    DeclaredAclsRecord, DelegationTokenRecord, EndTransactionRecord, FeatureLevelRecord, FenceBrokerRecord,
+    FoundingIdRecord, NoOpRecord, PartitionChangeRecord, PartitionRecord, PartitionRecoveryRecord, ProducerIdsRecord,
+    RegisterBrokerRecord, RegisterControllerRecord, RemoveAccessControlEntryRecord, RemoveConsoleSessionRecord,
+    RemoveDelegationTokenRecord, RemoveTopicRecord, RemoveUserScramCredentialRecord, StoreGenerationRecord,
+    TieredManifestRecord, TieredTopicRemovalRecord, TopicRecord, UnfenceBrokerRecord, UnregisterBrokerRecord,
+    UnregisterControllerRecord, UserScramCredentialRecord, ZkMigrationStateRecord,
 };
 
 macro_rules! metadata_records {
@@ -110,6 +110,7 @@ metadata_records! {
     10301 RemoveConsoleSession(RemoveConsoleSessionRecord)
     10500 ArchiveProgress(ArchiveProgressRecord)
     10600 StoreGeneration(StoreGenerationRecord)
+    10700 FoundingId(FoundingIdRecord)
 }
 
 /// The bytes of one Raft entry: the records of one decision in their order.

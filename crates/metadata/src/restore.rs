@@ -86,6 +86,7 @@ pub fn as_single_node(
         match record {
             MetadataRecord::RegisterBroker(_)
             | MetadataRecord::RegisterController(_)
+            | MetadataRecord::FoundingId(_)
             | MetadataRecord::PartitionRecovery(_) => {}
             MetadataRecord::Config(config) if config.name.as_str() == "hanzo.drained.brokers" => {}
             MetadataRecord::Partition(old) => {

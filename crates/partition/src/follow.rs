@@ -4,8 +4,10 @@
 
 use bytes::Bytes;
 use stream_codec::batch::{BatchHeader, HEADER_BYTES};
-use stream_log::{AppendError, Log, LogError, LogReader, SetAsideReason};
-use stream_replica::{EpochEnd, FetchAnswer, FetchPosition, FollowerAction, IsrDecision, NotAReplica, diverging};
+use stream_log::{AppendError, Log, LogError, LogReader, RetentionRole, SetAsideReason};
+use stream_replica::{
+    ClockCheck, EpochEnd, FetchAnswer, FetchPosition, FollowerAction, IsrDecision, NotAReplica, diverging,
+};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Now, Offset, planted};
 
 use crate::replica::{Effects, Replica, Writer};
@@ -46,6 +48,14 @@ pub enum FollowError {
     NoStore,
 }
 
+impl FollowError {
+    /// Whether this replica's own files are at fault.
+    pub fn is_damage(&self) -> bool {
+        matches!(self, FollowError::Append(AppendError::Damaged { .. }))
+            || matches!(self, FollowError::Cut(error) if error.is_damage())
+    }
+}
+
 impl<Token> Replica<Token> {
     /// What to ask the leader for; `None` where this replica does not follow, or has to sync first.
     pub fn next_fetch(&self) -> Option<FetchPosition> {
@@ -54,6 +64,30 @@ impl<Token> Replica<Token> {
             Role::Following(follower) => Some(FetchPosition { log_start, ..follower.next_fetch()? }),
             Role::Idle | Role::Leading(_) => None,
         }
+    }
+
+    /// Applies the log start of the leader of `epoch`, for a follower that does not fetch because its disk is full.
+    ///
+    /// # Errors
+    /// When the log is offline.
+    pub fn follow_log_start(&self, log: &mut Log, epoch: LeaderEpoch, log_start: Offset) -> Result<(), LogError> {
+        let is_following = matches!(&self.standing.lock().role, Role::Following(follower) if follower.epoch() == epoch);
+        if is_following { follow_log_start(log, log_start.min(log.reader().high_watermark())) } else { Ok(()) }
+    }
+
+    /// What retention may delete here. A damaged log may start too late, and has to keep its start while another replica may be intact.
+    pub fn retention_role(&self, is_damaged: bool, clock: ClockCheck) -> RetentionRole {
+        let is_replicated = self.standing.lock().assignment.replicas.len() > 1;
+        match clock {
+            _ if !self.is_leading() || (is_damaged && is_replicated) => RetentionRole::Follower,
+            ClockCheck::Agrees => RetentionRole::Leader,
+            ClockCheck::Unknown | ClockCheck::Ahead { .. } => RetentionRole::LeaderWithoutClock,
+        }
+    }
+
+    /// Whether this broker leads, and has in-sync followers of which none has fetched for so long.
+    pub fn has_lost_followers(&self, now: Monotonic, silence: std::time::Duration) -> bool {
+        self.standing.lock().leader().is_some_and(|leader| leader.has_lost_followers(now, silence))
     }
 
     /// Whether this replica follows a leader.

@@ -25,7 +25,10 @@ mod tiered;
 mod transaction;
 
 pub use append::{Acks, Append, Appender, Outcome, Refusal};
-pub use dirs::{Caretaker, FailedDir, GiveUpError, HeldDir, KnownDir, LogDirs, Place, Relocation, RunFacts};
+pub use dirs::{
+    Caretaker, Confirmation, FailedDir, GiveUpError, HeldDir, KnownDir, LogDirs, Place, ReassignedLog, ReassignedState,
+    Relocation, RunFacts,
+};
 pub use follow::{Answered, FollowError, Pace};
 pub use open::{OpenPlan, Opened, Shared, Unsynced};
 pub use reject::{EarlyRejections, TopicRef};

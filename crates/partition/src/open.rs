@@ -62,6 +62,8 @@ pub struct Unsynced {
 pub struct Opened {
     /// What recovery has cut off.
     pub cut: Option<Cut>,
+    /// See [`Log::take_rebuilt`].
+    pub rebuilt: Vec<PathBuf>,
     /// `None` where the replica takes part already.
     pub unsynced: Option<Unsynced>,
 }
@@ -97,7 +99,7 @@ impl<Token> Replica<Token> {
         log.share_journal(plan.journal, self.id.partition);
         log.share_memory(Arc::clone(&shared.memory));
         self.set_saved_log_start(plan.recovery.log_start);
-        let cut = log.cut_off().cloned();
+        let (cut, rebuilt) = (log.cut_off().cloned(), log.take_rebuilt());
         let mut work = None;
         // Without syncs, files that a recovery has left to be synced would stay open.
         let syncs = shared.flush_policy != FlushPolicy::Never || plan.flush_messages < i64::MAX;
@@ -114,10 +116,10 @@ impl<Token> Replica<Token> {
         let Some(work) = work else {
             let log_end = log.reader().log_end();
             self.take_part(now.monotonic, log, terms, log_end);
-            return Ok(Opened { cut, unsynced: None });
+            return Ok(Opened { cut, rebuilt, unsynced: None });
         };
         *self.writer().log = Some(log);
-        Ok(Opened { cut, unsynced: Some(Unsynced { work, terms }) })
+        Ok(Opened { cut, rebuilt, unsynced: Some(Unsynced { work, terms }) })
     }
 
     /// Takes part with a log that was opened with others and is synced now. Whoever waits for the log is to be woken.
@@ -129,7 +131,7 @@ impl<Token> Replica<Token> {
     }
 }
 
-/// Whether the directory cannot be trusted any more. A file that is missing, in the way or may not be opened is one log's trouble, and
+/// Whether the directory cannot be trusted any more. A file that is damaged, missing, in the way or may not be opened is one log's trouble, and
 /// lack of space passes.
 fn is_of_the_disk(error: &LogError) -> bool {
     let LogError::Disk(disk) = error else { return false };
@@ -137,5 +139,5 @@ fn is_of_the_disk(error: &LogError) -> bool {
         disk.source.kind(),
         io::ErrorKind::NotFound | io::ErrorKind::AlreadyExists | io::ErrorKind::PermissionDenied
     );
-    !error.is_no_space() && !is_one_logs
+    !error.is_no_space() && !error.is_damage() && !is_one_logs
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering as Memory;
 use stream_log::{LogReader, RemoteRange};
 use stream_replica::{EpochEnd, FlushPolicy, Follower, Leader, SyncNeed};
 use stream_types::recovery::Election;
-use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch};
+use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch, planted};
 
 use crate::append::{Refusal, Waiting};
 use crate::gap::Gaps;
@@ -204,7 +204,7 @@ impl<Token> Standing<Token> {
                 reader.set_high_watermark(leader.high_watermark());
             }
             Role::Following(follower) => {
-                let is_adding = self.assignment.adding.contains(&node);
+                let is_adding = self.assignment.adding.contains(&node) && !planted::is("a-move-ends-before-the-sync");
                 follower.set_adding(is_adding);
                 // It may have written records before it knew.
                 effects.syncs_soon = is_adding && follower.next_fetch().is_none();

@@ -68,9 +68,17 @@ pub enum QuorumError {
     },
     /// This replica was a voter before the quorum was recovered without it.
     #[error(
-        "node {witness} reports that recover-quorum removed this voter: it can rejoin only with empty data directories"
+        "node {witness} reports that recover-quorum removed this voter: to rejoin with its partitions, move hanzo-metadata out of its log directory"
     )]
     Expelled {
+        /// The node that reported it.
+        witness: NodeId,
+    },
+    /// Another process is a member with this node's id.
+    #[error(
+        "DUPLICATE_BROKER_REGISTRATION: node {witness} reports that another node with this node.id is running: give this one its own"
+    )]
+    Duplicate {
         /// The node that reported it.
         witness: NodeId,
     },
@@ -80,6 +88,18 @@ pub enum QuorumError {
     /// The Raft library refused something that is ours to get right.
     #[error("raft: {0}")]
     Raft(String),
+}
+
+impl QuorumError {
+    /// Whether the log's files are damaged, so that only a copy from another node helps.
+    pub fn is_damage(&self) -> bool {
+        const EIO: i32 = 5;
+        match self {
+            QuorumError::Corrupt { .. } | QuorumError::CommittedLost { .. } | QuorumError::VoteLost { .. } => true,
+            QuorumError::Io { action, error, .. } => *action == "reading" && error.raw_os_error() == Some(EIO),
+            _ => false,
+        }
+    }
 }
 
 /// Why an entry was not accepted. Nothing was written.
@@ -166,8 +186,20 @@ pub enum StepError {
     )]
     OtherQuorum,
     /// The peer was a voter before the quorum was recovered without it.
-    #[error("recover-quorum removed it from the voters: it can rejoin only with empty data directories")]
+    #[error(
+        "recover-quorum removed it from the voters: it can rejoin once hanzo-metadata is moved out of its log directory"
+    )]
     Expelled,
+    /// The peer has recovered the quorum, although a majority was running.
+    #[error(
+        "recover-quorum was run on it, but this quorum has a majority and goes on: stop that node, move its hanzo-metadata out of its log directory, and start it again"
+    )]
+    NeedlessRecovery,
+    /// Two clusters were founded with the same cluster id.
+    #[error(
+        "it has the same cluster id, but its cluster was founded separately, as when nodes start without their volumes: stop the nodes of the wrong one, and give them their volumes back or empty them"
+    )]
+    OtherFounding,
     /// This node lacks entries that it had acknowledged. The leader replicates them again.
     #[error(
         "the metadata log ends at offset {last_index}, but this node had acknowledged {acknowledged}: it was restored from a backup or lost data, and copies the rest from the active controller"

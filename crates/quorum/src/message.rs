@@ -5,8 +5,9 @@
 //!
 //! ```text
 //! u8 version = 1 | text cluster id ("" for none) | replica from | i32 node to | uuid directory to
-//! | u8 kind: 0 hello, 1 raft, 2 expelled | body to the end
+//! | u8 kind: 0 hello, 1 raft, 2 expelled, 3 duplicate | body to the end
 //! ```
+//! Version 2 has the founding id after the version. Only a cluster at `hanzo.version` 2 has one.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use raft::eraftpb::{Message, MessageType};
@@ -19,6 +20,7 @@ use crate::reader::{Malformed, Reader, put_bytes, put_replica};
 use crate::replica::Replica;
 
 const VERSION: u8 = 1;
+const VERSION_WITH_FOUNDING_ID: u8 = 2;
 /// What a candidate that was asked to take over says in its vote request.
 const CAMPAIGN_TRANSFER: &[u8] = b"CampaignTransfer";
 
@@ -26,6 +28,7 @@ const CAMPAIGN_TRANSFER: &[u8] = b"CampaignTransfer";
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Envelope {
     pub(crate) cluster_id: Option<String>,
+    pub(crate) founding_id: Option<Uuid>,
     pub(crate) from: Replica,
     pub(crate) to_node: NodeId,
     /// Zero: whichever directory the node has now.
@@ -39,6 +42,8 @@ pub(crate) enum Body {
     Raft(Box<Message>),
     /// The quorum was recovered without the receiver.
     Expelled,
+    /// A member with the receiver's node id is running.
+    Duplicate,
 }
 
 /// Who am I, and who are you: how a node that is not a member yet finds the quorum.
@@ -59,13 +64,15 @@ pub(crate) struct Hello {
 impl Envelope {
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
-        out.put_u8(VERSION);
+        out.put_u8(if self.founding_id.is_some() { VERSION_WITH_FOUNDING_ID } else { VERSION });
+        self.founding_id.iter().for_each(|id| out.put_slice(&id.0));
         put_bytes(&mut out, self.cluster_id.as_deref().unwrap_or("").as_bytes());
         put_replica(&mut out, self.from);
         out.put_i32(self.to_node.0);
         out.put_slice(&self.to_directory.0);
         match &self.body {
             Body::Expelled => out.put_u8(2),
+            Body::Duplicate => out.put_u8(3),
             Body::Hello(hello) => {
                 out.put_u8(0);
                 encode_hello(&mut out, hello);
@@ -80,10 +87,13 @@ impl Envelope {
 
     pub(crate) fn decode(bytes: Bytes) -> Result<Envelope, Malformed> {
         let mut reader = Reader::new(bytes);
-        let version = reader.u8()?;
-        if version != VERSION {
-            return Err(Malformed::Version(version));
-        }
+        let founding_id = match reader.u8()? {
+            VERSION => None,
+            VERSION_WITH_FOUNDING_ID => {
+                Some(Uuid((u128::from(reader.u64()?) << 64 | u128::from(reader.u64()?)).to_be_bytes()))
+            }
+            version => return Err(Malformed::Version(version)),
+        };
         let cluster_id = Some(reader.text()?).filter(|id| !id.is_empty());
         let from = reader.replica()?;
         let to = reader.replica()?;
@@ -91,10 +101,11 @@ impl Envelope {
             0 => Body::Hello(decode_hello(&mut reader)?),
             1 => Body::Raft(Box::new(decode_raft(&mut reader, from, to)?)),
             2 => Body::Expelled,
+            3 => Body::Duplicate,
             other => return Err(Malformed::Value(u64::from(other))),
         };
         reader.end()?;
-        Ok(Envelope { cluster_id, from, to_node: to.node, to_directory: to.directory, body })
+        Ok(Envelope { cluster_id, founding_id, from, to_node: to.node, to_directory: to.directory, body })
     }
 }
 

@@ -159,6 +159,12 @@ impl<Token> Leader<Token> {
         self.isr.iter().filter_map(|node| Some((*node, self.followers.get(node)?.log_end?)))
     }
 
+    /// Whether there are in-sync followers, and none has fetched for so long.
+    pub fn has_lost_followers(&self, now: Monotonic, silence: Duration) -> bool {
+        let mut fetches = self.isr.iter().filter_map(|node| self.followers.get(node)?.last_fetch);
+        self.has_others_in_sync() && fetches.all(|at| now.since(at) >= silence)
+    }
+
     /// Whether another broker has everything that is committed.
     pub fn has_others_in_sync(&self) -> bool {
         self.isr.len() > 1

@@ -14,6 +14,7 @@ mod log_start;
 mod progress;
 mod purgatory;
 mod repair;
+mod voter_clocks;
 
 pub use epoch::{EpochEnd, EpochMismatch, check_epoch, diverging, truncation_offset};
 pub use follower::{FetchAnswer, FetchPosition, Follower, FollowerAction};
@@ -21,3 +22,4 @@ pub use isr::{FollowerStatus, IsrDecision, IsrProposal, NotAReplica};
 pub use isr_proposer::{IsrEffects, IsrProposer, PartitionKey};
 pub use leader::{FlushPolicy, Leader, SyncNeed};
 pub use repair::{Repair, RepairStep};
+pub use voter_clocks::{CLOCK_LEAD_MAX_MS, ClockCheck, VoterClocks};

@@ -35,7 +35,7 @@ impl Repair {
     pub fn step(&self, leader: Option<NodeId>, epoch: LeaderEpoch, isr: &[NodeId], eligible: &[NodeId]) -> RepairStep {
         let node = self.node;
         if leader == Some(node) || isr.contains(&node) || eligible.contains(&node) {
-            let has_successor = isr.iter().any(|replica| *replica != node);
+            let has_successor = isr.iter().chain(eligible).any(|replica| *replica != node);
             return if has_successor { RepairStep::StepAside } else { RepairStep::Wait };
         }
         match leader {
@@ -54,7 +54,8 @@ mod tests {
     fn a_replica_is_discarded_only_when_it_is_not_electable_and_another_leads() {
         let (me, other, epoch) = (NodeId(1), NodeId(2), LeaderEpoch(5));
         let repair = Repair::new(me, LeaderEpoch(4), true);
-        assert_eq!(repair.step(Some(me), epoch, &[me], &[other]), RepairStep::Wait);
+        assert_eq!(repair.step(Some(me), epoch, &[me], &[]), RepairStep::Wait);
+        assert_eq!(repair.step(Some(me), epoch, &[me], &[other]), RepairStep::StepAside);
         assert_eq!(repair.step(None, epoch, &[], &[other]), RepairStep::Wait);
         assert_eq!(repair.step(Some(me), epoch, &[me, other], &[]), RepairStep::StepAside);
         assert_eq!(repair.step(Some(other), epoch, &[other], &[me]), RepairStep::StepAside);

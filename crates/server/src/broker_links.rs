@@ -25,6 +25,8 @@ const IDLE_CONNECTIONS_MAX: usize = 32;
 pub(crate) enum Traffic {
     /// Requests for the backlogs of groups.
     Lag,
+    /// Requests of brokers that do not fetch a partition.
+    LeaderLogs,
     /// Requests for the coordinator of an archive's group.
     ArchiveGroup,
     /// The broker's own records, such as dead letters, which wait for their commit.

@@ -67,6 +67,7 @@ fn check_peer_exchange(kind: MessageKind, request: &Bytes, response: &Bytes) {
             check::<crate::controller::Decided>(response);
         }
         MessageKind::Status => check::<QuorumStatus>(response),
+        MessageKind::Clock => panic!("no release has sent it yet"),
         MessageKind::Members => check::<MemberChange>(request),
         MessageKind::Collect => assert_eq!(peers::pack(peers::unpack(response.clone())), response),
         MessageKind::Schemas => {

@@ -53,6 +53,8 @@ pub struct LocalLog {
     pub leading_epoch: LeaderEpoch,
     /// Whether it follows a leader.
     pub is_following: bool,
+    /// Whether its files are known to be damaged.
+    pub is_damaged: bool,
 }
 
 /// What a broker found in its log directories at startup. A restored disk makes such claims too, so the controller checks them.

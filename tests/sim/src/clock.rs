@@ -20,12 +20,14 @@ pub(crate) struct Clock {
     /// What it counts in a millisecond (nanoseconds).
     rate: u64,
     fast_by: u64,
+    /// On top of that, and never corrected (milliseconds).
+    pub(crate) ahead_by: u64,
 }
 
 impl Clock {
     pub(crate) fn new(random: &mut Random) -> Clock {
         let rate = random.between(NANOS - DRIFT_MAX, NANOS + DRIFT_MAX);
-        Clock { started: 0, rate, fast_by: random.below(WRONG_MAX) }
+        Clock { started: 0, rate, fast_by: random.below(WRONG_MAX), ahead_by: 0 }
     }
 
     /// A process starts.
@@ -41,7 +43,7 @@ impl Clock {
 
     pub(crate) fn now(&self, millis: u64) -> Now {
         let monotonic = Monotonic(Duration::from_nanos((millis - self.started) * self.rate));
-        Now { monotonic, wall: WallMillis((millis + self.fast_by) as i64) }
+        Now { monotonic, wall: WallMillis((millis + self.fast_by + self.ahead_by) as i64) }
     }
 
     /// When the monotonic clock will have come so far.

@@ -13,8 +13,8 @@ use stream_partition::{LogDirs, Replica};
 pub(crate) const SIZES: [u64; 4] = [0, 16 << 10, 28 << 10, 64 << 10];
 
 /// Checks the replay and turns the journals on. Returns whether records were replayed.
-pub(crate) fn start(dirs: &LogDirs, bytes_max: u64, id: u64) -> bool {
-    for (dir, replayed) in dirs.replayed() {
+pub(crate) fn start(dirs: &LogDirs, bytes_max: u64, id: u64, has_damaged_files: bool) -> bool {
+    for (dir, replayed) in dirs.replayed().filter(|_| !has_damaged_files) {
         assert_eq!(replayed.damage_message(dir), None);
     }
     dirs.enable_journals(JournalConfig { bytes_max, disk_reserve_bytes: 0, id });

@@ -13,6 +13,7 @@ pub mod random;
 pub mod regressions;
 pub mod replication;
 pub mod scenario;
+pub mod storage;
 pub mod store;
 pub mod tier;
 pub mod trace;

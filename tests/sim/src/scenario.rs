@@ -41,6 +41,8 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "tier", seeds: 400, run: crate::tier::run },
     Scenario { name: "transactions", seeds: 200, run: run_transactions },
     Scenario { name: "consumers", seeds: 100, run: run_consumers },
+    Scenario { name: "damaged-node", seeds: 2_000, run: crate::storage::single_node::run },
+    Scenario { name: "damaged-replica", seeds: 200, run: run_damaged_replica },
 ];
 
 impl Scenario {
@@ -110,6 +112,10 @@ fn run_archive(seed: u64, trace: &mut Trace) -> Checked {
 
 fn run_consumers(seed: u64, trace: &mut Trace) -> Checked {
     Replication::new(seed, false, trace).with_consumers().run()
+}
+
+fn run_damaged_replica(seed: u64, trace: &mut Trace) -> Checked {
+    Replication::new(seed, false, trace).with_storage_faults(seed).run()
 }
 
 fn run_replication(seed: u64, trace: &mut Trace) -> Checked {

@@ -4,7 +4,8 @@ use std::process::Command;
 
 use stream_tidy::repository::{Offence, Repository, root};
 use stream_tidy::rules::{
-    dependencies, documentation, handlers, machine_paths, modules, names, purity, size, todo, traps, unused, unwrap,
+    deletions, dependencies, documentation, handlers, machine_paths, modules, names, purity, size, todo, traps, unused,
+    unwrap,
 };
 
 fn assert_none(rule: &str, mut offences: Vec<Offence>) {
@@ -52,6 +53,11 @@ fn files_and_functions_stay_short() {
 #[test]
 fn names_say_something() {
     assert_none("names", names::check(&Repository::load()));
+}
+
+#[test]
+fn only_one_module_deletes_segment_data() {
+    assert_none("deletions", deletions::check(&Repository::load()));
 }
 
 #[test]

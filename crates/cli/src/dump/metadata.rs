@@ -36,7 +36,7 @@ pub(super) fn record(bytes: Bytes) -> String {
             ArchiveProgressRecord
             BeginTransactionRecord EndTransactionRecord AbortTransactionRecord RemoveDelegationTokenRecord
             RegisterControllerRecord UnregisterControllerRecord ClearElrRecord DeclaredAclsRecord StoreGenerationRecord
-            PartitionRecoveryRecord ConsoleSessionRecord RemoveConsoleSessionRecord)
+            PartitionRecoveryRecord ConsoleSessionRecord RemoveConsoleSessionRecord FoundingIdRecord)
     });
     read.unwrap_or_else(|error| format!("unreadable: {error}"))
 }

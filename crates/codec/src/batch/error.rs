@@ -5,6 +5,14 @@ use crate::compression::CompressionError;
 /// Why bytes are not a valid batch of magic 2.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum BatchError {
+    /// A stored batch overlaps the one before it.
+    #[error("it begins at offset {base_offset}, and the batches before it end at {expected}")]
+    Overlap {
+        /// Its base offset.
+        base_offset: i64,
+        /// The lowest that it may have.
+        expected: i64,
+    },
     /// Fewer bytes than the batch says it has.
     #[error("batch needs {needed} bytes, {available} are left")]
     Truncated {

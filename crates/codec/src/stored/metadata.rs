@@ -285,6 +285,11 @@ messages! {
         generation: i64;
     }
 
+    /// Ours: tells this cluster from another that was founded with the same cluster id.
+    FoundingIdRecord, versions 0..=0, flexible 0 {
+        founding_id: Uuid;
+    }
+
     /// Ours: a console session has ended.
     RemoveConsoleSessionRecord, versions 0..=0, flexible 0 {
         id: Str;
@@ -350,4 +355,5 @@ metadata_records! {
     10301 RemoveConsoleSessionRecord;
     10500 ArchiveProgressRecord;
     10600 StoreGenerationRecord;
+    10700 FoundingIdRecord;
 }

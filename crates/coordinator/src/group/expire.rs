@@ -29,7 +29,7 @@ impl<Token> Groups<Token> {
             let jumped = wall_clock_jumped(self.retention.checked, now);
             self.retention.checked = now;
             self.producers.expire(now.monotonic);
-            if jumped {
+            if jumped || self.consumer.metadata.as_ref().is_some_and(|metadata| !metadata.may_expire()) {
                 self.schedule_expiry(now, self.config.offsets_retention_check_interval);
                 return;
             }

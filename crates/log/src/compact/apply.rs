@@ -5,10 +5,10 @@ use std::sync::Arc;
 use stream_types::Offset;
 
 use super::run::{Group, Replacement};
+use crate::delete::{Cause, remove_auxiliary};
 use crate::error::{Context, LogError};
 use crate::log::Log;
 use crate::name;
-use crate::open::remove_if_there;
 use crate::segment::Segment;
 
 /// What a compaction has done.
@@ -90,6 +90,11 @@ impl Log {
         self.reader.forget_hints();
     }
 
+    fn end_of_segment(&self, base_offset: Offset) -> Offset {
+        let view = self.reader.view.read();
+        view.segments.get(view.segment_index(base_offset) + 1).map_or(view.end.offset, |next| next.base_offset)
+    }
+
     fn swap_files(&self, groups: &[Group]) -> Result<(), LogError> {
         let (disk, dir) = (&**self.disk(), self.dir());
         let has_aborts = |group: &&Group| !group.aborted.is_empty();
@@ -99,15 +104,18 @@ impl Log {
             disk.sync_dir(dir).context("sync", dir)?;
         }
         for group in groups {
+            let (start, end) = (group.files.base_offset, self.end_of_segment(group.files.base_offset));
             for old in &group.old {
+                let deletion =
+                    Cause::Compaction { start, end }.permit(old.base_offset..old.base_offset.plus(1), dir)?;
                 let is_first = old.base_offset == group.files.base_offset;
                 for suffix in name::SEGMENT_SUFFIXES {
                     if !(is_first && suffix == name::TXN_INDEX && has_aborts(&group)) {
-                        remove_if_there(disk, &name::path(dir, old.base_offset, suffix))?;
+                        deletion.remove(disk, &name::path(dir, old.base_offset, suffix))?;
                     }
                 }
                 if !is_first {
-                    remove_if_there(disk, &name::path(dir, old.base_offset, name::SNAPSHOT))?;
+                    remove_auxiliary(disk, &name::path(dir, old.base_offset, name::SNAPSHOT))?;
                 }
             }
         }

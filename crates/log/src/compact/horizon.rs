@@ -26,8 +26,10 @@ impl Log {
     pub fn has_missed_tombstones(&self, leader_horizon: Offset, leader_start: Offset) -> bool {
         let end = self.log_end();
         let has_records = end > leader_start.max(self.reader.local_start());
-        leader_horizon > end.max(self.reader.tombstone_horizon.get())
-            && (has_records || self.reader.oldest_open_transaction().is_some())
+        let own = self.reader.tombstone_horizon.get();
+        // Each replica compacts by itself, so the lower horizon of another leader may cover a marker too.
+        let may_lack_marker = leader_horizon != own && self.reader.oldest_open_transaction().is_some();
+        leader_horizon > end && (may_lack_marker || (has_records && leader_horizon > own))
     }
 
     /// Stores the leader's horizon before its records are appended: this log will lack the same tombstones.

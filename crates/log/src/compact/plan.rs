@@ -114,10 +114,10 @@ impl CompactionPlan {
 impl Log {
     /// Plans a compaction of a log that was compacted up to `first_dirty` (cleaner-offset-checkpoint; the log's
     /// start if never). `None` if no closed segment, committed and synced, has come since, or if a compaction is
-    /// under way. Until [`Log::apply_compaction`] or [`Log::abandon_compaction`] retention waits.
+    /// under way, or if offsets are missing, which it would hide. Until [`Log::apply_compaction`] or [`Log::abandon_compaction`] retention waits.
     pub fn plan_compaction(&mut self, first_dirty: Offset) -> Option<CompactionPlan> {
         let view = self.reader.view.read();
-        if self.reader.offline_in(&view).is_some() || self.is_compacting {
+        if self.reader.offline_in(&view).is_some() || self.is_compacting || view.missing().next().is_some() {
             return None;
         }
         let limit = view.last_stable().offset().min(view.synced).min(self.active.segment.base_offset);

@@ -143,7 +143,7 @@ impl CompactionPlan {
         let mut accounted = 0;
         let first = self.segments.partition_point(|segment| segment.base_offset <= self.first_dirty);
         for segment in self.segments.iter().skip(first.saturating_sub(1)) {
-            let done = each_batch(segment, |batch| {
+            let done = each_batch(segment, self.end_of(segment), |batch| {
                 let header = batch.header();
                 if keys.is_full() {
                     return Ok(true);
@@ -162,6 +162,11 @@ impl CompactionPlan {
             }
         }
         Ok(keys)
+    }
+
+    fn end_of(&self, segment: &Segment) -> Offset {
+        let next = self.segments.partition_point(|other| other.base_offset <= segment.base_offset);
+        self.segments.get(next).map_or(self.end, |next| next.base_offset)
     }
 
     /// Neighbours that together are not larger than one segment.
@@ -202,7 +207,7 @@ impl CompactionPlan {
             let is_last_segment = last_segment.is_some_and(|last| Arc::ptr_eq(last, segment));
             let size = segment.size();
             let mut position = 0;
-            each_batch(segment, |batch| {
+            each_batch(segment, self.end_of(segment), |batch| {
                 position += batch.bytes().len() as u64;
                 let header = batch.header();
                 let is_last = is_last_segment && position == size;
@@ -281,11 +286,16 @@ impl From<BatchError> for Stop {
     }
 }
 
-/// Calls `visit` with each batch, whose checksum holds, until it says true; whether it did.
-fn each_batch(segment: &Segment, mut visit: impl FnMut(&Batch) -> Result<bool, Stop>) -> Result<bool, CompactionError> {
+/// Calls `visit` with each batch, whose checksum holds and whose offsets are below `end`, until it says true; whether it did.
+fn each_batch(
+    segment: &Segment,
+    end: Offset,
+    mut visit: impl FnMut(&Batch) -> Result<bool, Stop>,
+) -> Result<bool, CompactionError> {
     let path = segment.log_path();
     let file = segment.file().context("open", &path)?;
     let mut scanner = Scanner::new(file, 0, segment.size(), WALK_CHUNK_BYTES);
+    let mut next_offset = segment.base_offset;
     loop {
         let position = scanner.position();
         let corrupt = |source| CompactionError::Corrupt { segment: path.clone(), position, source };
@@ -294,6 +304,10 @@ fn each_batch(segment: &Segment, mut visit: impl FnMut(&Batch) -> Result<bool, S
             Step::End => return Ok(false),
             Step::Bad(source) => return Err(corrupt(source)),
         };
+        if !(next_offset..end).contains(&header.base_offset) || header.next_offset() > end {
+            return Err(corrupt(BatchError::Overlap { base_offset: header.base_offset.0, expected: next_offset.0 }));
+        }
+        next_offset = header.next_offset();
         let bytes = Bytes::copy_from_slice(scanner.batch(&header).context("read", &path)?);
         let batch = Batch::parse(&bytes).map_err(corrupt)?;
         match visit(&batch) {

@@ -10,12 +10,12 @@ use stream_codec::batch::BatchHeader;
 use stream_types::Offset;
 
 use super::origin;
+use crate::delete::{Cause, remove_auxiliary};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
 use crate::index::{Entry as _, OffsetEntry, TimeEntry};
 use crate::name;
-use crate::open::remove_if_there;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::MaxTimestamp;
 use crate::transaction::{AbortedIndex, IndexEntry, encode, read_index};
@@ -162,7 +162,7 @@ pub(crate) fn finish_swaps(disk: &dyn Disk, dir: &Path, names: &[String]) -> Res
     for file_name in names {
         let Some((offset, suffix)) = name::parse(file_name) else { continue };
         if suffix.ends_with(name::CLEANED) {
-            remove_if_there(disk, &dir.join(file_name))?;
+            remove_auxiliary(disk, &dir.join(file_name))?;
             has_leftovers = true;
         } else if suffix.ends_with(name::SWAP) {
             swapped.insert(offset);
@@ -171,7 +171,7 @@ pub(crate) fn finish_swaps(disk: &dyn Disk, dir: &Path, names: &[String]) -> Res
     }
     for base_offset in swapped {
         finish_swap(disk, dir, names, base_offset)?;
-        remove_if_there(disk, &name::path(dir, base_offset, &format!("{}{}", name::TXN_INDEX, name::SWAP)))?;
+        remove_auxiliary(disk, &name::path(dir, base_offset, &format!("{}{}", name::TXN_INDEX, name::SWAP)))?;
     }
     Ok(has_leftovers)
 }
@@ -181,7 +181,7 @@ fn finish_swap(disk: &dyn Disk, dir: &Path, names: &[String], base_offset: Offse
     let log_path = name::path(dir, base_offset, name::LOG);
     // Indexes are written anew from the log: which of their renames a crash has kept is not known.
     for suffix in [name::INDEX, name::TIME_INDEX] {
-        remove_if_there(disk, &name::path(dir, base_offset, &format!("{suffix}{}", name::SWAP)))?;
+        remove_auxiliary(disk, &name::path(dir, base_offset, &format!("{suffix}{}", name::SWAP)))?;
     }
     let log = match disk.open(&swap_path) {
         Ok(log) => log,
@@ -197,20 +197,21 @@ fn finish_swap(disk: &dyn Disk, dir: &Path, names: &[String], base_offset: Offse
     };
     let end = end_of(&log, base_offset, &swap_path)?;
     if !origin::is_made_from_what_is_here(disk, dir, names, &log, base_offset..end)? {
-        return remove_if_there(disk, &swap_path);
+        return Ok(remove_auxiliary(disk, &swap_path)?);
     }
     let replaced = base_offset..end.max(base_offset.plus(1));
+    let deletion = Cause::Compaction { start: replaced.start, end: replaced.end }.permit(replaced.clone(), dir)?;
     let has_aborts = merge_txn_indexes(disk, dir, names, &log, &replaced)?;
     for file_name in names {
         let Some((offset, suffix)) = name::parse(file_name) else { continue };
         let is_merged = has_aborts && offset == base_offset && suffix == name::TXN_INDEX;
         if replaced.contains(&offset) && name::SEGMENT_SUFFIXES.contains(&suffix) && !is_merged {
-            remove_if_there(disk, &dir.join(file_name))?;
+            deletion.remove(disk, &dir.join(file_name))?;
         }
     }
     disk.sync_dir(dir).context("sync", dir)?;
     write_indexes(disk, dir, base_offset, log, &swap_path)?;
-    disk.rename(&swap_path, &log_path).context("rename", &swap_path)?;
+    deletion.rename(disk, &swap_path, &log_path).context("rename", &swap_path)?;
     disk.sync_dir(dir).context("sync", dir)?;
     Ok(())
 }
@@ -253,7 +254,7 @@ fn end_of(log: &Arc<dyn DiskFile>, base_offset: Offset, path: &Path) -> Result<O
     let mut scanner = Scanner::new(Arc::clone(log), 0, len, WALK_CHUNK_BYTES);
     let mut end = base_offset;
     loop {
-        match scanner.step().context("read", path)? {
+        match scanner.step_checked().context("read", path)? {
             Step::Batch(header) => {
                 end = header.next_offset();
                 scanner.skip(&header);

@@ -5,7 +5,7 @@
 //! `.txnindex` entry stays exactly as long as its marker, because clients filter a producer's records until they see that marker.
 //!
 //! A follower that has a transaction's records needs its marker. So markers stay while a follower still copies the compacted part, and
-//! removing one raises the tombstone horizon to the end of that part: a replica that was offline then copies the log again.
+//! removing one raises the tombstone horizon past it, and by one at least: a replica that was offline then copies the log again.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -85,11 +85,12 @@ impl Progress {
         }
         let is_expired = has_kept_batch.is_none() && header.base_timestamp < filter.now.0;
         let is_copied = header.base_offset < plan.first_dirty && plan.removal_limit >= plan.first_dirty;
-        if !is_expired || !is_copied {
+        // A follower may have copied the records together with a horizon that was past the marker already.
+        let horizon = header.next_offset().max(plan.tombstone_horizon.get().plus(1));
+        if !is_expired || !is_copied || horizon > plan.first_dirty {
             return Ok(Kept::Whole);
         }
-        // Not only past the marker: a follower may have copied the records together with a horizon that was higher already.
-        filter.removed_end.set(filter.removed_end.get().max(plan.first_dirty));
+        filter.removed_end.set(filter.removed_end.get().max(horizon));
         Ok(Kept::Nothing)
     }
 }

@@ -358,6 +358,14 @@ impl DiskFile for OsFile {
         }
     }
 
+    fn deallocate(&self, position: u64, len: u64) -> io::Result<()> {
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        match uninterrupted(|| fallocate(&self.file, flags, position, len)) {
+            Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => Ok(()),
+            Err(errno) => Err(errno.into()),
+        }
+    }
+
     fn set_modified(&self, time: WallMillis) {
         // A failure leaves a later time, which only delays retention.
         let _ = self.file.set_modified(UNIX_EPOCH + Duration::from_millis(time.0.unsigned_abs()));

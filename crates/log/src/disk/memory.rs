@@ -8,6 +8,7 @@
 
 mod crash;
 mod dir;
+mod faults;
 mod volume;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,7 @@ use parking_lot::Mutex;
 
 use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume};
 use dir::MemoryDir;
+use faults::SyncFailure;
 use volume::MemoryVolume;
 
 /// What a torn write is torn into (bytes).
@@ -74,6 +76,8 @@ struct Inode {
     current: Vec<u8>,
     durable: Vec<u8>,
     pending: Vec<Change>,
+    /// The position of a sector that cannot be read until it is written.
+    bad_sector: Option<usize>,
 }
 
 /// A name: a file's inode, or `None` for a directory.
@@ -95,6 +99,7 @@ struct World {
     operations: u64,
     faults: BTreeMap<u64, Fault>,
     has_power: bool,
+    sync_failure: SyncFailure,
     generation: u64,
     random: u64,
 }
@@ -125,6 +130,7 @@ impl MemoryDisk {
             operations: 0,
             faults: BTreeMap::new(),
             has_power: true,
+            sync_failure: SyncFailure::None,
             generation: 0,
             random: seed,
         };
@@ -165,6 +171,7 @@ impl MemoryDisk {
         world.locks.clear();
         world.open_dirs.clear();
         world.faults.clear();
+        world.sync_failure = SyncFailure::None;
         world.has_power = true;
         world.generation += 1;
         world.has_descriptors = true;
@@ -314,7 +321,7 @@ impl Disk for MemoryDisk {
         let inode = match world.inode_of(path) {
             Ok(inode) => {
                 if let Some(found) = world.inodes.get_mut(&inode) {
-                    found.current.clear();
+                    (found.current, found.bad_sector) = (Vec::new(), None);
                     found.pending.push(Change::SetLen(0));
                 }
                 inode
@@ -480,6 +487,7 @@ impl DiskFile for MemoryFile {
         self.with(|_, inode| {
             let start = usize::try_from(position).unwrap_or(usize::MAX).min(inode.current.len());
             let count = buffer.len().min(inode.current.len() - start);
+            inode.check_readable(start..start + count)?;
             buffer[..count].copy_from_slice(&inode.current[start..start + count]);
             Ok(count)
         })
@@ -507,6 +515,7 @@ impl DiskFile for MemoryFile {
             if len > 0 {
                 apply(&mut inode.current, &change);
                 inode.pending.push(change);
+                inode.bad_sector.take_if(|bad| (position..position + len).contains(bad));
             }
             error.map_or(Ok(()), Err)
         })
@@ -516,7 +525,7 @@ impl DiskFile for MemoryFile {
         self.with(|world, inode| {
             let fault = world.begin()?;
             let pending = std::mem::take(&mut inode.pending);
-            if fault == Some(Fault::Io) {
+            if fault == Some(Fault::Io) || (!pending.is_empty() && world.sync_failure.strikes()) {
                 return Err(io::Error::other("injected sync error"));
             }
             for change in &pending {

@@ -154,6 +154,10 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Reserves space for `len` bytes from `position` without changing the file's length. Where the
     /// file system cannot, nothing happens.
     fn allocate(&self, position: u64, len: u64) -> io::Result<()>;
+    /// Gives the space of a range back, where the file system can. Its content is undefined afterwards.
+    fn deallocate(&self, _position: u64, _len: u64) -> io::Result<()> {
+        Ok(())
+    }
     /// The descriptor, for sendfile; `None` if there is none.
     fn as_fd(&self) -> Option<BorrowedFd<'_>>;
     /// Whether a range can be read without waiting for the disk, as far as a few probes can tell.

@@ -183,6 +183,10 @@ impl DiskFile for Watched<dyn DiskFile> {
         self.in_flight.run(|| self.inner.allocate(position, len))
     }
 
+    fn deallocate(&self, position: u64, len: u64) -> io::Result<()> {
+        self.in_flight.run(|| self.inner.deallocate(position, len))
+    }
+
     fn set_modified(&self, time: WallMillis) {
         self.in_flight.run(|| self.inner.set_modified(time));
     }

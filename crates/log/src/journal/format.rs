@@ -115,7 +115,7 @@ impl Header {
     }
 
     /// The file position of a sequence number, and how many of `length` bytes fit before the ring wraps.
-    fn locate(&self, sequence: u64, length: usize) -> (u64, usize) {
+    pub(super) fn locate(&self, sequence: u64, length: usize) -> (u64, usize) {
         let in_ring = sequence % self.capacity;
         (RING_START + in_ring, (self.capacity - in_ring).min(length as u64) as usize)
     }

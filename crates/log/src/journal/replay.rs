@@ -7,19 +7,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stream_types::{PartitionIndex, Uuid};
 
 use super::checkpoint::sync_segments;
-use super::format::{BLOCK_BYTES, Entry, FRAME_HEADER_BYTES, Header, RING_START, padded};
+use super::format::{BLOCK_BYTES, Entry, FRAME_HEADER_BYTES, HEADER_POSITIONS, Header, RING_START, padded};
 use super::{DAMAGED_FILE, FILE, PLACEHOLDER, guard};
-use crate::disk::{Disk, DiskFile};
-use crate::error::{Context, LogError};
+use crate::delete::{Cause, remove_auxiliary};
+use crate::disk::{Disk, DiskFile, DiskVolume};
+use crate::error::{Context, LogError, is_unreadable};
 use crate::log_dir;
 use crate::name;
-use crate::open::remove_if_there;
 use crate::partition_metadata::read_topic_id;
 
 const MISSING: &str = "the file is missing";
@@ -76,7 +77,7 @@ pub fn replay(
         None => Replayed::default(),
         // A backup was copied over the directory, or another program may have changed the segments.
         Some(_) if guard::is_set(disk, dir)? == Some(false) => damaged("meta.properties predates it"),
-        Some(file) => match Header::read(&*file).context("read", &path)? {
+        Some(file) => match unless_unreadable(Header::read(&*file)).context("read", &path)? {
             Some(header) => Replay::new(disk, dir)?.run(&*file, header)?,
             None => damaged("both copies of its header are damaged"),
         },
@@ -105,7 +106,7 @@ pub(super) fn remove(disk: &dyn Disk, dir: &Path) -> Result<(), LogError> {
     // Frees the space that lifting the guard needs.
     disk.create(&placeholder).context("empty", &placeholder)?;
     guard::lift(disk, dir)?;
-    remove_if_there(disk, &placeholder)
+    Ok(remove_auxiliary(disk, &placeholder)?)
 }
 
 /// Renames the journal, if there is one.
@@ -121,6 +122,29 @@ fn open(disk: &dyn Disk, path: &Path) -> Result<Option<Arc<dyn DiskFile>>, LogEr
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         file => Ok(Some(file.context("open", path)?)),
     }
+}
+
+fn unless_unreadable<T>(read: io::Result<Option<T>>) -> io::Result<Option<T>> {
+    read.or_else(|error| if is_unreadable(&error) { Ok(None) } else { Err(error) })
+}
+
+/// Gives the blocks of the ring back to a full disk, except for the frames in `pending`. The segments of earlier frames have to be synced.
+fn release_space(file: &dyn DiskFile, header: Header, pending: Range<u64>) -> io::Result<()> {
+    for position in HEADER_POSITIONS {
+        file.write_at(&Header { tail: pending.start, ..header }.to_block(), position)?;
+        file.sync_data()?;
+    }
+    let (mut needed_end, mut frame) = (pending.start, Vec::new());
+    for sequence in pending.clone().step_by(BLOCK_BYTES as usize) {
+        if sequence >= needed_end && header.read_frame(file, &mut frame, sequence)?.is_some() {
+            needed_end = sequence + padded(frame.len());
+        }
+    }
+    let free = (pending.start + header.capacity).saturating_sub(needed_end);
+    let (position, fitting) = header.locate(needed_end, free as usize);
+    file.deallocate(position, fitting as u64)?;
+    file.deallocate(RING_START, free - fitting as u64)?;
+    file.sync_data()
 }
 
 struct Replay<'a> {
@@ -145,7 +169,7 @@ impl<'a> Replay<'a> {
                 Ok(Some(topic_id)) => replay.partitions.entry((topic_id, id.partition)).or_default().push(path),
                 // A log has no entries before this file is synced.
                 Ok(None) => {}
-                Err(error @ LogError::Malformed { .. }) => drop(replay.unidentified.insert(id.partition, error)),
+                Err(error) if error.is_damage() => drop(replay.unidentified.insert(id.partition, error)),
                 Err(error) => return Err(error),
             }
         }
@@ -162,7 +186,13 @@ impl<'a> Replay<'a> {
         let end = header.tail + header.capacity.min(length);
         let (mut sequence, mut first_invalid, mut frame) = (header.tail, None, Vec::new());
         while sequence < end {
-            let Some(round) = header.read_frame(file, &mut frame, sequence).context("read", &path)? else {
+            let read = header.read_frame(file, &mut frame, sequence);
+            if read.as_ref().is_err_and(is_unreadable) {
+                self.result
+                    .damage
+                    .get_or_insert_with(|| format!("the block at sequence number {sequence} cannot be read"));
+            }
+            let Some(round) = unless_unreadable(read).context("read", &path)? else {
                 first_invalid.get_or_insert(sequence);
                 sequence += BLOCK_BYTES;
                 continue;
@@ -170,16 +200,32 @@ impl<'a> Replay<'a> {
             if let Some(invalid) = first_invalid.filter(|invalid| *invalid < round) {
                 self.result.damage.get_or_insert_with(|| format!("the frame at sequence number {invalid} is damaged"));
             }
-            let mut content = &frame[FRAME_HEADER_BYTES..];
-            while let Some((entry, batches)) = Entry::take(&mut content) {
-                self.apply(&entry, batches)?;
+            match self.apply_frame(&frame) {
+                Err(error) if error.is_no_space() => {
+                    self.sync(&*volume)?;
+                    release_space(file, header, sequence..end).context("release space of", &path)?;
+                    self.apply_frame(&frame)?;
+                }
+                applied => applied?,
             }
             sequence += padded(frame.len());
         }
         self.result.segments = self.written.len();
-        let paths: Vec<PathBuf> = self.written.into_iter().chain(self.removed).collect();
-        sync_segments(self.disk, &*volume, self.dir, &paths)?;
+        self.sync(&*volume)?;
         Ok(self.result)
+    }
+
+    fn sync(&self, volume: &dyn DiskVolume) -> Result<(), LogError> {
+        let paths: Vec<PathBuf> = self.written.iter().chain(&self.removed).cloned().collect();
+        Ok(sync_segments(self.disk, volume, self.dir, &paths)?)
+    }
+
+    fn apply_frame(&mut self, frame: &[u8]) -> Result<(), LogError> {
+        let mut content = &frame[FRAME_HEADER_BYTES..];
+        while let Some((entry, batches)) = Entry::take(&mut content) {
+            self.apply(&entry, batches)?;
+        }
+        Ok(())
     }
 
     fn apply(&mut self, entry: &Entry, batches: &[u8]) -> Result<(), LogError> {
@@ -202,7 +248,8 @@ impl<'a> Replay<'a> {
                 });
                 continue;
             }
-            file.write_at(batches, first.position).context("write", &path)?;
+            let deletion = Cause::Copied.permit(first.offset..name::OFFSET_MAX, &path)?;
+            deletion.overwrite(&*file, batches, first.position).context("write", &path)?;
             self.result.bytes += batches.len() as u64;
             self.written.insert(path);
         }

@@ -1,19 +1,21 @@
 //! Opening a partition's directory.
 //!
-//! - After a clean shutdown sizes are trusted and no segment is read.
+//! - After a clean shutdown no segment is read, if their sizes are those of the last checkpoint (`verify.rs`).
 //! - Otherwise the end of the log is recovered (`recover.rs`).
 //! - The state of producers is the newest snapshot's before the walk, and then what is walked over. The same goes for aborted
 //!   transactions, whose `.txnindex` files count only for the segments before the walk.
 
 mod recover;
+mod verify;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stream_types::{Offset, Uuid, WallMillis, planted};
 
 use crate::compact;
 use crate::config::LogConfig;
+use crate::delete::{Cause, remove_auxiliary};
 use crate::disk::{Disk, DiskFile};
 use crate::epoch::Epochs;
 use crate::error::{Context, LogError};
@@ -23,7 +25,6 @@ use crate::name;
 use crate::offset_file::OffsetFile;
 use crate::partition_metadata;
 use crate::producer::{Replay, Snapshots};
-use crate::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step};
 use crate::segment::Segment;
 use crate::set_aside::SetAside;
 use crate::transaction::{load_indexes, rebuild_indexes};
@@ -38,6 +39,8 @@ struct Contents {
     txn_indexes: Vec<Offset>,
     /// Gaps between segments up to here are left by compaction.
     compacted_end: Offset,
+    /// Those up to here are known to be no damage: `hanzo-compacted-end`.
+    accepted_gaps_end: Offset,
     /// Where the log ended when it was last restored from a backup.
     restored_at: Offset,
     tombstone_horizon: Offset,
@@ -74,6 +77,8 @@ struct Opening<'a> {
     cut: Option<Cut>,
     topic_id: Uuid,
     compacted_end: Offset,
+    accepted_gaps_end: Offset,
+    rebuilt: Vec<PathBuf>,
     remote_start: Option<Offset>,
     set_aside: Option<SetAside>,
 }
@@ -89,13 +94,10 @@ impl Log {
         recovery: Recovery,
         now: WallMillis,
     ) -> Result<Log, LogError> {
-        let had_topic_id = check_topic_id(&*disk, dir, topic_id)?;
-        let compacted_end = OffsetFile::new(name::COMPACTED_END);
-        compacted_end.load(&*disk, dir)?;
-        let tombstone_horizon = OffsetFile::new(name::TOMBSTONE_HORIZON);
-        tombstone_horizon.load(&*disk, dir)?;
-        let contents =
-            Contents { tombstone_horizon: tombstone_horizon.get(), ..list(&*disk, dir, recovery, &compacted_end)? };
+        let had_topic_id = check_topic_id(&*disk, dir, topic_id, recovery)?;
+        let known = recovery.extent.map(|_| Offset::ZERO);
+        let compacted_end = verify::load_offset(&*disk, dir, name::COMPACTED_END, known, false)?;
+        let (contents, tombstone_horizon) = list(&*disk, dir, recovery, &compacted_end)?;
         let has_start_file = contents.remote_start.is_some();
         let mut log = Log::open_contents(disk, dir, topic_id, config, recovery, contents, now)?;
         if has_start_file {
@@ -155,6 +157,8 @@ impl Log {
             cut: None,
             topic_id,
             compacted_end: contents.compacted_end,
+            accepted_gaps_end: contents.accepted_gaps_end,
+            rebuilt: Vec::new(),
             remote_start: contents.remote_start,
             set_aside: None,
         };
@@ -181,8 +185,9 @@ impl Log {
     /// Replaces a log that ends before its first offset by an empty one that begins there.
     fn restart_at(self, log_start: Offset, now: WallMillis) -> Result<Log, LogError> {
         let reader = self.reader();
+        let deletion = Cause::LogStart { start: log_start }.permit(Offset::ZERO..reader.log_end(), &reader.dir())?;
         for path in reader.segment_paths() {
-            reader.disk.remove(&path).context("remove", &path)?;
+            deletion.remove(&*reader.disk, &path)?;
         }
         reader.disk.sync_dir(&reader.dir()).context("sync", &reader.dir())?;
         let log =
@@ -200,7 +205,7 @@ impl Opening<'_> {
             true => self.snapshots().abandoned_end(abandons_transactions)?,
             false => Offset::ZERO,
         };
-        let is_clean = self.recovery.clean || planted::is("a-torn-tail-is-believed");
+        let is_clean = (self.recovery.clean && self.has_same_end()) || planted::is("a-torn-tail-is-believed");
         let clean_end = if is_clean { self.clean_end()? } else { None };
         let (log_end, active) = match clean_end {
             Some(end) => {
@@ -226,7 +231,9 @@ impl Opening<'_> {
         }
         self.replay.producers.forget_before(restored_at);
         let synced = if active.is_some() { self.recovery.recovery_point.min(log_end) } else { log_end };
-        let log_start = self.log_start().min(log_end);
+        let continuity = self.verify(log_end)?;
+        let missing_start = continuity.missing.first().map(|missing| missing.start.max(self.recovery.log_start));
+        let log_start = self.log_start().min(missing_start.unwrap_or(log_end)).min(log_end);
         // The epoch checkpoint may be older than the log start.
         self.epochs.truncate_start(log_start);
         let mut log = Log::from_parts(
@@ -245,7 +252,8 @@ impl Opening<'_> {
             self.config.clone(),
             self.now,
         );
-        log.cut = self.cut;
+        log.reader.view.write().continuity = continuity;
+        (log.cut, log.rebuilt) = (self.cut, self.rebuilt);
         log.set_aside.extend(self.set_aside);
         if let Some(active) = active {
             log.resume_recovered(active, self.dirty);
@@ -269,24 +277,9 @@ impl Opening<'_> {
             return Ok(Some(point));
         }
         // Apache Kafka's own shutdown may leave no snapshot: read the headers after the last index entry.
-        let path = last.log_path();
-        let entry = last.offset_index.last().context("read", last.offset_index.path())?;
-        let position = entry.map_or(0, |entry| u64::from(entry.position));
-        let file = last.file().context("open", &path)?;
-        let mut scanner = Scanner::new(file, position, last.size(), LOOKUP_CHUNK_BYTES);
-        let mut end = None;
-        loop {
-            match scanner.step().context("read", &path)? {
-                Step::Batch(header) => {
-                    end = Some(header.next_offset());
-                    scanner.skip(&header);
-                }
-                Step::End => break,
-                Step::Bad(_) => return Ok(None),
-            }
-        }
+        let (end, is_whole) = last.scan_end().context("read", &last.log_path())?;
         last.close_files();
-        Ok(end.filter(|end| *end > last.base_offset))
+        Ok(Some(end).filter(|end| is_whole && *end > last.base_offset))
     }
 
     fn snapshots(&self) -> Snapshots<'_> {
@@ -327,24 +320,15 @@ impl Opening<'_> {
     }
 }
 
-/// Removes a segment's files, whichever there are.
-pub(crate) fn remove_segment(disk: &dyn Disk, dir: &Path, base_offset: Offset) -> Result<(), LogError> {
-    for suffix in name::SEGMENT_SUFFIXES {
-        remove_if_there(disk, &name::path(dir, base_offset, suffix))?;
-    }
-    Ok(())
-}
-
-pub(crate) fn remove_if_there(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
-    match disk.remove(path) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error).context("remove", path)?,
-        _ => Ok(()),
-    }
-}
-
 /// Whether the directory had its topic id. A missing one is written.
-fn check_topic_id(disk: &dyn Disk, dir: &Path, expected: Uuid) -> Result<bool, LogError> {
+fn check_topic_id(disk: &dyn Disk, dir: &Path, expected: Uuid, recovery: Recovery) -> Result<bool, LogError> {
+    // One character of the file covers two bytes at most.
+    let is_similar = |found: Uuid| (1..=2).contains(&found.0.iter().zip(expected.0).filter(|(a, b)| **a != *b).count());
     match partition_metadata::read_topic_id(disk, dir)? {
+        Some(found) if recovery.extent.is_some() && is_similar(found) => {
+            let reason = format!("topic id {found} is a damaged {expected}");
+            Err(LogError::Malformed { path: dir.join(name::PARTITION_METADATA), reason })
+        }
         Some(found) if found != expected => Err(LogError::TopicIdMismatch { dir: dir.to_owned(), found, expected }),
         Some(_) => Ok(true),
         None => {
@@ -355,10 +339,19 @@ fn check_topic_id(disk: &dyn Disk, dir: &Path, expected: Uuid) -> Result<bool, L
     }
 }
 
-/// Lists a directory after it has been tidied of what was under way when the broker ended.
-fn list(disk: &dyn Disk, dir: &Path, recovery: Recovery, compacted_end: &OffsetFile) -> Result<Contents, LogError> {
+/// Lists a directory after it has been tidied of what was under way when the broker ended. With its tombstone horizon.
+fn list(
+    disk: &dyn Disk,
+    dir: &Path,
+    recovery: Recovery,
+    stored_end: &OffsetFile,
+) -> Result<(Contents, OffsetFile), LogError> {
     let mut names: Vec<String> = disk.list(dir).context("list", dir)?.into_iter().map(|entry| entry.name).collect();
-    let compacted_end = gaps::compacted_end(disk, dir, &names, recovery, compacted_end)?;
+    let compacted_end = gaps::compacted_end(disk, dir, &names, recovery, stored_end)?;
+    // A compaction may have gone on after the last checkpoint of a clean shutdown.
+    let is_exact = recovery.clean && !names.iter().any(|name| name.ends_with(name::SWAP));
+    let known = recovery.extent.map(|extent| extent.tombstone_horizon);
+    let tombstone_horizon = verify::load_offset(disk, dir, name::TOMBSTONE_HORIZON, known, is_exact)?;
     if compact::finish_swaps(disk, dir, &names)? {
         names = disk.list(dir).context("list", dir)?.into_iter().map(|entry| entry.name).collect();
     }
@@ -371,27 +364,23 @@ fn list(disk: &dyn Disk, dir: &Path, recovery: Recovery, compacted_end: &OffsetF
         txn_indexes: Vec::new(),
         compacted_end,
         restored_at: Offset::ZERO,
-        tombstone_horizon: Offset::ZERO,
-        remote_start: None,
+        accepted_gaps_end: stored_end.get(),
+        tombstone_horizon: tombstone_horizon.get(),
+        remote_start: verify::remote_start(disk, dir, names.iter().any(|name| name == name::REMOTE_START), recovery)?,
     };
-    if names.iter().any(|name| name == name::REMOTE_START) {
-        let file = OffsetFile::new(name::REMOTE_START);
-        file.load(disk, dir)?;
-        contents.remote_start = Some(file.get());
-    }
     for (offset, suffix) in names.iter().filter_map(|name| name::parse(name)) {
         match suffix {
             name::LOG => contents.segments.push(offset),
             name::SNAPSHOT => contents.snapshots.push(offset),
             name::RESTORED => contents.restored_at = contents.restored_at.max(offset),
             name::TXN_INDEX => contents.txn_indexes.push(offset),
-            _ if suffix.ends_with(name::DELETED) => remove_if_there(disk, &name::path(dir, offset, suffix))?,
+            _ if suffix.ends_with(name::DELETED) => remove_auxiliary(disk, &name::path(dir, offset, suffix))?,
             _ => {}
         }
     }
     contents.segments.sort();
     contents.snapshots.sort();
-    Ok(contents)
+    Ok((contents, tombstone_horizon))
 }
 
 /// Completes the removal of segments that a crash has interrupted. Always the oldest go: where one has been
@@ -402,12 +391,13 @@ fn finish_removals(disk: &dyn Disk, dir: &Path, names: &[String]) -> Result<bool
     let Some(last) = parsed().filter(|(_, suffix)| is_removed(suffix)).map(|(offset, _)| offset).max() else {
         return Ok(false);
     };
+    let deletion = Cause::Retention { end: last.plus(1) }.permit(Offset::ZERO..last.plus(1), dir)?;
     for (offset, _) in parsed().filter(|(offset, suffix)| *suffix == name::LOG && *offset <= last) {
-        remove_segment(disk, dir, offset)?;
+        deletion.remove_segment(disk, dir, offset)?;
     }
     disk.sync_dir(dir).context("sync", dir)?;
     for (offset, suffix) in parsed().filter(|(_, suffix)| is_removed(suffix)) {
-        remove_if_there(disk, &name::path(dir, offset, suffix))?;
+        remove_auxiliary(disk, &name::path(dir, offset, suffix))?;
     }
     Ok(true)
 }

@@ -13,11 +13,12 @@ use std::sync::Arc;
 use stream_codec::batch::BatchHeader;
 use stream_types::{Offset, planted};
 
-use super::{Cut, Opening, remove_segment};
-use crate::damage::SegmentFile;
+use super::{Cut, Opening};
+use crate::damage::{Diagnosis, SegmentFile};
+use crate::delete::{Cause, remove_auxiliary};
 use crate::disk::DiskFile;
 use crate::error::{Context, DiskError, LogError};
-use crate::log::Active;
+use crate::log::{Active, Recovery};
 use crate::name;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
@@ -25,11 +26,22 @@ use crate::set_aside::{SetAsideReason, SetAsideWriter};
 use crate::sync::UNSYNCED_FILES_MAX;
 use crate::transaction::save_index;
 
+const WRONG_OFFSET: &str = "its base offset is beyond the end of the log";
+
 /// Consecutive batches that are written to their place again.
 #[derive(Default)]
 struct Rewrite {
     position: u64,
     bytes: Vec<u8>,
+}
+
+/// A segment that was walked.
+struct Recovered {
+    active: Active,
+    end: Offset,
+    is_cut: bool,
+    /// The position of its last batch, if that follows a gap.
+    jump: Option<u64>,
 }
 
 impl Opening<'_> {
@@ -43,14 +55,17 @@ impl Opening<'_> {
             self.load_producers(first_base)?;
         }
         let mut next_offset = first_base;
-        let mut active = None;
+        let (mut active, mut jump) = (None, None);
         let mut index = first;
         while let Some(segment) = self.segments.get(index).cloned() {
             let has_lost_neighbour = segment.base_offset > next_offset.max(self.compacted_end) && next_offset >= point;
             if segment.base_offset < next_offset || (index > first && has_lost_neighbour) {
-                if next_offset < point {
-                    let (segment, reason) = (segment.log_path(), "segments overlap".to_owned());
-                    return Err(LogError::Corrupt { segment, position: 0, offset: next_offset, reason });
+                let wrong_offset = jump.take().filter(|_| segment.base_offset < next_offset);
+                if let Some((segment, position)) =
+                    wrong_offset.or((next_offset < point).then(|| (segment.log_path(), 0)))
+                {
+                    let reason = "segments overlap".to_owned();
+                    return Err(LogError::Corrupt { segment, position, offset: next_offset, reason });
                 }
                 let bytes = self.discard(index, next_offset, None)?;
                 self.note_cut(next_offset, bytes, "the next segment begins elsewhere");
@@ -60,11 +75,11 @@ impl Opening<'_> {
                 self.close_recovered(finished, segment.base_offset)?;
                 self.write_snapshot(segment.base_offset)?;
             }
-            let (recovered, end, is_cut) = self.recover_segment(index, &segment)?;
-            next_offset = end;
-            active = Some(recovered);
+            let recovered = self.recover_segment(index, &segment)?;
+            (next_offset, active) = (recovered.end, Some(recovered.active));
+            jump = recovered.jump.map(|position| (segment.log_path(), position));
             index += 1;
-            if is_cut {
+            if recovered.is_cut {
                 break;
             }
         }
@@ -76,7 +91,7 @@ impl Opening<'_> {
     }
 
     /// Walks one segment and cuts off what is bad, with all segments after it.
-    fn recover_segment(&mut self, index: usize, segment: &Segment) -> Result<(Active, Offset, bool), LogError> {
+    fn recover_segment(&mut self, index: usize, segment: &Segment) -> Result<Recovered, LogError> {
         let path = segment.log_path();
         let indexed = Arc::new(Segment::without_indexes(self.disk, self.dir, segment.base_offset, 0));
         if let Some(place) = self.segments.get_mut(index) {
@@ -87,7 +102,7 @@ impl Opening<'_> {
         active.file = Some(Arc::downgrade(&file));
         let mut next_offset = segment.base_offset;
         let mut scanner = Scanner::new(Arc::clone(&file), 0, segment.size(), WALK_CHUNK_BYTES);
-        let mut rewrite = Rewrite::default();
+        let (mut rewrite, mut jump) = (Rewrite::default(), None);
         let reason = loop {
             let position = scanner.position();
             match scanner.step_checked().context("read", &path)? {
@@ -95,9 +110,14 @@ impl Opening<'_> {
                     if let Some(reason) = misplaced(&header, segment.base_offset, next_offset) {
                         break Some(reason.to_owned());
                     }
+                    jump = (header.base_offset > next_offset).then_some(position);
+                    let is_last = index + 1 == self.segments.len() && position + header.size() as u64 == segment.size();
+                    if is_last && jump.is_some() && !self.may_end_after_gap(&header, next_offset) {
+                        break Some(WRONG_OFFSET.to_owned());
+                    }
                     active.index(&header, position, self.config.index_interval_bytes);
                     self.replay.apply(&mut scanner, &header).context("read", &path)?;
-                    self.epochs.assign(header.partition_leader_epoch, header.base_offset);
+                    self.assign_epoch(&header);
                     next_offset = header.next_offset();
                     if next_offset > self.recovery.recovery_point {
                         rewrite.push(position, scanner.batch(&header).context("read", &path)?);
@@ -120,7 +140,21 @@ impl Opening<'_> {
         }
         indexed.set_size(size);
         indexed.set_max_timestamp(active.max_timestamp);
-        Ok((active, next_offset, is_cut))
+        Ok(Recovered { active, end: next_offset, is_cut, jump })
+    }
+
+    /// Whether the log's last batch may begin after `previous_end`. No later batch would reveal a base offset that is too high.
+    fn may_end_after_gap(&self, last: &BatchHeader, previous_end: Offset) -> bool {
+        let point = self.recovery.recovery_point;
+        let was_compacted = self.config.compact || last.base_offset <= self.compacted_end;
+        self.recovery.extent.is_none() || last.next_offset() <= point || (previous_end >= point && was_compacted)
+    }
+
+    /// A damaged epoch that is too high would hide all later ones. A Fetch reports the batch.
+    fn assign_epoch(&mut self, header: &BatchHeader) {
+        if !self.recovery.extent.is_some_and(|extent| extent.contradicts_epoch(header)) {
+            self.epochs.assign(header.partition_leader_epoch, header.base_offset);
+        }
     }
 
     /// Truncates the log at the bad batch at `position` of the segment `index`, unless that would take intact batches for a torn tail.
@@ -137,7 +171,13 @@ impl Opening<'_> {
         if offset < point {
             return Err(corrupt(format!("{reason}, below the recovery point {point}")));
         }
-        let diagnosis = segment.diagnose(position).context("read", &path)?;
+        let diagnosis = match reason {
+            _ if planted::is("every-bad-batch-is-a-torn-tail") => {
+                Diagnosis { is_torn: true, has_intact_batches: false }
+            }
+            WRONG_OFFSET => Diagnosis { is_torn: false, has_intact_batches: false },
+            _ => segment.diagnose(position).context("read", &path)?,
+        };
         let has_later_segments = self.segments.iter().skip(index + 1).any(|later| later.size() > 0);
         if !diagnosis.is_torn && (diagnosis.has_intact_batches || has_later_segments) {
             return Err(corrupt(format!("{reason}, and intact batches follow")));
@@ -145,7 +185,9 @@ impl Opening<'_> {
         let is_committed = offset.max(self.recovery.log_start) < self.recovery.high_watermark;
         let keeps_tail = is_committed || has_later_segments || diagnosis.has_intact_batches || !diagnosis.is_torn;
         let later_bytes = self.discard(index + 1, offset, keeps_tail.then_some((&*segment.file, position)))?;
-        segment.file.set_len(position).context("cut", &path)?;
+        let Recovery { high_watermark, log_start, .. } = self.recovery;
+        let cause = if keeps_tail { Cause::Copied } else { Cause::Uncommitted { high_watermark, log_start } };
+        cause.permit(offset..name::OFFSET_MAX, self.dir)?.truncate(&*segment.file, position).context("cut", &path)?;
         segment.file.sync_data().context("sync", &path)?;
         self.note_cut(offset, segment.size - position + later_bytes, reason);
         Ok(())
@@ -183,8 +225,7 @@ impl Opening<'_> {
 
     fn remove_snapshots_after(&mut self, offset: Offset) -> Result<(), LogError> {
         while let Some(snapshot) = self.snapshots.pop_if(|snapshot| *snapshot > offset) {
-            let path = name::path(self.dir, snapshot, name::SNAPSHOT);
-            self.disk.remove(&path).context("remove", &path)?;
+            remove_auxiliary(&**self.disk, &name::path(self.dir, snapshot, name::SNAPSHOT))?;
         }
         Ok(())
     }
@@ -197,11 +238,13 @@ impl Opening<'_> {
         let bytes = later.iter().map(|segment| segment.size()).sum();
         let mut writer = SetAsideWriter::new(disk, dir, self.topic_id, SetAsideReason::Recovery, end)?;
         if let Some((file, position)) = tail {
-            writer.copy_tail(file, position, self.config.disk_reserve_bytes)?;
+            // The log has to open on a full disk, or retention could free none.
+            writer.copy_tail(file, position, 0)?;
         }
+        let deletion = Cause::Copied.permit(end..name::OFFSET_MAX, dir)?;
         for segment in later.iter().rev() {
             writer.move_segment(segment.base_offset)?;
-            remove_segment(disk, dir, segment.base_offset)?;
+            deletion.remove_segment(disk, dir, segment.base_offset)?;
         }
         if !later.is_empty() {
             disk.sync_dir(dir).context("sync", dir)?;
@@ -229,7 +272,9 @@ impl Rewrite {
         if self.bytes.is_empty() {
             return Ok(());
         }
-        let written = file.write_at(&self.bytes, self.position).context("write", &segment.log_path());
+        let path = segment.log_path();
+        let deletion = Cause::Copied.permit(segment.base_offset..name::OFFSET_MAX, &path)?;
+        let written = deletion.overwrite(file, &self.bytes, self.position).context("write", &path);
         self.bytes.clear();
         // Only a copy-on-write file system needs space for this. The log has to open there too, or retention could free none.
         written.or_else(|error| if error.is_no_space() { Ok(()) } else { Err(error) })
@@ -240,6 +285,9 @@ impl Rewrite {
 fn misplaced(header: &BatchHeader, base_offset: Offset, next_offset: Offset) -> Option<&'static str> {
     if header.base_offset < next_offset {
         return Some("offsets go back");
+    }
+    if header.base_offset > name::OFFSET_MAX {
+        return Some("last offset is out of the segment's range");
     }
     if header.last_offset_delta < 0 {
         return Some("last offset is before the first");

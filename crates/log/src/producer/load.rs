@@ -83,8 +83,10 @@ impl Snapshots<'_> {
 
     fn read(&self, offset: Offset) -> Result<Option<Snapshot>, LogError> {
         let path = name::path(self.dir, offset, name::SNAPSHOT);
-        let bytes = self.disk.read(&path, SNAPSHOT_BYTES_MAX).context("read", &path)?;
-        Ok(Snapshot::parse(&bytes, &path).ok())
+        match self.disk.read(&path, SNAPSHOT_BYTES_MAX).context("read", &path) {
+            Err(error) if error.is_damage() => Ok(None),
+            bytes => Ok(Snapshot::parse(&bytes?, &path).ok()),
+        }
     }
 }
 

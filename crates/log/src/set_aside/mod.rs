@@ -17,7 +17,7 @@ use stream_types::{Offset, PartitionIndex, Uuid};
 use crate::disk::Disk;
 use crate::error::{Context, DiskError};
 
-pub use prune::{Limits, Pruned, prune};
+pub use prune::{Disposal, Limits, Pruned, prune};
 pub(crate) use write::SetAsideWriter;
 pub use write::damaged_log;
 
@@ -73,6 +73,11 @@ pub struct Entry {
 impl SetAsideReason {
     const ALL: [Self; 6] =
         [Self::Committed, Self::Diverged, Self::Recovery, Self::Damaged, Self::MissedTombstones, Self::Unreadable];
+
+    /// Whether the partition's leader may lack the records.
+    pub fn may_be_last_copy(self) -> bool {
+        !matches!(self, Self::Damaged | Self::MissedTombstones)
+    }
 
     fn name(self) -> &'static str {
         match self {

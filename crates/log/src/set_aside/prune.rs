@@ -1,8 +1,9 @@
-//! Deleting set-aside records: those that are obsolete, then the oldest files until the rest is within its limits.
+//! Deleting set-aside records: those that are obsolete, then the oldest that another broker has, until the rest is within its limits.
 
 use std::path::{Path, PathBuf};
 
 use super::{DIR, Entry, entries, unless_removed};
+use crate::delete::{Cause, evict, evict_file};
 use crate::disk::Disk;
 use crate::error::{Context, DiskError};
 
@@ -13,6 +14,17 @@ pub struct Limits {
     pub bytes_max: u64,
     /// `hanzo.disk.reserve.bytes`.
     pub disk_reserve_bytes: u64,
+}
+
+/// What may become of an entry.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Disposal {
+    /// It may be the last copy, and stays whatever the limits say.
+    Keep,
+    /// It goes when the limits demand it.
+    Evictable(Cause),
+    /// It goes now.
+    Obsolete(Cause),
 }
 
 /// The result of [`prune`].
@@ -29,18 +41,16 @@ pub fn prune(
     disk: &dyn Disk,
     log_dir: &Path,
     limits: Limits,
-    is_obsolete: impl Fn(&Entry) -> bool,
+    disposal: impl Fn(&Entry) -> Disposal,
 ) -> Result<Pruned, DiskError> {
-    let remove_entry = |entry: &Entry| unless_removed(disk.remove_dir_all(&entry.dir)).context("remove", &entry.dir);
     let mut kept = Vec::new();
     for entry in entries(disk, &log_dir.join(DIR))? {
-        if is_obsolete(&entry) {
-            remove_entry(&entry)?;
-        } else {
-            kept.push((files(disk, &entry.dir)?, entry));
+        match disposal(&entry) {
+            Disposal::Obsolete(cause) => evict(disk, &entry, cause)?,
+            disposal => kept.push((files(disk, &entry.dir)?, entry, disposal)),
         }
     }
-    let bytes: u64 = kept.iter().flat_map(|(files, _)| files).map(|(_, bytes)| bytes).sum();
+    let bytes: u64 = kept.iter().flat_map(|(files, _, _)| files).map(|(_, bytes)| bytes).sum();
     if bytes == 0 {
         return Ok(Pruned::default());
     }
@@ -49,15 +59,16 @@ pub fn prune(
     let lacking = disk.free_bytes(log_dir).map_or(0, |free| free_min.saturating_sub(free));
     let excess = bytes.saturating_sub(limits.bytes_max).max(lacking);
     let mut evicted_bytes = 0;
-    'evict: for (files, entry) in kept.iter().filter(|(files, _)| !files.is_empty()) {
+    'evict: for (files, entry, disposal) in kept.iter().filter(|(files, _, _)| !files.is_empty()) {
+        let Disposal::Evictable(cause) = *disposal else { continue };
         for (path, bytes) in files {
             if evicted_bytes >= excess {
                 break 'evict;
             }
-            unless_removed(disk.remove(path)).context("remove", path)?;
+            evict_file(disk, entry, path, cause)?;
             evicted_bytes += bytes;
         }
-        remove_entry(entry)?;
+        evict(disk, entry, cause)?;
     }
     Ok(Pruned { kept_bytes: bytes - evicted_bytes, evicted_bytes })
 }

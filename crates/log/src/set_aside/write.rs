@@ -7,10 +7,10 @@ use std::path::Path;
 use stream_types::{Offset, Uuid};
 
 use super::{DIR, SetAside, SetAsideReason, entries, unless_removed};
+use crate::delete::{Cause, remove_auxiliary};
 use crate::disk::{Disk, DiskFile, copy_range};
 use crate::error::{Context, DiskError, LogError};
 use crate::name;
-use crate::open::remove_if_there;
 use crate::partition_metadata::read_topic_id;
 use crate::scan::WALK_CHUNK_BYTES;
 
@@ -24,7 +24,7 @@ pub(crate) struct SetAsideWriter<'a> {
     report: SetAside,
 }
 
-/// Sets all segments of a log aside that cannot be opened, and removes a `partition.metadata` that cannot be read.
+/// Sets all segments of a log aside that cannot be opened, and removes a `partition.metadata` that is damaged.
 pub fn damaged_log(disk: &dyn Disk, dir: &Path, topic_id: Uuid) -> Result<Option<SetAside>, LogError> {
     let segments = name::segments(&unless_removed(disk.list(dir)).context("list", dir)?);
     let first = segments.first().copied().unwrap_or(Offset::ZERO);
@@ -32,8 +32,8 @@ pub fn damaged_log(disk: &dyn Disk, dir: &Path, topic_id: Uuid) -> Result<Option
     for base_offset in segments.into_iter().rev() {
         writer.move_segment(base_offset)?;
     }
-    if matches!(read_topic_id(disk, dir), Err(LogError::Malformed { .. })) {
-        remove_if_there(disk, &dir.join(name::PARTITION_METADATA))?;
+    if !matches!(read_topic_id(disk, dir), Ok(found) if found.is_none_or(|found| found == topic_id)) {
+        remove_auxiliary(disk, &dir.join(name::PARTITION_METADATA))?;
     }
     Ok(writer.finish())
 }
@@ -55,14 +55,23 @@ impl<'a> SetAsideWriter<'a> {
         Ok(SetAsideWriter { disk, dir, report: SetAside { reason, offset, dir: entry, bytes: 0, dropped_bytes: 0 } })
     }
 
+    /// Fails on a full disk now, before the log is changed, if the records must not be given up.
+    pub(crate) fn reserve(self) -> Result<Self, DiskError> {
+        if self.report.reason.may_be_last_copy() {
+            self.disk.create_dir(&self.report.dir).context("create", &self.report.dir)?;
+        }
+        Ok(self)
+    }
+
     /// Moves a segment's `.log` file, unless it is empty or missing.
     pub(crate) fn move_segment(&mut self, base_offset: Offset) -> Result<(), DiskError> {
         let (disk, from) = (self.disk, name::path(self.dir, base_offset, name::LOG));
         let bytes = unless_removed(disk.file_len(&from)).context("measure", &from)?;
+        let deletion = Cause::Copied.permit(base_offset..name::OFFSET_MAX, self.dir)?;
         self.store(base_offset, bytes, |to| {
             let file = disk.open(&from)?;
             file.sync_data()?;
-            match disk.rename(&from, to) {
+            match deletion.rename(disk, &from, to) {
                 // The partition's directory is a link to another disk. The caller removes the file.
                 Err(error) if error.kind() == io::ErrorKind::CrossesDevices => copy_to(disk, &*file, 0..bytes, to, 0),
                 renamed => renamed,
@@ -94,7 +103,7 @@ impl<'a> SetAsideWriter<'a> {
         (self.report.bytes + self.report.dropped_bytes > 0).then_some(self.report)
     }
 
-    /// Has `write` create the entry's file for `offset`. A full disk must not keep the replica from following, so that is only reported.
+    /// Has `write` create the entry's file for `offset`. On a full disk only records that are being replicated again are given up.
     fn store(&mut self, offset: Offset, bytes: u64, write: impl Fn(&Path) -> io::Result<()>) -> Result<(), DiskError> {
         if bytes == 0 {
             return Ok(());
@@ -112,8 +121,12 @@ impl<'a> SetAsideWriter<'a> {
                 unless_removed(self.disk.sync_dir(&self.report.dir)).context("sync", &self.report.dir)
             }
             Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
+                Cause::Copied.permit(offset..name::OFFSET_MAX, self.dir)?.remove(self.disk, &to)?;
+                if self.report.reason.may_be_last_copy() {
+                    return Err(error).context("set records aside in", &to);
+                }
                 self.report.dropped_bytes += bytes;
-                unless_removed(self.disk.remove(&to)).context("remove", &to)
+                Ok(())
             }
             Err(error) => Err(error).context("set records aside in", &to),
         }

@@ -80,6 +80,11 @@ impl View {
         self.remote.range.flatten().filter(|range| range.end > range.start.max(self.log_start))
     }
 
+    /// Whether the remote records reach `end`, or are not known yet.
+    pub(crate) fn may_be_remote(&self, end: Offset) -> bool {
+        self.remote.range.is_none() || self.remote_records().is_some_and(|range| end <= range.end)
+    }
+
     /// The remote range, unless this log has other records at its end, as after an unclean election.
     fn agreed_remote(&self) -> Option<RemoteRange> {
         self.remote.range.flatten().filter(|range| {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use stream_types::{LeaderEpoch, Offset, Uuid, WallMillis};
 
 use crate::config::LogConfig;
+use crate::delete::Cause;
 use crate::disk::Disk;
 use crate::epoch::{EpochStart, Epochs};
 use crate::error::{Context, LogError, ReadError};
@@ -119,7 +120,7 @@ impl Log {
         lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<(), LogError> {
         let epochs = state.check(self.dir(), log_start)?;
-        self.reset(log_start, None, now, lower_checkpoints)?;
+        self.restart_for(Cause::Uploaded { end: state.offset }, log_start, None, now, lower_checkpoints)?;
         self.skip_to(state, epochs, now).map_err(|error| self.fail(error))
     }
 
@@ -160,7 +161,8 @@ impl Log {
             let segment = Arc::new(Segment::without_indexes(&disk, &dir, offset, 0));
             // First, so that a sync under way does not take the missing name for a failure.
             empty.retire();
-            disk.rename(&empty.log_path(), &segment.log_path()).context("rename", &empty.log_path())?;
+            let deletion = Cause::Uploaded { end: offset }.permit(empty.base_offset..offset, &dir)?;
+            deletion.rename(&*disk, &empty.log_path(), &segment.log_path()).context("rename", &empty.log_path())?;
             disk.sync_dir(&dir).context("sync", &dir)?;
             self.active = Active::new(segment, now);
         }

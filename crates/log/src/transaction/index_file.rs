@@ -48,7 +48,7 @@ pub(crate) fn save_index(
     if entries.is_empty() {
         return match disk.file_len(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            _ => disk.remove(path).map(|()| None).context("remove", path),
+            _ => crate::delete::remove_auxiliary(disk, path).map(|()| None),
         };
     }
     let file = disk.create(path).context("create", path)?;

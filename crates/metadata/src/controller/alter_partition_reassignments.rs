@@ -159,6 +159,9 @@ impl Controller {
             if next.is_some() || partition.leader.is_some() {
                 record.leader = next.map_or(NO_LEADER, |next| next.get());
             }
+        } else if let Some(leader) = partition.leader.filter(|_| !without(&partition.replicas, replicas).is_empty()) {
+            // A new leader epoch, as in Kafka. A replica that is added again must not join the ISR by its earlier fetches.
+            record.leader = leader.get();
         }
     }
 

@@ -7,6 +7,7 @@ use stream_types::recovery::DiskClaim;
 use stream_types::{ErrorCode, NodeId, Uuid};
 
 use super::{ApiError, Controller, Decision};
+use crate::features::are_identity_checks_enabled;
 use crate::image::{BrokerRegistration, Endpoint, SupportedVersions, register_broker};
 use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::{BrokerRegistrationChangeRecord, UnregisterBrokerRecord};
@@ -102,6 +103,10 @@ impl Controller {
         }
         let before = self.image.broker(command.broker_id);
         let same_start = before.filter(|before| before.incarnation_id == command.incarnation_id);
+        if let Some(live) = before.filter(|before| same_start.is_none() && self.may_be_duplicate(before, command)) {
+            let message = format!("broker {} is registered by another process, with epoch {}", live.id, live.epoch);
+            return refused(ErrorCode::DuplicateBrokerRegistration, message);
+        }
         let epoch = same_start.map_or(self.image.broker_epoch_highest() + 1, |before| before.epoch);
         let registration = BrokerRegistration {
             id: command.broker_id,
@@ -129,6 +134,15 @@ impl Controller {
             }
         }
         Decision { records, reply: Ok(epoch) }
+    }
+
+    /// A process with the addresses and the disks of the last one has replaced it, because both are locked. So a restart never waits.
+    fn may_be_duplicate(&self, before: &BrokerRegistration, command: &RegisterBroker) -> bool {
+        let is_copy = command.disks.iter().flat_map(|claim| &claim.directories).any(|directory| directory.is_copy);
+        let has_other_disks =
+            !before.log_dirs.is_empty() && !before.log_dirs.iter().any(|id| command.log_dirs.contains(id));
+        let differs = before.endpoints != command.endpoints || is_copy || has_other_disks;
+        differs && before.is_active() && command.fenced && are_identity_checks_enabled(&self.image)
     }
 
     /// Fences a broker: it leads nothing and leaves the ISRs.

@@ -49,6 +49,9 @@ pub struct LogReport {
     pub position: Option<LogPosition>,
     /// From a leader: replicas that were already offline when it looked at the log.
     pub offline: Vec<NodeId>,
+    /// Whether the log is not readable because its files are damaged, so that waiting for it is of no use.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_damaged: bool,
 }
 
 impl Controller {
@@ -148,6 +151,9 @@ impl Controller {
         reported
             .recovery
             .update(replica, |evidence| (evidence.has_reported, evidence.position) = (true, report.position));
+        if report.is_damaged && compare_logs(&self.image, &reported).has_survivor {
+            reported.recovery.update(replica, |evidence| evidence.disk = DiskState::Stale);
+        }
         let comparison = compare_logs(&self.image, &reported);
         let accepts_loss =
             || effective_topic_config(&self.image, &self.config, &topic.name).unclean_leader_election_enable;

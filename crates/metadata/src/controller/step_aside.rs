@@ -36,7 +36,11 @@ impl Controller {
             let Some((topic, partition)) = topic.and_then(|topic| Some((topic, topic.partition(*index)?))) else {
                 continue;
             };
-            let mut others = partition.isr.iter().filter(|replica| **replica != before.id);
+            // A damaged log may not even open, and then no replica could join the ISR.
+            let is_complete = |replica: &NodeId| {
+                partition.isr.contains(replica) || (!command.has_records && partition.has_all(*replica))
+            };
+            let mut others = partition.replicas.iter().filter(|replica| **replica != before.id && is_complete(replica));
             if !others.any(|replica| self.may_lead(*replica, partition)) {
                 continue;
             }

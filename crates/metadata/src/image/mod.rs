@@ -49,6 +49,7 @@ pub struct MetadataImage {
     pub(crate) security: Arc<SecurityImage>,
     pub(crate) next_producer_id: i64,
     pub(crate) store_generation: u64,
+    pub(crate) founding_id: Option<Uuid>,
     pub(crate) broker_epoch_highest: i64,
     pub(crate) deleted_topics: Arc<VecDeque<Uuid>>,
 }
@@ -137,6 +138,11 @@ impl MetadataImage {
     /// The first producer id that no broker was given yet.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
+    }
+
+    /// Random, and recorded from `hanzo.version` 2 on.
+    pub fn founding_id(&self) -> Option<Uuid> {
+        self.founding_id
     }
 
     /// The generation that the last restore from the object store recorded there; 0 if there was none.

@@ -68,6 +68,7 @@ impl MetadataImage {
                 }
             }
             MetadataRecord::ProducerIds(record) => self.next_producer_id = record.next_producer_id,
+            MetadataRecord::FoundingId(record) => self.founding_id = Some(record.founding_id),
             MetadataRecord::StoreGeneration(record) => self.store_generation = record.generation.cast_unsigned(),
             MetadataRecord::AccessControlEntry(_)
             | MetadataRecord::RemoveAccessControlEntry(_)

@@ -7,8 +7,9 @@ use super::{BrokerRegistration, ControllerRegistration, MetadataImage, Partition
 use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::{
     BrokerEndpoint, BrokerFeature, ClientQuotaRecord, ConfigRecord, ControllerEndpoint, ControllerFeature,
-    DeclaredAclsRecord, EntityData, FeatureLevelRecord, PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord,
-    RegisterControllerRecord, RemoveTopicRecord, StoreGenerationRecord, TopicRecord, UnregisterBrokerRecord,
+    DeclaredAclsRecord, EntityData, FeatureLevelRecord, FoundingIdRecord, PartitionRecord, ProducerIdsRecord,
+    RegisterBrokerRecord, RegisterControllerRecord, RemoveTopicRecord, StoreGenerationRecord, TopicRecord,
+    UnregisterBrokerRecord,
 };
 
 /// The broker id of a record that only says which broker epochs are used up.
@@ -53,6 +54,7 @@ impl MetadataImage {
             let ids = ProducerIdsRecord { next_producer_id: self.next_producer_id, ..Default::default() };
             records.push(ids.into());
         }
+        records.extend(self.founding_id.map(|founding_id| FoundingIdRecord { founding_id }.into()));
         if self.store_generation > 0 {
             records.push(StoreGenerationRecord { generation: self.store_generation.cast_signed() }.into());
         }

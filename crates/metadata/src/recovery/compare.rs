@@ -4,7 +4,7 @@
 //! - the best log reaches its report or its bound;
 //! - two former ISR members are back with intact disks, and nothing was committed without one of them. A single one is not enough,
 //!   because a snapshot of a running broker looks intact too;
-//! - its broker was unregistered, and a member of the last ISR is back with its own disk.
+//! - its broker was unregistered or has reported it as damaged, and a member of the last ISR is back with its own disk.
 //!
 //! A *survivor* is a member of the last ISR whose disk is not known to be empty or a backup.
 
@@ -66,7 +66,8 @@ pub fn compare_logs(image: &MetadataImage, partition: &PartitionImage) -> Compar
     let best = comparison.best;
     let is_reached = |position: LogPosition| best.is_some_and(|(_, best)| covers(best, position));
     for (replica, evidence) in unavailable {
-        let is_retired = image.broker(replica).is_none() && comparison.has_survivor;
+        let is_damaged = is_active(replica) && evidence.position.is_none() && evidence.disk == DiskState::Stale;
+        let is_retired = (image.broker(replica).is_none() || is_damaged) && comparison.has_survivor;
         let holds_no_more = match evidence.position {
             Some(position) => best.is_some_and(|(leader, best)| {
                 is_superseded(replica) || !(is_better(position, best) || supersedes(partition, replica, leader))

@@ -146,6 +146,7 @@ impl LogReporter {
             Some(_) => directory.is_some() || blocks_others,
         };
         let partition_epoch = partition.partition_epoch;
-        is_ready.then_some(LogReport { topic_id, index, partition_epoch, directory, position: local.position, offline })
+        let (position, is_damaged) = (local.position, local.is_damaged && local.position.is_none());
+        is_ready.then_some(LogReport { topic_id, index, partition_epoch, directory, position, offline, is_damaged })
     }
 }

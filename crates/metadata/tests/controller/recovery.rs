@@ -100,9 +100,23 @@ impl Brokers {
             position: Some(position),
             leading_epoch: if self.leader() == Some(id) { self.partition().leader_epoch } else { LeaderEpoch::NONE },
             is_following: self.leader().is_some_and(|leader| leader != id),
+            is_damaged: false,
         };
         let image = Arc::new(self.cluster.image.clone());
         LogReporter::new(NodeId(id)).poll(&image, self.epoch(id), 0, |_, _| Some(local)).command
+    }
+
+    fn report_unreadable(&mut self, id: i32, is_damaged: bool) {
+        let local = LocalLog {
+            directory: None,
+            position: None,
+            leading_epoch: LeaderEpoch::NONE,
+            is_following: false,
+            is_damaged,
+        };
+        let image = Arc::new(self.cluster.image.clone());
+        let polled = LogReporter::new(NodeId(id)).poll(&image, self.epoch(id), 0, |_, _| Some(local));
+        self.run(&polled.command.expect("the partition has no leader"));
     }
 
     fn partition(&self) -> &PartitionImage {
@@ -294,4 +308,18 @@ fn a_later_epoch_loses_if_a_bound_or_two_intact_logs_show_that_it_was_abandoned(
         brokers.come_back(3, shutdown, log(0, 100));
         assert_eq!(brokers.leader(), Some(winner), "{shutdown:?}, {has_bound}, {epoch_start}");
     }
+}
+
+#[test]
+fn a_damaged_log_is_awaited_only_until_another_member_of_the_last_isr_is_back() {
+    let mut brokers = Brokers::all_down(&[]);
+    brokers.come_back(1, Lossy, log(0, 5));
+    brokers.start(3, Lossy, |_| {});
+    brokers.report_unreadable(3, true);
+    assert_eq!(brokers.awaited(), [2, 3]);
+    brokers.come_back(2, Lossy, log(0, 10));
+    brokers.report_unreadable(3, false);
+    assert_eq!(brokers.awaited(), [3], "a failed disk can come back");
+    brokers.report_unreadable(3, true);
+    assert_eq!((brokers.leader(), brokers.lost_from()), (Some(2), None));
 }

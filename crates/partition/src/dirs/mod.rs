@@ -6,12 +6,15 @@
 
 pub mod known;
 
+mod checkpoints;
 mod close;
+mod extents_file;
 mod journals;
 mod log_start;
 mod missing;
 mod notes;
 mod previous_run;
+mod reassigned;
 mod recover;
 mod relocate;
 mod repair;
@@ -20,27 +23,30 @@ pub(crate) mod tests;
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use stream_log::delete::{self, Cause, Mark};
 use stream_log::disk::{Disk, DiskVolume};
 use stream_log::journal::{Journal, Replayed};
-use stream_log::log_dir::{self, Mark};
-use stream_log::{DirHealth, DiskError, LOGS_WORTH_A_VOLUME_SYNC, LogError, Recovery, SyncWork, read_topic_id};
-use stream_types::{Monotonic, Offset, TopicPartition, Uuid, planted};
+use stream_log::{
+    DirHealth, DiskError, LOGS_WORTH_A_VOLUME_SYNC, LogError, Recovery, SyncWork, log_dir, read_topic_id,
+};
+use stream_types::{Monotonic, Offset, PartitionIndex, TopicPartition, Uuid};
 
 use crate::{Replica, Unsynced};
 use missing::MissingDirs;
-use notes::{Noted, Notes, load_notes};
+use notes::{Notes, load_notes};
 use previous_run::PreviousRun;
 
+pub use extents_file::EXTENTS;
 pub use journals::replay_journal;
 pub use known::KnownDir;
 pub use missing::GiveUpError;
 pub use notes::TOPIC_IDS;
 pub use previous_run::RunFacts;
+pub use reassigned::{Confirmation, ReassignedLog, ReassignedState};
 pub use recover::{recover, recover_with};
 pub use relocate::Relocation;
 pub use repair::plan_repair;
@@ -110,6 +116,8 @@ struct LeftOver {
     dir: usize,
     /// The partition has moved to another directory.
     is_old: bool,
+    /// No topic has asked for a partition of this name.
+    is_unassigned: bool,
 }
 
 #[derive(Debug, Default)]
@@ -140,6 +148,7 @@ pub struct LogDirs {
     notes_at_start: Vec<Notes>,
     notes: Mutex<Vec<Notes>>,
     damaged_checkpoints: Vec<LogError>,
+    reassigned: Mutex<Vec<ReassignedLog>>,
     caretaker: Arc<dyn Caretaker>,
 }
 
@@ -171,11 +180,13 @@ impl LogDirs {
         let missing = MissingDirs::new(held[metadata_index].path.clone(), here, missing);
         let mut dirs = Vec::new();
         let mut places = Places::default();
-        let (mut all_notes, mut damaged_checkpoints) = (Vec::new(), Vec::new());
+        let (mut all_notes, mut damaged_checkpoints, mut reassigned) = (Vec::new(), Vec::new(), Vec::new());
         for (index, held) in held.into_iter().enumerate() {
             let path = &held.path;
             let replayed = replay_journal(&**disk, path)?;
-            caretaker.remove(log_dir::deleted(&**disk, path)?);
+            let marked = delete::marked(&**disk, path)?;
+            reassigned.extend(ReassignedLog::load(&**disk, &marked));
+            caretaker.remove(marked.deleted);
             let partitions = log_dir::partitions(&**disk, path)?;
             let (notes, removed_logs) = load_notes(&**disk, path, &partitions, &mut damaged_checkpoints)?;
             let previous = PreviousRun::read(&**disk, path, &partitions, removed_logs);
@@ -206,11 +217,12 @@ impl LogDirs {
             notes_at_start: all_notes.clone(),
             notes: Mutex::new(all_notes),
             damaged_checkpoints,
+            reassigned: Mutex::new(reassigned),
             caretaker,
         })
     }
 
-    /// The checkpoint files that were damaged at startup, and now end in `.damaged`.
+    /// The checkpoint files that were damaged at startup.
     pub fn damaged_checkpoints(&self) -> &[LogError] {
         &self.damaged_checkpoints
     }
@@ -341,37 +353,6 @@ impl LogDirs {
         }
     }
 
-    /// The topics of these partitions are deleted, and their logs have given their directories free, which are `marked` now. Those
-    /// of logs that were not open are marked here. What is noted of them counts for no other topic. Gives back what the next start
-    /// has to try again.
-    pub fn remove<'a, T: 'a>(
-        &self,
-        closed: impl IntoIterator<Item = &'a Replica<T>>,
-        mut marked: Vec<PathBuf>,
-    ) -> Vec<(TopicPartition, LogError)> {
-        let mut left = Vec::new();
-        for partition in closed {
-            let Some(index) = self.index_of(&partition.id, partition.topic_id) else { continue };
-            let dir = self.partition_dir(index, &partition.id);
-            if read_topic_id(&*self.disk, &dir).map_or(true, |id| id.is_some_and(|id| id != partition.topic_id)) {
-                // It could not be opened because it is another's: the next start looks after it.
-                continue;
-            }
-            match log_dir::mark(&*self.disk, &dir, partition.topic_id, Mark::Deleted) {
-                Ok(dir) => marked.push(dir),
-                // It was never created.
-                Err(LogError::Disk(error)) if error.source.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => {
-                    left.push((partition.id.clone(), error));
-                    continue;
-                }
-            }
-            self.forget(&partition.id, partition.topic_id);
-        }
-        self.caretaker.remove(marked);
-        left
-    }
-
     /// The partition's directory has another name now.
     pub fn forget(&self, id: &TopicPartition, topic_id: Uuid) {
         let mut places = self.places.lock();
@@ -395,22 +376,27 @@ impl LogDirs {
         deleted_topics: &HashSet<Uuid>,
     ) -> Result<Option<PathBuf>, LogError> {
         let Ok(Place { dir, .. }) = self.place(id, topic_id) else { return Ok(None) };
-        let mark = if deleted_topics.contains(&found) { Mark::Deleted } else { Mark::Stray };
-        let marked = log_dir::mark(&*self.disk, &dir, found, mark)?;
+        let is_deleted = deleted_topics.contains(&found);
+        let mark = if is_deleted { Mark::Deleted(Cause::TopicDeleted { topic_id: found }) } else { Mark::Stray };
+        let marked = delete::mark(&*self.disk, &dir, found, mark)?;
         self.forget(id, topic_id);
-        if mark == Mark::Deleted {
+        if is_deleted {
             self.caretaker.remove(vec![marked]);
             return Ok(None);
         }
         Ok(Some(marked))
     }
 
-    /// Takes the directories away that no topic has asked for, once all have: those of deleted topics are removed, the
-    /// others are kept under names that say that they are stray, which are returned. Topics that ask from now on are new.
+    /// Takes the directories away that no topic has asked for, once all have: those of deleted topics are removed, those of partitions
+    /// that `exist` on other brokers wait for a confirmation, and the others are kept under names that say that they are stray, which are returned. Topics that ask from now on are new.
     ///
     /// # Errors
     /// When the disk refuses.
-    pub fn set_unknown_aside(&self, deleted_topics: &HashSet<Uuid>) -> Result<Vec<PathBuf>, LogError> {
+    pub fn set_unknown_aside(
+        &self,
+        deleted_topics: &HashSet<Uuid>,
+        exist: impl Fn(Uuid, PartitionIndex) -> bool,
+    ) -> Result<Vec<PathBuf>, LogError> {
         self.missing.every_old_is_placed();
         let unknown: Vec<LeftOver> = {
             let mut places = self.places.lock();
@@ -418,7 +404,7 @@ impl LogDirs {
             let mut copies = std::mem::take(&mut places.copies);
             let dirs = |(id, found): (TopicPartition, Found)| {
                 let dirs = copies.remove(&id).unwrap_or_else(|| vec![found.dir]);
-                dirs.into_iter().map(move |dir| LeftOver { id: id.clone(), dir, is_old: false })
+                dirs.into_iter().map(move |dir| LeftOver { id: id.clone(), dir, is_old: false, is_unassigned: true })
             };
             let unknown: Vec<_> =
                 unknown.into_iter().flat_map(dirs).chain(std::mem::take(&mut places.left_over)).collect();
@@ -426,126 +412,27 @@ impl LogDirs {
             unknown
         };
         let (mut deleted, mut stray) = (Vec::new(), Vec::new());
-        for LeftOver { id, dir, is_old } in unknown {
+        for LeftOver { id, dir, is_old, is_unassigned } in unknown {
             let dir = self.partition_dir(dir, &id);
             // One that cannot be read is kept for whoever can.
             let topic_id = read_topic_id(&*self.disk, &dir).ok().flatten();
-            self.places.lock().removed.extend(topic_id.map(|topic_id| (id, topic_id)));
-            let is_deleted = is_old || topic_id.is_some_and(|id| deleted_topics.contains(&id));
-            let (mark, marked) = if is_deleted { (Mark::Deleted, &mut deleted) } else { (Mark::Stray, &mut stray) };
-            marked.push(log_dir::mark(&*self.disk, &dir, topic_id.unwrap_or(Uuid::ZERO), mark)?);
+            self.places.lock().removed.extend(topic_id.map(|topic_id| (id.clone(), topic_id)));
+            let topic_id = topic_id.unwrap_or(Uuid::ZERO);
+            let mark = match () {
+                () if is_old => Mark::Deleted(Cause::Copied),
+                () if deleted_topics.contains(&topic_id) => Mark::Deleted(Cause::TopicDeleted { topic_id }),
+                () if is_unassigned && exist(topic_id, id.partition) => Mark::Reassigned,
+                () => Mark::Stray,
+            };
+            let marked = delete::mark(&*self.disk, &dir, topic_id, mark)?;
+            match mark {
+                Mark::Deleted(_) => deleted.push(marked),
+                Mark::Reassigned => self.reassigned.lock().push(ReassignedLog::new(marked, topic_id, id.partition)),
+                Mark::Stray | Mark::LastCopy => stray.push(marked),
+            }
         }
         self.caretaker.remove(deleted);
         stray.sort();
         Ok(stray)
-    }
-
-    /// Notes how far each log is durable and where it starts, so that the next start has less to read. Files that
-    /// would say what they say already are left alone.
-    ///
-    /// # Errors
-    /// When the disk refuses; the notes of last time then stand.
-    pub fn write_checkpoints<'a, T: 'a>(
-        &self,
-        partitions: impl IntoIterator<Item = &'a Replica<T>>,
-    ) -> Result<(), LogError> {
-        let open_logs = partitions.into_iter().filter_map(|partition| Some((&partition.id, partition.reader()?)));
-        self.note(open_logs.flat_map(|(id, reader)| {
-            let unsynced = planted::is("checkpoint-of-the-log-end");
-            let durable = if unsynced { reader.log_end() } else { reader.synced_offset() };
-            let offsets = [
-                (Noted::RecoveryPoint, durable),
-                (Noted::LogStart, reader.log_start()),
-                (Noted::HighWatermark, reader.high_watermark()),
-            ];
-            offsets.map(|(noted, offset)| (id, reader.topic_id(), noted, offset))
-        }))
-    }
-
-    /// Notes where logs are about to start. One directory may fail alone: [`LogDirs::log_start`] says what is noted.
-    ///
-    /// # Errors
-    /// As [`LogDirs::write_checkpoints`].
-    pub fn write_log_starts<'a, T: 'a>(
-        &self,
-        starts: impl IntoIterator<Item = (&'a Replica<T>, Offset)>,
-    ) -> Result<(), LogError> {
-        let starts = starts.into_iter();
-        self.note(starts.map(|(partition, start)| (&partition.id, partition.topic_id, Noted::LogStart, start)))
-    }
-
-    /// Where the partition's log is noted to start.
-    pub fn log_start<T>(&self, partition: &Replica<T>) -> Offset {
-        self.noted(Noted::LogStart, partition)
-    }
-
-    /// Up to where the partition was compacted.
-    pub fn first_dirty<T>(&self, partition: &Replica<T>) -> Offset {
-        self.noted(Noted::FirstDirty, partition)
-    }
-
-    fn noted<T>(&self, noted: Noted, partition: &Replica<T>) -> Offset {
-        let (id, topic_id) = (&partition.id, partition.topic_id);
-        let Some(dir) = self.index_of(id, topic_id) else { return Offset::ZERO };
-        self.notes.lock()[dir].get(noted, id, topic_id).unwrap_or(Offset::ZERO)
-    }
-
-    /// Notes up to where the partition was compacted.
-    ///
-    /// # Errors
-    /// As [`LogDirs::write_checkpoints`].
-    pub fn write_first_dirty<T>(&self, partition: &Replica<T>, first_dirty: Offset) -> Result<(), LogError> {
-        self.note([(&partition.id, partition.topic_id, Noted::FirstDirty, first_dirty)])
-    }
-
-    /// Notes that the partition's log is about to be cut off at `end`: a start that comes after that must not miss what was behind it.
-    ///
-    /// # Errors
-    /// As [`LogDirs::write_checkpoints`].
-    pub fn write_end<T>(&self, partition: &Replica<T>, end: Offset) -> Result<(), LogError> {
-        let lowered = |noted| (&partition.id, partition.topic_id, noted, self.noted(noted, partition).min(end));
-        self.note([Noted::RecoveryPoint, Noted::HighWatermark, Noted::FirstDirty].map(lowered))
-    }
-
-    /// Notes offsets of partitions of topics, and forgets what is noted of partitions that are gone.
-    fn note<'a>(
-        &self,
-        offsets: impl IntoIterator<Item = (&'a TopicPartition, Uuid, Noted, Offset)>,
-    ) -> Result<(), LogError> {
-        let mut notes = self.notes.lock();
-        let mut changed = notes.clone();
-        let (found, removed) = {
-            let places = self.places.lock();
-            (places.found.clone(), places.removed.clone())
-        };
-        // An iterator that asks logs does it here, while the lock is held: it says nothing older than what another has written.
-        for (id, topic_id, noted, offset) in offsets {
-            if let Some(here) = found.get(id).filter(|found| found.topic_id == Some(topic_id)) {
-                changed[here.dir].set(noted, id, topic_id, offset);
-            }
-        }
-        let mut result = Ok(());
-        for (index, ((before, mut after), dir)) in notes.iter_mut().zip(changed).zip(&self.dirs).enumerate() {
-            after.retain(|id| found.get(id).is_some_and(|found| found.dir == index));
-            // What another directory's disk does is no reason to leave the others' notes as they are.
-            if let Err(error) = self.write_notes(dir, before, after) {
-                result = Err(error);
-            }
-        }
-        if !result.as_ref().is_err_and(LogError::is_no_space) {
-            self.places.lock().removed.retain(|log| !removed.contains(log));
-        }
-        result
-    }
-
-    fn write_notes(&self, dir: &OneDir, before: &mut Notes, after: Notes) -> Result<(), LogError> {
-        if let Some(reason) = dir.health.failure() {
-            return Err(LogError::Offline { reason: reason.to_owned() });
-        }
-        before.write(&*self.disk, &dir.held.path, after).inspect_err(|error| {
-            if !error.is_no_space() {
-                dir.health.fail(&error.to_string());
-            }
-        })
     }
 }

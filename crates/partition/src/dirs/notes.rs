@@ -5,22 +5,27 @@
 //! the topic whose id stands beside it. One without an id counts for whoever has the name: Apache Kafka and f9cd4f0 write no ids.
 //! At every moment, whatever crash may come next, the files say the id of a partition only where its offsets are of that topic:
 //! offsets of another topic go before the id changes, and new ones come after it.
+//!
+//! `extents_file` is written before all of them, and decides where they differ from it.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt::Write as _;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stream_log::checkpoint::{self, CLEANER, Checkpoint, LOG_START, RECOVERY_POINT, REPLICATION};
+use stream_log::delete::remove_auxiliary;
 use stream_log::disk::Disk;
-use stream_log::{DiskError, LogError, Recovery, log_dir, read_topic_id};
+use stream_log::{DiskError, Extent, LogError, Recovery, log_dir, read_topic_id};
 use stream_types::{Offset, PartitionIndex, TopicPartition, Uuid, planted};
+
+use super::extents_file::{self, EXTENTS, sentinel};
 
 /// Topic, partition and topic id in each line, after the version and the number of lines as in Kafka's files.
 pub const TOPIC_IDS: &str = "hanzo-checkpoint-topic-ids";
 /// Largest file that is read (bytes).
-const FILE_BYTES_MAX: usize = 256 * 1024 * 1024;
+pub(super) const FILE_BYTES_MAX: usize = 256 * 1024 * 1024;
 const FILES: [&str; 4] = [RECOVERY_POINT, LOG_START, REPLICATION, CLEANER];
 
 /// One of the offsets that are noted of a partition.
@@ -38,26 +43,78 @@ pub(super) enum Noted {
 #[derive(Debug, Default, Clone, PartialEq)]
 pub(super) struct Notes {
     /// In the order of [`Noted`].
-    offsets: [Checkpoint; 4],
-    topic_ids: BTreeMap<TopicPartition, Uuid>,
+    pub(super) offsets: [Checkpoint; 4],
+    pub(super) topic_ids: BTreeMap<TopicPartition, Uuid>,
+    pub(super) extents: BTreeMap<TopicPartition, Extent>,
+    /// Grows when log starts or topic ids change: an older `hanzo-extents` would bring back deleted records.
+    pub(super) generation: i64,
+    /// The files that do not say this, and have to be written.
+    outdated: BTreeSet<&'static str>,
+    /// `hanzo-extents` may say something newer, because writing the other files has failed.
+    is_ahead: bool,
+    /// This release has crashed. After a clean shutdown, a log without an entry is one that the operator has put there.
+    may_lack_new_logs: bool,
 }
 
 impl Notes {
-    /// Reads the files, and says which are damaged. Those count as empty: a log is then read further, and less of it is deleted.
+    /// Reads the files, and says which are damaged. Without `hanzo-extents` those count as empty: a log is then read further, and less of
+    /// it is deleted.
     pub(super) fn read(disk: &dyn Disk, dir: &Path) -> Result<(Notes, Vec<LogError>), LogError> {
-        let (mut notes, mut damaged) = (Notes::default(), Vec::new());
-        match read_topic_ids(disk, dir) {
-            // Any offset might be that of an earlier topic of the same name.
-            Err(error @ LogError::Malformed { .. }) => return Ok((notes, vec![error])),
-            ids => notes.topic_ids = ids?,
-        }
-        for (name, offsets) in FILES.into_iter().zip(&mut notes.offsets) {
-            match checkpoint::read(disk, dir, name) {
-                Err(error @ LogError::Malformed { .. }) => damaged.push(error),
-                read => *offsets = read?,
+        let mut damaged = Vec::new();
+        let own = unless_damaged(extents_file::read(disk, dir), &mut damaged)?.flatten();
+        let mut kafkas = Notes::default();
+        let topic_ids = unless_damaged(read_topic_ids(disk, dir), &mut damaged)?;
+        for (name, offsets) in FILES.into_iter().zip(&mut kafkas.offsets) {
+            match unless_damaged(checkpoint::read(disk, dir, name), &mut damaged)? {
+                Some(read) => *offsets = read,
+                None => _ = kafkas.outdated.insert(name),
             }
         }
+        let generation = kafkas.offsets[Noted::LogStart as usize].remove(&sentinel()).map(Offset::get);
+        // The shortest file that any program writes has two lines.
+        let is_written =
+            !kafkas.outdated.contains(LOG_START) && disk.file_len(&dir.join(LOG_START)).is_ok_and(|bytes| bytes >= 4);
+        kafkas.generation = generation.max(own.as_ref().map(|own| own.generation)).unwrap_or(0).clamp(0, i64::MAX / 2);
+        let is_current = |own: &Notes| generation.map_or(!is_written, |generation| generation <= own.generation);
+        let Some(own) = own.filter(is_current).filter(|_| !planted::is("checkpoints-have-no-checksum")) else {
+            // Without their ids, the offsets might be those of earlier topics of the same names.
+            let kafkas = match topic_ids {
+                Some(topic_ids) => Notes { topic_ids, ..kafkas },
+                None => Notes { generation: kafkas.generation, ..Notes::default() },
+            };
+            return Ok((Notes { outdated: [EXTENTS, LOG_START].into(), ..kafkas }, damaged));
+        };
+        let mut notes = own.combined_with(&kafkas, topic_ids.as_ref());
+        if generation != Some(notes.generation) {
+            notes.outdated.insert(LOG_START);
+        }
+        notes.may_lack_new_logs = disk.file_len(&dir.join(log_dir::CLEAN_SHUTDOWN)).is_err();
+        // Otherwise the crash may have come between the files.
+        if !notes.may_lack_new_logs && damaged.is_empty() {
+            let differs = |name: &&str| LogError::Malformed {
+                path: dir.join(name),
+                reason: format!("it differs from {EXTENTS}"),
+            };
+            damaged.extend(notes.outdated.iter().filter(|name| **name != EXTENTS).map(differs));
+        }
         Ok((notes, damaged))
+    }
+
+    /// These notes, which `hanzo-extents` had, and the other files. Apart from the log start, the lower of two offsets is the safe one.
+    fn combined_with(mut self, kafkas: &Notes, topic_ids: Option<&BTreeMap<TopicPartition, Uuid>>) -> Notes {
+        if topic_ids != Some(&self.topic_ids) {
+            self.outdated.insert(TOPIC_IDS);
+        }
+        for ((name, own), other) in FILES.into_iter().zip(&mut self.offsets).zip(&kafkas.offsets) {
+            if own == other && !kafkas.outdated.contains(name) {
+                continue;
+            }
+            self.outdated.extend([name, EXTENTS]);
+            for (id, offset) in own.iter_mut().filter(|_| name != LOG_START) {
+                *offset = other.get(id).map_or(*offset, |other| (*other).clamp(Offset::ZERO, *offset));
+            }
+        }
+        self
     }
 
     /// As [`Notes::read`]. Renames the damaged files, and sees to it that every offset has an id from now on: a topic of the same name
@@ -65,9 +122,12 @@ impl Notes {
     pub(super) fn load(disk: &dyn Disk, dir: &Path) -> Result<(Notes, Vec<LogError>), LogError> {
         let (mut notes, damaged) = Notes::read(disk, dir)?;
         for error in &damaged {
-            let LogError::Malformed { path, .. } = error else { continue };
+            let (LogError::Malformed { path, .. } | LogError::Disk(DiskError { path, .. })) = error else { continue };
             // The offsets go before the ids that they depend on.
-            let dependent = FILES.iter().filter(|_| path.ends_with(TOPIC_IDS)).map(|name| dir.join(name));
+            let dependent = FILES
+                .iter()
+                .filter(|_| path.ends_with(TOPIC_IDS) && notes.topic_ids.is_empty())
+                .map(|name| dir.join(name));
             dependent.chain([path.clone()]).try_for_each(|path| rename_damaged(disk, dir, path))?;
         }
         let mut settled = notes.clone();
@@ -97,6 +157,10 @@ impl Notes {
             log_start: noted(Noted::LogStart),
             high_watermark: noted(Noted::HighWatermark),
             first_dirty: noted(Noted::FirstDirty),
+            extent: match self.topic_ids.get(id) == Some(&topic_id) {
+                true => self.extents.get(id).copied(),
+                false => self.may_lack_new_logs.then_some(Extent::NEW),
+            },
             ..Recovery::default()
         }
     }
@@ -118,9 +182,20 @@ impl Notes {
             if self.topic_ids.contains_key(id) {
                 self.forget(id);
             }
+            if self.offsets.iter().all(|offsets| !offsets.contains_key(id)) {
+                self.extents.insert(id.clone(), Extent::NEW);
+            }
             self.topic_ids.insert(id.clone(), topic_id);
         }
         self.offsets[noted as usize].insert(id.clone(), offset.max(least));
+    }
+
+    /// For a partition whose offsets were just set.
+    pub(super) fn set_extent(&mut self, id: &TopicPartition, extent: Option<Extent>) {
+        match extent {
+            Some(extent) => self.extents.insert(id.clone(), extent),
+            None => self.extents.remove(id),
+        };
     }
 
     /// As [`Notes::set`], for a log start that may move back.
@@ -133,6 +208,7 @@ impl Notes {
     pub(super) fn retain(&mut self, mut is_here: impl FnMut(&TopicPartition) -> bool) {
         self.offsets.iter_mut().for_each(|offsets| offsets.retain(|id, _| is_here(id)));
         self.topic_ids.retain(|id, _| is_here(id));
+        self.extents.retain(|id, _| is_here(id));
     }
 
     fn forget(&mut self, id: &TopicPartition) {
@@ -140,23 +216,61 @@ impl Notes {
             offsets.remove(id);
         }
         self.topic_ids.remove(id);
+        self.extents.remove(id);
     }
 
     /// Makes the files say `after`, durably; those that say it already are left alone. After an error `self` is what they say.
-    pub(super) fn write(&mut self, disk: &dyn Disk, dir: &Path, after: Notes) -> Result<(), LogError> {
+    pub(super) fn write(&mut self, disk: &dyn Disk, dir: &Path, mut after: Notes) -> Result<(), LogError> {
+        let starts = Noted::LogStart as usize;
+        if self.topic_ids != after.topic_ids || self.offsets[starts] != after.offsets[starts] || self.generation == 0 {
+            self.generation += 1;
+            self.outdated.extend([EXTENTS, LOG_START]);
+        }
+        after.generation = self.generation;
+        self.write_extents(disk, dir, &after)?;
         if self.topic_ids != after.topic_ids {
             self.write_offsets(disk, dir, &after.before_ids_change(self))?;
+        }
+        if self.topic_ids != after.topic_ids || self.outdated.contains(TOPIC_IDS) {
             write_topic_ids(disk, dir, &after.topic_ids)?;
             self.topic_ids.clone_from(&after.topic_ids);
+            self.outdated.remove(TOPIC_IDS);
         }
-        self.write_offsets(disk, dir, &after.offsets)
+        self.write_offsets(disk, dir, &after.offsets)?;
+        (self.extents, self.is_ahead) = (after.extents, false);
+        Ok(())
+    }
+
+    /// On a full disk the file goes, because retention has to delete segments that it lists.
+    fn write_extents(&mut self, disk: &dyn Disk, dir: &Path, after: &Notes) -> Result<(), LogError> {
+        let is_same = self.offsets == after.offsets && self.extents == after.extents;
+        if is_same && !self.is_ahead && !self.outdated.contains(EXTENTS) {
+            return Ok(());
+        }
+        self.is_ahead = true;
+        match extents_file::write(disk, dir, after) {
+            Err(error) if error.is_no_space() => {
+                self.outdated.insert(EXTENTS);
+                remove_auxiliary(disk, &dir.join(EXTENTS))?;
+                disk.sync_dir(dir).map_err(|source| DiskError {
+                    operation: "sync",
+                    path: dir.to_owned(),
+                    source: Arc::new(source),
+                })?;
+            }
+            written => _ = written.map(|()| self.outdated.remove(EXTENTS))?,
+        }
+        Ok(())
     }
 
     fn write_offsets(&mut self, disk: &dyn Disk, dir: &Path, after: &[Checkpoint; 4]) -> Result<(), LogError> {
         for ((name, before), after) in FILES.into_iter().zip(&mut self.offsets).zip(after) {
-            if before != after {
-                checkpoint::write(disk, dir, name, after)?;
+            if before != after || self.outdated.contains(name) {
+                let mut entries = after.clone();
+                entries.extend((name == LOG_START).then(|| (sentinel(), Offset(self.generation))));
+                checkpoint::write(disk, dir, name, &entries)?;
                 before.clone_from(after);
+                self.outdated.remove(name);
             }
         }
         Ok(())
@@ -172,6 +286,16 @@ impl Notes {
                 .extend(before_offsets.iter().filter(|(id, _)| gets_id(id)).map(|(id, offset)| (id.clone(), *offset)));
         }
         offsets
+    }
+}
+
+fn unless_damaged<T>(read: Result<T, LogError>, damaged: &mut Vec<LogError>) -> Result<Option<T>, LogError> {
+    match read {
+        Err(error) if error.is_damage() => {
+            damaged.push(error);
+            Ok(None)
+        }
+        read => read.map(Some),
     }
 }
 
@@ -194,15 +318,14 @@ fn read_topic_ids(disk: &dyn Disk, dir: &Path) -> Result<BTreeMap<TopicPartition
     let text = String::from_utf8_lossy(&bytes);
     let mut lines = text.lines();
     let head = (lines.next(), lines.next().and_then(|line| line.parse().ok()));
-    let ids: Option<BTreeMap<_, _>> = lines.map(parse_line).collect();
+    let ids: Option<BTreeMap<_, _>> = lines.map(|line| parse_topic_id(&mut line.split_ascii_whitespace())).collect();
     match ids {
         Some(ids) if head == (Some("0"), Some(ids.len())) => Ok(ids),
         _ => Err(LogError::Malformed { path, reason: "not a list of topic ids".to_owned() }),
     }
 }
 
-fn parse_line(line: &str) -> Option<(TopicPartition, Uuid)> {
-    let mut words = line.split_ascii_whitespace();
+pub(super) fn parse_topic_id<'a>(words: &mut impl Iterator<Item = &'a str>) -> Option<(TopicPartition, Uuid)> {
     let (topic, partition, id) = (words.next()?, words.next()?, words.next()?);
     let partition = log_dir::parse_partition_dir(&format!("{topic}-{partition}"))?;
     Some((partition, id.parse().ok()?))

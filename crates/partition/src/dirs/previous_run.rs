@@ -1,14 +1,14 @@
 //! What the previous broker process left in each log directory, and the claim that the broker makes of it when it registers.
 //!
 //! A clean shutdown leaves Kafka's mark with the broker epoch. For a crash there is the run marker, written after each registration:
-//! one line with a version (0), the broker epoch, whether every write was synced, and the directory's file id.
+//! one line with a version (0), the broker epoch, whether every write was synced, the directory's file id, and its mount id.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use stream_log::delete::remove_auxiliary;
 use stream_log::disk::Disk;
 use stream_log::log_dir::CLEAN_SHUTDOWN;
 use stream_log::{DiskError, LogError};
@@ -28,11 +28,17 @@ pub struct RunFacts {
     pub syncs_every_write: bool,
     /// For each log directory, a number that changes when its files are copied. May be empty.
     pub file_ids: Vec<u64>,
+    /// For each log directory, a number that changes when its file system is mounted again, which drops its page cache. May be empty.
+    pub mount_ids: Vec<u64>,
 }
 
 impl RunFacts {
     fn file_id(&self, index: usize) -> u64 {
         self.file_ids.get(index).copied().unwrap_or(0)
+    }
+
+    fn mount_id(&self, index: usize) -> u64 {
+        self.mount_ids.get(index).copied().unwrap_or(0)
     }
 }
 
@@ -41,6 +47,8 @@ struct RunMarker {
     broker_epoch: i64,
     synced_every_write: bool,
     file_id: u64,
+    /// Release 0.3.0 writes none.
+    mount_id: Option<u64>,
 }
 
 /// One log directory as this process found it.
@@ -79,11 +87,15 @@ impl PreviousRun {
 impl LogDirs {
     /// What the directories held at startup. `is_same_boot`: the machine has not rebooted since the last registration.
     pub fn claim(&self, run: &RunFacts, is_same_boot: bool) -> DiskClaim {
+        let has_cache = |index: usize| {
+            let mount_id = self.dirs[index].previous.marker.and_then(|marker| marker.mount_id);
+            is_same_boot && mount_id.is_none_or(|id| id == run.mount_id(index))
+        };
         let directories = self.dirs.iter().enumerate().map(|(index, dir)| {
             let PreviousRun { clean_epoch, marker, logs, .. } = &dir.previous;
             let shutdown = match marker {
                 _ if dir.clean && clean_epoch.is_some() => Shutdown::Clean,
-                Some(marker) if is_same_boot || marker.synced_every_write => Shutdown::Lossless,
+                Some(marker) if has_cache(index) || marker.synced_every_write => Shutdown::Lossless,
                 _ => Shutdown::Lossy,
             };
             DirectoryClaim {
@@ -97,7 +109,7 @@ impl LogDirs {
         let has_missing_directories = !self.missing().is_empty();
         let removed_logs: BTreeSet<_> = self.dirs.iter().flat_map(|dir| &dir.previous.removed_logs).copied().collect();
         let is_clean = self.dirs.iter().all(|dir| dir.clean) && !has_missing_directories;
-        let is_whole = removed_logs.is_empty() && (is_clean || is_same_boot);
+        let is_whole = removed_logs.is_empty() && (is_clean || (0..self.dirs.len()).all(has_cache));
         DiskClaim { directories: directories.collect(), has_missing_directories, removed_logs, is_whole }
     }
 
@@ -105,11 +117,12 @@ impl LogDirs {
     pub fn registered(&self, run: &RunFacts, broker_epoch: i64) {
         for (index, dir) in self.dirs.iter().enumerate() {
             dir.previous.has_old_marker.store(false, Ordering::Release);
-            let text = format!("0 {broker_epoch} {} {}\n", run.syncs_every_write, run.file_id(index));
+            let text =
+                format!("0 {broker_epoch} {} {} {}\n", run.syncs_every_write, run.file_id(index), run.mount_id(index));
             let path = dir.held.path.join(RUN_MARKER);
             if self.disk.replace(&path, text.as_bytes()).is_err() {
                 // The old marker would make a full disk look like a backup.
-                let _ = self.disk.remove(&path);
+                let _ = remove_auxiliary(&*self.disk, &path);
             }
         }
     }
@@ -128,7 +141,7 @@ impl LogDirs {
     }
 
     /// The state of a replica, for a report to the controller. Does not wait for the disk.
-    pub fn local_log<T>(&self, replica: &Replica<T>) -> LocalLog {
+    pub fn local_log<T>(&self, replica: &Replica<T>, is_damaged: bool) -> LocalLog {
         // The role is read first: the log of a replica without a role does not change.
         let (leading_epoch, is_following) = (replica.leader_epoch(), replica.is_following());
         let position = replica.reader().filter(|_| !replica.is_offline()).map(|reader| {
@@ -146,19 +159,21 @@ impl LogDirs {
                 last_epoch_start,
             }
         });
-        LocalLog { directory: position.and(self.directory_of(replica)), position, leading_epoch, is_following }
+        LocalLog {
+            directory: position.and(self.directory_of(replica)),
+            position,
+            leading_epoch,
+            is_following,
+            is_damaged,
+        }
     }
 }
 
 /// Without the marker, the next claim says that the directory may have lost writes.
 pub(super) fn remove_run_marker(disk: &dyn Disk, dir: &Path) -> Result<(), LogError> {
     let path = dir.join(RUN_MARKER);
-    match disk.remove(&path).and_then(|()| disk.sync_dir(dir)) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(DiskError { operation: "remove", path, source: Arc::new(error) }.into())
-        }
-        _ => Ok(()),
-    }
+    remove_auxiliary(disk, &path)?;
+    Ok(disk.sync_dir(dir).map_err(|source| DiskError { operation: "remove", path, source: Arc::new(source) })?)
 }
 
 /// The epoch in `{"version":0,"brokerEpoch":7}`; `None` for -1, which a broker writes that never registered.
@@ -173,5 +188,6 @@ fn parse_marker(text: &str) -> Option<RunMarker> {
         broker_epoch: words.next()?.parse().ok()?,
         synced_every_write: words.next()?.parse().ok()?,
         file_id: words.next()?.parse().ok()?,
+        mount_id: words.next().map(|id| id.parse().unwrap_or(u64::MAX)),
     })
 }

@@ -64,11 +64,12 @@ pub fn recover_with<E: From<LogError>>(
         let recovery = Recovery { may_lack_txn_indexes: true, ..notes.recovery(&id, topic_id) };
         let mut log = Log::open(Arc::clone(disk), &path, topic_id, CONFIG, recovery, now)?;
         visit(&id, &mut log)?;
-        let start = log.reader().log_start();
-        let end = log.close()?;
+        let reader = log.reader();
+        let (start, end) = (reader.log_start(), log.close()?);
         for (noted, offset) in [(Noted::RecoveryPoint, end), (Noted::HighWatermark, end), (Noted::LogStart, start)] {
             after.set(noted, &id, topic_id, offset);
         }
+        after.set_extent(&id, Some(reader.extent()));
     }
     notes.write(&**disk, dir, after)?;
     log_dir::write_clean_shutdown(&**disk, dir, broker_epoch)?;

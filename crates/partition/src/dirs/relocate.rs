@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use stream_log::log_dir::{self, Mark};
-use stream_log::{CopyProgress, LogCopy, LogError, moves, read_topic_id};
+use stream_log::delete::{self, Cause, Mark};
+use stream_log::{CopyProgress, LogCopy, LogError, log_dir, moves, read_topic_id};
 use stream_types::{TopicPartition, Uuid, planted};
 
 use super::notes::Noted;
@@ -47,7 +47,7 @@ impl LogDirs {
         if let Some(reason) = self.dirs[place].health.failure() {
             return Err(LogError::Offline { reason: reason.to_owned() });
         }
-        let dir = log_dir::marked_as(&log_dir::partition_dir(to, partition), id, Mark::Deleted);
+        let dir = delete::marked_as(&log_dir::partition_dir(to, partition), id, Mark::Deleted(Cause::Copied));
         Ok(Relocation { copy: LogCopy::begin(&self.disk, dir, progress)?, to: place, id })
     }
 
@@ -83,6 +83,7 @@ impl LogDirs {
             (Noted::HighWatermark, reader.high_watermark()),
         ];
         offsets.into_iter().for_each(|(noted, offset)| after.set(noted, &replica.id, replica.topic_id, offset));
+        after.set_extent(&replica.id, Some(reader.extent()));
         let target = &self.dirs[*to];
         self.write_notes(target, &mut notes[*to], after)?;
         let old = reader.dir();
@@ -111,7 +112,7 @@ impl LogDirs {
 
     fn remove_old(&self, old: &Path, id: Uuid) {
         // If it cannot be renamed now, the next start knows that the partition has moved.
-        if let Ok(marked) = log_dir::mark(&*self.disk, old, id, Mark::Deleted) {
+        if let Ok(marked) = delete::mark(&*self.disk, old, id, Mark::Deleted(Cause::Copied)) {
             self.caretaker.remove(vec![marked]);
         }
     }
@@ -137,7 +138,7 @@ impl LogDirs {
         places.found.insert(id.clone(), Found { dir: chosen, topic_id: None });
         let left_over = copies.into_iter().map(|((whose, is_known, moves), dir)| {
             let is_old = (whose, is_known) == (Whose::Its, true) && moves < best.2;
-            LeftOver { id: id.clone(), dir, is_old }
+            LeftOver { id: id.clone(), dir, is_old, is_unassigned: false }
         });
         places.left_over.extend(left_over);
     }

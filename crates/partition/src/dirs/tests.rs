@@ -5,12 +5,17 @@ use std::path::Path;
 use bytes::Bytes;
 use stream_codec::batch::BatchBuilder;
 use stream_log::checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
+use stream_log::delete::{Cause, Mark};
 use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{AppendOrigin, CheckedBatch, Log, LogConfig};
 use stream_types::{LeaderEpoch, Now, PartitionIndex, WallMillis};
 
+use super::checkpoints::Update;
 use super::close::close_all;
+use super::notes::Noted;
 use super::*;
+
+const DELETED: Mark = Mark::Deleted(Cause::Accepted);
 
 const OLD: Uuid = Uuid([1; 16]);
 const NEW: Uuid = Uuid([2; 16]);
@@ -29,8 +34,11 @@ impl Caretaker for Removing {
     fn remove(&self, dirs: Vec<PathBuf>) {
         for dir in dirs {
             // The power may be gone.
-            let _ =
-                log_dir::remove(&*self.0, dir.parent().expect("it is in a log directory"), std::slice::from_ref(&dir));
+            let _ = stream_log::delete::remove_marked(
+                &*self.0,
+                dir.parent().expect("it is in a log directory"),
+                std::slice::from_ref(&dir),
+            );
         }
     }
 }
@@ -113,7 +121,7 @@ fn directories_that_no_topic_asks_for_are_removed_only_if_their_topic_was_delete
     }
     let dirs = load(&disk).expect("loads");
     assert!(dirs.place(&id("t"), Uuid([3; 16])).is_ok_and(|place| place.exists));
-    let stray = dirs.set_unknown_aside(&HashSet::from([OLD])).expect("renames");
+    let stray = dirs.set_unknown_aside(&HashSet::from([OLD]), |_, _| false).expect("renames");
     assert_eq!(stray, [Path::new("/a/unknown-0.02020202020202020202020202020202-stray")]);
     let names: Vec<_> =
         log_dir::partitions(&*disk, "/a".as_ref()).expect("lists").into_iter().map(|(id, _)| id).collect();
@@ -154,7 +162,7 @@ fn open(disk: &Arc<dyn Disk>, dirs: &LogDirs, topic_id: Uuid) -> Result<Log, Log
 fn note_all(dirs: &LogDirs, log: &Log) -> Result<(), LogError> {
     let (id, reader) = (id("t"), log.reader());
     let offsets = [(Noted::RecoveryPoint, reader.synced_offset()), (Noted::LogStart, reader.log_start())];
-    dirs.note(offsets.map(|(noted, offset)| (&id, reader.topic_id(), noted, offset)))
+    dirs.note(offsets.map(|(noted, offset)| (&id, reader.topic_id(), Update::Offset(noted, offset))))
 }
 
 /// Appends `count` records, notes how far they are synced, and deletes those below `log_start`.
@@ -165,7 +173,11 @@ fn work(dirs: &LogDirs, log: &mut Log, count: i32, log_start: i64, known: &mut K
     known.acknowledged = log.reader().log_end().0;
     log.reader().set_high_watermark(log.reader().log_end());
     note_all(dirs, log)?;
-    dirs.note([(&id("t"), log.reader().topic_id(), Noted::LogStart, log.start_without(Offset(log_start))?)])?;
+    dirs.note([(
+        &id("t"),
+        log.reader().topic_id(),
+        Update::Offset(Noted::LogStart, log.start_without(Offset(log_start))?),
+    )])?;
     // Somebody else notes where the log starts before it has moved.
     note_all(dirs, log)?;
     log.advance_log_start(Offset(log_start))?;
@@ -189,10 +201,10 @@ fn live(disk: &Arc<dyn Disk>, is_of_f9cd4f0: bool, known: &mut Known) -> Result<
         log = open(disk, &dirs, OLD)?;
     }
     *known = Known { topic_id: NEW, acknowledged: 0, log_start: 0 };
-    let marked = log.delete()?;
+    let marked = log.retire(DELETED)?;
     dirs.forget(&id("t"), OLD);
     let mut log = open(disk, &dirs, NEW)?;
-    log_dir::remove(&**disk, "/a".as_ref(), &[marked])?;
+    stream_log::delete::remove_marked(&**disk, "/a".as_ref(), &[marked])?;
     work(&dirs, &mut log, 5, 0, known)?;
     work(&dirs, &mut log, 5, 7, known)
 }
@@ -280,7 +292,7 @@ fn compaction_goes_on_where_it_was_after_a_restart() {
     let log = open(&disk, &dirs, OLD).expect("opens");
     let first_dirty = |dirs: &LogDirs, topic| dirs.notes.lock()[0].get(Noted::FirstDirty, &id("t"), topic);
     assert_eq!(first_dirty(&dirs, OLD), None);
-    dirs.note([(&id("t"), log.reader().topic_id(), Noted::FirstDirty, Offset(70))]).expect("writes");
+    dirs.note([(&id("t"), log.reader().topic_id(), Update::Offset(Noted::FirstDirty, Offset(70)))]).expect("writes");
     let dirs = load(&disk).expect("loads");
     assert_eq!((first_dirty(&dirs, OLD), first_dirty(&dirs, NEW)), (Some(Offset(70)), None));
 }
@@ -317,7 +329,7 @@ fn of_two_copies_the_one_of_its_topic_counts_and_then_that_of_the_older_director
         let dirs = load_dirs(&disk, b_is_known, Vec::new()).expect("loads");
         let place = dirs.place(&id("t"), NEW).expect("nothing is missing");
         assert!(place.dir.starts_with(wins), "{in_a} {in_b} {b_is_known}");
-        let aside = dirs.set_unknown_aside(&HashSet::new()).expect("sets aside");
+        let aside = dirs.set_unknown_aside(&HashSet::new(), |_, _| false).expect("sets aside");
         assert!(aside.len() == 1 && !aside[0].starts_with(wins), "{aside:?}");
     }
 }
@@ -329,7 +341,7 @@ fn what_may_be_in_a_missing_directory_waits_until_that_is_given_up() {
     let dirs = load_dirs(&disk, true, missing).expect("loads");
     assert!(dirs.place(&id("t"), OLD).is_ok());
     assert!(dirs.place(&id("u"), OLD).is_err_and(|reason| reason.ends_with("is missing: /c")));
-    dirs.set_unknown_aside(&HashSet::new()).expect("nothing is unknown");
+    dirs.set_unknown_aside(&HashSet::new(), |_, _| false).expect("nothing is unknown");
     assert!(dirs.place(&id("new"), NEW).is_ok(), "what is created now was never there");
     for wrong in ["/a", "/d"] {
         assert!(dirs.give_up(wrong.as_ref(), false).is_err());
@@ -345,7 +357,7 @@ fn a_replica_that_is_removed_and_added_again_inherits_no_checkpoints() {
     let (_, disk) = new_disk();
     let dirs = load(&disk).expect("loads");
     let old = dirs.place(&id("t"), OLD).expect("nothing is missing");
-    dirs.note([(&id("t"), OLD, Noted::RecoveryPoint, Offset(50))]).expect("writes");
+    dirs.note([(&id("t"), OLD, Update::Offset(Noted::RecoveryPoint, Offset(50)))]).expect("writes");
     dirs.forget(&id("t"), OLD);
     assert_eq!(dirs.place(&id("t"), OLD).expect("nothing is missing").dir, old.dir);
     let after_crash = load(&disk).expect("loads").place(&id("t"), OLD).expect("nothing is missing");

@@ -10,9 +10,12 @@ use crate::change::{Change, Step};
 use crate::checkpoint::Checkpoint;
 use crate::entry::Kind;
 use crate::error::QuorumError;
-use crate::message::{Body, Envelope, travels};
+use crate::message::{Body, travels};
 use crate::quorum_state::{FILE, QuorumState};
 use crate::storage::EntryStorage;
+
+/// How long an expelled voter waits for a leader, which would show that most voters were not lost (ticks: 8 s).
+const EXPULSION_TICKS: u64 = 160;
 
 impl Node {
     /// Does everything that can be done now and says what follows from it.
@@ -36,8 +39,14 @@ impl Node {
         if let Some(witness) = self.log_removed {
             return Err(QuorumError::LogRemoved { witness });
         }
-        if let Some(witness) = self.expelled_by {
+        if self.raw.raft.leader_id != INVALID_ID {
+            self.expelled_by = None;
+        }
+        if let Some((witness, _)) = self.expelled_by.filter(|(_, since)| self.ticks >= since + EXPULSION_TICKS) {
             return Err(QuorumError::Expelled { witness });
+        }
+        if let Some(witness) = self.duplicate_seen_by {
+            return Err(QuorumError::Duplicate { witness });
         }
         self.stop_if_diverged()?;
         if self.log_is_empty() && !self.is_rejoining() && self.founding.is_due() {
@@ -255,13 +264,7 @@ impl Node {
             // Raft does not use this field here, so releases without feature levels send 0 and ignore it.
             message.index = u64::from(self.level.unsigned_abs());
         }
-        let envelope = Envelope {
-            cluster_id: self.cluster_id.clone(),
-            from: self.replica,
-            to_node: to.node,
-            to_directory: to.directory,
-            body: Body::Raft(Box::new(message)),
-        };
+        let envelope = self.envelope(to.node, to.directory, Body::Raft(Box::new(message)));
         self.post(to.node, envelope.encode());
     }
 

@@ -77,6 +77,8 @@ impl Node {
                 self.note_log_end(from, (message.log_term, message.index));
                 !self.supports((message.log_term, message.index))
             }
+            // Former voters that return together must not revive the quorum that was given up.
+            MessageType::MsgRequestPreVoteResponse if self.cold_start.is_some() && self.expelled_by.is_some() => true,
             MessageType::MsgRequestPreVoteResponse
                 if !message.reject && self.raw.raft.state == StateRole::PreCandidate =>
             {

@@ -16,6 +16,7 @@ mod offline;
 mod open;
 mod propose;
 mod rejoin;
+mod replace_log;
 mod snapshot;
 mod status;
 mod step;
@@ -43,6 +44,7 @@ use crate::storage::EntryStorage;
 
 pub use members::MemberChange;
 pub use offline::OfflineLog;
+pub use replace_log::{LogPresence, begin_copy, log_presence, set_damaged_log_aside};
 pub use status::{QuorumStatus, ReplicaStatus};
 
 /// Who a node is and whom it knows.
@@ -158,8 +160,12 @@ pub struct Node {
     welcomed: bool,
     /// A node that counts this replica, whose log is empty, as a voter.
     log_removed: Option<NodeId>,
-    /// A node that has recovered the quorum without this replica.
-    expelled_by: Option<NodeId>,
+    /// A node that has recovered the quorum without this replica, and the tick since which no leader has contradicted it.
+    expelled_by: Option<(NodeId, u64)>,
+    /// A node that knows a running member with this node's id.
+    duplicate_seen_by: Option<NodeId>,
+    /// That of the committed metadata.
+    founding_id: Option<Uuid>,
     /// See [`Node::expecting_restores`].
     expects_restores: bool,
     /// Present until the first leader is known.

@@ -86,6 +86,8 @@ impl Node {
             welcomed: false,
             log_removed: None,
             expelled_by: None,
+            duplicate_seen_by: None,
+            founding_id: None,
             expects_restores: false,
             cold_start: None,
             rejoin,

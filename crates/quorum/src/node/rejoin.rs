@@ -26,7 +26,7 @@ use crate::state_files::StateFiles;
 
 /// Marker files; both hold the leader's node id.
 const DIVERGED: &str = "diverged";
-const REJOINING: &str = "rejoining";
+pub(super) const REJOINING: &str = "rejoining";
 /// Holds the last log that diverged.
 const DIVERGED_LOG: &str = "diverged-log";
 /// A deposed leader notices within two election time-outs. One whose heartbeats arrive in so many different ticks has a majority.
@@ -189,9 +189,10 @@ impl Node {
         Err(QuorumError::Diverged { leader })
     }
 
-    /// The copy is complete with an entry of the current leader.
+    /// The copy is complete with an entry of the current leader, and with the one that made this replica a member.
     pub(super) fn finish_rejoin(&mut self) -> Result<(), QuorumError> {
-        if self.is_rejoining() && self.applied > 0 && self.raw.raft.apply_to_current_term() {
+        let is_member = || self.members.standing(self.id) != Standing::Stranger;
+        if self.is_rejoining() && self.applied > 0 && is_member() && self.raw.raft.apply_to_current_term() {
             self.files.remove(REJOINING)?;
             // It syncs the directory.
             self.write_state()?;

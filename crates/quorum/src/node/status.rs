@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use raft::StateRole;
 use serde::{Deserialize, Serialize};
-use stream_types::{LeaderEpoch, Monotonic, NodeId, Now, Offset};
+use stream_types::{LeaderEpoch, Monotonic, NodeId, Now, Offset, Uuid};
 
 use super::Node;
 use super::step::SILENCE_OF_THE_DEAD;
@@ -65,7 +65,7 @@ impl Node {
             log_end_offset: Offset(raft.raft_log.last_index() as i64),
             voters: Vec::new(),
             observers: Vec::new(),
-            awaited: if self.log_is_empty() { self.founding.awaited() } else { Vec::new() },
+            awaited: if self.log_is_empty() && !self.is_rejoining() { self.founding.awaited() } else { Vec::new() },
         };
         for (id, replica) in &self.members.replicas {
             let member = self.replica_status(*id, *replica);
@@ -98,6 +98,11 @@ impl Node {
     /// The nodes that are voters or learners.
     pub fn member_nodes(&self) -> BTreeSet<NodeId> {
         self.members.replicas.values().map(|replica| replica.node).collect()
+    }
+
+    /// Sets the id that tells this cluster from another with the same cluster id. Messages with a different one are refused.
+    pub fn set_founding_id(&mut self, founding_id: Option<Uuid>) {
+        self.founding_id = founding_id;
     }
 
     /// Sets the highest feature level that this node supports, which it reports to every leader.

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft::StateRole;
 use raft::eraftpb::{Message, MessageType};
+use raft::{INVALID_ID, StateRole};
 use stream_types::{NodeId, Uuid};
 
 use super::Node;
+use super::tick::TICK_MILLIS;
 use crate::election_timer::ELECTION_TICKS;
 use crate::error::StepError;
 use crate::membership::Standing;
@@ -20,7 +21,9 @@ const CORRESPONDENTS_MAX: usize = 1_000;
 /// A member that the leader has not heard for so long may be replaced by another directory of its node.
 pub(super) const SILENCE_OF_THE_DEAD: Duration = Duration::from_secs(2);
 /// Ticks after which two living replicas of one node are two nodes with one id.
-const TWIN_TICKS: u64 = 10 * ELECTION_TICKS as u64;
+const TWIN_TICKS: u64 = 5 * ELECTION_TICKS as u64;
+/// The last responses of a process that has ended arrive within so many ticks.
+const IN_FLIGHT_TICKS: u64 = ELECTION_TICKS as u64;
 
 impl Node {
     /// Takes a message that node `from` sent; call [`Node::advance`] afterwards.
@@ -44,6 +47,12 @@ impl Node {
             }
             return Err(StepError::ClusterIdMismatch { ours, theirs });
         }
+        if self.founding_id.zip(envelope.founding_id).is_some_and(|(ours, theirs)| ours != theirs) {
+            if matches!(&envelope.body, Body::Hello(hello) if !hello.answer) {
+                self.answer_hello(envelope.from, Standing::Stranger);
+            }
+            return Err(StepError::OtherFounding);
+        }
         if envelope.to_node != self.replica.node {
             return Err(StepError::WrongReceiver { meant: envelope.to_node, ours: self.replica.node });
         }
@@ -58,10 +67,14 @@ impl Node {
             return Err(StepError::Expelled);
         }
         match envelope.body {
+            Body::Expelled | Body::Duplicate if envelope.to_directory != self.replica.directory => Ok(()),
+            Body::Expelled if self.raw.raft.leader_id != INVALID_ID => Err(StepError::NeedlessRecovery),
             Body::Expelled => {
-                if envelope.to_directory == self.replica.directory {
-                    self.expelled_by = Some(from);
-                }
+                self.expelled_by.get_or_insert((from, self.ticks));
+                Ok(())
+            }
+            Body::Duplicate => {
+                self.duplicate_seen_by = (self.raw.raft.leader_id == INVALID_ID).then_some(from);
                 Ok(())
             }
             Body::Hello(hello) => self.step_hello(envelope.from, envelope.cluster_id, &hello),
@@ -126,7 +139,19 @@ impl Node {
         if self.has_live_twin(stranger) || (!leads && self.leader() == Some(stranger.node)) {
             // A wiped disk comes back before its old self counts as silent.
             let since = *self.twins.entry(stranger.raft_id()).or_insert(self.ticks);
-            return if self.ticks - since < TWIN_TICKS { Ok(()) } else { Err(StepError::SecondOfItsId) };
+            let overlap = Duration::from_millis((self.ticks - since).saturating_sub(IN_FLIGHT_TICKS) * TICK_MILLIS);
+            let is_heard_since = self
+                .members
+                .replicas_of(stranger.node)
+                .any(|(id, _)| self.silence(id).is_some_and(|silence| silence < overlap));
+            if !is_heard_since && self.ticks - since < TWIN_TICKS {
+                return Ok(());
+            }
+            // It would take the member's place as soon as that restarts. Release 0.3.0 cannot read this message.
+            if self.founding_id.is_some() {
+                self.post(stranger.node, self.envelope(stranger.node, stranger.directory, Body::Duplicate).encode());
+            }
+            return Err(StepError::SecondOfItsId);
         }
         self.twins.clear();
         if leads && hello.leads {

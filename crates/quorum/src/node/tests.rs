@@ -46,6 +46,7 @@ fn advance(node: &mut Node) -> Vec<Body> {
 
 fn send(node: &mut Node, from: i32, body: Body) -> Result<(), StepError> {
     let envelope = Envelope {
+        founding_id: None,
         cluster_id: Some(CLUSTER.to_owned()),
         from: replica(from),
         to_node: NodeId(2),
@@ -213,6 +214,7 @@ fn impossible_messages_are_refused() {
 fn messages_of_other_clusters_senders_and_directories_change_nothing() {
     let mut node = member(&CrashDisk::default());
     let envelope = |cluster_id: &str, to_directory| Envelope {
+        founding_id: None,
         cluster_id: Some(cluster_id.to_owned()),
         from: replica(3),
         to_node: NodeId(2),
@@ -231,6 +233,7 @@ fn messages_of_other_clusters_senders_and_directories_change_nothing() {
 #[test]
 fn bytes_cut_anywhere_are_an_error() {
     let envelope = Envelope {
+        founding_id: None,
         cluster_id: Some(CLUSTER.to_owned()),
         from: replica(1),
         to_node: NodeId(2),

@@ -10,7 +10,7 @@ use crate::membership::Standing;
 use crate::message::{Body, Envelope, Hello};
 
 /// Length of one tick (milliseconds): elections after one to two seconds, heartbeats every 150 ms.
-const TICK_MILLIS: u64 = 50;
+pub(super) const TICK_MILLIS: u64 = 50;
 /// Ticks that a late caller makes up for; the rest is forgotten, so that a pause is no election.
 const TICKS_AT_ONCE_MAX: u32 = 3;
 /// Ticks between two hellos of a node that is not a member.
@@ -127,12 +127,24 @@ impl Node {
             empty: self.log_is_empty(),
             leads: matches!(self.leadership(), super::Leadership::Leading { .. }),
             standing,
-            listed: if self.log_is_empty() { self.founding.listed().to_vec() } else { Vec::new() },
+            // A node that copies its log again takes no part in founding a cluster.
+            listed: if self.log_is_empty() && !self.is_rejoining() {
+                self.founding.listed().to_vec()
+            } else {
+                Vec::new()
+            },
         }
     }
 
     pub(super) fn envelope(&self, to_node: NodeId, to_directory: Uuid, body: Body) -> Envelope {
-        Envelope { cluster_id: self.cluster_id.clone(), from: self.replica, to_node, to_directory, body }
+        Envelope {
+            cluster_id: self.cluster_id.clone(),
+            founding_id: self.founding_id,
+            from: self.replica,
+            to_node,
+            to_directory,
+            body,
+        }
     }
 
     /// Raft sends nothing to a follower between a snapshot and its acknowledgement, and either may

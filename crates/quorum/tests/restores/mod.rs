@@ -153,6 +153,22 @@ fn former_voters_rejoin_a_recovered_quorum_only_when_empty() {
 }
 
 #[test]
+fn a_running_majority_ignores_a_needless_recovery() {
+    for seed in 0..5 {
+        let mut cluster = started(seed, &ALL, &ALL);
+        stop(&mut cluster, &[3]);
+        cluster.has_forked = true;
+        let disk = back_up(&mut cluster, 3);
+        let log = OfflineLog::read(Arc::new(disk.clone()), Path::new(DIR), 1).unwrap().unwrap();
+        log.replace_as_sole_voter(Bytes::new()).unwrap();
+        start_from(&mut cluster, 3, disk);
+        cluster.run(20_000);
+        let leaders = [1, 2].map(|id| cluster.status(NodeId(id)).leader);
+        assert!(leaders[0] == leaders[1] && matches!(leaders[0], Some(NodeId(1 | 2))), "{leaders:?}");
+    }
+}
+
+#[test]
 fn expecting_restores_loses_nothing_in_a_storm() {
     for seed in 300..304 {
         let mut cluster = started(seed, &[1, 2, 3, 7], &ALL);

@@ -171,14 +171,12 @@ impl LogCut {
         let mut chunk = Chunk { from, end: from, last_epoch: None, bytes: Vec::new() };
         while chunk.end < self.end && chunk.bytes.len() < bytes_max {
             let (offset, size) = (chunk.end, READ_BYTES.min(bytes_max - chunk.bytes.len()));
-            for batch in log.read_batches(offset, size, ReadBound::LogEnd).map_err(|error| error.to_string())? {
+            for batch in log.read_intact(offset, size, ReadBound::LogEnd).map_err(|error| error.to_string())? {
                 let header = batch.header();
                 if header.base_offset >= self.end {
                     chunk.end = self.end;
                     break;
                 }
-                stream_codec::batch::check_checksum(batch.bytes(), header)
-                    .map_err(|error| format!("the batch at offset {} is damaged: {error}", header.base_offset))?;
                 chunk.from = chunk.from.min(header.base_offset);
                 chunk.end = header.next_offset();
                 chunk.bytes.extend_from_slice(batch.bytes());

@@ -67,7 +67,7 @@ pub(crate) fn finish(disk: &dyn Disk, dir: &Path) -> Result<(), AdoptError> {
 /// Removes what this broker noted before the directories were Kafka's: they may have other topics by now.
 fn forget_notes(disk: &dyn Disk, survey: &Survey) -> Result<(), AdoptError> {
     for dir in &survey.dirs {
-        for path in [KNOWN_DIRS, TOPIC_IDS].map(|name| dir.path.join(name)) {
+        for path in [KNOWN_DIRS, TOPIC_IDS, stream_partition::dirs::EXTENTS].map(|name| dir.path.join(name)) {
             match disk.remove(&path) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_error("remove", path)(error)),
                 _ => {}

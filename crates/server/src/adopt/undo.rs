@@ -15,9 +15,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stream_log::delete::{Mark, marked_as};
 use stream_log::disk::memory::MemoryDisk;
 use stream_log::disk::{Disk, DiskLock};
-use stream_log::log_dir::{self, Mark};
 use stream_log::set_aside;
 use stream_metadata::MetadataImage;
 use stream_metadata::adoption::{KafkaMetadata, WayBack};
@@ -149,7 +149,7 @@ impl Undo {
         for dir in self.dirs.iter().map(|dir| &dir.path).filter(|dir| disk.list(&dir.join(set_aside::DIR)).is_ok()) {
             // Kafka refuses to start with a directory that is not named like a partition.
             let id = Uuid(i128::from(now.0).to_be_bytes());
-            let stray = log_dir::marked_as(&dir.join(format!("{}-0", set_aside::DIR)), id, Mark::Stray);
+            let stray = marked_as(&dir.join(format!("{}-0", set_aside::DIR)), id, Mark::Stray);
             rename(&**disk, &dir.join(set_aside::DIR), &stray)?;
             disk.sync_dir(dir).map_err(io_error("sync", dir))?;
         }

@@ -11,11 +11,12 @@ mod new_topic;
 mod producer_ids;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use arc_swap::ArcSwap;
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{MetadataImage, TopicImage};
+use stream_replica::{ClockCheck, VoterClocks};
 use stream_store::Store;
 use stream_store::backup::BackupStatus;
 use stream_store::tier::TierStatus;
@@ -52,6 +53,10 @@ pub(crate) use producer_ids::ProducerIds;
 /// What every connection and handler of this process shares.
 #[derive(Debug)]
 pub(crate) struct Broker {
+    /// See `node/voter_clocks`.
+    pub(crate) voter_clocks: parking_lot::Mutex<VoterClocks>,
+    /// See `node/isolation`.
+    pub(crate) is_isolated: AtomicBool,
     pub(crate) config: ServerConfig,
     pub(crate) static_config: Arc<StaticConfig>,
     pub(crate) clock: Clock,
@@ -135,17 +140,29 @@ impl Broker {
         self.current_epoch.load(Ordering::Relaxed)
     }
 
-    /// Whether this broker is to lead the partition and cannot: its log is not open. Clients see it without a leader, and this
-    /// replica offline.
+    /// Whether this broker is to lead the partition and cannot: its log is not open, or the cluster may have gone on without it.
+    /// Clients see it without a leader, and this replica offline.
     pub(crate) fn cannot_lead(&self, topic_id: Uuid, index: PartitionIndex) -> bool {
         let leads = || {
             let image = self.image();
             let partition = image.topics().by_id(topic_id).and_then(|topic| topic.partition(index));
             partition.is_some_and(|partition| partition.leader == Some(self.node_id()))
         };
-        self.workers.unopened().count() > 0
-            && self.partitions.get(topic_id, index).is_some_and(|partition| partition.unopened().is_some())
+        let is_isolated = self.is_isolated.load(Ordering::Relaxed);
+        let is_unable = |partition: Arc<Partition>| {
+            let silence = self.config.cluster.session_timeout;
+            partition.unopened().is_some()
+                || (is_isolated && partition.has_lost_followers(self.clock.monotonic(), silence))
+        };
+        (is_isolated || self.workers.unopened().count() > 0)
+            && self.partitions.get(topic_id, index).is_some_and(is_unable)
             && leads()
+    }
+
+    /// How this broker's wall clock compares with the voters'.
+    pub(crate) fn clock_check(&self) -> ClockCheck {
+        let voters: Vec<NodeId> = self.controller.status().voters.iter().map(|voter| voter.replica.node).collect();
+        self.voter_clocks.lock().check(self.clock.now(), self.node_id(), &voters)
     }
 
     /// A partition that this broker holds.

@@ -94,6 +94,20 @@ impl ControllerHandle {
         Ok(Arc::new(status))
     }
 
+    /// Sends a request to one node.
+    ///
+    /// # Errors
+    /// As `Peers::ask`.
+    pub(crate) async fn ask_node(
+        &self,
+        node: NodeId,
+        kind: MessageKind,
+        content: Bytes,
+        wait: Duration,
+    ) -> Result<Bytes, ErrorCode> {
+        self.peers.ask(node, kind, content, wait).await
+    }
+
     /// The voters that are there, this node included.
     pub(crate) async fn answering_voters(&self) -> Vec<NodeId> {
         let status = self.status();

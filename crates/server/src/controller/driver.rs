@@ -147,7 +147,7 @@ impl ControllerHandle {
     }
 
     /// How long nobody has led the quorum.
-    pub(super) fn leaderless_for(&self) -> Duration {
+    pub(crate) fn leaderless_for(&self) -> Duration {
         let since = *self.leaderless_since.lock();
         since.map(|since| self.clock.monotonic().since(since)).unwrap_or_default()
     }
@@ -281,7 +281,12 @@ struct Driver {
 /// When the metadata log cannot be opened or the operating system gives no thread.
 pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumError> {
     let lists_others = start.node.voters != [start.node.node_id];
-    let node = Node::open(start.disk, &start.dir, start.node, clock::random_u64())?.expecting_restores();
+    let node = match Node::open(Arc::clone(&start.disk), &start.dir, start.node, clock::random_u64()) {
+        Err(error) if lists_others && error.is_damage() => {
+            fatal::replace_damaged_log(&error, &stream_quorum::set_damaged_log_aside(&*start.disk, &start.dir)?)
+        }
+        opened => opened?.expecting_restores(),
+    };
     let started_alone = !lists_others && !node.knows_others();
     let status: QuorumView = Arc::new(ArcSwap::from_pointee(node.status()));
     let leaderless_since = Arc::new(Mutex::new(Some(start.clock.monotonic())));

@@ -18,11 +18,9 @@ pub(super) fn end(error: &ControllerError) -> ! {
             tracing::error!(
                 "{error}; this node restarts, keeps its metadata log as hanzo-metadata/diverged-log and copies the leader's"
             );
-            logging::finish();
-            last_words(format_args!("{error}; start this node again, it could not restart itself: {}", restart()));
-            exit(EXIT_STORAGE)
+            restart_after(error)
         }
-        ControllerError::Log(error @ QuorumError::Expelled { .. }) => {
+        ControllerError::Log(error @ (QuorumError::Expelled { .. } | QuorumError::Duplicate { .. })) => {
             last_words(error);
             exit(EXIT_CONFIGURATION)
         }
@@ -35,8 +33,21 @@ pub(super) fn end(error: &ControllerError) -> ! {
     }
 }
 
-/// Replaces the process, which keeps its id. A running broker cannot follow metadata that goes back: it would delete the partitions of
-/// topics that disappear, whereas a start keeps them as strays.
+/// Starts the process again, which then gives the directory a new id.
+pub(super) fn replace_damaged_log(error: &QuorumError, kept_as: &str) -> ! {
+    tracing::error!(
+        "{error}; this node restarts, keeps its metadata log as hanzo-metadata/{kept_as} and copies it from the others"
+    );
+    restart_after(error)
+}
+
+fn restart_after(error: &QuorumError) -> ! {
+    logging::finish();
+    last_words(format_args!("{error}; start this node again, it could not restart itself: {}", restart()));
+    exit(EXIT_STORAGE)
+}
+
+/// Replaces the process, which keeps its id. A running broker cannot follow metadata that goes back.
 fn restart() -> std::io::Error {
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_default();

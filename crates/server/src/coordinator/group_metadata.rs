@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -15,7 +16,10 @@ const ASSIGNORS: &str = "group.consumer.assignors";
 
 /// Shared by all shards of the group coordinator.
 #[derive(Debug)]
-pub(crate) struct GroupMetadata(ArcSwap<Snapshot>);
+pub(crate) struct GroupMetadata {
+    snapshot: ArcSwap<Snapshot>,
+    may_expire: AtomicBool,
+}
 
 #[derive(Debug)]
 struct Snapshot {
@@ -39,12 +43,20 @@ impl GroupMetadata {
             tracing::warn!("{ASSIGNORS}: {name} is ignored; the assignors of this broker are uniform and range");
         }
         let settings = Arc::new(AllSettings::new(&image, config));
-        GroupMetadata(ArcSwap::from_pointee(Snapshot { image, version: 0, settings }))
+        GroupMetadata {
+            snapshot: ArcSwap::from_pointee(Snapshot { image, version: 0, settings }),
+            may_expire: AtomicBool::new(false),
+        }
+    }
+
+    /// See [`ClusterMetadata::may_expire`].
+    pub(crate) fn set_may_expire(&self, may_expire: bool) {
+        self.may_expire.store(may_expire, Ordering::Relaxed);
     }
 
     /// Called by the metadata publisher only, after the image's ACLs have taken effect.
     pub(crate) fn follow(&self, config: &StaticConfig, image: &Arc<MetadataImage>, changes: &TopicChanges<'_>) {
-        let before = self.0.load();
+        let before = self.snapshot.load();
         let is_new_or_larger = |topic: &&Arc<TopicImage>| {
             before.image.topics().by_id(topic.id).is_none_or(|old| old.partition_count() != topic.partition_count())
         };
@@ -56,37 +68,41 @@ impl GroupMetadata {
             false => Arc::new(AllSettings::new(image, config)),
         };
         let version = before.version + u64::from(has_changed);
-        self.0.store(Arc::new(Snapshot { image: Arc::clone(image), version, settings }));
+        self.snapshot.store(Arc::new(Snapshot { image: Arc::clone(image), version, settings }));
     }
 
     /// The current image with its [`ClusterMetadata::version`].
     pub(crate) fn image(&self) -> (Arc<MetadataImage>, u64) {
-        let snapshot = self.0.load();
+        let snapshot = self.snapshot.load();
         (Arc::clone(&snapshot.image), snapshot.version)
     }
 }
 
 impl ClusterMetadata for GroupMetadata {
     fn is_enabled(&self) -> bool {
-        features::are_consumer_groups_enabled(&self.0.load().image)
+        features::are_consumer_groups_enabled(&self.snapshot.load().image)
+    }
+
+    fn may_expire(&self) -> bool {
+        self.may_expire.load(Ordering::Relaxed)
     }
 
     fn version(&self) -> u64 {
-        self.0.load().version
+        self.snapshot.load().version
     }
 
     fn topic(&self, name: &str) -> Option<(Uuid, i32)> {
-        let snapshot = self.0.load();
+        let snapshot = self.snapshot.load();
         let topic = snapshot.image.topic(name)?;
         Some((topic.id, i32::try_from(topic.partition_count()).unwrap_or(i32::MAX)))
     }
 
     fn topic_name(&self, topic_id: Uuid) -> Option<Str> {
-        self.0.load().image.topics().by_id(topic_id).map(|topic| Str::from(&*topic.name))
+        self.snapshot.load().image.topics().by_id(topic_id).map(|topic| Str::from(&*topic.name))
     }
 
     fn settings(&self, group_id: &str) -> Arc<ConsumerSettings> {
-        let snapshot = self.0.load();
+        let snapshot = self.snapshot.load();
         Arc::clone(snapshot.settings.by_group.get(group_id).unwrap_or(&snapshot.settings.default))
     }
 }

@@ -221,11 +221,16 @@ impl<K: Kind> Owner<K> {
     }
 
     fn read(&self, mut load: Load<K::Machine>) {
-        let reader = self.partitions.get(&load.id().shard).and_then(|partition| partition.reader().cloned());
+        let partition = self.partitions.get(&load.id().shard).cloned();
         let mailbox = Arc::clone(&self.mailbox);
         tokio::task::spawn_blocking(move || {
             let _guard = AbortOnPanic;
-            load.read(|offset| reader.ok_or(ReadError::Deleted)?.read_batches(offset, READ_BYTES, ReadBound::LogEnd));
+            load.read(|offset| {
+                let partition = partition.ok_or(ReadError::Deleted)?;
+                let read =
+                    partition.reader().ok_or(ReadError::Deleted)?.read_intact(offset, READ_BYTES, ReadBound::LogEnd);
+                read.inspect_err(|error| partition.read_failed(error))
+            });
             mailbox.post(Event::ReadFinished(Box::new(load)));
         });
     }

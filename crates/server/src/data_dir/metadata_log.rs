@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use stream_log::disk::Disk;
+use stream_partition::dirs::known::KNOWN_DIRS;
+use stream_quorum::{LogPresence, log_presence};
 
 use super::{DataDirError, META_PROPERTIES, METADATA_DIR, is_partition};
 
@@ -43,4 +45,23 @@ pub(super) fn find(disk: &dyn Disk, dirs: &[PathBuf]) -> Result<Option<usize>, D
         return Err(DataDirError::NoMetadataLog { found: found.join(", ") });
     }
     Ok(holder)
+}
+
+/// The directory that gets a copy of the metadata log, if this node has lost its own: a replaced disk, or else the first.
+pub(super) fn place_for_copy(disk: &dyn Disk, dirs: &[PathBuf]) -> Option<usize> {
+    let has = |dir: &PathBuf, is_wanted: fn(&str) -> bool| {
+        disk.list(dir).is_ok_and(|entries| entries.iter().any(|entry| is_wanted(&entry.name)))
+    };
+    let has_partitions = || dirs.iter().any(|dir| has(dir, is_partition));
+    let Some(holder) = dirs.iter().position(|dir| disk.list(&dir.join(METADATA_DIR)).is_ok()) else {
+        let unformatted = dirs.iter().position(|dir| !has(dir, |name| name == META_PROPERTIES));
+        let previous = dirs.iter().position(|dir| has(dir, |name| name == KNOWN_DIRS));
+        return has_partitions().then_some(previous.or(unformatted).unwrap_or(0));
+    };
+    let is_lost = match log_presence(disk, &dirs[holder].join(METADATA_DIR)) {
+        LogPresence::Present => false,
+        LogPresence::Absent => has_partitions(),
+        LogPresence::SetAside => true,
+    };
+    Some(holder).filter(|_| is_lost && find(disk, dirs).is_ok())
 }

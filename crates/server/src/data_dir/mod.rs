@@ -3,8 +3,8 @@
 //! - Whatever is wrong is said before anything is written into a directory that has data.
 //! - An empty directory is formatted: its `meta.properties` is there whole or not at all, and durable before anything
 //!   else is written beside it.
-//! - The metadata log is in whichever directory it is; a new one begins in the first. Partitions without it are refused: they would
-//!   be those of an empty cluster.
+//! - The metadata log is in whichever directory it is; a new one begins in the first. Partitions without it are refused on a sole
+//!   voter: they would be those of an empty cluster. Any other node copies the log again, under a new directory id.
 //! - Directories with secrets are closed to other users of the machine.
 //! - A directory that this node had and does not find is missing: the empty place where its disk should be is left alone.
 //! - The cluster id is that of the directories; a new cluster takes the one that was given, or a random one.
@@ -13,10 +13,12 @@ pub(crate) mod boot_id;
 pub(crate) mod file_id;
 mod meta_properties;
 mod metadata_log;
+pub(crate) mod mount_id;
 mod permissions;
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use stream_log::disk::file::FileDisk;
 use stream_log::disk::{Disk, DiskLock};
@@ -57,6 +59,8 @@ pub(crate) struct DataDir {
     pub(crate) missing: Vec<KnownDir>,
     /// Whether the cluster id was made or taken just now.
     pub(crate) is_new: bool,
+    /// Whether the metadata log is lost, and has to be copied from the other nodes.
+    copies_metadata: bool,
 }
 
 /// One of `log.dirs`.
@@ -159,7 +163,17 @@ pub(crate) fn open(config: &ServerConfig) -> Result<DataDir, DataDirError> {
     refuse_unfinished_restore(config)?;
     refuse_zookeeper_cluster(config)?;
     refuse_unnamed_cluster(config)?;
-    format(config, config.cluster_id.clone())
+    let data_dir = format_dirs(config, config.cluster_id.clone(), !config.is_sole_voter())?;
+    if data_dir.copies_metadata {
+        let dir = data_dir.metadata_dir();
+        tracing::warn!(
+            "this node has no metadata log: it keeps its partitions, and copies the log from the others into {}",
+            dir.display()
+        );
+        let begun = stream_quorum::begin_copy(Arc::new(FileDisk), &dir);
+        begun.map_err(|error| unusable(&dir, "write to")(io::Error::other(error)))?;
+    }
+    Ok(data_dir)
 }
 
 /// As [`open`], for this cluster, and without the checks that concern only the start of a broker.
@@ -167,7 +181,11 @@ pub(crate) fn open(config: &ServerConfig) -> Result<DataDir, DataDirError> {
 /// # Errors
 /// When a directory cannot be used.
 pub(crate) fn format(config: &ServerConfig, cluster_id: Option<String>) -> Result<DataDir, DataDirError> {
-    let wanted = Wanted { node_id: config.node_id, cluster_id, dirs: config.log_dirs.clone() };
+    format_dirs(config, cluster_id, false)
+}
+
+fn format_dirs(config: &ServerConfig, cluster_id: Option<String>, has_peers: bool) -> Result<DataDir, DataDirError> {
+    let wanted = Wanted { node_id: config.node_id, cluster_id, dirs: config.log_dirs.clone(), has_peers };
     let data_dir = open_on(&FileDisk, &wanted, &mut || Uuid::from_random(clock::random_16()))?;
     let log_dir = &data_dir.log_dirs[data_dir.metadata_index].path;
     permissions::create_metadata_dir(log_dir).map_err(unusable(log_dir, "create the metadata log in"))?;
@@ -181,7 +199,8 @@ pub(crate) fn format(config: &ServerConfig, cluster_id: Option<String>) -> Resul
 /// When it would not.
 pub(crate) fn look_for_metadata(config: &ServerConfig) -> Result<(), DataDirError> {
     refuse_unfinished_restore(config)?;
-    locate_metadata(config)
+    let is_copied = !config.is_sole_voter() && metadata_log::place_for_copy(&FileDisk, &config.log_dirs).is_some();
+    if is_copied { Ok(()) } else { locate_metadata(config) }
 }
 
 /// As [`look_for_metadata`], also during a restore.
@@ -236,6 +255,8 @@ struct Wanted {
     node_id: NodeId,
     cluster_id: Option<String>,
     dirs: Vec<PathBuf>,
+    /// Other nodes have the metadata log too.
+    has_peers: bool,
 }
 
 /// A directory that is locked and, unless it has to be formatted, identified.
@@ -253,7 +274,8 @@ impl Candidate {
 }
 
 fn open_on(disk: &dyn Disk, wanted: &Wanted, new_id: &mut dyn FnMut() -> Uuid) -> Result<DataDir, DataDirError> {
-    let holder = metadata_log::find(disk, &wanted.dirs);
+    let copy = wanted.has_peers.then(|| metadata_log::place_for_copy(disk, &wanted.dirs)).flatten();
+    let holder = copy.map_or_else(|| metadata_log::find(disk, &wanted.dirs), |index| Ok(Some(index)));
     let known = match &holder {
         Ok(Some(index)) => {
             let dir = &wanted.dirs[*index];
@@ -267,7 +289,15 @@ fn open_on(disk: &dyn Disk, wanted: &Wanted, new_id: &mut dyn FnMut() -> Uuid) -
     let cluster = check(wanted, &candidates)?;
     let metadata_index = holder?.unwrap_or(0);
     let is_there = |known: &KnownDir| candidates.iter().any(|candidate| candidate.directory_id() == Some(known.id));
-    let missing: Vec<KnownDir> = known.iter().filter(|known| !is_there(known)).cloned().collect();
+    let mut missing: Vec<KnownDir> = known.iter().filter(|known| !is_there(known)).cloned().collect();
+    if let Some(dir) = copy.map(|index| &wanted.dirs[index]) {
+        // A crash may have come after it got a new id.
+        missing.retain(|missing| missing.path != known::one_line(dir));
+        candidates
+            .iter_mut()
+            .filter(|candidate| candidate.path == *dir)
+            .try_for_each(|holder| renew_id(disk, holder, new_id()))?;
+    }
     for dir in blank {
         let place = known::one_line(dir);
         if !missing.iter().any(|missing| missing.path == place) {
@@ -303,7 +333,23 @@ fn open_on(disk: &dyn Disk, wanted: &Wanted, new_id: &mut dyn FnMut() -> Uuid) -
         known::write(disk, holder, &now_known).map_err(unusable(holder, "write hanzo-log-dirs of"))?;
     }
     let directory_id = log_dirs[metadata_index].id;
-    Ok(DataDir { cluster_id, metadata_index, directory_id, log_dirs, missing, is_new })
+    Ok(DataDir { cluster_id, metadata_index, directory_id, log_dirs, missing, is_new, copies_metadata: copy.is_some() })
+}
+
+/// The id of the metadata log's directory is that of a voter, whose votes are lost. The other lines stay, because one may guard a journal.
+fn renew_id(disk: &dyn Disk, holder: &mut Candidate, id: Uuid) -> Result<(), DataDirError> {
+    let Some(meta) = holder.meta.as_mut().filter(|meta| meta.directory_id.is_some()) else { return Ok(()) };
+    let path = holder.path.join(META_PROPERTIES);
+    let text = disk.read(&path, META_BYTES_MAX).map_err(unusable(&holder.path, "read meta.properties of"))?;
+    let text = String::from_utf8_lossy(&text);
+    let kept: String = text
+        .lines()
+        .filter(|line| !line.trim_start().starts_with("directory.id"))
+        .flat_map(|line| [line, "\n"])
+        .collect();
+    disk.replace(&path, format!("{kept}directory.id={id}\n").as_bytes()).map_err(unusable(&holder.path, "format"))?;
+    meta.directory_id = Some(id);
+    Ok(())
 }
 
 /// Whether there is nothing of a node in this directory, which need not exist.

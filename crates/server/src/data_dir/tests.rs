@@ -14,7 +14,7 @@ impl Scratch {
 
     fn wanted(&self, dirs: &[&str]) -> Wanted {
         let dirs = dirs.iter().map(|dir| self.0.join(dir)).collect();
-        Wanted { node_id: NodeId(1), cluster_id: None, dirs }
+        Wanted { node_id: NodeId(1), cluster_id: None, dirs, has_peers: false }
     }
 
     fn open(&self, dirs: &[&str]) -> Result<DataDir, DataDirError> {

@@ -4,7 +4,7 @@
 //!   decides, and what that knows of the quorum. Not advertised.
 //! - Needs ClusterAction on the cluster; the health report for `cluster status` needs Describe.
 //! - The lost records of a group, for `groups describe`, need Describe on the group and on each topic.
-//! - Listeners for clients take only these, backlogs, archive offsets, registry requests and audit events: a broker that is no controller may lead their topics.
+//! - Listeners for clients take only these, backlogs, leaders' logs, the broker's identity, archive offsets, registry requests and audit events: a broker that is no controller may lead their topics.
 //! - A request that a console forwards is authorized for the original principal (`forwarding`).
 //! - A change is answered with the entry of the metadata log that holds it: whoever asked waits until it has that entry too.
 
@@ -27,9 +27,11 @@ use super::inside;
 use super::request::Request;
 use crate::audit_records;
 use crate::broker::{ArchiveGroupRequest, Broker};
+use crate::duplicate_broker;
 use crate::forwarding;
 use crate::health::{self, known_nodes};
 use crate::lag;
+use crate::leader_logs;
 use crate::net::Pending;
 use crate::peers::MessageKind;
 use crate::registry;
@@ -70,6 +72,14 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         lag::remote::MESSAGE_KIND => {
             let broker = Arc::clone(broker);
             respond_blocking(request, &BACKLOG_PERMITS, move || lag::remote::respond(&broker, &body.content))
+        }
+        leader_logs::MESSAGE_KIND => {
+            let broker = Arc::clone(broker);
+            respond_blocking(request, &BACKLOG_PERMITS, move || leader_logs::respond(&broker, &body.content))
+        }
+        duplicate_broker::MESSAGE_KIND => {
+            let content = duplicate_broker::respond(broker, body.sender_id, &body.content);
+            request.ready(&NodeMessageResponse { content, ..Default::default() })
         }
         audit_records::MESSAGE_KIND => {
             let (broker, listener, responder) = (Arc::clone(broker), Arc::clone(listener), request.responder);
@@ -139,6 +149,7 @@ fn from_peer(broker: &Arc<Broker>, request: &Request, body: NodeMessageRequest) 
             }
         }
         Some(MessageKind::Voters) => request.ready(&voters(broker, &body)),
+        Some(MessageKind::Clock) => request.ready(&wall_clock(broker)),
         Some(MessageKind::Members) => change_members(broker, request, &body),
         Some(MessageKind::Collect) => {
             let (broker, responder, sender) = (Arc::clone(broker), request.responder, NodeId(body.sender_id));
@@ -295,6 +306,13 @@ fn voters(broker: &Broker, body: &NodeMessageRequest) -> NodeMessageResponse {
         return refused(ErrorCode::InconsistentClusterId);
     }
     NodeMessageResponse { content: broker.controller.voter_addresses(), ..NodeMessageResponse::default() }
+}
+
+fn wall_clock(broker: &Broker) -> NodeMessageResponse {
+    NodeMessageResponse {
+        content: broker.clock.wall().0.to_be_bytes().to_vec().into(),
+        ..NodeMessageResponse::default()
+    }
 }
 
 fn refused(error: ErrorCode) -> NodeMessageResponse {

@@ -10,7 +10,7 @@ use crate::broker::Broker;
 pub(super) fn findings(_: &Broker, image: &MetadataImage) -> Vec<Finding> {
     let disabled = features::disabled(image);
     let Some(first) = disabled.first() else { return Vec::new() };
-    let named: Vec<String> = disabled.iter().map(|name| format!("{} ({name})", title(name))).collect();
+    let named: Vec<String> = disabled.iter().map(|name| format!("{} ({name})", title(image, name))).collect();
     let message = format!(
         "not enabled yet: {}; when every node is upgraded and no rollback is needed, run: hanzo-stream cluster upgrade",
         named.join(", ")
@@ -18,8 +18,9 @@ pub(super) fn findings(_: &Broker, image: &MetadataImage) -> Vec<Finding> {
     vec![Finding::note("upgrade-pending", *first, message)]
 }
 
-fn title(feature: &str) -> &str {
+fn title<'a>(image: &MetadataImage, feature: &'a str) -> &'a str {
     match feature {
+        HANZO_VERSION if features::is_recovery_enabled(image) => "checks against cloned nodes",
         HANZO_VERSION => "safe recovery",
         TRANSACTION_VERSION => "transactions",
         GROUP_VERSION => "group.protocol=consumer",

@@ -10,6 +10,7 @@ use stream_types::{ErrorCode, NodeId};
 use tokio::task::JoinSet;
 
 use crate::broker::Broker;
+use crate::config::ServerConfig;
 use crate::peers::MessageKind;
 
 /// The kind of NodeMessage that asks about its sender. The response is one byte, 1 if the sender is known.
@@ -40,7 +41,7 @@ pub(super) async fn ask_voters(broker: &Arc<Broker>) -> Known {
     for voter in broker.config.quorum_voters.iter().filter(|voter| voter.node_id != broker.node_id()) {
         let (broker, address) = (Arc::clone(broker), voter.endpoint.to_string());
         requests.spawn(async move {
-            match ask(&broker, &address).await {
+            match ask(broker.node_id(), &broker.config, &address).await {
                 Ok(true) => Known::Yes,
                 Err(ClientError::NoAnswer { .. }) => Known::Undecided,
                 // It has not been started, or lets this node in only after its own restart.
@@ -51,8 +52,9 @@ pub(super) async fn ask_voters(broker: &Arc<Broker>) -> Known {
     requests.join_all().await.into_iter().max().unwrap_or(Known::No)
 }
 
-async fn ask(broker: &Broker, address: &str) -> Result<bool, ClientError> {
-    let (node, security) = (broker.node_id(), &broker.config.cluster.controller_security);
+/// Whether the voter at `address` knows `node`.
+pub(crate) async fn ask(node: NodeId, config: &ServerConfig, address: &str) -> Result<bool, ClientError> {
+    let security = &config.cluster.controller_security;
     let connection = Connection::open(address, "hanzo-stream-node", security, WAIT_MAX).await?;
     match connection.node_message(node.get(), MESSAGE_KIND, Bytes::new(), WAIT_MAX).await {
         // An older release, which describes the quorum if it leads it.

@@ -3,6 +3,7 @@
 mod archive;
 mod backup;
 mod capture;
+mod clock;
 pub(crate) mod coordinators;
 mod damage;
 mod feature_level;
@@ -13,6 +14,7 @@ pub(crate) mod known_nodes;
 pub(crate) mod min_isr;
 pub(crate) mod open_transactions;
 pub(crate) mod readiness;
+mod reassigned;
 mod recovery;
 mod retention;
 mod set_aside;
@@ -35,8 +37,10 @@ const SOURCES: &[Source] = &[
     min_isr::findings,
     damage::findings,
     set_aside::findings,
+    reassigned::findings,
     strays::findings,
     journal::findings,
+    clock::findings,
     retention::findings,
     store::findings,
     backup::findings,

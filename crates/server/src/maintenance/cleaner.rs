@@ -105,6 +105,10 @@ impl Work {
                 return;
             }
             let key = (partition.topic_id, partition.id.partition);
+            if !partition.is_damaged() {
+                // It may have been replicated again.
+                self.uncleanable.remove(&key);
+            }
             if self.uncleanable.contains(&key) {
                 continue;
             }
@@ -125,6 +129,10 @@ impl Work {
                     tracing::error!(partition = %partition.id,
                         "compaction is disabled for this partition until restart: {error}");
                     self.uncleanable.insert(key);
+                    partition.note_damaged(&error.to_string());
+                }
+                Err(CleanError::Run(CompactionError::Disk(error))) if error.is_damage() => {
+                    partition.found_damaged(&error.to_string())
                 }
                 Err(CleanError::Run(CompactionError::Disk(error))) if !error.is_no_space() => {
                     partition.storage_failed(&format!("compaction of {} failed: {error}", partition.id));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_log::{Expiry, Log, LogError, Removal, RetentionHold};
+use stream_metadata::MetadataImage;
 use stream_types::{Now, Offset};
 
 use super::rounds::{on_each_log, on_log};
@@ -30,13 +31,10 @@ pub(super) fn has_jumped(last: Now, now: Now) -> bool {
 /// Rolls aged segments and removes what need not be kept; whether a local log begins later than before. Waits for the logs' own
 /// threads and for the disk.
 pub(crate) fn expire(broker: &Broker, partitions: &[Arc<Partition>]) -> bool {
-    let (clock, image, disk_space) = (broker.clock, broker.image(), Arc::clone(&broker.disk_space));
+    let (clock, image) = (broker.clock, broker.image());
+    announce(broker, partitions);
     let mut moved = false;
-    let work = move |partition: &Arc<Partition>, log: &mut Log| {
-        // A follower on a full disk does not fetch, so it would never learn its leader's log start.
-        log.set_trusts_clock(partition.is_leading() || disk_space.is_full_at(&log.reader().dir()));
-        plan(log, clock.now(), image.archive_limit(&partition.id.topic, partition.id.partition))
-    };
+    let work = move |partition: &Arc<Partition>, log: &mut Log| plan(log, clock.now(), limit(&image, partition, log));
     on_each_log(partitions, work, |partition, planned| {
         let overdue = planned.and_then(|planned| match planned {
             Planned::Delete(expiry) => {
@@ -48,6 +46,35 @@ pub(crate) fn expire(broker: &Broker, partitions: &[Arc<Partition>]) -> bool {
         *partition.overdue_retention.lock() = overdue.map(String::into_boxed_str);
     });
     moved
+}
+
+/// Writes a checkpoint that says which segments go next. A segment that is missing without that is damage.
+fn announce(broker: &Broker, partitions: &[Arc<Partition>]) {
+    let (clock, image, check) = (broker.clock, broker.image(), broker.clock_check());
+    let work = move |partition: &Arc<Partition>, log: &mut Log| {
+        log.set_retention_role(partition.retention_role(partition.is_damaged(), check));
+        // Without space for a new segment, old ones can go all the same.
+        log.roll_if_due(clock.wall()).or_else(|error| if error.is_no_space() { Ok(false) } else { Err(error) })?;
+        log.announce_expiry(clock.now(), limit(&image, partition, log))
+    };
+    let mut is_due = false;
+    on_each_log(partitions, work, |partition, announced| {
+        is_due |= announced.unwrap_or_else(|error| {
+            report(partition, &error);
+            false
+        });
+    });
+    if is_due {
+        // A failure takes the directory offline. On a full disk the checkpoint that would miss the segments is removed.
+        let _ = broker.log_dirs.write_checkpoints(&broker.partitions);
+    }
+}
+
+/// No segment goes that reaches above this offset.
+fn limit(image: &MetadataImage, partition: &Partition, log: &Log) -> Offset {
+    let reader = log.reader();
+    let archived = image.archive_limit(&partition.id.topic, partition.id.partition);
+    archived.map_or(reader.high_watermark(), |limit| limit.max(reader.log_start()).min(reader.high_watermark()))
 }
 
 /// The reason for a note, unless the failure is reported elsewhere.
@@ -82,18 +109,8 @@ fn explain(partition: &Partition, hold: RetentionHold) -> Option<String> {
     })
 }
 
-fn plan(log: &mut Log, now: Now, archive_limit: Option<Offset>) -> Result<Planned, LogError> {
-    match log.roll_if_due(now.wall) {
-        // Without space for a new segment, old ones can go all the same.
-        Err(LogError::Disk(error)) if error.is_no_space() => {}
-        rolled => {
-            rolled?;
-        }
-    }
-    let reader = log.reader();
-    let high_watermark = reader.high_watermark();
-    let limit = archive_limit.map_or(high_watermark, |limit| limit.max(reader.log_start()).min(high_watermark));
-    if let Some(expiry) = log.plan_expiry(now, limit)? {
+fn plan(log: &mut Log, now: Now, limit: Offset) -> Result<Planned, LogError> {
+    if let Some(expiry) = log.plan_expiry(now, limit.min(log.announced_end()))? {
         return Ok(Planned::Delete(expiry));
     }
     // Only producer state expires: an upload that is committed just now must not take out segments whose files would stay.

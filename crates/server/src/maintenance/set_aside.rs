@@ -3,8 +3,9 @@
 use std::collections::HashSet;
 use std::path::PathBuf;
 
+use stream_log::delete::Cause;
 use stream_log::disk::file::FileDisk;
-use stream_log::set_aside::{self, Entry, Limits, SetAsideReason};
+use stream_log::set_aside::{self, Disposal, Entry, Limits, SetAsideReason};
 use stream_metadata::MetadataImage;
 
 use crate::broker::Broker;
@@ -22,7 +23,7 @@ impl SetAsidePruner {
         let limits = Limits { bytes_max: config.set_aside_bytes_max, disk_reserve_bytes: config.disk_reserve_bytes };
         let dirs = broker.disk_space.known().map(|(dir, _, _)| dir);
         for dir in dirs.filter(|dir| offline.iter().all(|failed| failed.path != *dir)) {
-            match set_aside::prune(&FileDisk, dir, limits, |entry| is_obsolete(broker, &image, entry)) {
+            match set_aside::prune(&FileDisk, dir, limits, |entry| disposal(broker, &image, entry)) {
                 Ok(pruned) => {
                     self.failing.remove(dir);
                     broker.disk_space.record_set_aside(dir, pruned.kept_bytes);
@@ -46,14 +47,25 @@ impl SetAsidePruner {
     }
 }
 
-/// The topic is deleted, or the entry has only values that were deleted or are replicated again by now.
-fn is_obsolete(broker: &Broker, image: &MetadataImage, entry: &Entry) -> bool {
-    let Some(topic) = image.topics().by_id(entry.topic_id) else {
+fn disposal(broker: &Broker, image: &MetadataImage, entry: &Entry) -> Disposal {
+    let (node, topic_id) = (broker.node_id(), entry.topic_id);
+    let Some(topic) = image.topics().by_id(topic_id) else {
         // An image that is merely old must not delete anything.
-        return image.deleted_topics().any(|id| id == entry.topic_id);
+        let is_deleted = image.deleted_topics().any(|id| id == topic_id);
+        return if is_deleted { Disposal::Obsolete(Cause::TopicDeleted { topic_id }) } else { Disposal::Keep };
     };
-    entry.reason == SetAsideReason::MissedTombstones
-        && topic
-            .partition(entry.partition)
-            .is_some_and(|partition| partition.isr.len() > 1 && partition.isr.contains(&broker.node_id()))
+    let Some(partition) = topic.partition(entry.partition) else { return Disposal::Keep };
+    // After an election by log comparison the leader may lack what the replica had that the log was to be copied from.
+    let has_lost_records = entry.reason == SetAsideReason::Damaged && partition.recovery.loss.is_some();
+    match partition.leader.filter(|_| !entry.reason.may_be_last_copy() && !has_lost_records) {
+        None => Disposal::Keep,
+        Some(leader)
+            if entry.reason == SetAsideReason::MissedTombstones
+                && partition.isr.len() > 1
+                && partition.isr.contains(&node) =>
+        {
+            Disposal::Obsolete(Cause::Replicated { topic_id, leader })
+        }
+        Some(leader) => Disposal::Evictable(Cause::Replicated { topic_id, leader }),
+    }
 }

@@ -8,10 +8,12 @@ use std::time::Duration;
 use stream_metadata::controller::{
     ElectLeaders, ElectionType, RegisterBroker, ShutDownBroker, StepAside, UnfenceBroker,
 };
-use stream_metadata::{Command, Reply};
+use stream_metadata::{Command, MetadataImage, Reply};
 use stream_types::{PartitionIndex, Uuid};
 
 use crate::broker::Broker;
+use crate::peers::join_address;
+use crate::telemetry::logging::last_words;
 
 /// Between two looks at whether this broker is fenced, where no news of the metadata come.
 const LOOK: Duration = Duration::from_secs(1);
@@ -46,6 +48,21 @@ async fn come_back(broker: &Broker, registration: RegisterBroker) {
         broker.current_epoch.store(epoch, Ordering::Relaxed);
         broker.replication.set_registered(epoch);
         tracing::info!("this broker was unregistered while running, and has registered again: stop it first");
+    }
+}
+
+/// Ends the process if another has registered with its id since. Both would lead, and acknowledge records that only one of them keeps.
+pub(super) fn exit_if_replaced(broker: &Broker, image: &MetadataImage) {
+    const EXIT_CONFIGURATION: i32 = 2;
+    let (node, epoch) = (broker.node_id(), broker.broker_epoch());
+    let other = image.broker(node).filter(|other| other.incarnation_id != broker.incarnation_id);
+    if let Some(other) = other.filter(|other| epoch >= 0 && other.epoch > epoch) {
+        let addresses: Vec<String> = other.endpoints.iter().map(|at| join_address(&at.host, at.port)).collect();
+        last_words(format_args!(
+            "DUPLICATE_BROKER_REGISTRATION: another process, at {}, has replaced this one as broker {node}; give each node its own node.id",
+            addresses.join(", ")
+        ));
+        std::process::exit(EXIT_CONFIGURATION);
     }
 }
 

@@ -79,6 +79,9 @@ pub(super) async fn join(
     tokio::spawn(in_sync::keep(Arc::clone(broker), to_review));
     if let Some(registration) = registration {
         tokio::spawn(membership::stay(Arc::clone(broker), registration));
+        tokio::spawn(super::isolation::watch(Arc::clone(broker)));
+        tokio::spawn(super::reassigned::watch(Arc::clone(broker)));
+        tokio::spawn(super::voter_clocks::watch(Arc::clone(broker)));
         tokio::spawn(super::report_logs::run(Arc::clone(broker)));
         tokio::spawn(internal_topics::grow(Arc::clone(broker), data_dir.is_new));
     }

@@ -5,10 +5,10 @@
 //! that waited for it leave. So nobody is told of a topic that this broker cannot serve yet.
 
 use std::collections::{HashMap, HashSet};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use stream_log::delete::{Cause, Mark};
 use stream_log::{Log, LogError};
 use stream_metadata::config_def::{self, ConfigKey};
 use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, PartitionImage, TopicChanges, TopicImage};
@@ -71,11 +71,12 @@ impl Publisher {
 
     async fn apply(&mut self, published: &Published) {
         let image = &published.image;
+        super::membership::exit_if_replaced(&self.broker, image);
         let before = self.broker.image();
         let changes = image.topics_changed_since(&before);
         remote_ranges::follow(&self.broker, &before, image);
         if !before.shares_topics_with(image) {
-            self.remove_gone(&changes).await;
+            self.remove_gone(image, &changes).await;
             let opening = self.change_partitions(image, &changes);
             let strays = self.opened(opening, true).await;
             let opening = self.replace_strays(image, strays).await;
@@ -115,8 +116,8 @@ impl Publisher {
     }
 
     /// Takes away what the image no longer has, or no longer assigns to this broker. A topic of the same name may come next: directories
-    /// get other names now, and are removed when there is time.
-    async fn remove_gone(&self, changes: &TopicChanges<'_>) {
+    /// get other names now. Only those of deleted topics are removed without a confirmation (`reassigned`).
+    async fn remove_gone(&self, image: &MetadataImage, changes: &TopicChanges<'_>) {
         let broker = &self.broker;
         let moved = changes.changed.iter().flat_map(|topic| self.moved_away(topic)).collect::<Vec<_>>();
         if changes.gone.is_empty() && moved.is_empty() {
@@ -148,21 +149,18 @@ impl Publisher {
                 deleting.push((partition, deleted));
             }
         }
-        let (mut closed, mut logs) = (Vec::new(), Vec::new());
-        for (partition, deleted) in deleting {
-            match deleted.await {
-                Ok(Some(log)) => logs.push((partition, log)),
-                // Its directory may be there all the same.
-                Ok(None) => closed.push(partition),
-                Err(_) => {}
-            }
+        let deleted_topics: HashSet<Uuid> = image.deleted_topics().collect();
+        let mut retired = Vec::new();
+        for (partition, log) in deleting {
+            let mark = match partition.topic_id {
+                topic_id if image.topics().by_id(topic_id).is_some() => Mark::Reassigned,
+                topic_id if deleted_topics.contains(&topic_id) => Mark::Deleted(Cause::TopicDeleted { topic_id }),
+                _ => Mark::Stray,
+            };
+            retired.extend(log.await.map(|log| (partition, log, mark)));
         }
         let broker = Arc::clone(broker);
-        let remove = move || {
-            let marked = logs.into_iter().filter_map(|(partition, log)| mark_deleted(&broker, &partition, log));
-            let marked = marked.collect();
-            broker.log_dirs.remove(&closed, marked);
-        };
+        let remove = move || retire(&broker, retired);
         // It ends early only with the runtime.
         let _ = tokio::task::spawn_blocking(remove).await;
     }
@@ -328,16 +326,18 @@ fn assignment(broker: &Broker, image: &PartitionImage) -> Assignment {
     }
 }
 
-/// Gives the log's directory free; where it is then.
-fn mark_deleted(broker: &Broker, partition: &Partition, log: Log) -> Option<PathBuf> {
-    match log.delete() {
-        Ok(dir) => {
-            broker.log_dirs.forget(&partition.id, partition.topic_id);
-            Some(dir)
-        }
-        Err(error) => {
-            tracing::error!(partition = %partition.id, "cannot remove the files of this deleted partition, the next start retries: {error}");
-            None
+/// Frees the names of these partitions' directories.
+fn retire(broker: &Broker, partitions: Vec<(Arc<Partition>, Option<Log>, Mark)>) {
+    let mut deleted = Vec::new();
+    for (partition, log, mark) in partitions {
+        match (broker.log_dirs.retire(&partition, log, mark), mark) {
+            (Ok(dir), Mark::Deleted(_)) => deleted.extend(dir),
+            (Ok(Some(dir)), Mark::Stray) => broker.log_dirs.add_stray(dir),
+            (Ok(_), _) => {}
+            (Err(error), _) => {
+                tracing::error!(partition = %partition.id, "cannot remove the files of this deleted partition, the next start retries: {error}");
+            }
         }
     }
+    broker.log_dirs.remove(deleted);
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use stream_metadata::controller::{DeclareAcls, DeclareAclsReply, RegisterBroker};
+use stream_metadata::controller::{DeclareAcls, DeclareAclsReply, FenceBroker, RegisterBroker};
 use stream_metadata::{Command, Endpoint, Reply, features};
 use stream_partition::RunFacts;
 use stream_types::ErrorCode;
@@ -12,7 +12,8 @@ use stream_types::ErrorCode;
 use super::start::{StartError, storage, surroundings};
 use crate::broker::Broker;
 use crate::config::FlushPolicy;
-use crate::data_dir::{DataDir, boot_id, file_id};
+use crate::data_dir::{DataDir, boot_id, file_id, mount_id};
+use crate::duplicate_broker;
 
 /// How long there may be no controller before somebody wants to know why.
 const SAID_AFTER: Duration = Duration::from_secs(5);
@@ -39,6 +40,7 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
     let run = RunFacts {
         syncs_every_write: config.flush_policy == FlushPolicy::Always,
         file_ids: data_dir.log_dirs.iter().map(|dir| file_id::of(&dir.path)).collect(),
+        mount_ids: data_dir.log_dirs.iter().map(|dir| mount_id::of(&dir.path)).collect(),
     };
     let claim = broker.log_dirs.claim(&run, boot_id::is_known(&data_dir.metadata_dir()));
     let command = RegisterBroker {
@@ -103,6 +105,19 @@ async fn submit_registration(broker: &Broker, command: &RegisterBroker) -> Resul
                 if !std::mem::replace(&mut is_said, true) {
                     tracing::warn!("{}", awaited(broker));
                 }
+            }
+            Ok(Reply::RegisterBroker(Err(mut refusal))) if refusal.code == ErrorCode::DuplicateBrokerRegistration => {
+                if let Some(address) = duplicate_broker::find(broker).await {
+                    refusal.message =
+                        format!("broker {} is running at {address}; give this node its own node.id", command.broker_id);
+                    return Ok(Reply::RegisterBroker(Err(refusal)));
+                }
+                let broker_epoch = broker.image().broker(command.broker_id).map_or(-1, |previous| previous.epoch);
+                // The next registration is refused again if this fails.
+                let _ = broker
+                    .controller
+                    .submit(Command::FenceBroker(FenceBroker { broker_id: command.broker_id, broker_epoch }))
+                    .await;
             }
             answer => return answer,
         }

@@ -18,6 +18,8 @@ const LOOK: Duration = Duration::from_millis(500);
 /// Repairs what is found, until the broker stops.
 pub(super) async fn watch(broker: Arc<Broker>) {
     let mut repairs: HashMap<PartitionKey, Option<Repair>> = HashMap::new();
+    // Whether a tiered log lacks records is known only since the registration.
+    broker.workers.unopened().note_damaged();
     while broker.stopping.goes_on_after(LOOK).await {
         if !broker.workers.unopened().take_damaged() && repairs.is_empty() {
             continue;

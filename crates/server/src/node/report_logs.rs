@@ -30,7 +30,10 @@ pub(super) async fn run(broker: Arc<Broker>) {
     loop {
         let image = broker.image();
         let polled = reporter.poll(&image, broker.broker_epoch(), broker.log_dirs.moves(), |topic_id, index| {
-            broker.partitions.get(topic_id, index).map(|partition| broker.log_dirs.local_log(&**partition))
+            broker
+                .partitions
+                .get(topic_id, index)
+                .map(|partition| broker.log_dirs.local_log(&**partition, partition.is_damaged()))
         });
         reports.send_replace(polled.command);
         if polled.checkpoint {

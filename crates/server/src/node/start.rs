@@ -172,6 +172,8 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
         current_image: ArcSwap::from_pointee(MetadataImage::empty(&data_dir.cluster_id)),
         current_offset: AtomicI64::new(0),
         current_epoch: AtomicI64::new(-1),
+        voter_clocks: Default::default(),
+        is_isolated: Default::default(),
         authorization: Authorization::new(config.authorizer.clone()),
         producer_ids: ProducerIds::default(),
         backups: BackupStatus::default(),

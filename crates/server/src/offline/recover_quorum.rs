@@ -2,13 +2,16 @@
 
 use std::io::{self, IsTerminal};
 
+use stream_client::ClientError;
 use stream_metadata::restore::{incomplete_without, skip_ahead, without_brokers};
-use stream_types::WallMillis;
+use stream_types::{NodeId, WallMillis};
 
 use super::error::OfflineError;
 use super::stopped_node::{StoppedNode, list, print_line, short_list};
 use crate::clock;
 use crate::config::ServerConfig;
+use crate::health::known_nodes;
+use crate::peers::join_address;
 
 /// Whether the operator has agreed to the change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -24,7 +27,7 @@ pub enum Confirmation {
 /// Expels all other voters and unregisters their brokers.
 ///
 /// # Errors
-/// When the directories are not those of a stopped voter, the operator does not confirm, or the storage fails.
+/// When the directories are not those of a stopped voter, other voters respond, the operator does not confirm, or the storage fails.
 pub fn recover_quorum(config: &ServerConfig, confirmation: Confirmation) -> Result<(), OfflineError> {
     let node = StoppedNode::open(config)?;
     let (id, lost) = (node.id(), node.log.other_voters());
@@ -36,6 +39,7 @@ pub fn recover_quorum(config: &ServerConfig, confirmation: Confirmation) -> Resu
         print_line(&format!("node {id} is the sole voter already; nothing was changed"));
         return Ok(());
     }
+    let running = running_voters(config, &node, &lost);
     // The lost voters may have committed entries that never reached this node.
     let image = without_brokers(&node.image, id, &lost)?;
     let image = skip_ahead(&image, WallMillis(clock::wall_millis()), clock::random_u64())?;
@@ -46,10 +50,16 @@ pub fn recover_quorum(config: &ServerConfig, confirmation: Confirmation) -> Resu
     };
     node.report(&[
         ("metadata log end", node.log.end_offset().to_string()),
-        ("voters to remove", format!("{}; they can rejoin only with empty data directories", list(&lost))),
+        ("voters to remove", format!("{}; they can rejoin only without their metadata logs", list(&lost))),
         ("partitions at risk", at_risk),
         ("warning", format!("if node {id} failed or was cut off before the others, what they accepted since is lost")),
     ]);
+    if !running.is_empty() {
+        return Err(OfflineError::Refused(format!(
+            "other voters are running with their metadata logs ({}): start this node as it is, or stop all voters if most are lost",
+            list(&running)
+        )));
+    }
     match confirmation {
         Confirmation::DryRun => {
             print_line("this was a dry run; nothing was changed");
@@ -61,6 +71,30 @@ pub fn recover_quorum(config: &ServerConfig, confirmation: Confirmation) -> Resu
     node.replace_metadata(&image)?;
     print_line(&format!("node {id} is the sole voter; start it, and then the other nodes"));
     Ok(())
+}
+
+/// Those of `voters` that respond and know this node, or are too slow to. One that was started with an empty disk knows none.
+fn running_voters(config: &ServerConfig, node: &StoppedNode, voters: &[NodeId]) -> Vec<NodeId> {
+    let address = |id: NodeId| {
+        let listed =
+            config.quorum_voters.iter().find(|voter| voter.node_id == id).map(|voter| voter.endpoint.to_string());
+        let recorded = node.image.controllers().find(|known| known.id == id).and_then(|known| known.endpoints.first());
+        // With --data-dir alone, the list is the default one.
+        recorded.map(|at| join_address(&at.host, at.port)).or(listed.filter(|_| config.quorum_voters.len() > 1))
+    };
+    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return Vec::new() };
+    let is_running = |id: &NodeId| {
+        let response = address(*id).map(|address| runtime.block_on(known_nodes::ask(node.id(), config, &address)));
+        // With --data-dir alone, the command has no credentials.
+        matches!(
+            response,
+            Some(
+                Ok(true)
+                    | Err(ClientError::NoAnswer { .. } | ClientError::Tls { .. } | ClientError::Authentication { .. })
+            )
+        )
+    };
+    voters.iter().copied().filter(is_running).collect()
 }
 
 fn confirm(question: &str) -> Result<(), OfflineError> {

@@ -33,6 +33,9 @@ pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Resu
     if plan.rebuilds_epochs {
         facts.push(("leader epochs", "their checkpoint is damaged, and is rebuilt from the batches".to_owned()));
     }
+    let corrected =
+        plan.wrong_epochs.iter().map(|batch| format!("the leader epoch of the batch at offset {}", batch.offset));
+    facts.extend(corrected.map(|text| ("corrected", text)));
     facts.push(("kept", format!("{} records; the next one gets offset {}", plan.kept_records, plan.log_end)));
     node.report(&facts);
     if plan.is_empty() {

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_log::disk::DiskFile;
-use stream_log::{AppendError, RangeError, check_range};
+use stream_log::{RangeError, ReadError};
 use stream_partition::FollowError;
-use stream_types::Monotonic;
+use stream_types::{Monotonic, Offset};
 
 use super::partition::Partition;
 
@@ -27,24 +27,25 @@ pub(super) struct Doubts {
 }
 
 impl Partition {
-    /// Reads a range of one of the log's files and verifies its checksums; whether it may be sent. May wait for the disk.
-    pub(crate) fn verify(&self, file: &Arc<dyn DiskFile>, position: u64, len: usize) -> bool {
+    /// Verifies a file range that a read at `offset` has returned; whether it may be sent. May wait for the disk.
+    pub(crate) fn verify(&self, offset: Offset, file: &Arc<dyn DiskFile>, position: u64, len: usize) -> bool {
         // Only a leader's log never gets shorter by itself.
         let is_cut = self.is_leading() && file.len().is_ok_and(|size| size < position + len as u64);
-        let checked = check_range(file, position, len);
+        let checked = self.reader().map_or(Ok(()), |reader| reader.verify(offset, file, position, len));
         match &checked {
             Ok(()) if !is_cut => return true,
             Ok(()) => self.found_damaged("a log file has become shorter"),
             Err(error) => self.found_damaged(&error.to_string()),
         }
         // Where no other broker has the records, the client gets the batches before the damage, and finds that by its checksum.
-        !self.has_others_in_sync() && !matches!(checked, Err(RangeError::Unreadable(_)))
+        !self.has_others_in_sync()
+            && !matches!(checked, Err(RangeError::Unreadable(_) | RangeError::WrongOffset { .. }))
     }
 
     /// Says why the partition's leader cannot be followed.
     pub(crate) fn could_not_follow(&self, now: Monotonic, error: &FollowError) {
-        if let FollowError::Append(AppendError::Damaged { reason }) = error {
-            return self.found_damaged(reason);
+        if error.is_damage() {
+            return self.found_damaged(&error.to_string());
         }
         let error = error.to_string();
         let mut said = self.doubts.not_followed.lock();
@@ -63,8 +64,24 @@ impl Partition {
         }
     }
 
+    /// Reports a read that has failed for damage. Missing offsets were reported when the log was opened.
+    pub(crate) fn read_failed(&self, error: &ReadError) {
+        if error.is_damage() && !matches!(error, ReadError::Missing { .. }) {
+            self.found_damaged(&error.to_string());
+        }
+    }
+
+    /// Reports the offsets that a log lacks which was just opened. That damage ends when the log start passes them.
+    pub(super) fn report_missing(&self, log: Option<&mut stream_log::Log>) {
+        if let Some(offsets) = log.and_then(|log| log.reader().missing_offsets()) {
+            tracing::error!(partition = %self.id,
+                "{}; if another replica is in sync, the log is replicated from it", ReadError::Missing { offsets });
+            self.worker.unopened.note_damaged();
+        }
+    }
+
     /// As [`Partition::found_damaged`], where somebody else says why; whether it is news.
-    pub(super) fn note_damaged(&self, reason: &str) -> bool {
+    pub(crate) fn note_damaged(&self, reason: &str) -> bool {
         self.doubts.damage.lock().get_or_insert_with(|| reason.into());
         let is_news = !self.doubts.is_damaged.swap(true, Ordering::AcqRel);
         self.worker.unopened.note_damaged();
@@ -74,11 +91,15 @@ impl Partition {
     /// Whether the log has records that are damaged.
     pub(crate) fn is_damaged(&self) -> bool {
         self.doubts.is_damaged.load(Ordering::Acquire)
+            || self.reader().is_some_and(|reader| reader.missing_offsets().is_some())
     }
 
     /// What is damaged in the log.
     pub(crate) fn damage(&self) -> Option<Box<str>> {
-        self.is_damaged().then(|| self.doubts.damage.lock().clone()).flatten()
+        let missing = self.reader().and_then(|reader| reader.missing_offsets());
+        missing
+            .map(|offsets| ReadError::Missing { offsets }.to_string().into())
+            .or_else(|| self.doubts.damage.lock().clone())
     }
 
     /// The log was emptied, or has opened after all.

@@ -53,7 +53,7 @@ fn batch_error(error: &BatchError) -> ErrorCode {
             ErrorCode::MessageTooLarge
         }
         // Clients send this one again until their time is up: it is for what may have been damaged on the way.
-        BatchError::ChecksumMismatch { .. } => ErrorCode::CorruptMessage,
+        BatchError::ChecksumMismatch { .. } | BatchError::Overlap { .. } => ErrorCode::CorruptMessage,
         BatchError::UnsupportedMagic { .. }
         | BatchError::Truncated { .. }
         | BatchError::InvalidLength { .. }
@@ -79,9 +79,9 @@ pub(crate) fn read_error(partition: &TopicPartition, error: &ReadError) -> Error
         ReadError::Deleted => ErrorCode::UnknownTopicOrPartition,
         // For a caller that cannot read the remote tier. OFFSET_OUT_OF_RANGE would make a consumer skip these records.
         ReadError::Tiered { .. } => ErrorCode::KafkaStorageError,
-        // That the directory is offline was said once.
-        ReadError::Offline { .. } => ErrorCode::KafkaStorageError,
-        ReadError::Disk(_) | ReadError::Corrupt { .. } => {
+        // These were logged once.
+        ReadError::Offline { .. } | ReadError::Missing { .. } => ErrorCode::KafkaStorageError,
+        ReadError::Disk(_) | ReadError::Corrupt { .. } | ReadError::Unverified { .. } => {
             tracing::error!(%partition, "read failed: {error}");
             ErrorCode::KafkaStorageError
         }

@@ -139,14 +139,6 @@ impl LogDirs {
         partitions.iter().for_each(|partition| partition.fetch_waiters.wake_all());
     }
 
-    /// The topics of these partitions are deleted, and their logs have given their directories free, which are `marked` now. Those
-    /// of logs that were not open are marked here.
-    pub(crate) fn remove(&self, closed: &[Arc<Partition>], marked: Vec<PathBuf>) {
-        for (partition, error) in self.dirs.remove(closed.iter().map(|partition| &***partition), marked) {
-            tracing::error!(%partition, "cannot remove the files of this deleted partition, the next start retries: {error}");
-        }
-    }
-
     /// Takes the directory of a partition away that belongs to another topic of the same name, `found`; where it is now, if it is kept.
     ///
     /// # Errors
@@ -168,9 +160,16 @@ impl LogDirs {
     /// # Errors
     /// When the disk refuses.
     pub(crate) fn set_unknown_aside(&self, image: &MetadataImage) -> Result<Vec<PathBuf>, LogError> {
-        let kept = self.dirs.set_unknown_aside(&deleted_topics(image))?;
+        let exists =
+            |topic_id, index| image.topics().by_id(topic_id).is_some_and(|topic| topic.partition(index).is_some());
+        let kept = self.dirs.set_unknown_aside(&deleted_topics(image), exists)?;
         self.strays.lock().extend(kept.iter().cloned());
         Ok(kept)
+    }
+
+    /// A directory was renamed to `-stray`.
+    pub(crate) fn add_stray(&self, dir: PathBuf) {
+        self.strays.lock().push(dir);
     }
 
     /// The directories that this process has renamed to `-stray`.

@@ -209,6 +209,10 @@ impl Partition {
                 "recovery after a crash truncated {bytes} bytes from offset {offset} on: {reason}"
             );
         }
+        for path in opened.rebuilt {
+            tracing::warn!(partition = %self.id, "{} contradicted the log's batches, and was rebuilt from them", path.display());
+        }
+        self.report_missing(self.writer().log());
         self.report_set_aside(self.writer().log());
         // Somebody may wait for the log to open.
         self.fetch_waiters.wake_all();

@@ -6,8 +6,8 @@ use std::thread;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use stream_log::delete;
 use stream_log::disk::Disk;
-use stream_log::log_dir;
 
 /// Before a directory is removed again in which somebody still wrote.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -64,7 +64,7 @@ fn run(disk: &dyn Disk, queue: &Mutex<Queue>) {
         let mut left = Vec::new();
         for of_one_disk in dirs.chunk_by(|one, next| one.parent() == next.parent()) {
             let log_dir = of_one_disk.first().and_then(|dir| dir.parent()).unwrap_or(Path::new(""));
-            match log_dir::remove(disk, log_dir, of_one_disk) {
+            match delete::remove_marked(disk, log_dir, of_one_disk) {
                 Ok(written) => left.extend(written),
                 Err(error) => {
                     tracing::error!("cannot remove the files of deleted topics, the next start retries: {error}")

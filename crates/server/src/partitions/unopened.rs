@@ -11,10 +11,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
-use stream_log::disk::file::FileDisk;
-use stream_log::{LogError, Recovery, set_aside};
+use stream_log::LogError;
 use stream_partition::OpenPlan;
-use stream_types::{ErrorCode, Monotonic, Offset};
+use stream_types::{ErrorCode, Monotonic};
 use tokio::sync::oneshot;
 
 use super::log_dirs::LogDirs;
@@ -73,7 +72,8 @@ impl UnopenedLogs {
         self.count.load(Ordering::Acquire)
     }
 
-    pub(super) fn note_damaged(&self) {
+    /// Has the next check for damaged logs look at all of them.
+    pub(crate) fn note_damaged(&self) {
         self.has_damaged.store(true, Ordering::Release);
     }
 
@@ -147,7 +147,7 @@ impl Partition {
             self.worker.unopened.say(self, lack, &reason);
         }
         let is_lost = matches!(error, LogError::EndsBelowRecoveryPoint { .. }) && pause > LOST_AFTER;
-        if is_lost || matches!(error, LogError::Corrupt { .. } | LogError::Malformed { .. }) {
+        if is_lost || error.is_damage() {
             self.note_damaged(&error.to_string());
         }
         let retry = Some(Retry { plan, due: now.plus(pause) });
@@ -181,26 +181,18 @@ impl Partition {
     pub(crate) fn open_anew(self: &Arc<Self>, log_dirs: &LogDirs) -> Result<(), LogError> {
         let retry = self.unopened.lock().as_mut().and_then(|unopened| unopened.retry.take());
         // It is being opened.
-        let Some(Retry { plan, due }) = retry else { return Ok(()) };
-        let moved = log_dirs
-            .write_end(self, Offset::ZERO)
-            .and_then(|()| set_aside::damaged_log(&FileDisk, &plan.dir, self.topic_id));
-        if let Ok(Some(set_aside)) = &moved {
-            tracing::error!(partition = %self.id, "{set_aside}");
-        }
-        if let Err(error) = moved {
-            if let Some(unopened) = self.unopened.lock().as_mut() {
-                unopened.retry = Some(Retry { plan, due });
+        let Some(Retry { mut plan, due }) = retry else { return Ok(()) };
+        match log_dirs.discard_unopened(self, &mut plan) {
+            Ok(set_aside) => {
+                set_aside.iter().for_each(|set_aside| tracing::error!(partition = %self.id, "{set_aside}"))
             }
-            return Err(error);
+            Err(error) => {
+                if let Some(unopened) = self.unopened.lock().as_mut() {
+                    unopened.retry = Some(Retry { plan, due });
+                }
+                return Err(error);
+            }
         }
-        log_dirs.remove(&[Arc::clone(self)], Vec::new());
-        // Nothing is missing: the log was here.
-        let Ok(place) = log_dirs.place(&self.id, self.topic_id) else { return Ok(()) };
-        let recovery = Recovery::default();
-        let place =
-            OpenPlan { dir: place.dir, exists: place.exists, health: place.health, journal: place.journal, ..*plan };
-        let plan = Box::new(OpenPlan { recovery, high_watermark: Offset::ZERO, ..place });
         self.is_repaired();
         let (reply, _) = oneshot::channel();
         let _ = self.worker.send(WorkerEvent::Open { partition: Arc::clone(self), plan, reply });

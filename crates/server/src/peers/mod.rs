@@ -49,12 +49,14 @@ pub(crate) enum MessageKind {
     Schemas = 5,
     /// The addresses of the voters, from any controller.
     Voters = 6,
+    /// The wall clock of a voter, in milliseconds since 1970.
+    Clock = 7,
 }
 
 impl MessageKind {
     pub(crate) fn from_code(code: i8) -> Option<MessageKind> {
-        use MessageKind::{Collect, Command, Members, Quorum, Schemas, Status, Voters};
-        [Quorum, Command, Status, Members, Collect, Schemas, Voters].into_iter().find(|kind| *kind as i8 == code)
+        use MessageKind::{Clock, Collect, Command, Members, Quorum, Schemas, Status, Voters};
+        [Quorum, Command, Status, Members, Collect, Schemas, Voters, Clock].into_iter().find(|kind| *kind as i8 == code)
     }
 }
 

@@ -72,6 +72,7 @@ async fn replay(broker: &Broker, topic: Uuid, partition: Arc<Partition>) {
                 match spawn_blocking(move || read(&reader, next, before)).await {
                     Ok(Ok(read)) => (registry, next) = read,
                     Ok(Err(error)) => {
+                        partition.read_failed(&error);
                         tracing::error!("{SCHEMAS_TOPIC} cannot be read, and schemas stay as they are: {error}");
                         tokio::time::sleep(PAUSE).await;
                         continue;
@@ -104,7 +105,7 @@ fn read(reader: &LogReader, from: Offset, mut registry: Registry) -> Result<(Reg
     let end = reader.high_watermark();
     let mut next = from.max(reader.log_start());
     while next < end {
-        let batches = reader.read_batches(next, READ_BYTES, ReadBound::HighWatermark)?;
+        let batches = reader.read_intact(next, READ_BYTES, ReadBound::HighWatermark)?;
         // Compaction may have taken away the end of the log.
         let Some(last) = batches.last() else { break };
         next = last.header().next_offset();

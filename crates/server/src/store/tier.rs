@@ -8,6 +8,7 @@ use stream_metadata::config_def::effective_topic_config;
 use stream_metadata::controller::{CommitManifest, CompleteTieredRemoval};
 use stream_metadata::{Command, Reply};
 use stream_remote::tier::{PartitionKey, TierPolicy};
+use stream_replica::ClockCheck;
 use stream_store::Store;
 use stream_store::tier::{self, CommitError, LedPartition, TierHost};
 use stream_types::{Now, TieredRange, TopicPartition, Uuid};
@@ -64,6 +65,8 @@ impl TierHost for Host {
         if topic.partition(index)?.leader_epoch != led.leader_epoch || replica.leader_epoch() != led.leader_epoch {
             return None;
         }
+        // An upload would pass for complete.
+        replica.online_reader().ok().filter(|reader| reader.missing_offsets().is_none())?;
         let config = effective_topic_config(&image, &self.0.static_config, &topic.name);
         let retention = |limit: i64| Some(limit).filter(|limit| *limit >= 0 && config.cleanup_policy.delete);
         let policy = TierPolicy {
@@ -72,7 +75,7 @@ impl TierHost for Host {
             is_copy_enabled: config.tiering.is_some_and(|tiering| !tiering.is_copy_disabled),
             copy_lag_ms: config.tiering.map(|tiering| tiering.copy_lag_ms).filter(|lag| *lag >= 0),
             copy_lag_bytes: config.tiering.and_then(|tiering| u64::try_from(tiering.copy_lag_bytes).ok()),
-            retention_ms: retention(config.retention_ms),
+            retention_ms: retention(config.retention_ms).filter(|_| self.0.clock_check() == ClockCheck::Agrees),
             retention_bytes: retention(config.retention_bytes).map(i64::cast_unsigned),
             archive_limit: image.archive_limit(&topic.name, index),
             backups: self.backups(),

@@ -113,13 +113,13 @@ impl Host {
         let held = LOG_DIRS.iter().enumerate().map(held).collect();
         let doomed = Arc::new(Doomed::default());
         let dirs = LogDirs::load(&shared.disk, held, 0, Vec::new(), Arc::clone(&doomed) as Arc<dyn Caretaker>)?;
-        let has_replayed = journal::start(&dirs, journal_bytes, seed ^ (life << 32));
+        let has_replayed = journal::start(&dirs, journal_bytes, seed ^ (life << 32), false);
         let epoch = LeaderEpoch(life as i32);
         let mut partitions = Vec::new();
         for id in ids() {
             partitions.push(open(&shared, &dirs, metadata, id, epoch, now)?);
         }
-        let stray = dirs.set_unknown_aside(&metadata.deleted)?;
+        let stray = dirs.set_unknown_aside(&metadata.deleted, |_, _| false)?;
         assert!(stray.is_empty(), "every directory is of a topic that there is, or was deleted: {stray:?}");
         let groups = Coordinator::start(&partitions[OFFSETS], seed, now);
         let (retired, released) = (Vec::new(), Vec::new());
@@ -298,7 +298,11 @@ impl Host {
         let partition = &mut self.partitions[index];
         let before = partition.reader().log_start();
         let high_watermark = partition.reader().high_watermark();
-        let Some(removal) = unless_full(partition.with_log(|log| log.expire(now, high_watermark)))? else {
+        if unless_full(partition.with_log(|log| log.announce_expiry(now, high_watermark)))? == Some(true) {
+            self.write_checkpoints()?;
+        }
+        let partition = &mut self.partitions[index];
+        let Some(removal) = unless_full(partition.with_log(|log| log.expire(now, log.announced_end())))? else {
             return Ok(false);
         };
         // What cannot be removed now, the next start removes.
@@ -345,7 +349,7 @@ impl Host {
         let doomed = std::mem::take(&mut *self.doomed.0.lock().expect("nobody panics here"));
         for dir in doomed {
             let log_dir = dir.parent().expect("it is in a log directory");
-            unless_full(log_dir::remove(&*self.shared.disk, log_dir, std::slice::from_ref(&dir)))?;
+            unless_full(stream_log::delete::remove_marked(&*self.shared.disk, log_dir, std::slice::from_ref(&dir)))?;
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use stream_codec::batch::{Batch, TimestampType};
+use stream_log::delete::{Cause, Mark};
 use stream_log::{
     AppendError, AppendOrigin, Appended, CheckRules, CheckedBatch, Log, LogConfig, LogError, LogReader, ReadBound,
     SyncWork,
@@ -119,7 +120,8 @@ impl Partition {
     pub(crate) fn delete(&mut self) -> Result<Option<PathBuf>, LogError> {
         let (log, effects) = self.replica.retire();
         self.carry_out(effects);
-        log.map(Log::delete).transpose()
+        let mark = Mark::Deleted(Cause::TopicDeleted { topic_id: self.replica.topic_id });
+        log.map(|log| log.retire(mark)).transpose()
     }
 
     /// Does what follows of something that was done with the replica.

@@ -36,7 +36,7 @@ impl Replication<'_> {
             let (observed_epoch, mut from) = hosted.observed;
             if observed_epoch != epoch {
                 self.note(format_args!("{partition:?}: broker {node} leads in epoch {epoch} with {}", Extent::of(log)));
-                if self.history_mut(partition).elected(node, epoch, log)? {
+                if self.history_mut(partition).elected(node, epoch, log, hosted.is_unreadable)? {
                     self.restart_clients(partition, epoch, node);
                 }
                 from = high_watermark.min(self.history(partition).end());
@@ -49,7 +49,8 @@ impl Replication<'_> {
                 "{partition:?}: the high watermark went back from {} to {high_watermark} on broker {node}",
                 history.end()
             );
-            history.committed(node, log, from)?;
+            // Only records that were committed already are damaged.
+            history.committed(node, log, if hosted.is_unreadable { from.max(history.end()) } else { from })?;
             self.note(format_args!("{partition:?}: broker {node} commits up to {high_watermark}"));
             hosted.observed = (epoch, high_watermark);
             self.changed.push(partition);
@@ -79,6 +80,7 @@ impl Replication<'_> {
         for (shard, partition) in (0..).zip(Partition::OFFSETS) {
             let Some(hosted) = process.replicas.get_mut(&partition) else { continue };
             let is_stalled = !is_reading
+                && !hosted.is_unreadable
                 && process.shards.unavailable().any(|(loading, _)| loading == shard)
                 && hosted.reader().high_watermark() == hosted.reader().log_end();
             let since = hosted.loadable_since.unwrap_or(self.millis);
@@ -98,6 +100,7 @@ impl Replication<'_> {
             self.survey_disks()?;
         }
         while let Some(partition) = self.changed.pop() {
+            self.audit_added_replicas(partition)?;
             let (state, history) = (partition.state(self.control.image()), self.history(partition));
             // A leader that has not been seen yet may be permitted to lack records.
             for node in NODES.into_iter().filter(|node| state.has_all(*node) && state.leader_epoch == history.epoch()) {
@@ -153,7 +156,9 @@ impl Replication<'_> {
         let is_at_rest = |partition: &Partition| {
             let (state, end) = (partition.state(self.control.image()), self.history(*partition).end());
             let is_complete = |hosted: &Hosted| {
-                !hosted.is_damaged && (hosted.reader().high_watermark(), hosted.reader().log_end()) == (end, end)
+                !hosted.is_damaged
+                    && !hosted.is_unreadable
+                    && (hosted.reader().high_watermark(), hosted.reader().log_end()) == (end, end)
             };
             let is_in_sync =
                 |node: &NodeId| state.isr.contains(node) && self.replica(*node, *partition).is_some_and(is_complete);

@@ -13,6 +13,9 @@ pub(super) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 /// `retention.bytes` of [`Partition::Events`].
 pub(super) const RETENTION_BYTES: u64 = 4_000;
 
+/// Its `retention.ms`: only a wrong clock gets that far.
+const RETENTION_MILLIS: i64 = 7 * 24 * 3600 * 1000;
+
 /// The settings of one run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Config {
@@ -24,6 +27,8 @@ pub(super) struct Config {
     pub(super) has_disasters: bool,
     /// The scenario `transactions`. It has no disasters: they can tear a transaction.
     pub(super) has_transactions: bool,
+    /// The broker whose files and clock are bad, in the scenario `damaged-replica`.
+    pub(super) victim: Option<NodeId>,
 }
 
 impl Config {
@@ -39,6 +44,7 @@ impl Config {
             log_dir_count: *random.pick(&[1, 2, 2]),
             has_disasters: random.chance(500) && !has_transactions,
             has_transactions,
+            victim: None,
             journal_bytes: *random.pick(&journal::SIZES),
         }
     }
@@ -128,6 +134,7 @@ impl Partition {
             delete: !self.is_compacted(),
             compact: self.is_compacted(),
             retention_bytes: (self == Partition::Events).then_some(RETENTION_BYTES),
+            retention_ms: (self == Partition::Events).then_some(RETENTION_MILLIS),
             local_retention: None,
             delete_retention_ms: 100,
             ..log_config(&self.id())

@@ -28,7 +28,9 @@ impl Replication<'_> {
     pub(super) fn inject_fault(&mut self) {
         let mut pause = self.fault_random.between(50, 1_500 * self.config.calm());
         let node = *self.fault_random.pick(&NODES);
-        match self.fault_random.below(27) {
+        match self.fault_random.below(if self.config.victim.is_some() { 45 } else { 27 }) {
+            27..42 => self.stop_victim(),
+            42.. => self.fail_sync_of_victim(),
             0..6 => self.cut_off(node),
             6..9 => self.fence_later(node, 1),
             9..12 => self.stop(node, Exit::Kill),
@@ -90,7 +92,7 @@ impl Replication<'_> {
         longest
     }
 
-    fn stop(&mut self, node: NodeId, exit: Exit) {
+    pub(super) fn stop(&mut self, node: NodeId, exit: Exit) {
         let machine = self.machine(node);
         match exit {
             Exit::ControlledShutdown if machine.serving().is_some() => {
@@ -129,7 +131,9 @@ impl Replication<'_> {
     /// Ends the process, if one runs, and schedules the next. What a killed process has not synced stays in the page cache.
     pub(super) fn end_process(&mut self, node: NodeId, exit: Exit) {
         let is_tolerated = self.tolerates_power_loss(node);
+        let damageable = self.damageable_partitions(node);
         let machine = self.machine_mut(node);
+        machine.disk.take_sync_failure();
         let exit = if std::mem::take(&mut machine.is_power_failing) { Exit::PowerLoss } else { exit };
         if let Some(process) = machine.process.take().filter(|_| machine.disk.has_power()) {
             let ends = process.replicas.iter().map(|(partition, hosted)| (*partition, hosted.reader().synced_offset()));
@@ -154,7 +158,9 @@ impl Replication<'_> {
         let downtime_max = *self.fault_random.pick(&[40, 40, 800, 800, 2_500]);
         let downtime = self.fault_random.between(1, downtime_max);
         self.keep_down(node, downtime);
-        if self.is_storm {
+        if let Some(partitions) = damageable {
+            self.damage_a_file(node, &partitions);
+        } else if self.is_storm && self.config.victim.is_none() {
             self.service_disks(node, exit);
         }
     }
@@ -202,6 +208,6 @@ impl Machine {
     /// Whether it has every record that the controller counts on.
     pub(super) fn is_intact(&self) -> bool {
         let mut replicas = self.process.iter().flat_map(|process| process.replicas.values());
-        !self.has_lost_records && replicas.all(|hosted| !hosted.is_damaged)
+        !self.has_lost_records && !self.has_damaged_files && replicas.all(|hosted| !hosted.is_damaged)
     }
 }

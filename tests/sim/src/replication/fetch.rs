@@ -10,6 +10,7 @@ use super::config::Partition;
 use super::oracle::Extent;
 use super::process::{Process, ProcessEvent};
 use super::{Event, REQUEST_TIMEOUT_MILLIS, Replication};
+use crate::storage::verified;
 use crate::violation::{Checked, Violation, promise};
 
 /// `replica.fetch.max.bytes`
@@ -58,7 +59,7 @@ impl Replication<'_> {
         let registered = process.image.broker(follower).map_or(-1, |broker| broker.epoch);
         let mut partitions = Vec::new();
         for (partition, position) in request.partitions {
-            let Some(hosted) = process.replicas.get(&partition) else { continue };
+            let Some(hosted) = process.replicas.get_mut(&partition) else { continue };
             let Ok((diverging, effects)) = hosted.replica.asked_by(now, follower, broker_epoch, registered, position)
             else {
                 partitions
@@ -67,7 +68,10 @@ impl Replication<'_> {
             };
             let (answer, records) = match diverging {
                 Some(end) => (FetchAnswer::Diverging { end, log_start: hosted.reader().log_start() }, Bytes::new()),
-                None => read(hosted.reader(), position.fetch_offset)?,
+                None => read(hosted.reader(), position.fetch_offset).or_else(|violation| {
+                    hosted.is_damaged = true;
+                    if hosted.is_unreadable { Ok((FetchAnswer::NotLeader, Bytes::new())) } else { Err(violation) }
+                })?,
             };
             let is_sent =
                 records.is_empty() || process.image.may_replicate_to(partition.state(&process.image), follower);
@@ -104,7 +108,9 @@ impl Replication<'_> {
         let (node, replica, reader, answer) = (process.node, &hosted.replica, hosted.reader(), response.answer);
         let history = self.history(partition);
         let held = match answer {
-            FetchAnswer::Diverging { log_start, .. } if history.counts(response.position.current_leader_epoch) => {
+            FetchAnswer::Diverging { log_start, .. }
+                if history.counts(response.position.current_leader_epoch) && !hosted.is_unreadable =>
+            {
                 Some(history.held_by(reader)?).filter(|held| *held > log_start)
             }
             _ => None,
@@ -120,6 +126,10 @@ impl Replication<'_> {
         let followed = writer.follow(self.now(process), response, |end| process.dirs.write_end(replica, end));
         let set_aside = writer.log().expect("the log is open").take_set_aside();
         drop(writer);
+        if hosted.is_unreadable && followed.as_ref().is_err_and(|error| error.is_damage()) {
+            process.replicas.entry(partition).and_modify(|hosted| hosted.is_damaged = true);
+            return Ok(());
+        }
         let (_, effects) = followed.map_err(|error| {
             Violation(format!("{partition:?}: broker {node} with {before} cannot follow {answer:?}: {error}"))
         })?;
@@ -143,11 +153,13 @@ impl Replication<'_> {
         {
             promise!(after.end <= bound.end_offset, "{partition:?}: broker {node} has {after}, beyond its bound");
         }
+        // A damaged epoch that no checkpoint knew makes the log diverge.
+        let has_wrong_epoch = self.machine(node).has_damaged_files && before.last_epoch > state.leader_epoch;
         passed_over.retain(|(offset, _)| *offset >= after.end);
         self.audit_set_aside(partition, node, passed_over, &set_aside)?;
         for reason in set_aside.into_iter().map(|set_aside| set_aside.reason) {
             promise!(
-                reason != SetAsideReason::Committed || self.history(partition).has_lost_records(),
+                reason != SetAsideReason::Committed || self.history(partition).has_lost_records() || has_wrong_epoch,
                 "{partition:?}: broker {node} reports a loss of committed records, but none were lost"
             );
             if reason == SetAsideReason::MissedTombstones {
@@ -164,7 +176,7 @@ fn read(reader: &LogReader, offset: Offset) -> Result<(FetchAnswer, Bytes), Viol
     let (high_watermark, log_start) = (reader.high_watermark(), reader.log_start());
     match reader.read(offset, FETCH_BYTES_MAX, ReadBound::LogEnd, true) {
         Ok(slice) => {
-            let records = slice.to_bytes().map_err(|error| Violation(error.to_string()))?;
+            let records = verified(reader, offset, &slice).map_err(Violation)?;
             Ok((
                 FetchAnswer::Records { high_watermark, log_start, tombstone_horizon: reader.tombstone_horizon() },
                 records,

@@ -14,6 +14,7 @@ use stream_types::{ErrorCode, LeaderEpoch, Offset};
 use super::config::Partition;
 use super::consumers::{Consumer, FixedMetadata};
 use super::process::{Hosted, Process, ProcessEvent, Token};
+use super::storage_faults::has_met_damage;
 use super::transactions::Caller;
 use super::{Event, Replication};
 use crate::broker::groups::config;
@@ -135,6 +136,9 @@ impl Replication<'_> {
         let Effects { reads, appends, replies, notices, .. } =
             process.shards.poll(now, |shard| log_state(process.replicas.get(&Partition::OFFSETS[shard as usize])));
         for (shard, notice) in notices {
+            if has_met_damage(process, Partition::OFFSETS[shard as usize], &notice) {
+                continue;
+            }
             promise!(
                 matches!(notice, Notice::Loaded { .. }),
                 "coordinator {shard} on broker {}: {notice:?}",
@@ -169,7 +173,7 @@ impl Replication<'_> {
 
     pub(super) fn read_for_coordinator(&self, process: &mut Process, mut load: Load<Groups<GroupToken>>) {
         let Some(hosted) = process.replicas.get(&Partition::OFFSETS[load.id().shard as usize]) else { return };
-        load.read(|offset| hosted.reader().read_batches(offset, LOAD_CHUNK_BYTES, ReadBound::LogEnd));
+        load.read(|offset| hosted.reader().read_intact(offset, LOAD_CHUNK_BYTES, ReadBound::LogEnd));
         process.shards.read_finished(self.now(process), load);
     }
 

@@ -15,6 +15,7 @@ use super::config::Partition;
 use super::process::Process;
 use crate::clock::Clock;
 use crate::random::Random;
+use crate::storage::Versions;
 
 /// The first one also holds the broker's metadata log.
 pub(super) const LOG_DIRS: [&str; 2] = ["/data", "/more"];
@@ -89,6 +90,9 @@ pub(super) struct Machine {
     pub(super) is_power_failing: bool,
     /// Whether it may have lost records since it last registered.
     pub(super) has_lost_records: bool,
+    /// Whether a file was ever damaged. The broker may not find out.
+    pub(super) has_damaged_files: bool,
+    pub(super) versions: Versions,
     /// Whether a snapshot of a volume was ever restored.
     pub(super) has_restored_volume: bool,
     /// Log recovery has to find everything below these offsets.
@@ -111,6 +115,8 @@ impl Machine {
             down_until: 0,
             is_power_failing: false,
             has_lost_records: false,
+            has_damaged_files: false,
+            versions: Versions::default(),
             has_restored_volume: false,
             durable_ends: BTreeMap::new(),
         }
@@ -133,7 +139,7 @@ impl Machine {
             while let Some(dir) = dirs.pop() {
                 for entry in self.disk.list(&dir).expect(HEALTHY) {
                     let path = dir.join(entry.name);
-                    let content = (!entry.is_dir).then(|| self.disk.read(&path, 1 << 24).expect(HEALTHY));
+                    let content = (!entry.is_dir).then(|| self.disk.read_ignoring_errors(&path));
                     dirs.extend(entry.is_dir.then(|| path.clone()));
                     entries.push((path, content));
                 }

@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use stream_log::{CompactionPlan, Replacement, log_dir};
+use stream_log::delete::remove_marked;
+use stream_log::{CompactionPlan, Replacement};
 use stream_metadata::Command;
 use stream_metadata::controller::StepAside;
 use stream_metadata::features::is_recovery_enabled;
@@ -33,7 +34,7 @@ impl Process {
         let mut dirs = std::mem::take(&mut *self.trash.0.lock().expect("there is one thread"));
         dirs.sort();
         for dir in dirs {
-            log_dir::remove(
+            remove_marked(
                 &*self.shared.disk,
                 dir.parent().expect("it is in a log directory"),
                 std::slice::from_ref(&dir),
@@ -55,6 +56,7 @@ impl Replication<'_> {
             self.config.partitions().iter().copied().for_each(|partition| self.begin_sync(process, partition));
         }
         process.write_checkpoints()?;
+        process.has_checkpointed = true;
         process.empty_trash()
     }
 
@@ -84,12 +86,23 @@ impl Replication<'_> {
     fn expire(&mut self, process: &mut Process, partition: Partition) -> Checked {
         let Some(hosted) = process.replicas.get(&partition) else { return Ok(()) };
         let (node, reader, before) = (process.node, hosted.reader(), hosted.reader().log_start());
-        let removal =
-            hosted.replica.writer().log().expect("the log is open").expire(self.now(process), reader.high_watermark());
+        let (now, mut writer) = (self.now(process), hosted.replica.writer());
+        let log = writer.log().expect("the log is open");
+        log.set_retention_role(hosted.replica.retention_role(hosted.is_damaged, self.check_clock(process)));
+        let announced = log.announce_expiry(now, reader.high_watermark());
+        if announced.as_ref().is_ok_and(|is_due| *is_due) {
+            process.write_checkpoints()?;
+        }
+        let removal = announced.and_then(|_| log.expire(now, log.announced_end()));
+        drop(writer);
+        if hosted.is_unreadable && removal.as_ref().is_err_and(|error| error.is_damage()) {
+            return Ok(());
+        }
         let (start, bytes) = (reader.log_start(), reader.size().bytes);
         self.history_mut(partition).allow_start(start);
         removal?.run().map_err(|error| Violation(error.to_string()))?;
         if start > before {
+            promise!(hosted.replica.is_leading(), "{partition:?}: broker {node} advances its log start as a follower");
             promise!(bytes >= RETENTION_BYTES, "{partition:?}: retention left only {bytes} bytes on broker {node}");
             self.note(format_args!("{partition:?}: retention moves the log start of broker {node} to {start}"));
             self.trace.outcome("replication/retention");
@@ -116,7 +129,11 @@ impl Replication<'_> {
             Some(Compaction::Planned(plan)) => match plan.run(now.wall, 1 << 16, &mut |_| ()) {
                 Ok(replacement) => hosted.compaction = Some(Compaction::Written(replacement)),
                 Err(error) => {
-                    promise!(plan.is_obsolete(), "{partition:?}: compaction failed on broker {node}: {error}");
+                    promise!(
+                        plan.is_obsolete() || hosted.is_unreadable,
+                        "{partition:?}: compaction failed on broker {node}: {error}"
+                    );
+                    hosted.is_damaged |= hosted.is_unreadable;
                     log.abandon_compaction();
                 }
             },
@@ -137,7 +154,9 @@ impl Replication<'_> {
 
     /// Moves a log to the broker's other directory.
     fn relocate(&mut self, process: &mut Process, partition: Partition) -> Checked {
-        let Some(hosted) = process.replicas.get(&partition) else { return Ok(()) };
+        let Some(hosted) = process.replicas.get(&partition).filter(|hosted| !hosted.is_unreadable) else {
+            return Ok(());
+        };
         let target = LOG_DIRS[usize::from(hosted.reader().dir().starts_with(LOG_DIRS[0]))];
         let id = Uuid(u128::from(self.workload_random.draw()).to_le_bytes());
         let mut relocation =
@@ -187,7 +206,7 @@ impl Replication<'_> {
     /// Takes the next step for each damaged replica.
     pub(super) fn repair(&mut self, process: &mut Process) -> Checked {
         let (node, broker_epoch, now) = (process.node, process.broker_epoch, self.now(process));
-        let mut partitions = Vec::new();
+        let mut partitions = self.repair_unopened(process)?;
         for (partition, hosted) in process.replicas.iter_mut().filter(|(_, hosted)| hosted.is_damaged) {
             let (state, replica) = (partition.state(&process.image), &hosted.replica);
             let repair =
@@ -197,7 +216,7 @@ impl Replication<'_> {
                 RepairStep::StepAside => partitions.push(hosted.key()),
                 RepairStep::Discard { .. } => {
                     if replica.writer().begin_anew(now, |end| process.dirs.write_end(replica, end))? {
-                        (hosted.is_damaged, hosted.repair) = (false, None);
+                        (hosted.is_damaged, hosted.is_unreadable, hosted.repair) = (false, false, None);
                         self.has_destroyed_data = true;
                         self.note(format_args!("{partition:?}: broker {node} discards its damaged log"));
                         self.trace.outcome("replication/repaired");

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_log::MemoryBudget;
-use stream_metadata::controller::{AlterPartition, InSyncReplicas, RegisterBroker, ShutDownBroker, UnfenceBroker};
+use stream_metadata::controller::{
+    AlterPartition, FenceBroker, InSyncReplicas, RegisterBroker, ShutDownBroker, UnfenceBroker,
+};
 use stream_metadata::recovery::LogReporter;
 use stream_metadata::{Command, Reply};
 use stream_partition::{EarlyRejections, RunFacts, Shared};
 use stream_replica::{FlushPolicy, IsrDecision, IsrEffects, IsrProposal, IsrProposer};
-use stream_types::NodeId;
+use stream_types::{ErrorCode, NodeId};
 
 use super::config::{NODES, Partition};
 use super::control::registration;
@@ -58,13 +60,16 @@ impl Replication<'_> {
             node,
             life: machine.life,
             broker_epoch: -1,
-            run: RunFacts { syncs_every_write: flush_policy == FlushPolicy::Always, file_ids },
+            run: RunFacts { syncs_every_write: flush_policy == FlushPolicy::Always, file_ids, mount_ids: Vec::new() },
             dirs: machine.load_dirs(&shared.disk, Arc::clone(&trash))?,
             shared,
             trash,
             image: Arc::default(),
             image_version: None,
             replicas: BTreeMap::new(),
+            unopened: BTreeMap::new(),
+            last_copies: BTreeMap::new(),
+            has_checkpointed: false,
             early_rejections: EarlyRejections::default(),
             proposer: IsrProposer::new(REPLICA_LAG_MAX),
             reporter: LogReporter::new(node),
@@ -77,7 +82,8 @@ impl Replication<'_> {
         machine.directories.iter_mut().for_each(|dir| dir.is_known = true);
         let stored = machine.directories[0].image_version;
         self.note(format_args!("broker {node} starts"));
-        if journal::start(&process.dirs, self.config.journal_bytes, seed) {
+        if journal::start(&process.dirs, self.config.journal_bytes, seed, self.machine(process.node).has_damaged_files)
+        {
             self.trace.outcome("replication/journal-replayed");
         }
         if let Some(version) = stored {
@@ -102,7 +108,7 @@ impl Replication<'_> {
         machine.directories[0].boot_id = Some(machine.boot_id);
         machine.has_lost_records = false;
         machine.durable_ends.clear();
-        process.dirs.set_unknown_aside(&HashSet::new())?;
+        process.dirs.set_unknown_aside(&HashSet::new(), |topic_id, _| topic_id != stream_types::Uuid::ZERO)?;
         for leader in NODES.into_iter().filter(|leader| *leader != process.node) {
             self.after(1, process, ProcessEvent::SendFetch { leader });
         }
@@ -122,15 +128,21 @@ impl Replication<'_> {
             let command = UnfenceBroker { broker_id: process.node, broker_epoch: process.broker_epoch };
             self.submit(process, Command::UnfenceBroker(command), None);
         }
+        self.find_damage(process);
         self.repair(process)?;
+        self.confirm_reassigned(process)?;
         self.poll_reporter(process)
     }
 
     pub(super) fn poll_reporter(&mut self, process: &mut Process) -> Checked {
-        let Process { reporter, image, dirs, replicas, broker_epoch, .. } = process;
+        let Process { reporter, image, dirs, replicas, unopened, broker_epoch, .. } = process;
         let polled = reporter.poll(image, *broker_epoch, dirs.moves(), |topic_id, index| {
-            let hosted = replicas.values().find(|hosted| hosted.key() == (topic_id, index))?;
-            Some(dirs.local_log(&hosted.replica))
+            let mut all = replicas
+                .values()
+                .map(|hosted| &hosted.replica)
+                .chain(unopened.values().map(|unopened| &unopened.replica));
+            all.find(|replica| (replica.topic_id, replica.id.partition) == (topic_id, index))
+                .map(|replica| dirs.local_log(replica, replica.reader().is_none()))
         });
         if polled.checkpoint {
             process.write_checkpoints()?;
@@ -211,6 +223,14 @@ impl Replication<'_> {
         }
         match (purpose, response) {
             (Purpose::Register, Some((Reply::RegisterBroker(Ok(epoch)), _))) => self.registered(process, epoch)?,
+            (Purpose::Register, Some((Reply::RegisterBroker(Err(error)), _)))
+                if error.code == ErrorCode::DuplicateBrokerRegistration =>
+            {
+                // The registered process does not respond.
+                let broker_epoch = process.image.broker(process.node).map_or(-1, |previous| previous.epoch);
+                self.submit(process, Command::FenceBroker(FenceBroker { broker_id: process.node, broker_epoch }), None);
+                self.register(process);
+            }
             (Purpose::Register, Some((reply, _))) => return Err(Violation(format!("registration failed: {reply:?}"))),
             (Purpose::Register, None) => self.register(process),
             (Purpose::AlterPartition, Some(_)) => process.proposer.responded(),

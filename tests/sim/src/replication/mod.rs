@@ -21,13 +21,15 @@ mod passed_over;
 mod process;
 mod producer;
 mod publish;
+mod reassigned;
+mod storage_faults;
 mod transactions;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
 
 use stream_metadata::controller::FenceBroker;
-use stream_types::{LeaderEpoch, NodeId, Now};
+use stream_types::{LeaderEpoch, NodeId, Now, Offset};
 
 use crate::clock::Clock;
 use crate::random::{Random, Stream};
@@ -48,6 +50,7 @@ use transactions::{ClientEvent, Workload};
 pub use transactions::OUTCOMES as TRANSACTION_OUTCOMES;
 
 pub use consumers::CONSUMER_OUTCOMES;
+pub use storage_faults::STORAGE_OUTCOMES;
 
 /// What the scenario aims for; a test demands that each is reached.
 pub const OUTCOMES: &[&str] = &[
@@ -77,6 +80,7 @@ pub const OUTCOMES: &[&str] = &[
     "replication/rejected-before-append",
     "replication/relocation",
     "replication/repaired",
+    "replication/replica-kept",
     "replication/replica-removed",
     "replication/retention",
     "replication/truncated",
@@ -143,6 +147,8 @@ pub struct Replication<'a> {
     client_metadata: [(LeaderEpoch, Option<NodeId>); Partition::ALL.len()],
     histories: [History; Partition::ALL.len()],
     isr_changed_at: [u64; Partition::ALL.len()],
+    /// What was committed when a reassignment began to add this replica.
+    adding_since: BTreeMap<(Partition, NodeId), Offset>,
     /// Partitions whose metadata or high watermark the current event has changed.
     changed: Vec<Partition>,
     /// Partitions that have yet to serve a client after the storm.
@@ -183,6 +189,7 @@ impl<'a> Replication<'a> {
             client_metadata: Partition::ALL.map(|_| (LeaderEpoch::NONE, None)),
             histories: Partition::ALL.map(History::new),
             isr_changed_at: Partition::ALL.map(|_| 0),
+            adding_since: BTreeMap::new(),
             changed: Vec::new(),
             unserved: BTreeSet::new(),
             has_destroyed_data: false,
@@ -289,6 +296,11 @@ impl<'a> Replication<'a> {
         if !self.machine(node).disk.has_power() {
             // The process did not live to see the error.
             self.end_process(node, Exit::PowerLoss);
+            return Ok(());
+        }
+        if self.machine(node).disk.has_failed_sync() {
+            self.trace.outcome("storage/sync-failed");
+            self.end_process(node, Exit::Kill);
             return Ok(());
         }
         if stops {

@@ -25,7 +25,7 @@ pub(super) struct Extent {
     pub(super) start: Offset,
     pub(super) end: Offset,
     high_watermark: Offset,
-    last_epoch: LeaderEpoch,
+    pub(super) last_epoch: LeaderEpoch,
 }
 
 impl Extent {
@@ -174,11 +174,22 @@ impl History {
     }
 
     /// Checks a broker that begins to lead. Returns whether the election may have lost records, as it was permitted to.
-    pub(super) fn elected(&mut self, node: NodeId, epoch: LeaderEpoch, log: &LogReader) -> Result<bool, Violation> {
+    pub(super) fn elected(
+        &mut self,
+        node: NodeId,
+        epoch: LeaderEpoch,
+        log: &LogReader,
+        is_unreadable: bool,
+    ) -> Result<bool, Violation> {
         let (partition, is_newest) = (self.partition, epoch > self.epoch());
         let other = self.leaders.insert(epoch, node);
         promise!(other.is_none(), "{partition:?}: broker {node} leads in epoch {epoch}, as {other:?} did before");
         if !is_newest {
+            return Ok(false);
+        }
+        if is_unreadable {
+            let is_complete = log.log_start() <= self.start_max && log.log_end() >= self.end;
+            promise!(is_complete, "{partition:?}: broker {node} leads with the damaged log {}", Extent::of(log));
             return Ok(false);
         }
         let records = read(log, log.log_start(), ReadBound::LogEnd)?;

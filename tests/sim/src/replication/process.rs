@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -21,6 +22,7 @@ use super::machine::Trash;
 use super::maintenance::Compaction;
 use super::membership::Purpose;
 use super::producer::ProduceRequest;
+use super::storage_faults::Unopened;
 use super::transactions::{BrokerEvent, Caller, Coordinator};
 use crate::journal;
 use crate::violation::Checked;
@@ -89,6 +91,8 @@ pub(super) struct Hosted {
     /// The log start of a DeleteRecords request that waits for followers.
     pub(super) deletion: Option<Offset>,
     pub(super) is_damaged: bool,
+    /// Reading the whole log fails. The oracle knows that before the broker does.
+    pub(super) is_unreadable: bool,
     pub(super) repair: Option<Repair>,
     /// Since when its coordinator could read the log, and has not.
     pub(super) loadable_since: Option<u64>,
@@ -106,6 +110,7 @@ impl Hosted {
             compaction: None,
             deletion: None,
             is_damaged: false,
+            is_unreadable: false,
             repair: None,
             loadable_since: None,
             observed,
@@ -134,6 +139,10 @@ pub(super) struct Process {
     pub(super) image: Arc<MetadataImage>,
     pub(super) image_version: Option<usize>,
     pub(super) replicas: BTreeMap<Partition, Hosted>,
+    pub(super) unopened: BTreeMap<Partition, Unopened>,
+    /// Directories of reassigned partitions with a committed record that a later leader lacked.
+    pub(super) last_copies: BTreeMap<PathBuf, (Offset, LeaderEpoch)>,
+    pub(super) has_checkpointed: bool,
     pub(super) early_rejections: EarlyRejections,
     pub(super) proposer: IsrProposer,
     pub(super) reporter: LogReporter,
@@ -259,7 +268,10 @@ impl Replication<'_> {
         }
         self.observe_leaders(process)?;
         let replicas: Vec<_> = process.replicas.values().map(|hosted| &hosted.replica).collect();
-        process.dirs.close(&replicas, process.broker_epoch)?;
-        Ok(())
+        let unopened = process.unopened.values().map(|unopened| &unopened.replica);
+        match process.dirs.close(&replicas.into_iter().chain(unopened).collect::<Vec<_>>(), process.broker_epoch) {
+            Err(error) if !error.is_damage() => Err(error.into()),
+            _ => Ok(()),
+        }
     }
 }

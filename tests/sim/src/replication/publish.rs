@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
+use stream_log::LogError;
 use stream_metadata::BrokerRegistration;
-use stream_partition::{Assignment, Caretaker, OpenPlan, Replica};
+use stream_partition::{Assignment, OpenPlan, Replica};
 
 use super::Replication;
 use super::config::Partition;
 use super::oracle::Extent;
-use super::process::{Hosted, Process};
+use super::process::{Hosted, Process, Token};
+use super::storage_faults::{Unopened, is_readable};
 use crate::violation::{Checked, Violation, promise};
 
 impl Replication<'_> {
@@ -38,6 +40,9 @@ impl Replication<'_> {
                     let effects = hosted.replica.writer().assign(self.now(process).monotonic, assignment);
                     self.carry_out(process, partition, effects);
                 }
+                None if process.unopened.contains_key(&partition) => {
+                    drop(process.unopened[&partition].replica.writer().assign(self.now(process).monotonic, assignment));
+                }
                 None if is_assigned => self.open_replica(process, partition, assignment)?,
                 _ => {}
             }
@@ -54,7 +59,7 @@ impl Replication<'_> {
     }
 
     fn open_replica(&mut self, process: &mut Process, partition: Partition, assignment: Assignment) -> Checked {
-        let (node, id, topic_id) = (process.node, partition.id(), partition.topic_id(&process.image));
+        let (id, topic_id) = (partition.id(), partition.topic_id(&process.image));
         let place = process.dirs.place(&id, topic_id).expect("no directory is missing");
         let plan = OpenPlan {
             dir: place.dir,
@@ -69,11 +74,37 @@ impl Replication<'_> {
         };
         let replica = Replica::new(id, topic_id, assignment);
         replica.set_replicas_min(self.config.min_insync_replicas);
-        let opened = replica.open(&process.shared, plan, self.now(process));
-        let cut = opened
-            .map_err(|error| Violation(format!("{partition:?}: broker {node} cannot open its log: {error}")))?
-            .cut;
-        let hosted = Hosted::new(replica);
+        self.open_log(process, partition, replica, plan)
+    }
+
+    pub(super) fn open_log(
+        &mut self,
+        process: &mut Process,
+        partition: Partition,
+        replica: Replica<Token>,
+        plan: OpenPlan,
+    ) -> Checked {
+        let (node, is_suspect) = (process.node, self.machine(process.node).has_damaged_files);
+        let cut = match replica.open(&process.shared, plan.clone(), self.now(process)) {
+            Ok(opened) => opened.cut,
+            Err(error)
+                if is_suspect && (error.is_damage() || matches!(error, LogError::EndsBelowRecoveryPoint { .. })) =>
+            {
+                self.note(format_args!("{partition:?}: broker {node} cannot open its log: {error}"));
+                self.trace.outcome("storage/unopened");
+                process.unopened.insert(partition, Unopened { replica, plan, repair: None });
+                return Ok(());
+            }
+            Err(error) => return Err(Violation(format!("{partition:?}: broker {node} cannot open its log: {error}"))),
+        };
+        let mut hosted = Hosted::new(replica);
+        hosted.is_damaged = hosted.reader().missing_offsets().is_some();
+        promise!(
+            is_suspect || !hosted.is_damaged,
+            "{partition:?}: broker {node} misses {:?}",
+            hosted.reader().missing_offsets()
+        );
+        hosted.is_unreadable = is_suspect && !is_readable(&*process.shared.disk, hosted.reader());
         let extent = Extent::of(hosted.reader());
         self.note(format_args!("{partition:?}: broker {node} opens {extent}, cut {cut:?}"));
         let durable = self.machine_mut(node).durable_ends.remove(&partition).unwrap_or_default();
@@ -82,18 +113,6 @@ impl Replication<'_> {
             "{partition:?}: broker {node} had synced up to {durable} and recovers {extent}"
         );
         process.replicas.insert(partition, hosted);
-        Ok(())
-    }
-
-    fn remove_replica(&mut self, process: &mut Process, partition: Partition) -> Checked {
-        let Some(Hosted { replica, .. }) = process.replicas.remove(&partition) else { return Ok(()) };
-        self.note(format_args!("{partition:?}: broker {} removes its replica", process.node));
-        self.trace.outcome("replication/replica-removed");
-        self.has_destroyed_data = true;
-        let (log, effects) = replica.retire();
-        self.carry_out(process, partition, effects);
-        process.trash.remove(vec![log.expect("the log is open").delete()?]);
-        process.dirs.forget(&replica.id, replica.topic_id);
         Ok(())
     }
 }

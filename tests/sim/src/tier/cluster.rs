@@ -213,6 +213,9 @@ impl World<'_> {
                 return Ok(());
             };
             self.trace.outcome("tier/replica-starts-from-the-tier");
+            if self.replicas[index].reader().log_end() > state.offset {
+                self.replicas[index].log.truncate_fully(leader.log_start(), now.wall)?;
+            }
             self.replicas[index].log.reset_tiered(leader.log_start(), &state, now.wall, |_| Ok(()))?;
         }
         let replica = &mut self.replicas[index];

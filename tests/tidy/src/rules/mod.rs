@@ -1,5 +1,6 @@
 //! One file a rule.
 
+pub mod deletions;
 pub mod dependencies;
 pub mod documentation;
 pub mod handlers;

@@ -15,6 +15,11 @@ pub trait ClusterMetadata: fmt::Debug + Send + Sync {
     /// Whether consumer groups are enabled.
     fn is_enabled(&self) -> bool;
 
+    /// Whether the wall clock may expire committed offsets: not while it may be far ahead.
+    fn may_expire(&self) -> bool {
+        true
+    }
+
     /// Increases when topics are created, deleted or get more partitions, and when permissions change.
     fn version(&self) -> u64;
 

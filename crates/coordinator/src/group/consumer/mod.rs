@@ -58,7 +58,7 @@ const INITIAL_EPOCH: i32 = 1;
 #[derive(Debug, Default)]
 pub(super) struct ConsumerGroups {
     groups: BTreeMap<Str, ConsumerGroup>,
-    metadata: Option<Arc<dyn ClusterMetadata>>,
+    pub(super) metadata: Option<Arc<dyn ClusterMetadata>>,
     /// False while the shard loads or the feature is off: the groups are then kept, but hidden from all requests.
     is_active: bool,
     /// Until activation: the groups whose newest record is one of a classic group.

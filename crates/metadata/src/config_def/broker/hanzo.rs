@@ -170,7 +170,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(0)
         .honoured()
         .doc("How much each log directory keeps of records that truncation, recovery or repair have set aside.")
-        .note("Above it, and when the disk is full, the oldest of these files are deleted."),
+        .note("Above it, and when the disk is full, the oldest files are deleted whose records another broker has."),
     long("hanzo.start.wait.ms", "60000")
         .from(0)
         .honoured()

@@ -129,9 +129,7 @@ impl ReadFailure {
         if error.would_wait() {
             return ReadFailure::WouldWait;
         }
-        if error.is_damage() {
-            partition.found_damaged(&error.to_string());
-        }
+        partition.read_failed(error);
         ReadFailure::Answer(error_map::read_error(&partition.id, error))
     }
 }
@@ -283,8 +281,9 @@ impl Plan {
         let Pass { results, files, failed, .. } = pass;
         for (wanted, data) in self.wanted.iter().zip(results) {
             let Ok(partition) = &wanted.partition else { continue };
+            let offset = Offset(wanted.asked.partition.fetch_offset);
             let may_be_sent = ranges(files, data)
-                .all(|range| is_trusted(range) || partition.verify(&range.file, range.position, range.len));
+                .all(|range| is_trusted(range) || partition.verify(offset, &range.file, range.position, range.len));
             if !may_be_sent {
                 *failed = true;
                 *data = failed_data(wanted, ErrorCode::KafkaStorageError, Some(partition));

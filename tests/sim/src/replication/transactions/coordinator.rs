@@ -18,6 +18,7 @@ use crate::replication::Replication;
 use crate::replication::config::Partition;
 use crate::replication::groups::{LOAD_CHUNK_BYTES, log_state};
 use crate::replication::process::Process;
+use crate::replication::storage_faults::has_met_damage;
 use crate::violation::{Checked, promise};
 
 /// Longer than a marker travels. The broker's connection keeps a retry behind the marker that it repeats.
@@ -88,6 +89,9 @@ impl Replication<'_> {
         let Effects { reads, appends, requests, replies, notices } =
             process.coordinator.shards.poll(now, |_| log_state(process.replicas.get(&Partition::Transactions)));
         for (_, notice) in notices {
+            if has_met_damage(process, Partition::Transactions, &notice) {
+                continue;
+            }
             promise!(
                 matches!(notice, Notice::Loaded { .. }),
                 "the transaction coordinator on broker {}: {notice:?}",
@@ -169,7 +173,7 @@ impl Replication<'_> {
 
     pub(super) fn read_transactions(&self, process: &mut Process, mut load: Load<Machine>) {
         let Some(hosted) = process.replicas.get(&Partition::Transactions) else { return };
-        load.read(|offset| hosted.reader().read_batches(offset, LOAD_CHUNK_BYTES, ReadBound::LogEnd));
+        load.read(|offset| hosted.reader().read_intact(offset, LOAD_CHUNK_BYTES, ReadBound::LogEnd));
         process.coordinator.shards.read_finished(self.now(process), load);
     }
 

@@ -1,0 +1,169 @@
+//! What Kafka's files lack: how far a log reached at a checkpoint, and checksums of its segment sizes, epochs and aborted transactions.
+//!
+//! A log changes after a checkpoint, so a checksum that differs proves nothing. It makes `open/verify.rs` compare the files with the
+//! batches, which is too slow for every start.
+
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+
+use stream_codec::batch::BatchHeader;
+use stream_codec::batch::crc32c;
+use stream_types::{LeaderEpoch, Offset};
+
+use crate::epoch::Epochs;
+use crate::reader::{LogReader, View};
+use crate::segment::Segment;
+use crate::transaction::{AbortedIndex, encode};
+
+/// The synced part of a log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Extent {
+    /// No segment from here on is deleted before the next checkpoint.
+    pub(crate) start: Offset,
+    /// Everything below was synced.
+    pub(crate) end: Offset,
+    /// Base offset of the segment that `end` is in.
+    pub(crate) last_segment: Offset,
+    /// Its size, if the log ended at `end`.
+    pub(crate) last_segment_bytes: Option<u64>,
+    /// The epoch of the last record.
+    pub(crate) last_epoch: LeaderEpoch,
+    /// Gaps between segments up to here were there when the log got its first extent.
+    pub(crate) gaps_end: Offset,
+    pub(crate) tombstone_horizon: Offset,
+    /// The log starts before its first segment.
+    pub(crate) has_remote_part: bool,
+    pub(crate) segments_crc: u32,
+    pub(crate) epochs_crc: u32,
+    pub(crate) aborted_crc: u32,
+}
+
+/// What a log knows of the segments that it should have.
+#[derive(Debug, Default)]
+pub(crate) struct Continuity {
+    /// Offsets that the log had, and whose batches are gone without a cause. Ascending.
+    pub(crate) missing: Vec<Range<Offset>>,
+    /// See [`Extent::gaps_end`].
+    pub(crate) gaps_end: Offset,
+    /// The segments below may be deleted after the next checkpoint.
+    pub(crate) expiring_end: Offset,
+}
+
+impl Extent {
+    /// Whether the log had no such epoch at this batch's offsets.
+    pub(crate) fn contradicts_epoch(&self, header: &BatchHeader) -> bool {
+        header.last_offset() < self.end && header.partition_leader_epoch > self.last_epoch
+    }
+
+    /// That of a log that was created after the last checkpoint.
+    pub const NEW: Extent = Extent {
+        start: Offset::ZERO,
+        end: Offset::ZERO,
+        last_segment: Offset::ZERO,
+        last_segment_bytes: None,
+        last_epoch: LeaderEpoch::NONE,
+        gaps_end: Offset::ZERO,
+        tombstone_horizon: Offset::ZERO,
+        has_remote_part: false,
+        segments_crc: 0,
+        epochs_crc: 0,
+        aborted_crc: 0,
+    };
+
+    /// Reads what `Display` has written.
+    pub fn parse<'a>(mut words: impl Iterator<Item = &'a str>) -> Option<Extent> {
+        let mut next = || words.next()?.parse::<i64>().ok();
+        Some(Extent {
+            start: Offset(next()?),
+            end: Offset(next()?),
+            last_segment: Offset(next()?),
+            last_segment_bytes: next()?.try_into().ok(),
+            last_epoch: LeaderEpoch(next()?.try_into().ok()?),
+            gaps_end: Offset(next()?),
+            tombstone_horizon: Offset(next()?),
+            has_remote_part: next()? != 0,
+            segments_crc: next()?.try_into().ok()?,
+            epochs_crc: next()?.try_into().ok()?,
+            aborted_crc: next()?.try_into().ok()?,
+        })
+    }
+
+    pub(crate) fn crc_of_segments(&self, segments: &[Arc<Segment>]) -> u32 {
+        let closed = segments.windows(2).filter(|pair| (self.start..self.last_segment).contains(&pair[0].base_offset));
+        let fields = closed.flat_map(|pair| [pair[0].base_offset.0, pair[0].size() as i64, pair[1].base_offset.0]);
+        crc32c(&fields.flat_map(i64::to_be_bytes).collect::<Vec<u8>>())
+    }
+
+    /// The checkpoint file may begin before the log start.
+    pub(crate) fn crc_of_epochs(&self, epochs: &Epochs, log_start: Offset) -> u32 {
+        let start = self.start.max(log_start);
+        let first = epochs.epoch_of(start).filter(|_| start < self.end).map(|epoch| (epoch, start));
+        let later = epochs.entries().iter().map(|entry| (entry.epoch, entry.start_offset));
+        let entries = first.into_iter().chain(later.filter(|(_, offset)| start < *offset && *offset < self.end));
+        let fields = entries.flat_map(|(epoch, offset)| [i64::from(epoch.0), offset.0]);
+        crc32c(&fields.flat_map(i64::to_be_bytes).collect::<Vec<u8>>())
+    }
+
+    pub(crate) fn crc_of_aborted(&self, aborted: &AbortedIndex) -> u32 {
+        crc32c(&encode(aborted.get(self.start.min(self.end)..self.end)))
+    }
+
+    /// The offsets before the first segment that the log should have.
+    pub(crate) fn missing_before(&self, first_segment: Offset, log_start: Offset) -> Option<Range<Offset>> {
+        let start = self.start.max(log_start);
+        (start < first_segment).then_some(start..first_segment)
+    }
+}
+
+impl fmt::Display for Extent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Extent { start, end, last_segment, last_epoch, gaps_end, tombstone_horizon, .. } = self;
+        let (bytes, is_tiered) =
+            (self.last_segment_bytes.map_or(-1, |bytes| bytes as i64), u8::from(self.has_remote_part));
+        write!(f, "{start} {end} {last_segment} {bytes} {last_epoch} {gaps_end} {tombstone_horizon} {is_tiered} ")?;
+        write!(f, "{} {} {}", self.segments_crc, self.epochs_crc, self.aborted_crc)
+    }
+}
+
+impl LogReader {
+    /// What belongs into the next checkpoint.
+    pub fn extent(&self) -> Extent {
+        let view = self.view.read();
+        let end = view.synced;
+        // A log that is being emptied has no segment for a moment.
+        let Some(last) = view.segments.get(view.segment_index(end)) else {
+            return Extent { start: view.continuity.expiring_end, ..Extent::NEW };
+        };
+        let (first, missing) = (view.segments[0].base_offset, view.missing().next());
+        let mut extent = Extent {
+            start: missing.map_or(first, |missing| missing.start.min(first)).max(view.continuity.expiring_end),
+            end,
+            last_segment: last.base_offset,
+            last_segment_bytes: (end == view.end.offset).then_some(view.end.position),
+            last_epoch: view.epochs.epoch_of(end.plus(-1)).unwrap_or(LeaderEpoch::NONE),
+            gaps_end: view.continuity.gaps_end,
+            tombstone_horizon: self.tombstone_horizon.get(),
+            has_remote_part: view.has_remote_part() && end >= first,
+            ..Extent::NEW
+        };
+        // The next start has to find the missing offsets again.
+        extent.segments_crc = extent.crc_of_segments(&view.segments) ^ u32::from(missing.is_some());
+        extent.epochs_crc = extent.crc_of_epochs(&view.epochs, view.log_start);
+        extent.aborted_crc = extent.crc_of_aborted(&view.transactions.aborted);
+        extent
+    }
+
+    /// The first offsets that this log has lost: a segment was missing or too short when it was opened.
+    pub fn missing_offsets(&self) -> Option<Range<Offset>> {
+        self.view.read().missing().next().cloned()
+    }
+}
+
+impl View {
+    /// The missing offsets that are neither deleted by now, nor read from tiered storage.
+    pub(crate) fn missing(&self) -> impl Iterator<Item = &Range<Offset>> {
+        let is_remote = |end: Offset| end <= self.local_start() && self.may_be_remote(end);
+        self.continuity.missing.iter().filter(move |missing| missing.end > self.log_start && !is_remote(missing.end))
+    }
+}

@@ -1,0 +1,142 @@
+//! Writing the checkpoint files.
+
+use stream_log::{Extent, LogError};
+use stream_types::{Offset, TopicPartition, Uuid, planted};
+
+use super::notes::{Noted, Notes};
+use super::{LogDirs, OneDir};
+use crate::Replica;
+
+/// What changes for one partition.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Update {
+    Offset(Noted, Offset),
+    Extent(Option<Extent>),
+}
+
+impl LogDirs {
+    /// Notes how far each log is durable and where it starts, so that the next start has less to read. Files that
+    /// would say what they say already are left alone.
+    ///
+    /// # Errors
+    /// When the disk refuses; the notes of last time then stand.
+    pub fn write_checkpoints<'a, T: 'a>(
+        &self,
+        partitions: impl IntoIterator<Item = &'a Replica<T>>,
+    ) -> Result<(), LogError> {
+        let open_logs = partitions.into_iter().filter_map(|partition| Some((&partition.id, partition.reader()?)));
+        self.note(open_logs.flat_map(|(id, reader)| {
+            let unsynced = planted::is("checkpoint-of-the-log-end");
+            let durable = if unsynced { reader.log_end() } else { reader.synced_offset() };
+            let offsets = [
+                (Noted::RecoveryPoint, durable),
+                (Noted::LogStart, reader.log_start()),
+                (Noted::HighWatermark, reader.high_watermark()),
+            ];
+            let updates = offsets.into_iter().map(|(noted, offset)| Update::Offset(noted, offset));
+            updates.chain([Update::Extent(Some(reader.extent()))]).map(move |update| (id, reader.topic_id(), update))
+        }))
+    }
+
+    /// Notes where logs are about to start. One directory may fail alone: [`LogDirs::log_start`] says what is noted.
+    ///
+    /// # Errors
+    /// As [`LogDirs::write_checkpoints`].
+    pub fn write_log_starts<'a, T: 'a>(
+        &self,
+        starts: impl IntoIterator<Item = (&'a Replica<T>, Offset)>,
+    ) -> Result<(), LogError> {
+        let starts = starts.into_iter();
+        self.note(
+            starts
+                .map(|(partition, start)| (&partition.id, partition.topic_id, Update::Offset(Noted::LogStart, start))),
+        )
+    }
+
+    /// Where the partition's log is noted to start.
+    pub fn log_start<T>(&self, partition: &Replica<T>) -> Offset {
+        self.noted(Noted::LogStart, partition)
+    }
+
+    /// Up to where the partition was compacted.
+    pub fn first_dirty<T>(&self, partition: &Replica<T>) -> Offset {
+        self.noted(Noted::FirstDirty, partition)
+    }
+
+    fn noted<T>(&self, noted: Noted, partition: &Replica<T>) -> Offset {
+        let (id, topic_id) = (&partition.id, partition.topic_id);
+        let Some(dir) = self.index_of(id, topic_id) else { return Offset::ZERO };
+        self.notes.lock()[dir].get(noted, id, topic_id).unwrap_or(Offset::ZERO)
+    }
+
+    /// Notes up to where the partition was compacted.
+    ///
+    /// # Errors
+    /// As [`LogDirs::write_checkpoints`].
+    pub fn write_first_dirty<T>(&self, partition: &Replica<T>, first_dirty: Offset) -> Result<(), LogError> {
+        self.note_with_extent(partition, [Update::Offset(Noted::FirstDirty, first_dirty)])
+    }
+
+    /// Notes that the partition's log is about to be cut off at `end`: a start that comes after that must not miss what was behind it.
+    ///
+    /// # Errors
+    /// As [`LogDirs::write_checkpoints`].
+    pub fn write_end<T>(&self, partition: &Replica<T>, end: Offset) -> Result<(), LogError> {
+        let lowered = |noted| Update::Offset(noted, self.noted(noted, partition).min(end));
+        self.note_with_extent(partition, [Noted::RecoveryPoint, Noted::HighWatermark, Noted::FirstDirty].map(lowered))
+    }
+
+    fn note_with_extent<T>(
+        &self,
+        partition: &Replica<T>,
+        updates: impl IntoIterator<Item = Update>,
+    ) -> Result<(), LogError> {
+        let extent = std::iter::once_with(|| Update::Extent(partition.reader().map(|reader| reader.extent())));
+        self.note(updates.into_iter().chain(extent).map(|update| (&partition.id, partition.topic_id, update)))
+    }
+
+    /// Notes offsets of partitions of topics, and forgets what is noted of partitions that are gone.
+    pub(super) fn note<'a>(
+        &self,
+        updates: impl IntoIterator<Item = (&'a TopicPartition, Uuid, Update)>,
+    ) -> Result<(), LogError> {
+        let mut notes = self.notes.lock();
+        let mut changed = notes.clone();
+        let (found, removed) = {
+            let places = self.places.lock();
+            (places.found.clone(), places.removed.clone())
+        };
+        // An iterator that asks logs does it here, while the lock is held: it says nothing older than what another has written.
+        for (id, topic_id, update) in updates {
+            if let Some(here) = found.get(id).filter(|found| found.topic_id == Some(topic_id)) {
+                match update {
+                    Update::Offset(noted, offset) => changed[here.dir].set(noted, id, topic_id, offset),
+                    Update::Extent(extent) => changed[here.dir].set_extent(id, extent),
+                }
+            }
+        }
+        let mut result = Ok(());
+        for (index, ((before, mut after), dir)) in notes.iter_mut().zip(changed).zip(&self.dirs).enumerate() {
+            after.retain(|id| found.get(id).is_some_and(|found| found.dir == index));
+            // What another directory's disk does is no reason to leave the others' notes as they are.
+            if let Err(error) = self.write_notes(dir, before, after) {
+                result = Err(error);
+            }
+        }
+        if !result.as_ref().is_err_and(LogError::is_no_space) {
+            self.places.lock().removed.retain(|log| !removed.contains(log));
+        }
+        result
+    }
+
+    pub(super) fn write_notes(&self, dir: &OneDir, before: &mut Notes, after: Notes) -> Result<(), LogError> {
+        if let Some(reason) = dir.health.failure() {
+            return Err(LogError::Offline { reason: reason.to_owned() });
+        }
+        before.write(&*self.disk, &dir.held.path, after).inspect_err(|error| {
+            if !error.is_no_space() {
+                dir.health.fail(&error.to_string());
+            }
+        })
+    }
+}

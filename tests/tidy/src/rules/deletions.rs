@@ -1,0 +1,63 @@
+//! Only `log::delete` removes, truncates or replaces segment data, and it takes a cause.
+
+use crate::repository::{Offence, Repository};
+use crate::source::line_of;
+
+/// The crates that work in log directories.
+const CRATES: [&str; 5] = ["crates/log/", "crates/partition/", "crates/remote/", "crates/server/", "crates/store/"];
+
+const CALLS: [&str; 9] = [
+    ".set_len(",
+    ".deallocate(",
+    "remove_dir_all(",
+    "remove_file(",
+    "fs::rename(",
+    "disk.remove(",
+    "disk().remove(",
+    "disk.rename(",
+    "disk().rename(",
+];
+
+/// Where they may stand, and why no segment is at stake there.
+const EXEMPT: [(&str, &str); 10] = [
+    ("crates/log/src/delete/", "the module itself"),
+    ("crates/log/src/disk/", "implements the calls"),
+    ("crates/log/src/scratch.rs", "for tests"),
+    ("crates/log/src/journal/", "the journal's own file"),
+    ("crates/log/src/sync.rs", "renames the epoch checkpoint"),
+    ("crates/log/src/copy.rs", "gives a complete copy the partition's name"),
+    ("crates/partition/src/dirs/notes.rs", "renames a damaged checkpoint"),
+    ("crates/server/src/adopt/", "metadata logs and checkpoints"),
+    ("crates/server/src/ephemeral.rs", "the temporary directory of --ephemeral"),
+    ("crates/server/src/offline/from_store/target.rs", "what an unfinished restore has written"),
+];
+
+/// Calls in production code that could delete records without a cause.
+pub fn check(repository: &Repository) -> Vec<Offence> {
+    let mut offences = Vec::new();
+    for (file, rust) in repository.rust() {
+        let is_in = |prefix: &str| file.path.starts_with(prefix);
+        if !CRATES.into_iter().any(is_in) || !file.path.contains("/src/") || EXEMPT.iter().any(|(path, _)| is_in(path))
+        {
+            continue;
+        }
+        for (position, call) in CALLS.iter().flat_map(|call| rust.production.match_indices(call)) {
+            let message = format!("{call}..): use stream_log::delete, with the cause that permits it");
+            offences.push(Offence::new(&file.path, line_of(&rust.production, position), message));
+        }
+    }
+    offences
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_removal_fails_outside_the_module() {
+        let text = "fn f() {\n    self.disk.remove(&path);\n}";
+        let files = [("crates/log/src/retain.rs", text), ("crates/log/src/delete/mod.rs", text)];
+        let offences = check(&Repository::of(&files));
+        assert_eq!(offences.iter().map(|offence| offence.line).collect::<Vec<_>>(), [2]);
+    }
+}
