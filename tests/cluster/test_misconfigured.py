@@ -52,7 +52,7 @@ def test_two_clusters_with_one_id(own_cluster):
         broker.expect_complaint("does not belong to this cluster")
     cluster.start()
     for broker in cluster.brokers.values():
-        wait_until_said(broker, "it leads a cluster of its own with the same id")
+        wait_until_said(broker, "its cluster was founded separately")
 
 
 @pytest.mark.timeout(180)
@@ -72,7 +72,6 @@ def test_two_nodes_with_one_id(own_cluster):
     def is_reported() -> bool:
         return any("another node with this node.id" in line for number in (1, 2, 3) for line in cluster.brokers[number].log_lines())
 
-    # The quorum reports it after ten seconds' worth of ticks, which take longer on a busy machine.
     wait_for(is_reported, 60, "a voter reports the second node")
     wait_for(lambda: any("if they are running, check their logs" in line for line in second.log_lines()), 60, second.log_tail)
     with pytest.raises(TimeoutError):

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from lib.acknowledged import Ledger
+from lib.broker import wait_for
 from lib.hosts import DistantHosts, Hosts
 
 PARTITIONS = 6
@@ -49,6 +50,11 @@ def test_a_host_loses_its_link(load):
         cluster.wait_until_in_sync(topic)
 
 
+def leader_known_to(cluster, number: int, topic: str) -> int:
+    with cluster.connect(number) as connection:
+        return connection.ask("Metadata", 12, topics=[{"name": topic}]).topics[0].partitions[0].leader_id
+
+
 @pytest.mark.timeout(300)
 def test_a_leader_is_cut_from_the_others_but_not_from_clients(load):
     """First it does not reach them, then another does not hear them."""
@@ -57,6 +63,7 @@ def test_a_leader_is_cut_from_the_others_but_not_from_clients(load):
         victim = cluster.leader_of(topic)
         others = [number for number in cluster.brokers if number != victim]
         cut(victim, *others)
+        wait_for(lambda victim=victim: leader_known_to(cluster, victim, topic) != victim, 30, "it stops naming itself")
         ledger.wait_for_progress(3_000, seconds=100)
         mend(victim, *others)
         cluster.wait_until_in_sync(topic)

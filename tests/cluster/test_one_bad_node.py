@@ -12,7 +12,7 @@ from lib.clock import Clock
 from lib.power import PowerCutDisk
 from lib.produce import produce
 from lib.quorum import offline
-from lib.recovery import SETTINGS, TOPIC, ask, create, read, start, states, wait_for_isr, write
+from lib.recovery import SETTINGS, TOPIC, ask, create, findings, read, start, states, wait_for_isr, write
 from lib.tiered import first_local_offset
 
 pytestmark = pytest.mark.timeout(300)
@@ -113,3 +113,22 @@ def test_the_target_of_a_move_loses_power_when_the_move_ends(cluster, tmp_path, 
         wait_for_isr(cluster, {3})
         assert read(cluster) == list(RECORDS)
         cluster.stop()
+
+
+def test_a_leader_whose_clock_is_ahead_expires_by_size_only(cluster, tmp_path):
+    clock = Clock(tmp_path)
+    clock.shift(30 * DAY_SECONDS)
+    cluster.brokers[1].variables = clock.variables
+    start_with_records(cluster)
+    create(cluster, [1, 2, 3], "limited")
+    cluster.command("configs", "alter", "--topic", "limited", "--set", "retention.bytes=1", "--set", "segment.ms=1", "--yes")
+    assert "minutes ahead of most voters" in wait_for(lambda: findings(cluster, "clock-ahead"), 60, "the note")["1"]
+    # Two deletions, one after the other, enclose a whole retention check.
+    for end in (1, 2):
+        write(cluster, range(end * 10, end * 10 + 1), "limited")
+        write(cluster, range(1), "limited")
+        wait_for(lambda end=end: first_local_offset(cluster.brokers[1], "limited") >= 2 * end - 1, 60, "retention by size")
+    assert cluster.leader_of(TOPIC) == 1 and read(cluster) == list(RECORDS)
+
+    clock.shift(0)
+    wait_for(lambda: findings(cluster, "clock-ahead") == {}, 60, "the note ends")

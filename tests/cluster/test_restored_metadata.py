@@ -120,8 +120,9 @@ def test_the_last_voter_recovers_the_quorum(cluster, topic_name, seed):
             former = cluster.brokers[number]
             former.launch()
             assert former.process.wait(60) == 2
-            assert "it can rejoin only with empty data directories" in former.log_tail()
-            shutil.rmtree(former.data)
+            assert "move hanzo-metadata out of its log directory" in former.log_tail()
+            # One of them keeps its partitions.
+            shutil.rmtree(former.data if number == 1 else former.data / "hanzo-metadata")
         cluster.start(1, 2)
         wait_for_voters(cluster, 3, [1, 2, 3])
         workload.wait_for_progress(120)

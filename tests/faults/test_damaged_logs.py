@@ -5,6 +5,7 @@ import re
 import shutil
 import subprocess
 import tempfile
+import time
 from pathlib import Path
 
 import pytest
@@ -13,8 +14,9 @@ from lib import strace
 from lib.batch import Batch, read_batches
 from lib.broker import wait_for
 from lib.committed import read_committed
+from lib.file_faults import FAULTS, failing_reads
 from lib.health import status
-from lib.produce import EARLIEST, end_offset, fetch, offset_for, produce
+from lib.produce import EARLIEST, delete_records, end_offset, fetch, offset_for, produce
 from lib.production import OneNode, deployed
 from lib.quorum import digests, offline
 from lib.router import SECONDS, Partition
@@ -216,3 +218,66 @@ def test_the_tail_is_written_again_after_an_unclean_stop(node):
     os.utime(broker.data / SEGMENT, (0, 0))
     broker.start()
     assert read_committed(node.client(), ORDERS) == VALUES and (broker.data / SEGMENT).stat().st_mtime > 0
+
+
+def write_segments(node: OneNode) -> list[Path]:
+    """`events` gets three segments of ten records."""
+    node.create_topic("events", 1, 1, {"segment.ms": "1000"})
+    with node.connect() as connection:
+        for hour in range(3):
+            batch = Batch(VALUES[10 * hour : 10 * hour + 10], timestamp_ms=int(time.time() - 3600 * (3 - hour)) * 1000)
+            assert produce(connection, "events", batch.encode()).error_code == 0
+    return sorted(node.brokers[1].data.glob("events-0/*.log"))
+
+
+@pytest.mark.parametrize("segment", [0, 1])
+def test_a_missing_segment_is_named_and_never_skipped(node, segment):
+    broker, lost = node.brokers[1], range(10 * segment, 10 * segment + 10)
+    broker.expect_complaint(f"offsets {lost[0]} to {lost[-1]} are missing")
+    segments = write_segments(node)
+    broker.stop()
+    segments[segment].unlink()
+    # The second start finds it again.
+    for _ in range(2):
+        broker.start()
+        assert f"offsets {lost[0]} to {lost[-1]} are missing" in findings(node, "problems")["damaged-log"]
+        with node.connect() as connection:
+            assert offset_for(connection, "events", EARLIEST).offset == 0
+            assert [fetch(connection, "events", offset).error_code for offset in (lost[0], 20)] == [KAFKA_STORAGE_ERROR, 0]
+        broker.stop()
+    assert f"offsets {lost[0]} to {lost[-1]}" in offline(broker.data, "repair-log", "events-0")
+    broker.start()
+    assert findings(node, "problems") == {}
+    assert read_committed(node.client(), Partition("events", 0)) == VALUES[: lost[0]] + VALUES[lost[-1] + 1 : 30]
+
+
+def test_deleting_the_missing_records_ends_the_damage(node):
+    broker = node.brokers[1]
+    broker.expect_complaint("offsets 0 to 9 are missing")
+    segments = write_segments(node)
+    broker.stop()
+    segments[0].unlink()
+    broker.start()
+    with node.connect() as connection:
+        assert delete_records(connection, "events", 10) == (0, 10)
+    assert findings(node, "problems") == {}
+
+
+@pytest.mark.parametrize("name", [*CHECKPOINTS, "hanzo-extents"])
+def test_no_fault_of_a_checkpoint_moves_the_log_start(node, tmp_path, name):
+    broker = node.brokers[1]
+    broker.expect_complaint("a checkpoint file is damaged")
+    for start, fault in enumerate([*FAULTS.values(), None], 1):
+        broker.restart()
+        older = (broker.data / name).read_bytes()
+        write(node, b"more")
+        with node.connect() as connection:
+            assert delete_records(connection, "orders", 10 * start) == (0, 10 * start)
+        broker.stop()
+        if fault:
+            fault(broker.data / name, older)
+        else:
+            broker.prefix = failing_reads([broker.data / name], tmp_path / "trace")
+        broker.start()
+        assert read_committed(node.client(), ORDERS) == VALUES[10 * start :] + [b"more"] * start, fault
+        assert findings(node, "problems") == {}

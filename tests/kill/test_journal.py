@@ -2,6 +2,7 @@
 
 import os
 from contextlib import suppress
+from itertools import takewhile
 
 import pytest
 
@@ -176,6 +177,32 @@ def test_large_batches_bypass_the_journal_and_a_small_disk_limits_it(own_broker,
             assert produce(connection, TOPIC, Batch([large]).encode()).error_code == 0
         content = (broker.data / journal.FILE).read_bytes()
         assert large[:100] not in content and len(content) <= (1 << 20) + 2 * journal.BLOCK
+    finally:
+        small.remove()
+
+
+def test_the_journal_is_replayed_on_a_full_disk(own_broker, tmp_path):
+    small = SmallDisk(tmp_path, megabytes=64)
+    try:
+        broker = own_broker({"hanzo.disk.reserve.bytes": str(4 << 20)}, data=small.mountpoint / "data")
+        written, segment = start(broker, 1), broker.data / f"{TOPIC}-0" / SEGMENT
+        with Connection(broker.bootstrap, 60) as connection:
+            for _ in range(20):
+                write_pipelined(connection, written, [0] * 10)
+        broker.kill()
+        # A power loss takes the pages that only the journal had made durable. Then something else fills the disk.
+        batches = [batch for _, batch in sorted(written.acknowledged[0].items())]
+        content = (broker.data / journal.FILE).read_bytes()
+        lost = list(takewhile(lambda batch: batch in content, reversed(batches)))
+        assert lost
+        os.truncate(segment, segment.read_bytes().index(lost[-1]))
+        with suppress(OSError), open(small.mountpoint / "filler", "wb", buffering=0) as filler:
+            while small.free_bytes():
+                filler.write(bytes(4096))
+        broker.expect_complaint("is full|o space")
+        broker.start()
+        written.check(broker.bootstrap)
+        broker.stop()
     finally:
         small.remove()
 
