@@ -74,14 +74,17 @@ def test_segments_after_a_lost_tail_are_read_and_removed_under_load(own_cluster,
         workload.check()
 
 
-def test_the_size_limit_deletes_the_oldest_file(own_cluster, topic_name):
-    cluster = own_cluster(count=1, settings={"hanzo.set.aside.max.bytes": "100"})
+def test_the_size_limit_deletes_the_oldest_file_that_is_no_last_copy(own_cluster, topic_name):
+    cluster = own_cluster(count=1, settings={"hanzo.set.aside.max.bytes": "250"})
     cluster.start()
     topic = topic_name()
     broker = lose_a_tail(cluster, topic)
+    broker.stop()
+    [last_copy] = entries(broker, topic)
+    replicated = shutil.copytree(last_copy, last_copy.with_name(last_copy.name.replace(".1.recovery", ".2.damaged")))
+    broker.start()
     wait_for(lambda: any("ERROR" in line and "hanzo.set.aside.max.bytes" in line for line in broker.log_lines()), 30, broker.log_tail)
-    wait_for(lambda: len(list(broker.data.glob("hanzo-set-aside/*/*.log"))) == 1, 60, "one file is left")
-    assert [dumped(entry) for entry in entries(broker, topic)] == [["record-3"]]
+    assert [dumped(entry) for entry in (last_copy, replicated)] == [["record-2", "record-3"], ["record-3"]]
     with Connection(broker.bootstrap) as connection:
         assert end_offset(connection, topic) == 1
 
