@@ -68,7 +68,6 @@ impl Replication<'_> {
             image_version: None,
             replicas: BTreeMap::new(),
             unopened: BTreeMap::new(),
-            last_copies: BTreeMap::new(),
             has_checkpointed: false,
             early_rejections: EarlyRejections::default(),
             proposer: IsrProposer::new(REPLICA_LAG_MAX),

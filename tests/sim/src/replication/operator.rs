@@ -76,6 +76,19 @@ impl Replication<'_> {
             self.trace.outcome("replication/unclean-election");
             self.history_mut(partition).accept_loss(epoch);
             self.has_had_disaster = true;
+            self.reassign_to_running_brokers(partition);
+        }
+    }
+
+    /// The broker that is down may have the last copy of some records.
+    fn reassign_to_running_brokers(&mut self, partition: Partition) {
+        let image = Arc::clone(self.control.image());
+        let running = NODES.into_iter().filter(|node| image.broker(*node).is_some_and(|broker| broker.is_active()));
+        let target: Vec<i32> = running.map(NodeId::get).collect();
+        if target.len() == 2 && self.machines.iter().all(Machine::is_intact) {
+            let partitions = vec![PartitionReassignment { partition: partition.id(), replicas: Some(target) }];
+            let command = AlterPartitionReassignments { partitions, allow_replication_factor_change: true };
+            self.decide(&Command::AlterPartitionReassignments(command), None);
         }
     }
 

@@ -159,6 +159,10 @@ impl History {
         Ok(held.last().map_or(Offset::ZERO, |(offset, _)| offset.plus(1)))
     }
 
+    pub(super) fn was_passed_over(&self, record: (Offset, LeaderEpoch)) -> bool {
+        self.passed_over.contains(&record)
+    }
+
     /// The passed-over records that this log holds at or after `from`.
     pub(super) fn passed_over_in(
         &self,

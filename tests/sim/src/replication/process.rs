@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -140,8 +139,6 @@ pub(super) struct Process {
     pub(super) image_version: Option<usize>,
     pub(super) replicas: BTreeMap<Partition, Hosted>,
     pub(super) unopened: BTreeMap<Partition, Unopened>,
-    /// Directories of reassigned partitions with a committed record that a later leader lacked.
-    pub(super) last_copies: BTreeMap<PathBuf, (Offset, LeaderEpoch)>,
     pub(super) has_checkpointed: bool,
     pub(super) early_rejections: EarlyRejections,
     pub(super) proposer: IsrProposer,

@@ -3,8 +3,10 @@
 //! - An added replica joins the ISR only after it has synced what was committed when it was added.
 //! - The log of a removed replica stays if it ends with a committed record that an election has passed over.
 
+use stream_log::LastBatch;
 use stream_log::delete::Mark;
 use stream_partition::{Confirmation, ReassignedState};
+use stream_types::Offset;
 
 use super::Replication;
 use super::config::{NODES, Partition};
@@ -16,14 +18,9 @@ impl Replication<'_> {
         let Some(Hosted { replica, .. }) = process.replicas.remove(&partition) else { return Ok(()) };
         self.note(format_args!("{partition:?}: broker {} removes its replica", process.node));
         self.has_destroyed_data = true;
-        let (reader, election) =
-            (replica.reader().expect("the log is open"), partition.state(&process.image).recovery.election);
-        let last = self.history(partition).passed_over_in(reader, reader.log_end().plus(-1))?.pop();
-        let last = last.filter(|(_, epoch)| election.is_some_and(|election| *epoch < election.leader_epoch));
         let (log, effects) = replica.retire();
         self.carry_out(process, partition, effects);
-        let dir = process.dirs.retire(&replica, log, Mark::Reassigned)?;
-        process.last_copies.extend(dir.zip(last));
+        process.dirs.retire(&replica, log, Mark::Reassigned)?;
         Ok(())
     }
 
@@ -40,6 +37,11 @@ impl Replication<'_> {
                 true => process.replicas.get(&partition),
                 false => self.replica(leader, partition).filter(|_| self.machine(node).cut_until <= self.millis),
             });
+            let last = LastBatch::of_dir(&process.shared.disk, &log.dir, Offset(i64::MAX)).ok().flatten();
+            let passed_over = last.map(|last| (last.offset, last.epoch)).filter(|last| {
+                self.history(partition).was_passed_over(*last)
+                    && state.recovery.election.is_some_and(|election| last.1 < election.leader_epoch)
+            });
             let mut confirmation = Confirmation::Holds;
             if let Some(batch) = process.dirs.batch_to_confirm(log)? {
                 let Some((leader, hosted)) = state.leader.zip(hosted).filter(|(_, hosted)| !hosted.is_damaged) else {
@@ -48,16 +50,15 @@ impl Replication<'_> {
                 confirmation = hosted.replica.confirm(state.leader_epoch, batch);
                 process.dirs.confirmed(log, leader, confirmation)?;
             }
-            match (confirmation, process.last_copies.get(&log.dir)) {
+            match (confirmation, passed_over) {
                 (Confirmation::Holds, Some((offset, epoch))) => promise!(
-                    hosted.is_some_and(|hosted| hosted.reader().epoch_of(*offset) == Some(*epoch)),
+                    hosted.is_some_and(|hosted| hosted.reader().epoch_of(offset) == Some(epoch)),
                     "{partition:?}: broker {node} has deleted the last copy of offset {offset}"
                 ),
                 (Confirmation::Holds, None) => self.trace.outcome("replication/replica-removed"),
                 (Confirmation::Lacks, _) => self.trace.outcome("replication/replica-kept"),
                 (Confirmation::Unknown, _) => continue,
             }
-            process.last_copies.remove(&log.dir);
         }
         Ok(())
     }
