@@ -209,9 +209,10 @@ impl Consumer {
             match self.take_answer(fetched).await {
                 Ok(()) => self.trouble = None,
                 Err(error) => {
-                    let mut retry = self.trouble.take().unwrap_or_else(|| self.client.retry());
+                    // The deadline has to survive if this future is dropped during the pause.
+                    let mut retry = *self.trouble.get_or_insert_with(|| self.client.retry());
                     self.forget_topics(&error);
-                    retry.after(error).await?;
+                    retry.after(error).await.inspect_err(|_| self.trouble = None)?;
                     self.trouble = Some(retry);
                 }
             }
