@@ -97,7 +97,7 @@ def test_a_repair_names_what_it_refuses(node):
     node.stop()
     data = node.brokers[1].data
     before = digests(data)
-    for partition, reason in (("orders", "as in orders-0"), ("orders-1", "no partition orders-1"), ("../orders-0", "is no partition")):
+    for partition, reason in (("orders", "as in orders-0"), ("orders-1", "no partition orders-1"), ("../orders-0", "is not a partition")):
         assert reason in offline(data, "repair-log", partition, status=2)
     assert digests(data) == before
 
@@ -244,6 +244,8 @@ def test_a_missing_segment_is_named_and_never_skipped(node, segment):
         with node.connect() as connection:
             assert offset_for(connection, "events", EARLIEST).offset == 0
             assert [fetch(connection, "events", offset).error_code for offset in (lost[0], 20)] == [KAFKA_STORAGE_ERROR, 0]
+        consumed = node.run("consume", "events", "--exit-at-end", "--timeout", "1s")
+        assert consumed.returncode != 0 and "KAFKA_STORAGE_ERROR" in consumed.stderr
         broker.stop()
     assert f"offsets {lost[0]} to {lost[-1]}" in offline(broker.data, "repair-log", "events-0")
     broker.start()

@@ -17,7 +17,9 @@ use crate::config::ServerConfig;
 /// When the directories are not those of a stopped node with the partition's only replica, or the storage fails.
 pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Result<(), OfflineError> {
     let id = log_dir::parse_partition_dir(partition).ok_or_else(|| {
-        OfflineError::Refused(format!("{partition:?} is no partition: write its topic and its number, as in orders-0"))
+        OfflineError::Refused(format!(
+            "{partition:?} is not a partition: write its topic and its number, as in orders-0"
+        ))
     })?;
     let node = StoppedNode::open(config)?;
     let (dir, topic_id) = locate(&node, &id)?;
