@@ -5,15 +5,13 @@
 use std::io;
 use std::sync::Arc;
 
-use stream_codec::batch::{BatchHeader, HEADER_BYTES, crc32c};
+use stream_codec::batch::{BatchHeader, CHECKSUMMED_AT, HEADER_BYTES, crc32c};
 use stream_types::Offset;
 
 use crate::disk::{DiskFile, read_up_to};
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 
 const SECTOR_BYTES: u64 = 512;
-/// In a batch, behind its checksum.
-const CHECKSUMMED_FROM: usize = 21;
 /// A larger last batch with a wrong length counts as torn.
 const BATCH_BYTES_MAX: u64 = 64 << 20;
 
@@ -82,7 +80,7 @@ impl SegmentFile {
         }
         let mut bytes = vec![0; rest as usize];
         read_up_to(&*self.file, &mut bytes, position)?;
-        Ok(crc32c(&bytes[CHECKSUMMED_FROM..]) == header.crc)
+        Ok(crc32c(&bytes[CHECKSUMMED_AT..]) == header.crc)
     }
 
     fn is_intact_from(&self, position: u64) -> io::Result<bool> {

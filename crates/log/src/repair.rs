@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use stream_codec::batch::{BatchBuilder, BatchHeader};
+use stream_codec::batch::{BatchBuilder, BatchHeader, EPOCH_AT};
 use stream_types::{LeaderEpoch, Offset, Uuid, WallMillis};
 
 use crate::damage::SegmentFile;
@@ -30,8 +30,6 @@ use crate::verify::{RangeError, check_epoch};
 const INDEX_INTERVAL_BYTES: u32 = 4096;
 /// A segment that is being written without its damage.
 const REPAIRED: &str = ".repaired";
-/// In a batch, behind its base offset and its length.
-const EPOCH_POSITION: u64 = 12;
 
 /// Consecutive offsets without an intact batch.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -235,7 +233,7 @@ impl RepairPlan {
         let path = name::path(&self.dir, batch.segment, name::LOG);
         let file = self.disk.open(&path).context("open", &path)?;
         let deletion = Cause::Accepted.permit(batch.offset..batch.offset, &self.dir)?;
-        let written = deletion.overwrite(&*file, &batch.expected.get().to_be_bytes(), batch.position + EPOCH_POSITION);
+        let written = deletion.overwrite(&*file, &batch.expected.get().to_be_bytes(), batch.position + EPOCH_AT as u64);
         written.and_then(|()| file.sync_data()).context("write", &path)
     }
 

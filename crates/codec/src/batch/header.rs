@@ -11,11 +11,12 @@ pub const HEADER_BYTES: usize = 61;
 pub const BATCH_OVERHEAD_BYTES: usize = 12;
 
 const LENGTH_AT: usize = 8;
-const EPOCH_AT: usize = 12;
+/// The position of the leader epoch in a batch.
+pub const EPOCH_AT: usize = 12;
 const MAGIC_AT: usize = 16;
 const CRC_AT: usize = 17;
-/// Where the checksummed part begins.
-pub(super) const CHECKSUMMED_AT: usize = 21;
+/// The position from which on the checksum covers a batch.
+pub const CHECKSUMMED_AT: usize = 21;
 
 /// Whose clock a batch's timestamps are from (`message.timestamp.type`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]

@@ -26,7 +26,9 @@ pub use build::{BatchBuilder, RecordHeader};
 pub use check::{BodyFacts, check_body, check_checksum, check_counts, check_small_body, crc32c};
 pub use error::BatchError;
 pub use find::RecordPlace;
-pub use header::{Attributes, BATCH_OVERHEAD_BYTES, BatchHeader, HEADER_BYTES, TimestampType};
+pub use header::{
+    Attributes, BATCH_OVERHEAD_BYTES, BatchHeader, CHECKSUMMED_AT, EPOCH_AT, HEADER_BYTES, TimestampType,
+};
 pub use marker::Marker;
 pub use open::{OPENED_WHOLE_BYTES_MAX, OpenedRecords};
 pub use read::{Batch, BatchIter};

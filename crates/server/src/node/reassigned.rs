@@ -22,12 +22,8 @@ pub(super) async fn watch(broker: Arc<Broker>) {
             continue;
         }
         let shared = Arc::clone(&broker);
-        let prepare = move || {
-            logs.into_iter()
-                .filter_map(|log| Some((query(&shared, &log)?, log)))
-                .map(|(query, log)| (log, query))
-                .collect()
-        };
+        let prepare =
+            move || logs.into_iter().filter_map(|log| query(&shared, &log).map(|query| (log, query))).collect();
         // These threads end early only with the runtime.
         let queries: Vec<(ReassignedLog, Query)> = spawn_blocking(prepare).await.unwrap_or_default();
         let (responses, shared) = (leader_logs::request(&broker, queries.clone()).await, Arc::clone(&broker));
