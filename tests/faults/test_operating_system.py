@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -70,10 +71,10 @@ def test_a_signal_interrupts_a_write(traceable, own_broker, topic_name, tmp_path
         topic = create_topic(connection, topic_name())
         with strace.Injected(broker.pid, tmp_path, "pwritev:error=EINTR:when=1", calls="pwritev") as injected:
             write(connection, topic)
-        # Once for each thread that writes.
-        threads = {line.split()[0] for line in injected.lines() if "pwritev(" in line}
+            assert read_all(connection, topic) == BATCHES
+        # Once for each thread that writes. The journal grows in the background, so the trace may end inside a call.
+        threads = {line.split()[0] for line in injected.lines() if "pwritev" in line and re.search(r"\) += ", line[-80:])}
         assert injected.injected() == len(threads) >= 1
-        assert read_all(connection, topic) == BATCHES
 
 
 def test_only_the_lock_that_kafka_takes_counts(own_broker):
