@@ -87,7 +87,7 @@ async fn keep_fresh(source: Arc<Source>, stopping: Stopping) {
     let mut wait = if is_known { source.refresh } else { Duration::ZERO };
     loop {
         tokio::select! {
-            () = stopping.asked() => return,
+            () = stopping.requested() => return,
             () = tokio::time::sleep(wait) => {}
             () = source.asked.notified(), if is_known => {}
         }
@@ -108,7 +108,7 @@ async fn keep_fresh(source: Arc<Source>, stopping: Stopping) {
         // What was asked for meanwhile is answered by this reading.
         let rest = ASKED_INTERVAL.min(wait);
         tokio::select! {
-            () = stopping.asked() => return,
+            () = stopping.requested() => return,
             () = tokio::time::sleep(rest) => wait -= rest,
         }
     }

@@ -5,29 +5,42 @@
 //! - The receiver requires ClusterAction of the sending broker, and authorizes the request for the principal in the envelope.
 //! - The response to a Kafka request is its response frame, or empty if it has none. An empty request only tests the connection.
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use stream_client::ClientError;
+use stream_rpc::{Call, CallError, Peer};
 use stream_security::Principal;
-use stream_types::{ErrorCode, NodeId};
-use stream_wire::node_message::{NodeMessageRequest, NodeMessageResponse};
-use tokio::time::{sleep, timeout};
+use stream_types::{ErrorCode, Monotonic, NodeId};
+use stream_wire::node_message::{MessageKind, NodeMessageResponse};
+use tokio::time::timeout;
 
-use crate::broker::Broker;
-use crate::broker_links::address_of;
 use crate::clients::Visit;
+use crate::context::Context;
 use crate::net::{Closer, ListenerInfo, Muter, Session};
 
-/// The kind of NodeMessage that carries a Kafka request.
-pub(crate) const MESSAGE_KIND: i8 = 72;
-/// How long a request waits for metadata that its sender already has, and how often it checks.
+/// How long a request waits for metadata that its sender already has.
 const CATCH_UP_MAX: Duration = Duration::from_millis(500);
-const CATCH_UP_PAUSE: Duration = Duration::from_millis(5);
+
+/// The sending side.
+#[derive(Debug)]
+pub(crate) struct Forwarding {
+    context: Arc<Context>,
+    /// When a query to each broker timed out, unless one has ended otherwise since.
+    pub(crate) timed_out: Mutex<BTreeMap<NodeId, Monotonic>>,
+}
+
+/// An encoded envelope.
+struct Outgoing {
+    kind: MessageKind,
+    content: Bytes,
+}
 
 /// A forwarded request.
 #[derive(Debug)]
@@ -49,51 +62,54 @@ pub(crate) struct Caller {
     metadata_offset: i64,
 }
 
-/// Sends `request` to `node` in the name of `session`, and returns the response.
-///
-/// # Errors
-/// [`ErrorKind::Unsupported`] if a retry cannot help. The message does not name the broker.
-pub(crate) async fn forward(
-    broker: &Broker,
-    node: NodeId,
-    session: &Session,
-    kind: i8,
-    request: &[u8],
-    wait: Duration,
-) -> io::Result<Bytes> {
-    let address = address_of(&broker.image(), node, &broker.config.inter_broker_listener_name);
-    let address = address.map_err(io::Error::other)?;
-    let (principal, listener) = (session.principal.to_string(), session.listener.name.clone());
-    let mut content = serde_json::to_vec(&Caller {
-        principal,
-        address: session.peer,
-        listener,
-        metadata_offset: broker.image_offset(),
-    })?;
-    content.push(b'\n');
-    content.extend_from_slice(request);
-    let (sender_id, content) = (broker.node_id().get(), Bytes::from(content));
-    let envelope = NodeMessageRequest { sender_id, kind, content, ..NodeMessageRequest::default() };
-    let exchange = async {
-        let connection = broker.links.lease(&address, &broker.config.cluster.broker_security, wait).await?;
-        let response = connection.call(&envelope, 0, wait).await?;
-        broker.links.release(address.clone(), connection);
-        Ok(response)
-    };
-    let response = timeout(wait, exchange).await.map_err(|_| timed_out())?.map_err(|error| match error {
-        ClientError::Connect { reason, kind, .. } => io::Error::new(kind, reason),
-        ClientError::NoAnswer { .. } => timed_out(),
-        ClientError::Disconnected { .. } => io::Error::new(ErrorKind::ConnectionReset, "connection closed"),
-        other => io::Error::other(other),
-    })?;
-    let unsupported = |reason: &str| Err(io::Error::new(ErrorKind::Unsupported, reason));
-    match ErrorCode::from_code(response.error_code) {
-        Some(ErrorCode::None) => Ok(response.content),
-        Some(ErrorCode::InvalidRequest) => {
-            unsupported("it runs an older release, which does not serve other brokers' consoles")
+impl Forwarding {
+    pub(crate) fn new(context: Arc<Context>) -> Forwarding {
+        Forwarding { context, timed_out: Mutex::default() }
+    }
+
+    /// Sends `request` to `node` in the name of `session`, and returns the response.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Unsupported`] if a retry cannot help. The message does not name the broker.
+    pub(crate) async fn forward(
+        &self,
+        node: NodeId,
+        session: &Session,
+        kind: MessageKind,
+        request: &[u8],
+        wait: Duration,
+    ) -> io::Result<Bytes> {
+        let (principal, listener) = (session.principal.to_string(), session.listener.name.clone());
+        let metadata_offset = self.context.metadata.offset();
+        let mut content = serde_json::to_vec(&Caller { principal, address: session.peer, listener, metadata_offset })?;
+        content.push(b'\n');
+        content.extend_from_slice(request);
+        self.context.router.call_leased(node, wait, &Outgoing { kind, content: content.into() }).await.map_err(io_error)
+    }
+}
+
+impl Call for Outgoing {
+    type Response = Bytes;
+
+    async fn send(&self, peer: Peer<'_>) -> Result<Bytes, CallError> {
+        peer.node_message(self.kind, self.content.clone()).await
+    }
+}
+
+fn io_error(error: CallError) -> io::Error {
+    let unsupported = |reason: &str| io::Error::new(ErrorKind::Unsupported, reason);
+    match error {
+        CallError::TimedOut => timed_out(),
+        CallError::Unreachable(ClientError::Connect { reason, kind, .. }) => io::Error::new(kind, reason),
+        CallError::Unreachable(ClientError::Disconnected { .. }) => {
+            io::Error::new(ErrorKind::ConnectionReset, "connection closed")
         }
-        Some(ErrorCode::ClusterAuthorizationFailed) => unsupported("it denies ClusterAction to the forwarding broker"),
-        _ => Err(io::Error::other(String::from_utf8_lossy(&response.content).into_owned())),
+        CallError::Unsupported => unsupported("it runs an older release, which does not serve other brokers' consoles"),
+        CallError::Rejected(ErrorCode::ClusterAuthorizationFailed, _) => {
+            unsupported("it denies ClusterAction to the forwarding broker")
+        }
+        CallError::Rejected(_, reason) => io::Error::other(reason),
+        other => io::Error::other(other),
     }
 }
 
@@ -139,12 +155,7 @@ impl Envelope {
     }
 
     /// Waits briefly for the sender's metadata, so that a topic or ACL that the user has just seen there exists here too.
-    pub(crate) async fn catch_up(&self, broker: &Broker) {
-        let caught_up = async {
-            while broker.image_offset() < self.metadata_offset {
-                sleep(CATCH_UP_PAUSE).await;
-            }
-        };
-        let _ = timeout(CATCH_UP_MAX, caught_up).await;
+    pub(crate) async fn catch_up(&self, context: &Context) {
+        let _ = timeout(CATCH_UP_MAX, context.metadata.wait_for(self.metadata_offset)).await;
     }
 }

@@ -8,8 +8,10 @@ pub mod node;
 pub mod offline;
 pub mod telemetry;
 
-use config::{Arguments, ConfigError, Loaded, ServerConfig};
 use stream_client::clock;
+use stream_rpc::stopping;
+
+use config::{Arguments, ConfigError, Loaded, ServerConfig};
 
 pub use net::doubts_about_clients;
 
@@ -21,51 +23,39 @@ pub fn load_config(arguments: &Arguments) -> Result<Loaded, ConfigError> {
     ServerConfig::load(arguments, net::check_tls)
 }
 
-mod archive_status;
 mod audit;
-mod audit_records;
+mod authorization;
 mod bearer_keys;
 mod broker;
-mod broker_links;
-mod capture;
 mod clients;
 mod console;
+mod context;
 mod controller;
 mod coordinator;
 mod credentials;
 mod data_dir;
 mod delegation_tokens;
 mod disk_watch;
-mod duplicate_broker;
 mod fetch_sessions;
 mod forwarding;
 mod handlers;
 mod health;
 mod history;
-mod http_access;
-mod http_login;
+mod http;
+mod internal_topics;
 mod lag;
-mod leader_logs;
 mod maintenance;
 mod monitoring;
 mod net;
-mod own_records;
 mod partitions;
-mod peers;
-mod problems;
 mod quotas;
 mod registry;
 #[cfg(test)]
 mod released_messages;
-mod remote_reads;
 mod replication;
 mod reports;
-mod rest;
-mod schemas;
-mod stopping;
 mod store;
+mod tasks;
 mod transactions;
-mod txn_markers;
-mod unread;
 mod unsecured;
 mod validation;

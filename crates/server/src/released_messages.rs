@@ -7,17 +7,19 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use stream_client::{Client, Finding};
+use stream_client::Finding;
 use stream_codec::{Message, decode_body, to_bytes};
 use stream_metadata::Command;
 use stream_quorum::{MemberChange, QuorumStatus};
+use stream_rpc::{NodeRequest, quorum};
 use stream_types::NodeId;
-use stream_wire::node_message::{NodeMessageRequest, NodeMessageResponse};
+use stream_wire::node_message::{MessageKind, NodeMessageRequest, NodeMessageResponse};
 
-use crate::broker::ArchiveGroupRequest;
-use crate::health::known_nodes;
-use crate::peers::{self, MessageKind};
-use crate::{audit_records, forwarding, lag, reports};
+use crate::registry::ForwardedRequest;
+use crate::store::ArchiveGroupRequest;
+use crate::{audit, forwarding, lag, reports};
+
+type RegistryResponse = <ForwardedRequest as NodeRequest>::Response;
 
 /// Every variant of the JSON that 2ddb31d sends.
 const MESSAGES: &str = include_str!("../../../tests/released/2ddb31d/node-messages.txt");
@@ -34,7 +36,7 @@ fn every_released_message_is_decoded_and_encoded_as_before() {
             "quorum-status" => check::<QuorumStatus>(json),
             "member-change" => check::<MemberChange>(json),
             "registry-request" => check::<stream_schema::registry::Request>(json),
-            "registry-reply" => check::<crate::registry::Reply>(json),
+            "registry-reply" => check::<RegistryResponse>(json),
             _ => panic!("unknown kind of message: {kind}"),
         }
     }
@@ -50,15 +52,18 @@ fn a_request_and_a_response_of_every_kind_are_as_in_7c5f953() {
             continue;
         }
         kinds.insert(request.kind);
-        match MessageKind::from_code(request.kind) {
-            Some(kind) => check_peer_exchange(kind, &request.content, &response.content),
-            None => check_broker_exchange(request.kind, &request.content, &response.content),
-        }
+        let kind = MessageKind::from_code(request.kind).unwrap_or_else(|| panic!("7c5f953 sends {}", request.kind));
+        check_exchange(kind, &request.content, &response.content);
     }
     assert_eq!(kinds.len(), 15, "{kinds:?}");
 }
 
-fn check_peer_exchange(kind: MessageKind, request: &Bytes, response: &Bytes) {
+fn check_exchange(kind: MessageKind, request: &Bytes, response: &Bytes) {
+    let open_envelope = || {
+        let (caller, enclosed) = request.split_at(request.iter().position(|byte| *byte == b'\n').unwrap());
+        check::<forwarding::Caller>(caller);
+        &enclosed[1..]
+    };
     match kind {
         // The crate `quorum` checks its own encoding.
         MessageKind::Quorum => assert!(!request.is_empty() && response.is_empty()),
@@ -66,47 +71,36 @@ fn check_peer_exchange(kind: MessageKind, request: &Bytes, response: &Bytes) {
             check::<Command>(request);
             check::<crate::controller::Decided>(response);
         }
-        MessageKind::Status => check::<QuorumStatus>(response),
-        MessageKind::Clock => panic!("no release has sent it yet"),
-        MessageKind::Members => check::<MemberChange>(request),
-        MessageKind::Collect => assert_eq!(peers::pack(peers::unpack(response.clone())), response),
-        MessageKind::Schemas => {
-            check::<stream_schema::registry::Request>(request);
-            check::<crate::registry::Reply>(response);
+        MessageKind::QuorumStatus => check::<QuorumStatus>(response),
+        MessageKind::ChangeVoters => check::<MemberChange>(request),
+        MessageKind::PollQuorum => assert_eq!(quorum::pack(quorum::unpack(response.clone())), response),
+        MessageKind::Registry => {
+            check::<ForwardedRequest>(request);
+            check::<RegistryResponse>(response);
         }
         MessageKind::Voters => {
             assert_eq!(request, "released-cluster");
             check::<Vec<(NodeId, String)>>(response);
         }
-    }
-}
-
-fn check_broker_exchange(kind: i8, request: &Bytes, response: &Bytes) {
-    let open_envelope = || {
-        let (caller, enclosed) = request.split_at(request.iter().position(|byte| *byte == b'\n').unwrap());
-        check::<forwarding::Caller>(caller);
-        &enclosed[1..]
-    };
-    match kind {
-        Finding::MESSAGE_KIND => {
+        MessageKind::Findings => {
             check::<u64>(request);
             assert_extends(&Finding::encode_all(&Finding::decode_all(response).unwrap()), response);
         }
-        known_nodes::MESSAGE_KIND => assert!(request.is_empty() && matches!(response[..], [0 | 1])),
-        audit_records::MESSAGE_KIND => check::<audit_records::AuditBatch>(request),
-        lag::remote::MESSAGE_KIND => {
-            check::<Vec<lag::Position>>(request);
-            check::<Vec<Option<lag::Backlog>>>(response);
+        MessageKind::KnownNode => assert!(request.is_empty() && matches!(response[..], [0 | 1])),
+        MessageKind::AuditEvents => check::<audit::AuditBatch>(request),
+        MessageKind::Backlogs => {
+            check::<lag::BacklogsRequest>(request);
+            check::<<lag::BacklogsRequest as NodeRequest>::Response>(response);
         }
-        Client::LOST_RECORDS_MESSAGE_KIND => check::<Vec<stream_client::LostRecords>>(response),
+        MessageKind::LostRecords => check::<Vec<stream_client::LostRecords>>(response),
         // It encloses Kafka's own protocol.
-        forwarding::MESSAGE_KIND => assert_eq!(open_envelope().is_empty(), response.is_empty()),
-        reports::MESSAGE_KIND => {
+        MessageKind::ForwardedRequest => assert_eq!(open_envelope().is_empty(), response.is_empty()),
+        MessageKind::ForwardedQuery => {
             check::<reports::Query>(open_envelope());
             check::<reports::Report>(response);
         }
-        ArchiveGroupRequest::MESSAGE_KIND => check::<ArchiveGroupRequest>(request),
-        _ => panic!("7c5f953 sends the kind {kind}"),
+        MessageKind::ArchiveGroup => check::<ArchiveGroupRequest>(request),
+        _ => panic!("no release sends {kind:?}"),
     }
 }
 

@@ -1,4 +1,4 @@
-//! NodeMessage (key 10,000): what the nodes of a cluster say to each other, beside Kafka's protocol. Not told to clients.
+//! NodeMessage (key 10,000): requests between nodes, outside Kafka's protocol, and the table of their kinds. It is not advertised.
 
 use bytes::Bytes;
 use stream_codec::{Str, messages};
@@ -21,4 +21,114 @@ messages! {
         error_code: i16;
         content: Bytes;
     }
+}
+
+/// The listeners that serve a kind. Others reject it as an unknown one, with INVALID_REQUEST.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ServedOn {
+    /// Controller listeners.
+    Controller,
+    /// Broker listeners.
+    Broker,
+    /// Both.
+    Any,
+}
+
+/// The ACL that the sender needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Permission {
+    /// ClusterAction on the cluster: the sender is a node.
+    ClusterAction,
+    /// Describe on the cluster.
+    DescribeCluster,
+    /// Describe on the group that the content names.
+    DescribeGroup,
+}
+
+/// Whether client quotas count a kind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Quotas {
+    /// It is a client's request.
+    Apply,
+    /// It is traffic between nodes.
+    Exempt,
+}
+
+macro_rules! kinds {
+    ($($(#[$doc:meta])+ $code:literal $name:ident: $served_on:ident, $permission:ident, $quotas:ident;)+) => {
+        /// What a NodeMessage contains. Codes are never reused.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum MessageKind {
+            $($(#[$doc])+ $name,)+
+        }
+
+        impl MessageKind {
+            /// `None` for a kind of a newer release.
+            pub fn from_code(code: i8) -> Option<MessageKind> {
+                match code {
+                    $($code => Some(MessageKind::$name),)+
+                    _ => None,
+                }
+            }
+
+            /// Its number on the wire.
+            pub fn code(self) -> i8 {
+                match self { $(MessageKind::$name => $code,)+ }
+            }
+
+            /// The listeners that serve it.
+            pub fn served_on(self) -> ServedOn {
+                match self { $(MessageKind::$name => ServedOn::$served_on,)+ }
+            }
+
+            /// What its sender needs.
+            pub fn permission(self) -> Permission {
+                match self { $(MessageKind::$name => Permission::$permission,)+ }
+            }
+
+            /// Whether client quotas count it.
+            pub fn quotas(self) -> Quotas {
+                match self { $(MessageKind::$name => Quotas::$quotas,)+ }
+            }
+        }
+    };
+}
+
+kinds! {
+    /// A Raft message of the metadata quorum.
+    0 Quorum: Controller, ClusterAction, Exempt;
+    /// A metadata change, for the active controller.
+    1 Command: Controller, ClusterAction, Exempt;
+    /// The quorum as the active controller sees it.
+    2 QuorumStatus: Controller, ClusterAction, Exempt;
+    /// A change of the voters, for the active controller.
+    3 ChangeVoters: Controller, ClusterAction, Exempt;
+    /// The Raft messages for a node without a controller listener.
+    4 PollQuorum: Controller, ClusterAction, Exempt;
+    /// A schema registry request, for the leader of `_schemas`.
+    5 Registry: Any, ClusterAction, Exempt;
+    /// The addresses of the voters, from any controller.
+    6 Voters: Controller, ClusterAction, Exempt;
+    /// A voter's wall clock, in milliseconds since 1970.
+    7 Clock: Controller, ClusterAction, Exempt;
+    /// A broker's findings for `cluster status`. The request has the time for its probes, in decimal milliseconds.
+    64 Findings: Broker, DescribeCluster, Apply;
+    /// Whether the sender has a vote or a replica.
+    65 KnownNode: Controller, ClusterAction, Exempt;
+    /// Audit events, for the leader of the audit topic.
+    66 AuditEvents: Any, ClusterAction, Exempt;
+    /// The backlogs at committed offsets, for a replica.
+    70 Backlogs: Any, ClusterAction, Exempt;
+    /// The records that were deleted before a group had read them. The request has the group's id.
+    71 LostRecords: Any, DescribeGroup, Apply;
+    /// A Kafka request in the name of a console's user.
+    72 ForwardedRequest: Any, ClusterAction, Exempt;
+    /// A query for a report, in the name of a console's user.
+    73 ForwardedQuery: Any, ClusterAction, Exempt;
+    /// A leader's log start, and whether it holds a batch.
+    74 LeaderLogs: Any, ClusterAction, Exempt;
+    /// Whether the receiver has the sender's node id.
+    75 DuplicateBroker: Any, ClusterAction, Exempt;
+    /// A request for the coordinator of an archive's group.
+    80 ArchiveGroup: Any, ClusterAction, Exempt;
 }

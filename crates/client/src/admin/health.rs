@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use stream_types::ErrorCode;
 use stream_wire::api_versions::ApiVersionsRequest;
-use stream_wire::node_message::NodeMessageRequest;
+use stream_wire::node_message::{MessageKind, NodeMessageRequest};
 
 use crate::client::Client;
 use crate::connection::Connection;
@@ -32,8 +32,6 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// The kind of NodeMessage that requests findings. Its content is how long the broker may wait for others, in decimal milliseconds.
-    pub const MESSAGE_KIND: i8 = 64;
     /// Partitions that refuse acks=all. This is an effect: `cluster status` looks for its cause.
     pub const UNDER_MIN_ISR: &str = "under-min-isr";
     /// The reporting broker cannot use the inter-broker listener of the broker in `name`.
@@ -90,8 +88,7 @@ impl Client {
     pub async fn findings(&self, broker: &Broker, probe_wait: Duration) -> Result<Vec<Finding>, ClientError> {
         let connection = self.connection_to(&broker.address(), self.config().timeout).await?;
         let content = Bytes::from(probe_wait.as_millis().to_string());
-        let content =
-            connection.node_message(-1, Finding::MESSAGE_KIND, content, self.config().request_timeout).await?;
+        let content = connection.node_message(MessageKind::Findings, content, self.config().request_timeout).await?;
         Finding::decode_all(&content).ok_or_else(|| ClientError::Refused {
             what: format!("broker {}", broker.id),
             code: ErrorCode::CorruptMessage.code(),
@@ -101,18 +98,17 @@ impl Client {
 }
 
 impl Connection {
-    /// Sends a NodeMessage, and returns the content of the response.
+    /// Sends a NodeMessage as a client, and returns the content of the response.
     ///
     /// # Errors
     /// As [`Connection::call`], and the error code of the response.
-    pub async fn node_message(
+    pub(crate) async fn node_message(
         &self,
-        sender_id: i32,
-        kind: i8,
+        kind: MessageKind,
         content: Bytes,
         wait: Duration,
     ) -> Result<Bytes, ClientError> {
-        let request = NodeMessageRequest { sender_id, kind, content, ..NodeMessageRequest::default() };
+        let request = NodeMessageRequest { sender_id: -1, kind: kind.code(), content, ..NodeMessageRequest::default() };
         let response = self.call(&request, 0, wait).await?;
         ClientError::check(self.address().to_owned(), response.error_code, None)?;
         Ok(response.content)

@@ -1,6 +1,7 @@
 //! How many records were deleted before a group had read them. Not an API of Apache Kafka.
 
 use bytes::Bytes;
+use stream_wire::node_message::MessageKind;
 
 use crate::client::{Client, Target};
 use crate::error::ClientError;
@@ -9,9 +10,6 @@ use crate::error::ClientError;
 pub type LostRecords = (String, i32, i64);
 
 impl Client {
-    /// The kind of NodeMessage. Its content is the group's id, and the response is a JSON list of [`LostRecords`].
-    pub const LOST_RECORDS_MESSAGE_KIND: i8 = 71;
-
     /// The lost records of each partition, where the coordinator knows them. Offsets that had no record do not count.
     ///
     /// # Errors
@@ -19,7 +17,7 @@ impl Client {
     pub async fn lost_records(&self, group: &str, coordinator: i32) -> Result<Vec<LostRecords>, ClientError> {
         let connection = self.connection(Target::Node(coordinator), self.config().timeout).await?;
         let (group, wait) = (Bytes::from(group.to_owned()), self.config().request_timeout);
-        let content = connection.node_message(-1, Client::LOST_RECORDS_MESSAGE_KIND, group, wait).await?;
+        let content = connection.node_message(MessageKind::LostRecords, group, wait).await?;
         Ok(serde_json::from_slice(&content).unwrap_or_default())
     }
 }

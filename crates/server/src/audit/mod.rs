@@ -5,10 +5,12 @@
 //! - The same denial or failure again within [`REPEATS_WINDOW`] is counted and reported once, at the window's end.
 //! - Names and keys only: a sensitive value is `(hidden)`, a password or token never comes here.
 
+mod append;
 mod changes;
 mod event;
 mod refusals;
 mod repeats;
+mod writer;
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -27,10 +29,14 @@ use event::{Event, What};
 use refusals::Refusals;
 use repeats::Repeats;
 
+#[cfg(test)]
+pub(crate) use append::AuditBatch;
+pub(crate) use append::append_forwarded;
 pub(crate) use refusals::{Refused, Why};
+pub(crate) use writer::start;
 
 /// How long the same event again is only counted.
-pub(crate) const REPEATS_WINDOW: Duration = Duration::from_secs(10);
+const REPEATS_WINDOW: Duration = Duration::from_secs(10);
 /// How long a stopping broker waits for the trail's last records.
 const FINISH_MAX: Duration = Duration::from_secs(5);
 
@@ -54,7 +60,7 @@ struct Topic {
 
 /// What the writing task is given.
 #[derive(Debug)]
-pub(crate) enum Queued {
+enum Queued {
     /// An event, and when it happened.
     Record { at: i64, json: String },
     /// The last one.
@@ -90,11 +96,6 @@ impl AuditTrail {
             Topic { name, queue, waiting: Mutex::new(Some(waiting)) }
         });
         AuditTrail { clock, repeats: Mutex::default(), refusals: Mutex::default(), topic, counts: Counts::default() }
-    }
-
-    /// Whether this is the topic that the trail is written to: nobody else may write to it.
-    pub(crate) fn is_trail(&self, topic: &str) -> bool {
-        self.topic.as_ref().is_some_and(|trail| trail.name == topic)
     }
 
     /// Somebody wanted what they may not.
@@ -180,12 +181,12 @@ impl AuditTrail {
     }
 
     /// Events could not be written to the topic.
-    pub(crate) fn dropped(&self, events: u64) {
+    fn dropped(&self, events: u64) {
         self.counts.dropped.fetch_add(events, Ordering::Relaxed);
     }
 
     /// Reports what was only counted since the last time.
-    pub(crate) fn report_repeats(&self) {
+    fn report_repeats(&self) {
         let (repeated, left_out) = self.repeats.lock().take();
         repeated.iter().for_each(|event| self.report(event));
         if left_out > 0 {
@@ -194,7 +195,7 @@ impl AuditTrail {
     }
 
     /// The topic, and what waits to be written to it; once, for the task that writes.
-    pub(crate) fn take_waiting(&self) -> Option<(String, mpsc::Receiver<Queued>)> {
+    fn take_waiting(&self) -> Option<(String, mpsc::Receiver<Queued>)> {
         let topic = self.topic.as_ref()?;
         Some((topic.name.clone(), topic.waiting.lock().take()?))
     }

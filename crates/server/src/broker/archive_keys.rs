@@ -12,9 +12,10 @@ use stream_metadata::{ApiError, Command, ConfigResource, ConfigResourceType, Rep
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 
-use super::{ArchiveGroupRequest, Broker};
+use super::Broker;
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::net::Session;
+use crate::store::ArchiveGroupRequest;
 
 /// How long one command waits for coordinators to say whether groups have members, and the pause between two attempts.
 const COORDINATOR_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -114,7 +115,7 @@ impl Broker {
         }
         // The controller explains a value that is neither.
         let is_on = after.get(ARCHIVE_KEY).is_some_and(|format| format.trim() == "jsonl");
-        if is_on && self.store.is_none() && group_of(before).is_none() {
+        if is_on && self.store.client.is_none() && group_of(before).is_none() {
             return refuse(ErrorCode::InvalidConfig, "the broker has no object store; set hanzo.store.url".to_owned());
         }
         Ok(group_of(after).filter(|group| group_of(before).as_ref() != Some(group)))
@@ -125,7 +126,7 @@ impl Broker {
         let request = ArchiveGroupRequest::CheckEmpty { group: group.to_owned() };
         let check = async {
             while self.image().topic(OFFSETS_TOPIC).is_some() {
-                match self.ask_archive_group(&request).await {
+                match self.store.call_archive_group(&request).await {
                     Ok(()) => break,
                     Err(ErrorCode::NonEmptyGroup) => return true,
                     Err(_) => tokio::time::sleep(COORDINATOR_PAUSE).await,

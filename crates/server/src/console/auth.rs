@@ -16,7 +16,7 @@ use super::sessions::{IDLE_MAX_MS, Scope, SessionStore};
 use crate::broker::Broker;
 use crate::clock;
 use crate::config::{ConsoleMode, HTTP_LISTENER, ServerConfig};
-use crate::http_access::{self, HttpAccess};
+use crate::http::access::{self, HttpAccess};
 use crate::net::{ListenerTls, Session};
 
 /// A session expires this long after its login, however much it is used.
@@ -211,10 +211,10 @@ impl ConsoleAuthenticator {
     }
 }
 
-fn refusal(refusal: http_access::Refusal) -> Refusal {
+fn refusal(refusal: access::Refusal) -> Refusal {
     match refusal {
-        http_access::Refusal::Unknown { bearer } => Refusal::Login { bearer },
-        http_access::Refusal::NeedsTls(line) => Refusal::Closed(line),
+        access::Refusal::Unknown { bearer } => Refusal::Login { bearer },
+        access::Refusal::NeedsTls(line) => Refusal::Closed(line),
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use stream_client::ClientError;
 use stream_http::console::{BrokerRow, Cluster, LogDir, Missing, Quorum, QuorumMember};
+use stream_rpc::join_address;
 use stream_types::{ErrorCode, NodeId};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -12,7 +13,6 @@ use tokio::time::timeout;
 use super::Pages;
 use super::gather::{Reports, gather};
 use crate::broker::Broker;
-use crate::peers::join_address;
 use crate::reports::Query;
 
 const QUORUM_WAIT_MAX: Duration = Duration::from_secs(3);

@@ -7,7 +7,7 @@ use stream_metadata::{ConfigResource, MetadataImage};
 use stream_schema::registry::{Registry, RegistryError, Subject};
 use stream_schema::{KEY_SCHEMA_HEADER, Named, SchemaType, VALUE_SCHEMA_HEADER, Validator, unframe};
 
-use crate::schemas::Schemas;
+use crate::registry::Schemas;
 
 /// The part of a record that a schema describes.
 #[derive(Clone, Copy, Debug)]

@@ -10,6 +10,7 @@ use std::time::Duration;
 use stream_http::console::Missing;
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_types::{NodeId, PartitionIndex};
+use stream_wire::node_message::MessageKind;
 use tokio::runtime::Handle;
 use tokio::time::timeout_at;
 
@@ -54,7 +55,7 @@ pub(super) fn gather_from(pages: &Pages, query: &Query, is_wanted: impl Fn(NodeI
     let others = image.brokers().filter(|other| other.id != broker.node_id() && is_wanted(other.id));
     for other in others.filter(|other| query.findings || !other.fenced) {
         let query = if other.fenced { Query { findings: true, ..Query::default() } } else { query.clone() };
-        let timed_out = broker.links.timed_out.lock().get(&other.id).copied();
+        let timed_out = broker.forwarding.timed_out.lock().get(&other.id).copied();
         let is_suspect = other.fenced || timed_out.is_some_and(|at| broker.clock.monotonic().since(at) < SUSPECT_MAX);
         let deadline = broker.clock.deadline(if is_suspect { SUSPECT_WAIT_MAX } else { REPORT_WAIT_MAX * 2 });
         // The task outlives a page that gives up early, and notes when the broker is back.
@@ -81,11 +82,12 @@ pub(super) fn gather_from(pages: &Pages, query: &Query, is_wanted: impl Fn(NodeI
 
 async fn request(broker: Arc<Broker>, session: Session, node: NodeId, query: Query) -> io::Result<Report> {
     let query = serde_json::to_vec(&query)?;
-    let response = forwarding::forward(&broker, node, &session, reports::MESSAGE_KIND, &query, REPORT_WAIT_MAX).await;
+    let response =
+        broker.forwarding.forward(node, &session, MessageKind::ForwardedQuery, &query, REPORT_WAIT_MAX).await;
     if response.as_ref().is_err_and(|error| error.kind() == ErrorKind::TimedOut) {
-        broker.links.timed_out.lock().insert(node, broker.clock.monotonic());
+        broker.forwarding.timed_out.lock().insert(node, broker.clock.monotonic());
     } else {
-        broker.links.timed_out.lock().remove(&node);
+        broker.forwarding.timed_out.lock().remove(&node);
     }
     let response = response?;
     // The report of a large cluster takes milliseconds to decode.

@@ -10,7 +10,7 @@ use stream_types::{Offset, PartitionIndex, Uuid};
 use super::Pages;
 use super::gather::{Gaps, Reports, gather};
 use crate::coordinator::{Committed, OFFSETS_TOPIC};
-use crate::lag::{self, GroupLag, Retention};
+use crate::lag::{GroupLag, Retention};
 use crate::reports::{GroupReport, GroupScope, Query};
 
 /// Every group that the user may describe, by name.
@@ -199,7 +199,7 @@ fn measure(pages: &Pages, reports: &Reports, committed: Vec<Committed>) -> Vec<G
         return Vec::new();
     }
     let unreachable: Vec<_> = reports.unreachable().map(|(node, _)| node).collect();
-    lag::report_without(&pages.broker, committed, &unreachable).lags
+    pages.broker.lag.report_without(committed, &unreachable).lags
 }
 
 fn as_positions(reports: &Reports, lags: &[GroupLag]) -> Vec<(String, Position)> {

@@ -6,11 +6,11 @@ use stream_schema::registry::{self, Format, NewSchema, Reference, RegistryError,
 use tokio::runtime::Handle;
 
 use super::Pages;
-use crate::registry::answer;
+use crate::http::registry::execute;
 
 /// Blocks: not for tasks.
 fn ask(pages: &Pages, request: Request) -> Result<Value, RegistryError> {
-    Handle::current().block_on(answer(&pages.broker, &pages.session, request))
+    Handle::current().block_on(execute(&pages.broker, &pages.session, request))
 }
 
 fn text(value: &Value) -> String {

@@ -75,7 +75,7 @@ impl SessionStore {
                 return;
             }
             let began = self.broker.clock.monotonic();
-            if self.broker.controller.catch_up().await.is_ok() {
+            if self.broker.metadata.catch_up().await.is_ok() {
                 self.has_caught_up.store(true, Ordering::Release);
             }
             *last = Some(began);
@@ -141,7 +141,7 @@ impl SessionStore {
             let mut has_ended = end().await;
             let _ = report.send(has_ended);
             while !has_ended {
-                if !store.broker.stopping.goes_on_after(RETRY_BACKOFF).await {
+                if !store.broker.stopping.sleep(RETRY_BACKOFF).await {
                     return;
                 }
                 has_ended = end().await;

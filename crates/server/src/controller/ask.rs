@@ -7,9 +7,9 @@ use bytes::Bytes;
 use stream_metadata::{Command, Reply};
 use stream_quorum::QuorumStatus;
 use stream_types::{ErrorCode, NodeId};
+use stream_wire::node_message::MessageKind;
 
 use super::driver::{ControllerHandle, Decided};
-use crate::peers::MessageKind;
 
 /// How long a change may wait for a controller, as Kafka's brokers wait for theirs.
 const ASK_MAX: Duration = Duration::from_secs(20);
@@ -83,7 +83,7 @@ impl ControllerHandle {
             return Ok(own);
         }
         let leader = own.leader.ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let answer = self.ask_leader(leader, MessageKind::Status, Bytes::new(), STATUS_MAX).await;
+        let answer = self.ask_leader(leader, MessageKind::QuorumStatus, Bytes::new(), STATUS_MAX).await;
         let answer = answer.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
         let status: QuorumStatus = serde_json::from_slice(&answer).map_err(|error| {
             tracing::error!(
@@ -97,7 +97,7 @@ impl ControllerHandle {
     /// Sends a request to one node.
     ///
     /// # Errors
-    /// As `Peers::ask`.
+    /// As `Peers::call`.
     pub(crate) async fn ask_node(
         &self,
         node: NodeId,
@@ -105,7 +105,7 @@ impl ControllerHandle {
         content: Bytes,
         wait: Duration,
     ) -> Result<Bytes, ErrorCode> {
-        self.peers.ask(node, kind, content, wait).await
+        self.peers.call(node, kind, content, wait).await
     }
 
     /// The voters that are there, this node included.
@@ -113,7 +113,7 @@ impl ControllerHandle {
         let status = self.status();
         let voters = status.voters.iter().map(|voter| voter.replica.node);
         let (own, others): (Vec<NodeId>, Vec<NodeId>) = voters.partition(|node| *node == self.peers.node_id());
-        let mut answering = self.peers.answering(others.into_iter(), SIGN_OF_LIFE_MAX).await;
+        let mut answering = self.peers.responding(others.into_iter(), SIGN_OF_LIFE_MAX).await;
         answering.extend(own);
         answering.sort_unstable();
         answering
@@ -122,7 +122,7 @@ impl ControllerHandle {
     /// Sends a request to the active controller. A frozen one keeps its connections open, so only the quorum can tell that it is gone.
     ///
     /// # Errors
-    /// NOT_CONTROLLER once it has been replaced; otherwise as `Peers::ask`.
+    /// NOT_CONTROLLER once it has been replaced; otherwise as `Peers::call`.
     pub(super) async fn ask_leader(
         &self,
         leader: NodeId,
@@ -139,7 +139,7 @@ impl ControllerHandle {
             tokio::time::sleep(REPLACED_MAX).await;
         };
         tokio::select! {
-            response = self.peers.ask(leader, kind, content, wait) => response,
+            response = self.peers.call(leader, kind, content, wait) => response,
             () = replaced => Err(ErrorCode::NotController),
         }
     }

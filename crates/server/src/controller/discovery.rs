@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use stream_rpc::quorum::AddressMap;
+use stream_wire::node_message::MessageKind;
 use tokio::task::JoinSet;
 
 use super::driver::ControllerHandle;
-use crate::peers::{AddressMap, MessageKind};
 
 /// The pause between two rounds of requests, and the time limit of each request.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -27,7 +28,7 @@ impl ControllerHandle {
             let mut requests = JoinSet::new();
             for node in self.peers.addresses().into_keys().filter(|node| *node != self.peers.node_id()) {
                 let (peers, cluster_id) = (Arc::clone(&self.peers), cluster_id.clone());
-                requests.spawn(async move { peers.ask(node, MessageKind::Voters, cluster_id, INTERVAL).await });
+                requests.spawn(async move { peers.call(node, MessageKind::Voters, cluster_id, INTERVAL).await });
             }
             while let Some(response) = requests.join_next().await {
                 // Nodes of other clusters and of older releases refuse the request.

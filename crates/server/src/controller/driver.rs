@@ -16,6 +16,7 @@ use stream_log::disk::Disk;
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{Command, MetadataImage, RandomSource, Reply};
 use stream_quorum::{Leadership, MemberChange, Node, NodeConfig, QuorumError, QuorumStatus, StepError};
+use stream_rpc::quorum::{PeerListener, PeerSettings, Peers};
 use stream_types::{ErrorCode, Monotonic, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -24,7 +25,6 @@ use super::fatal;
 use super::members::refusal;
 use super::publisher::Published;
 use crate::clock::{self, Clock};
-use crate::peers::{PeerSettings, Peers, Witness};
 
 /// Commands that may wait for the controller.
 const MAILBOX_EVENTS_MAX: usize = 1024;
@@ -75,8 +75,8 @@ struct Mailbox {
     arrived: Condvar,
 }
 
-impl Witness for Mailbox {
-    fn is_gone(&self, node: NodeId) {
+impl PeerListener for Mailbox {
+    fn peer_is_gone(&self, node: NodeId) {
         self.events.lock().push_back(Event::Gone { node });
         self.arrived.notify_one();
     }
@@ -159,7 +159,7 @@ impl ControllerHandle {
 
     /// Whether this node is the whole cluster.
     pub(crate) fn is_alone(&self) -> bool {
-        self.started_alone && self.peers.are_none()
+        self.started_alone && self.peers.is_empty()
     }
 
     /// Whether the thread was told to end.
@@ -168,13 +168,13 @@ impl ControllerHandle {
     }
 
     /// Asks the voters for what the quorum has to say, where nobody can connect to this node.
-    pub(crate) fn ask_for_messages(&self) {
-        self.peers.ask_for_messages();
+    pub(crate) fn start_polling(&self) {
+        self.peers.start_polling();
     }
 
     /// What the quorum has to say to a node that nobody can connect to.
-    pub(crate) async fn collect(&self, node: NodeId) -> Bytes {
-        self.peers.collect(node).await
+    pub(crate) async fn poll_messages(&self, node: NodeId) -> Bytes {
+        self.peers.poll(node).await
     }
 
     /// The broker-only nodes that have stopped requesting their messages.
@@ -184,7 +184,7 @@ impl ControllerHandle {
 
     /// The process of a node is gone.
     pub(crate) fn lost(&self, node: NodeId) {
-        self.mailbox.is_gone(node);
+        self.mailbox.peer_is_gone(node);
     }
 
     /// Takes in what another node says, and where that is.
@@ -292,7 +292,7 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
     let leaderless_since = Arc::new(Mutex::new(Some(start.clock.monotonic())));
     let published_index = Arc::new(AtomicI64::new(-1));
     let mailbox = Arc::new(Mailbox::default());
-    let peers = Arc::new(Peers::new(start.peers, Arc::clone(&mailbox) as Arc<dyn Witness>));
+    let peers = Arc::new(Peers::new(start.peers, Arc::clone(&mailbox) as Arc<dyn PeerListener>));
     let controller = QuorumController::new(node, start.image, start.static_config, SNAPSHOT_ENTRIES);
     let mut driver = Driver {
         controller: controller.with_session_timeout(start.session_timeout),
@@ -427,7 +427,7 @@ impl Driver {
 
     /// Refuses what is not carried out, and publishes the committed image with the replies that it holds the changes of.
     fn take(&mut self, mut turn: Turn<ReplyTo>) {
-        match turn.leadership.filter(|_| !self.peers.are_none()) {
+        match turn.leadership.filter(|_| !self.peers.is_empty()) {
             Some(Leadership::Leading { .. }) => tracing::info!("this node is the active controller"),
             Some(Leadership::Following { leader: Some(leader), .. }) => {
                 tracing::info!("node {leader} is the active controller");

@@ -5,10 +5,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use stream_metadata::Command;
 use stream_types::NodeId;
+use stream_wire::node_message::MessageKind;
 use tokio::task::JoinSet;
 
 use super::driver::{ControllerHandle, Decided};
-use crate::peers::MessageKind;
 
 const RESPONSE_WAIT: Duration = Duration::from_secs(2);
 
@@ -34,7 +34,7 @@ impl ControllerHandle {
             return if self.voters().len() == 1 { self.decide(command).await.ok() } else { None };
         }
         let content = Bytes::from(serde_json::to_vec(&command).ok()?);
-        let response = self.peers.ask(voter, MessageKind::Command, content, RESPONSE_WAIT).await.ok()?;
+        let response = self.peers.call(voter, MessageKind::Command, content, RESPONSE_WAIT).await.ok()?;
         serde_json::from_slice(&response).ok()
     }
 }

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use stream_metadata::controller::ApiError;
 use stream_quorum::{MemberChange, ProposeError, QuorumStatus, Replica, ReplicaStatus};
 use stream_types::{ErrorCode, Monotonic, NodeId, Uuid};
+use stream_wire::node_message::MessageKind;
 
 use super::driver::ControllerHandle;
-use crate::peers::MessageKind;
 
 /// How long a change may wait, whatever a client says: a new voter first copies the metadata log.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -147,7 +147,7 @@ impl ControllerHandle {
             Some(leader) if leader != self.peers.node_id() => {
                 let content = serde_json::to_vec(&change)
                     .map_err(|error| ApiError::new(ErrorCode::UnknownServerError, error.to_string()))?;
-                self.ask_leader(leader, MessageKind::Members, Bytes::from(content), WAIT_MAX).await.map(drop)
+                self.ask_leader(leader, MessageKind::ChangeVoters, Bytes::from(content), WAIT_MAX).await.map(drop)
             }
             _ => self.propose_members(change).await,
         };

@@ -14,7 +14,6 @@ mod mailbox;
 mod owner;
 #[cfg(test)]
 mod tests;
-mod topics;
 mod transactions;
 
 use std::collections::BTreeMap;
@@ -37,8 +36,12 @@ pub(crate) use census::{Census, Committed};
 pub(crate) use group_metadata::GroupMetadata;
 pub(crate) use groups::GroupCoordinator;
 pub(crate) use owner::Outgoing;
-pub(crate) use topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, ensure_topic, offsets_topic, transactions_topic};
 pub(crate) use transactions::{TransactionCoordinator, TransactionKind};
+
+/// The topic whose partitions hold the groups.
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// The topic whose partitions hold the transactional ids.
+pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 const OWNERS_MAX: usize = 4;
 

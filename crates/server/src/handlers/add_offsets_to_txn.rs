@@ -15,7 +15,8 @@ use stream_wire::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnRes
 use super::request::{Request, Responder};
 use super::transactional;
 use crate::broker::Broker;
-use crate::coordinator::{OFFSETS_TOPIC, ensure_topic, offsets_topic};
+use crate::coordinator::OFFSETS_TOPIC;
+use crate::internal_topics::InternalTopic;
 use crate::net::{Answer, Pending};
 
 /// Adds a group's offsets to a transaction.
@@ -38,7 +39,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     // Clients look for the group's coordinator only after this response.
     let broker = Arc::clone(broker);
     Pending::beginning(async move {
-        ensure_topic(&broker.controller, offsets_topic(&broker.config, &broker.image())).await;
+        InternalTopic::Offsets.ensure_or_warn(&broker).await;
         submit(&broker, responder, &body, connection)
     })
 }
@@ -62,7 +63,7 @@ fn submit(
         )],
         connection: Some(connection),
     };
-    let reply = broker.transactions.request(&body.transactional_id, TxnCommand::AddPartitions(add));
+    let reply = broker.transactions.coordinator.request(&body.transactional_id, TxnCommand::AddPartitions(add));
     Pending::later(async move { respond(responder, reply.await.err().unwrap_or(ErrorCode::None)) })
 }
 

@@ -23,7 +23,7 @@ use super::request::Request;
 use super::transactional;
 use crate::broker::Broker;
 use crate::net::{Pending, Session};
-use crate::transactions::{Verification, add_or_verify};
+use crate::transactions::Verification;
 
 /// A request with more waits, and not the other clients of the same coordinators.
 const TRANSACTIONS_AT_A_TIME: usize = 256;
@@ -127,7 +127,9 @@ fn submit(
         partitions: partitions.collect(),
         connection,
     };
-    add_or_verify(broker, add, if transaction.verify_only { Verification::Verify } else { Verification::Add })
+    broker
+        .transactions
+        .add_or_verify(add, if transaction.verify_only { Verification::Verify } else { Verification::Add })
 }
 
 /// One code for each partition, if any of them is denied or unknown.

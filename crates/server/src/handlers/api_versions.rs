@@ -92,7 +92,7 @@ fn add_features(broker: &Broker, version: i16, response: &mut ApiVersionsRespons
             max_version: versions.max,
         });
     }
-    response.finalized_features_epoch = broker.image_offset();
+    response.finalized_features_epoch = broker.metadata.offset();
     for (name, level) in image.features() {
         response.finalized_features.push(FinalizedFeatureKey {
             name: name.as_str().into(),

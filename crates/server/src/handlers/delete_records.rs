@@ -28,8 +28,7 @@ use super::request::Request;
 use crate::broker::Broker;
 use crate::maintenance;
 use crate::net::{Answer, Pending, Session};
-use crate::partitions::Partition;
-use crate::partitions::error_map;
+use crate::partitions::{Partition, error_map};
 
 /// Where a partition's log starts.
 type Start = Result<Offset, ErrorCode>;
@@ -78,7 +77,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             let replicated = tokio::select! {
                 biased;
                 replicated = partition.deletion_replicated(start, deadline) => replicated,
-                () = broker.stopping.asked() => Err(ErrorCode::NotLeaderOrFollower),
+                () = broker.stopping.requested() => Err(ErrorCode::NotLeaderOrFollower),
             };
             if let Err(error) = replicated {
                 outcomes.insert(partition.id.clone(), Err(error));

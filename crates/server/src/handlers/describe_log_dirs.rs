@@ -23,7 +23,7 @@ use super::request::Request;
 use crate::broker::Broker;
 use crate::net::{Answer, Pending};
 use crate::partitions::{Partition, Space};
-use crate::remote_reads::TieredSize;
+use crate::store::TieredSize;
 
 /// Describes the log directories of this broker.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {

@@ -144,7 +144,7 @@ fn node(id: NodeId, endpoints: Vec<Endpoint>) -> Node {
 pub(super) fn controllers(broker: &Broker, image: &MetadataImage) -> Vec<(NodeId, Vec<Endpoint>)> {
     let name = broker.config.controller_listener_names.first().map_or("CONTROLLER", String::as_str);
     let endpoint = |address: &str| {
-        let (host, port) = crate::peers::split_address(address)?;
+        let (host, port) = stream_rpc::split_address(address)?;
         Some(Endpoint { name: name.to_owned(), host, port, security_protocol: SecurityProtocol::Plaintext })
     };
     let registered = |id| image.controllers().find(|controller| controller.id == id);

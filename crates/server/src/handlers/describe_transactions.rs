@@ -35,7 +35,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             ListAnswer::new(responder, &DescribeTransactionsResponse::default(), ids.len()).counted_in(&broker.memory);
         let ask = |id: &Str| {
             let may = broker.may(&session, Operation::Describe, ResourceType::TransactionalId, id);
-            may.then(|| broker.transactions.request(id, TxnCommand::Describe(id.clone())))
+            may.then(|| broker.transactions.coordinator.request(id, TxnCommand::Describe(id.clone())))
         };
         for ids in ids.chunks(IDS_AT_A_TIME) {
             let asked: Vec<_> = ids.iter().map(ask).collect();

@@ -47,7 +47,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
 }
 
 fn submit(broker: &Broker, responder: Responder, end: EndTxn) -> Pending {
-    let reply = broker.transactions.request(&end.transactional_id.clone(), TxnCommand::End(end));
+    let reply = broker.transactions.coordinator.request(&end.transactional_id.clone(), TxnCommand::End(end));
     Pending::later(async move { respond(responder, reply.await) })
 }
 

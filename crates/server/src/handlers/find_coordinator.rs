@@ -20,7 +20,7 @@ use super::list_answer::ListAnswer;
 use super::request::{Request, Responder};
 use super::transactional;
 use crate::broker::Broker;
-use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, ensure_topic, offsets_topic, transactions_topic};
+use crate::internal_topics::InternalTopic;
 use crate::net::{Answer, Pending, Session};
 
 const GROUP: i8 = 0;
@@ -39,7 +39,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     };
     let keys = if request.version() < 4 { vec![body.key] } else { body.coordinator_keys };
     let is_transaction = body.key_type == TRANSACTION;
-    let topic = if is_transaction { TRANSACTIONS_TOPIC } else { OFFSETS_TOPIC };
+    let internal = if is_transaction { InternalTopic::Transactions } else { InternalTopic::Offsets };
+    let topic = internal.name();
     let with_refusal = |key: Str| {
         let refusal = refusal(broker, &request.session, body.key_type, &key);
         (key, refusal)
@@ -50,10 +51,9 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         return Pending::Ready(answer(request.responder, &keys, |key| find(broker, &request.session, topic, key)));
     }
     let (broker, session, responder) = (Arc::clone(broker), request.session.clone(), request.responder);
-    let new_topic = if is_transaction { transactions_topic } else { offsets_topic }(&broker.config, &broker.image());
     Pending::later(async move {
         // Whether it came in time shows in the image.
-        let _ = tokio::time::timeout(CREATION_MAX, ensure_topic(&broker.controller, new_topic)).await;
+        let _ = tokio::time::timeout(CREATION_MAX, internal.ensure_or_warn(&broker)).await;
         answer(responder, &keys, |key| find(&broker, &session, topic, key))
     })
 }

@@ -69,7 +69,7 @@ async fn init_transactional(broker: &Broker, id: &Str, body: &InitProducerIdRequ
             .filter(|known| *known != TxnProducer::NONE),
         spare_id: broker.producer_ids.next(broker).await.ok(),
     };
-    match broker.transactions.request(id, TxnCommand::InitProducer(init)).await? {
+    match broker.transactions.coordinator.request(id, TxnCommand::InitProducer(init)).await? {
         TxnReply::Initialized(producer) => Ok(producer),
         _ => Err(ErrorCode::UnknownServerError),
     }

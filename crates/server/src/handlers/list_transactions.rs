@@ -39,7 +39,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         producer_ids: body.producer_id_filters.into_iter().map(ProducerId).collect(),
         older_than_ms: Some(body.duration_filter).filter(|age| *age >= 0),
     };
-    let replies = broker.transactions.submit_to_all(&TxnCommand::List(Arc::new(filters)));
+    let replies = broker.transactions.coordinator.submit_to_all(&TxnCommand::List(Arc::new(filters)));
     let (broker, session, responder) = (Arc::clone(broker), request.session.clone(), request.responder);
     Pending::later(async move {
         let mut response = ListTransactionsResponse { unknown_state_filters, ..Default::default() };

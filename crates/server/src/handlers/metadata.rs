@@ -28,7 +28,8 @@ use stream_wire::metadata::{
 use super::request::Request;
 use crate::broker::Broker;
 use crate::controller::LEADERLESS_MAX;
-use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, offsets_topic, transactions_topic};
+use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::internal_topics::InternalTopic;
 use crate::net::{Pending, Session};
 
 /// The first version that may ask for topics by id (the field is there from 10 on).
@@ -128,8 +129,8 @@ fn topics_to_create(broker: &Broker, session: &Session, version: i16, body: &Met
 
 async fn create(broker: &Broker, names: Vec<Str>) {
     let topic = |name: &Str| match &**name {
-        OFFSETS_TOPIC => offsets_topic(&broker.config, &broker.image()),
-        TRANSACTIONS_TOPIC => transactions_topic(&broker.config, &broker.image()),
+        OFFSETS_TOPIC => InternalTopic::Offsets.settings(broker),
+        TRANSACTIONS_TOPIC => InternalTopic::Transactions.settings(broker),
         name => broker.default_topic(name),
     };
     let topics = names.iter().map(topic).collect();

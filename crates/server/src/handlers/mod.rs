@@ -4,9 +4,8 @@
 //! takes longer is a future in the [`Pending`] that it returns; requests that may take long already in
 //! stage 1 go to other threads (`long`).
 
-mod ask;
 mod by_topic;
-mod inside;
+mod in_process;
 mod leaders;
 mod list_answer;
 mod long;
@@ -101,8 +100,7 @@ use crate::stopping::Stopping;
 use crate::telemetry::metrics::Metrics;
 use request::{Request, Responder};
 
-pub(crate) use ask::ask;
-pub(crate) use inside::client;
+pub(crate) use in_process::client;
 pub(crate) use node_message::probe_overdue_brokers;
 
 impl Service for Broker {

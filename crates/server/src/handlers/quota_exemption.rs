@@ -2,17 +2,15 @@
 //!
 //! As in Kafka, a request is exempt only if its principal has ClusterAction.
 
-use stream_client::{Client, Finding};
+use stream_rpc::ClientId;
 use stream_security::acl::Operation;
 use stream_wire::api::ApiKey;
 use stream_wire::fetch::FetchRequest;
-use stream_wire::node_message::NodeMessageRequest;
+use stream_wire::node_message::{MessageKind, NodeMessageRequest, Quotas};
 
 use super::fetch::follower;
 use super::request::Request;
 use crate::broker::Broker;
-
-const NODE_CLIENT_IDS: [&str; 3] = ["hanzo-stream-broker", "hanzo-stream-follower", "hanzo-stream-node"];
 
 /// Called only while a request quota is set.
 pub(super) fn is_exempt(broker: &Broker, request: &Request) -> bool {
@@ -24,16 +22,14 @@ pub(super) fn is_exempt(broker: &Broker, request: &Request) -> bool {
         }
         ApiKey::NodeMessage => {
             is_authorized()
-                && request
-                    .decode::<NodeMessageRequest>()
-                    .is_ok_and(|body| !matches!(body.kind, Finding::MESSAGE_KIND | Client::LOST_RECORDS_MESSAGE_KIND))
+                && request.decode::<NodeMessageRequest>().is_ok_and(|body| {
+                    MessageKind::from_code(body.kind).is_none_or(|kind| kind.quotas() == Quotas::Exempt)
+                })
         }
         ApiKey::AddPartitionsToTxn => request.version() >= 4 && is_authorized(),
         ApiKey::WriteTxnMarkers => is_authorized(),
         // Every connection begins with it, and a pause would delay the request that follows.
-        ApiKey::ApiVersions => {
-            request.client_id.as_deref().is_some_and(|id| NODE_CLIENT_IDS.contains(&id)) && is_authorized()
-        }
+        ApiKey::ApiVersions => request.client_id.as_deref().is_some_and(ClientId::is_known) && is_authorized(),
         _ => false,
     }
 }

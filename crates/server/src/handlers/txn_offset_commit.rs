@@ -24,7 +24,7 @@ use super::transactional::admit;
 use crate::broker::Broker;
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::net::{Answer, Pending, Session};
-use crate::transactions::{Verification, verify};
+use crate::transactions::Verification;
 
 const LOADING_VERSION: i16 = 2;
 const ABORTABLE_VERSION: i16 = 4;
@@ -118,7 +118,12 @@ impl TxnCommit {
         }
         let partition = broker.groups.partition_of(group_id).ok_or(ErrorCode::CoordinatorNotAvailable)?;
         let partitions = vec![TopicPartition::new(OFFSETS_TOPIC, partition)];
-        match verify(broker, &self.transactional_id, self.producer, partitions, self.verification).await.pop() {
+        match broker
+            .transactions
+            .verify(&self.transactional_id, self.producer, partitions, self.verification)
+            .await
+            .pop()
+        {
             Some(ErrorCode::None) => Ok(guard),
             // Errors of the transaction coordinator must not send the client looking for another group coordinator.
             None

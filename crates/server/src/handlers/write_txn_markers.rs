@@ -2,7 +2,7 @@
 //!
 //! - Sent by transaction coordinators, which have ClusterAction, and by `kafka-transactions.sh abort`, for which Alter on the cluster
 //!   is enough (KIP-664).
-//! - The response leaves when every marker is committed or has failed; see `txn_markers` for the errors.
+//! - The response leaves when every marker is committed or has failed; see `transactions/append_markers` for the errors.
 //! - v2: a marker of transaction version 2 needs a higher epoch than the transaction that it ends.
 
 use std::sync::Arc;
@@ -18,7 +18,6 @@ use stream_wire::write_txn_markers::{
 use super::request::Request;
 use crate::broker::Broker;
 use crate::net::Pending;
-use crate::txn_markers;
 
 /// Ends transactions in partitions that this broker leads.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -48,7 +47,7 @@ async fn write_all(broker: &Arc<Broker>, body: &WriteTxnMarkersRequest) -> Vec<E
             let name = if topic.name.len() > limits::TOPIC_NAME_CHARS_MAX { "" } else { &topic.name };
             for index in &topic.partition_indexes {
                 let partition = TopicPartition::new(name, PartitionIndex(*index));
-                writes.push(txn_markers::write(broker, &partition, to_marker(marker)));
+                writes.push(broker.transactions.append_marker(&partition, to_marker(marker)));
                 if writes.len() == limits::TXN_MARKERS_IN_FLIGHT_MAX {
                     for write in writes.drain(..) {
                         errors.push(write.await);

@@ -7,7 +7,7 @@ use crate::broker::Broker;
 
 pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
     let mut findings = Vec::new();
-    if broker.store.is_none() {
+    if broker.store.client.is_none() {
         let topics = image.archived_topics().filter_map(|(name, _)| image.topic(name));
         let partitions = topics.flat_map(|topic| {
             let led = topic.partitions.iter().filter(|(_, partition)| partition.leader == Some(broker.node_id()));
@@ -20,7 +20,7 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
             findings.push(Finding::problem("archive-without-store", "", message).with_partitions(partitions));
         }
     }
-    for group in broker.archive.groups_with_members.lock().iter() {
+    for group in broker.store.archive.groups_with_members.lock().iter() {
         let message = format!(
             "the archive goes on, but group '{group}' has members and does not show its progress; stop them, or change \
              hanzo.archive.group"

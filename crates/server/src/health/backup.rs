@@ -13,9 +13,9 @@ const OVERDUE_INTERVALS: u32 = 3;
 const OVERDUE_MIN: Duration = Duration::from_secs(600);
 
 pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
-    let age_ms = broker.backups.age_ms(broker.clock.wall());
+    let age_ms = broker.store.backups.age_ms(broker.clock.wall());
     let Some((interval, age_ms)) = broker.config.backup_interval.zip(age_ms) else { return Vec::new() };
-    vec![finding(broker.node_id().get(), interval, age_ms, broker.backups.completed_at().is_some())]
+    vec![finding(broker.node_id().get(), interval, age_ms, broker.store.backups.completed_at().is_some())]
 }
 
 fn finding(node: i32, interval: Duration, age_ms: i64, has_backup: bool) -> Finding {

@@ -12,12 +12,13 @@ use crate::coordinator::{Coordinator, Kind};
 const STUCK_AFTER: Duration = Duration::from_secs(10);
 
 pub(crate) fn stuck(broker: &Broker) -> Vec<String> {
-    [stuck_in(broker, &broker.groups), stuck_in(broker, &broker.transactions)].concat()
+    [stuck_in(broker, &broker.groups), stuck_in(broker, &broker.transactions.coordinator)].concat()
 }
 
 pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     let groups = finding(broker, &broker.groups, "these groups can neither join nor commit");
-    let transactions = finding(broker, &broker.transactions, "these transactions can neither begin nor end");
+    let transactions =
+        finding(broker, &broker.transactions.coordinator, "these transactions can neither begin nor end");
     groups.into_iter().chain(transactions).collect()
 }
 

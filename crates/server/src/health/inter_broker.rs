@@ -6,16 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_client::{Connection, Finding};
+use stream_client::Finding;
 use stream_metadata::MetadataImage;
+use stream_rpc::{Call, CallError, Peer, address_of};
 use stream_types::{ErrorCode, Monotonic, NodeId};
+use stream_wire::node_message::MessageKind;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 
 use crate::broker::Broker;
-use crate::broker_links::address_of;
-use crate::peers::MessageKind;
 
 /// The longest wait for another broker.
 const WAIT_MAX: Duration = Duration::from_secs(2);
@@ -40,8 +39,13 @@ pub(crate) async fn findings(broker: &Arc<Broker>, wait: Duration) -> Vec<Findin
     for other in image.unfenced_brokers().map(|other| other.id).filter(|other| *other != broker.node_id()) {
         let (broker, image) = (Arc::clone(broker), Arc::clone(&image));
         checks.spawn(async move {
-            let checked = timeout(wait, check(&broker, &image, other)).await;
-            let reason = checked.unwrap_or_else(|_| Err("it does not respond".to_owned())).err()?;
+            let check = Check { cluster_id: image.cluster_id().to_owned(), node: other };
+            let reason = match broker.router.probe(other, wait, &check).await {
+                Ok(reason) => reason?.to_owned(),
+                Err(_) if address(&broker, &image, other).is_none() => "it advertises no such listener".to_owned(),
+                Err(CallError::TimedOut) => "it does not respond".to_owned(),
+                Err(error) => error.to_string(),
+            };
             Some(finding(&broker, &image, other, &reason))
         });
     }
@@ -51,31 +55,34 @@ pub(crate) async fn findings(broker: &Arc<Broker>, wait: Duration) -> Vec<Findin
     findings
 }
 
-/// Opens a new connection to the inter-broker listener of `other`.
-pub(crate) async fn connect(broker: &Broker, image: &MetadataImage, other: NodeId) -> Result<Connection, String> {
-    let address = address(broker, image, other).ok_or("it advertises no such listener")?;
-    let security = &broker.config.cluster.broker_security;
-    Connection::open(&address, "hanzo-stream-broker", security, WAIT_MAX).await.map_err(|error| error.to_string())
-}
-
 fn address(broker: &Broker, image: &MetadataImage, other: NodeId) -> Option<String> {
     address_of(image, other, &broker.config.inter_broker_listener_name).ok()
 }
 
-async fn check(broker: &Broker, image: &MetadataImage, other: NodeId) -> Result<(), String> {
-    let connection = connect(broker, image, other).await?;
-    if !connection.is_node(image.cluster_id(), other.get(), WAIT_MAX).await.map_err(|error| error.to_string())? {
-        return Err("another node responds there".to_owned());
-    }
-    // A broker's listener checks ClusterAction, and then rejects this kind as invalid.
-    let response =
-        connection.node_message(broker.node_id().get(), MessageKind::Status as i8, Bytes::new(), WAIT_MAX).await;
-    let Err(error) = response else { return Err("that is its controller listener".to_owned()) };
-    match error.code() {
-        Some(ErrorCode::InvalidRequest) => Ok(()),
-        Some(ErrorCode::NotLeaderOrFollower) => Err("that is its controller listener".to_owned()),
-        Some(ErrorCode::ClusterAuthorizationFailed) => Err("the inter-broker user lacks ClusterAction".to_owned()),
-        _ => Err(error.to_string()),
+/// Whether the other end is the broker that it should be, and serves this one. The response is the reason why not.
+struct Check {
+    cluster_id: String,
+    node: NodeId,
+}
+
+impl Call for Check {
+    type Response = Option<&'static str>;
+
+    async fn send(&self, peer: Peer<'_>) -> Result<Self::Response, CallError> {
+        if !peer.connection.is_node(&self.cluster_id, self.node.get(), peer.timeout).await? {
+            return Ok(Some("another node responds there"));
+        }
+        // A broker's listener checks ClusterAction, and then rejects this kind as unknown.
+        match peer.node_message(MessageKind::QuorumStatus, Bytes::new()).await {
+            Err(CallError::Unsupported) => Ok(None),
+            Ok(_) | Err(CallError::Rejected(ErrorCode::NotLeaderOrFollower, _)) => {
+                Ok(Some("that is its controller listener"))
+            }
+            Err(CallError::Rejected(ErrorCode::ClusterAuthorizationFailed, _)) => {
+                Ok(Some("the inter-broker user lacks ClusterAction"))
+            }
+            Err(error) => Err(error),
+        }
     }
 }
 

@@ -4,17 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_client::{ClientError, Connection};
 use stream_quorum::QuorumStatus;
-use stream_types::{ErrorCode, NodeId};
+use stream_rpc::{CallError, ClientId, Content, Peer};
+use stream_types::NodeId;
+use stream_wire::node_message::MessageKind;
 use tokio::task::JoinSet;
 
 use crate::broker::Broker;
 use crate::config::ServerConfig;
-use crate::peers::MessageKind;
 
-/// The kind of NodeMessage that asks about its sender. The response is one byte, 1 if the sender is known.
-pub(crate) const MESSAGE_KIND: i8 = 65;
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// What a voter says. Of several responses the greatest counts.
@@ -27,12 +25,11 @@ pub(super) enum Known {
 }
 
 /// The response to `node`: whether it has a vote or a replica. It needs no active controller.
-pub(crate) fn respond(broker: &Broker, node: NodeId) -> Bytes {
+pub(crate) fn respond(broker: &Broker, node: NodeId) -> bool {
     let image = broker.image();
     let mut partitions = image.topics().iter().flat_map(|topic| topic.partitions.values());
-    let is_known = is_voter(&broker.controller.status(), node)
-        || (image.broker(node).is_some() && partitions.any(|partition| partition.replicas.contains(&node)));
-    Bytes::from(vec![u8::from(is_known)])
+    is_voter(&broker.controller.status(), node)
+        || (image.broker(node).is_some() && partitions.any(|partition| partition.replicas.contains(&node)))
 }
 
 /// Asks all other voters of the configuration at once.
@@ -43,7 +40,7 @@ pub(super) async fn ask_voters(broker: &Arc<Broker>) -> Known {
         requests.spawn(async move {
             match ask(broker.node_id(), &broker.config, &address).await {
                 Ok(true) => Known::Yes,
-                Err(ClientError::NoAnswer { .. }) => Known::Undecided,
+                Err(CallError::TimedOut) => Known::Undecided,
                 // It has not been started, or lets this node in only after its own restart.
                 Ok(false) | Err(_) => Known::No,
             }
@@ -53,16 +50,17 @@ pub(super) async fn ask_voters(broker: &Arc<Broker>) -> Known {
 }
 
 /// Whether the voter at `address` knows `node`.
-pub(crate) async fn ask(node: NodeId, config: &ServerConfig, address: &str) -> Result<bool, ClientError> {
-    let security = &config.cluster.controller_security;
-    let connection = Connection::open(address, "hanzo-stream-node", security, WAIT_MAX).await?;
-    match connection.node_message(node.get(), MESSAGE_KIND, Bytes::new(), WAIT_MAX).await {
-        // An older release, which describes the quorum if it leads it.
-        Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => {
-            let status = connection.node_message(node.get(), MessageKind::Status as i8, Bytes::new(), WAIT_MAX).await?;
+pub(crate) async fn ask(node: NodeId, config: &ServerConfig, address: &str) -> Result<bool, CallError> {
+    let connection =
+        stream_rpc::connect(address, ClientId::Node, &config.cluster.controller_security, WAIT_MAX).await?;
+    let peer = Peer { connection: &connection, sender: node, timeout: WAIT_MAX };
+    match peer.node_message(MessageKind::KnownNode, Bytes::new()).await {
+        // An older release describes the quorum if it leads it.
+        Err(CallError::Unsupported) => {
+            let status = peer.node_message(MessageKind::QuorumStatus, Bytes::new()).await?;
             Ok(serde_json::from_slice::<QuorumStatus>(&status).is_ok_and(|status| is_voter(&status, node)))
         }
-        response => Ok(response?.first() == Some(&1)),
+        response => Ok(bool::decode(response?) == Some(true)),
     }
 }
 

@@ -6,6 +6,7 @@ mod capture;
 mod clock;
 pub(crate) mod coordinators;
 mod damage;
+pub(crate) mod duplicate_broker;
 mod feature_level;
 mod hung_disk;
 pub(crate) mod inter_broker;

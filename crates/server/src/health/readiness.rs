@@ -92,7 +92,7 @@ impl StartProgress {
                 Known::No => self.is_unknown.store(true, Ordering::Release),
                 Known::Undecided => {}
             }
-            if !broker.stopping.goes_on_after(ASK_VOTERS_INTERVAL).await {
+            if !broker.stopping.sleep(ASK_VOTERS_INTERVAL).await {
                 return;
             }
         }
@@ -100,7 +100,7 @@ impl StartProgress {
 
     async fn wait_until_ready(&self, broker: &Broker) {
         let mut committed_at_start = None;
-        while !self.is_ready.load(Ordering::Acquire) && broker.stopping.goes_on_after(POLL_INTERVAL).await {
+        while !self.is_ready.load(Ordering::Acquire) && broker.stopping.sleep(POLL_INTERVAL).await {
             // A restored disk claims a vote too, so the leader must confirm it, and after the own view was taken.
             let own = broker.controller.status();
             if !self.is_in_quorum.load(Ordering::Acquire)

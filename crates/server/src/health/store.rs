@@ -14,7 +14,7 @@ const PROBLEMS_MAX: usize = 10;
 const LAG_MIN: Duration = Duration::from_secs(60);
 
 pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
-    let Some(store) = &broker.store else { return Vec::new() };
+    let Some(store) = &broker.store.client else { return Vec::new() };
     let (node, url, problems) = (broker.node_id(), store.url(), store.problems());
     let mut findings = vec![Finding::note("store", url.to_string(), format!("the object store is {url}"))];
     if let Some(more) = problems.len().checked_sub(PROBLEMS_MAX).filter(|more| *more > 0) {

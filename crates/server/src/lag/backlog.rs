@@ -8,15 +8,15 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use stream_log::disk::file::without_waiting;
 use stream_log::{Kept, ReadError};
-use stream_metadata::MetadataImage;
-use stream_metadata::config_def;
+use stream_metadata::{MetadataImage, config_def};
 use stream_types::lag::GroupOffsets;
 use stream_types::limits::OPEN_TRANSACTION_REPORT_MILLIS;
 use stream_types::{Offset, PartitionIndex, Uuid, WallMillis};
 
+use super::Lag;
 use super::tiered::{self, Oldest};
-use crate::broker::Broker;
-use crate::unread::Unread;
+use super::unread::Unread;
+use crate::context::Context;
 
 /// How long one call reads from the page cache. The smallest lags then wait for a later call.
 const READING_MAX: Duration = Duration::from_secs(1);
@@ -75,19 +75,20 @@ impl Backlog {
 
 /// The backlog at each position; `None` where this broker has no online replica. Waits for no disk, and only briefly for the
 /// object store.
-pub(super) fn measure(broker: &Broker, positions: &[Position]) -> Vec<Option<Backlog>> {
-    let (image, now) = (broker.image(), broker.clock.now());
-    broker.unread.expire(now.monotonic);
-    let held = positions.iter().enumerate().filter_map(|(index, position)| Some((index, offsets(broker, position)?)));
+pub(super) fn measure(lag: &Lag, positions: &[Position]) -> Vec<Option<Backlog>> {
+    let context = &*lag.context;
+    let (image, now) = (context.image(), context.clock.now());
+    lag.unread.expire(now.monotonic);
+    let held = positions.iter().enumerate().filter_map(|(index, position)| Some((index, offsets(context, position)?)));
     let mut held: Vec<(usize, (Backlog, Unread))> = held.collect();
     held.sort_by_key(|(_, (backlog, _))| Reverse(backlog.lag));
     let (mut backlogs, mut cold, mut retentions) = (vec![None; positions.len()], Vec::new(), HashMap::new());
-    let oldest = tiered::oldest(broker, &image, held.iter_mut().map(|(_, (_, unread))| unread).collect());
+    let oldest = tiered::oldest(lag, &image, held.iter_mut().map(|(_, (_, unread))| unread).collect());
     let age = |timestamp: Option<i64>| timestamp.map(|written| seconds_between(written, now.wall.0).max(0.0));
     for ((index, (mut backlog, unread)), oldest) in held.into_iter().zip(oldest) {
         let retention = retentions.entry(unread.reader.topic_id());
-        let retention = *retention.or_insert_with_key(|topic_id| Retention::of(broker, &image, *topic_id));
-        let may_read = broker.clock.monotonic().since(now.monotonic) < READING_MAX;
+        let retention = *retention.or_insert_with_key(|topic_id| Retention::of(context, &image, *topic_id));
+        let may_read = context.clock.monotonic().since(now.monotonic) < READING_MAX;
         if let Oldest::Remote { timestamp, kept } = oldest {
             backlog.age_seconds = age(timestamp);
             retention.set_margins(&mut backlog, kept, now.wall);
@@ -99,7 +100,7 @@ pub(super) fn measure(broker: &Broker, positions: &[Position]) -> Vec<Option<Bac
             if !matches!(oldest, Oldest::Local) {
                 return Ok(());
             }
-            match broker.unread.first(&unread, may_read).transpose()? {
+            match lag.unread.first(&unread, may_read).transpose()? {
                 Some(Some(first)) => {
                     backlog.age_seconds = age(first.timestamp);
                     retention.set_margins(&mut backlog, unread.reader.kept(first.offset)?, now.wall);
@@ -114,13 +115,13 @@ pub(super) fn measure(broker: &Broker, positions: &[Position]) -> Vec<Option<Bac
         }
         backlogs[index] = Some(backlog);
     }
-    broker.unread.read_later(cold);
+    lag.unread.read_later(cold);
     backlogs
 }
 
 /// The part of a backlog that is in memory, and where to read the rest.
-fn offsets(broker: &Broker, position: &Position) -> Option<(Backlog, Unread)> {
-    let partition = broker.partitions.get(position.topic_id, position.partition)?;
+fn offsets(context: &Context, position: &Position) -> Option<(Backlog, Unread)> {
+    let partition = context.partitions.get(position.topic_id, position.partition)?;
     let reader = Arc::clone(partition.online_reader().ok()?);
     let is_leader = partition.is_settled();
     let (log_start, high_watermark) = (reader.log_start(), reader.high_watermark());
@@ -128,7 +129,7 @@ fn offsets(broker: &Broker, position: &Position) -> Option<(Backlog, Unread)> {
         GroupOffsets { committed: position.offset.get(), log_start: log_start.get(), end: high_watermark.get() };
     let [left, deleted] = [offsets.left(), offsets.deleted()].map(|range| Offset(range.start)..Offset(range.end));
     let lag = offsets.lag();
-    let now = broker.clock.wall().0;
+    let now = context.clock.wall().0;
     let open_transaction = reader
         .oldest_open_transaction()
         .filter(|open| left.start <= open.first_offset.max(log_start))
@@ -150,9 +151,9 @@ pub(crate) struct Retention {
 }
 
 impl Retention {
-    pub(crate) fn of(broker: &Broker, image: &MetadataImage, topic_id: Uuid) -> Retention {
+    pub(crate) fn of(context: &Context, image: &MetadataImage, topic_id: Uuid) -> Retention {
         let Some(topic) = image.topics().by_id(topic_id) else { return Retention::default() };
-        let config = config_def::effective_topic_config(image, &broker.static_config, &topic.name);
+        let config = config_def::effective_topic_config(image, &context.static_config, &topic.name);
         let limit = |value: i64| (config.cleanup_policy.delete && value >= 0).then_some(value);
         Retention { millis: limit(config.retention_ms), bytes: limit(config.retention_bytes) }
     }

@@ -5,8 +5,9 @@
 //! - Without a response from the leader the lag is unknown, and so is every total that would include it.
 
 mod backlog;
-pub(crate) mod remote;
+mod remote;
 mod tiered;
+mod unread;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -16,15 +17,26 @@ use std::time::Duration;
 use stream_metadata::MetadataImage;
 use stream_types::NodeId;
 
-use crate::broker::Broker;
+use crate::context::Context;
 use crate::coordinator::Committed;
+use crate::store::StoreState;
 use remote::Requests;
+use unread::UnreadRecords;
 
 pub(crate) use backlog::{Backlog, Position, Retention};
+pub(crate) use remote::BacklogsRequest;
 
 /// Together well below Prometheus' default scrape timeout of 10 seconds.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(3);
 const FOLLOWER_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// Measures backlogs, on this broker and on the others.
+#[derive(Debug)]
+pub(crate) struct Lag {
+    context: Arc<Context>,
+    store: Arc<StoreState>,
+    unread: Arc<UnreadRecords>,
+}
 
 /// How far a group is behind in one partition.
 #[derive(Clone, PartialEq, Debug)]
@@ -39,7 +51,7 @@ pub(crate) struct GroupLag {
     pub(crate) backlog: Option<Backlog>,
 }
 
-/// The result of [`report`].
+/// The result of [`Lag::report`].
 #[derive(Debug)]
 pub(crate) struct Report {
     /// The largest lag first.
@@ -48,67 +60,76 @@ pub(crate) struct Report {
     pub(crate) waited: Duration,
 }
 
-/// The lag at each committed offset. Waits for other brokers and for no disk. Blocks: not for tasks.
-pub(crate) fn report(broker: &Arc<Broker>, committed: Vec<Committed>) -> Report {
-    report_without(broker, committed, &[])
-}
+impl Lag {
+    pub(crate) fn new(context: Arc<Context>, store: Arc<StoreState>) -> Lag {
+        Lag { context, store, unread: Arc::default() }
+    }
 
-/// As [`report`], without waiting for brokers that are known to be `unreachable`.
-pub(crate) fn report_without(broker: &Arc<Broker>, committed: Vec<Committed>, unreachable: &[NodeId]) -> Report {
-    let image = broker.image();
-    let (mut requests, mut rows) = (Requests::new(), Vec::new());
-    for Committed { group, topic, topic_id, partition, offset } in committed {
-        // The offset may belong to a deleted topic of the same name.
-        let Some(known) = image.topic(&topic).filter(|known| topic_id.is_zero() || known.id == topic_id) else {
-            continue;
-        };
-        let Some(assigned) = known.partition(partition) else { continue };
-        let position = Position { topic_id: known.id, partition, offset };
-        if let Some(leader) = assigned.leader.filter(|leader| !unreachable.contains(leader)) {
-            requests.entry(leader).or_default().insert(position);
-        }
-        rows.push((group, topic, position));
+    /// The lag at each committed offset. Waits for other brokers and for no disk. Blocks: not for tasks.
+    pub(crate) fn report(&self, committed: Vec<Committed>) -> Report {
+        self.report_without(committed, &[])
     }
-    let (found, mut waited) = remote::collect(broker, requests, LEADER_WAIT_MAX);
-    let mut backlogs: HashMap<Position, Backlog> = found.into_iter().filter(|(_, backlog)| backlog.is_leader).collect();
-    waited += confirm_losses(broker, &image, &mut backlogs, unreachable);
-    let lags = rows.into_iter().map(|(group, topic, position)| GroupLag {
-        group,
-        topic,
-        partition: Some(position.partition.get()),
-        committed: position.offset.get(),
-        backlog: backlogs.get(&position).copied(),
-    });
-    Report { lags: largest_first(lags.collect()), waited }
-}
 
-/// A leader that got its replica after a deletion does not know which deleted offsets had no record. An older replica does.
-fn confirm_losses(
-    broker: &Arc<Broker>,
-    image: &MetadataImage,
-    backlogs: &mut HashMap<Position, Backlog>,
-    unreachable: &[NodeId],
-) -> Duration {
-    let mut requests = Requests::new();
-    for (position, _) in backlogs.iter().filter(|(_, backlog)| backlog.lost > Some(0)) {
-        let topic = image.topics().by_id(position.topic_id);
-        let Some(partition) = topic.and_then(|topic| topic.partition(position.partition)) else { continue };
-        for follower in
-            partition.isr.iter().filter(|replica| Some(**replica) != partition.leader && !unreachable.contains(replica))
-        {
-            requests.entry(*follower).or_default().insert(*position);
+    /// As [`Lag::report`], without waiting for brokers that are known to be `unreachable`.
+    pub(crate) fn report_without(&self, committed: Vec<Committed>, unreachable: &[NodeId]) -> Report {
+        let image = self.context.image();
+        let (mut requests, mut rows) = (Requests::new(), Vec::new());
+        for Committed { group, topic, topic_id, partition, offset } in committed {
+            // The offset may belong to a deleted topic of the same name.
+            let Some(known) = image.topic(&topic).filter(|known| topic_id.is_zero() || known.id == topic_id) else {
+                continue;
+            };
+            let Some(assigned) = known.partition(partition) else { continue };
+            let position = Position { topic_id: known.id, partition, offset };
+            if let Some(leader) = assigned.leader.filter(|leader| !unreachable.contains(leader)) {
+                requests.entry(leader).or_default().insert(position);
+            }
+            rows.push((group, topic, position));
         }
+        let (found, mut waited) = self.collect(requests, LEADER_WAIT_MAX);
+        let mut backlogs: HashMap<Position, Backlog> =
+            found.into_iter().filter(|(_, backlog)| backlog.is_leader).collect();
+        waited += self.confirm_losses(&image, &mut backlogs, unreachable);
+        let lags = rows.into_iter().map(|(group, topic, position)| GroupLag {
+            group,
+            topic,
+            partition: Some(position.partition.get()),
+            committed: position.offset.get(),
+            backlog: backlogs.get(&position).copied(),
+        });
+        Report { lags: largest_first(lags.collect()), waited }
     }
-    let (found, waited) = remote::collect(broker, requests, FOLLOWER_WAIT_MAX);
-    for (position, follower) in found {
-        if let Some(leader) = backlogs.get_mut(&position)
-            && follower.log_start >= leader.log_start
-            && follower.lost.is_some()
-        {
-            leader.lost = leader.lost.min(follower.lost);
+
+    /// A leader that got its replica after a deletion does not know which deleted offsets had no record. An older replica does.
+    fn confirm_losses(
+        &self,
+        image: &MetadataImage,
+        backlogs: &mut HashMap<Position, Backlog>,
+        unreachable: &[NodeId],
+    ) -> Duration {
+        let mut requests = Requests::new();
+        for (position, _) in backlogs.iter().filter(|(_, backlog)| backlog.lost > Some(0)) {
+            let topic = image.topics().by_id(position.topic_id);
+            let Some(partition) = topic.and_then(|topic| topic.partition(position.partition)) else { continue };
+            for follower in partition
+                .isr
+                .iter()
+                .filter(|replica| Some(**replica) != partition.leader && !unreachable.contains(replica))
+            {
+                requests.entry(*follower).or_default().insert(*position);
+            }
         }
+        let (found, waited) = self.collect(requests, FOLLOWER_WAIT_MAX);
+        for (position, follower) in found {
+            if let Some(leader) = backlogs.get_mut(&position)
+                && follower.log_start >= leader.log_start
+                && follower.lost.is_some()
+            {
+                leader.lost = leader.lost.min(follower.lost);
+            }
+        }
+        waited
     }
-    waited
 }
 
 /// The total of each group.

@@ -6,8 +6,8 @@ use stream_log::Kept;
 use stream_metadata::MetadataImage;
 use stream_store::read::RemoteBacklog;
 
-use crate::broker::Broker;
-use crate::unread::Unread;
+use super::Lag;
+use super::unread::Unread;
 
 /// How long one measurement waits for the store. Slower lookups serve a later one.
 const WAIT_MAX: Duration = Duration::from_millis(250);
@@ -24,9 +24,9 @@ pub(super) enum Oldest {
 }
 
 /// One result for each backlog. Where the store has only markers left, the backlog's start moves past them.
-pub(super) fn oldest(broker: &Broker, image: &MetadataImage, mut unread: Vec<&mut Unread>) -> Vec<Oldest> {
+pub(super) fn oldest(lag: &Lag, image: &MetadataImage, mut unread: Vec<&mut Unread>) -> Vec<Oldest> {
     let mut oldest = vec![Oldest::Local; unread.len()];
-    let Some(reader) = broker.remote_reads.reader() else { return oldest };
+    let Some(reader) = lag.store.remote_reads.reader() else { return oldest };
     let (mut indexes, mut positions) = (Vec::new(), Vec::new());
     for (index, Unread { reader: log, partition, left, .. }) in unread.iter().map(|unread| &**unread).enumerate() {
         let local_start = log.local_start();
@@ -34,8 +34,8 @@ pub(super) fn oldest(broker: &Broker, image: &MetadataImage, mut unread: Vec<&mu
             continue;
         }
         oldest[index] = Oldest::Unknown;
-        let partition = broker.partitions.get(log.topic_id(), *partition);
-        if let Some((_, source)) = partition.and_then(|partition| broker.remote_reads.source(image, &partition)) {
+        let partition = lag.context.partitions.get(log.topic_id(), *partition);
+        if let Some((_, source)) = partition.and_then(|partition| lag.store.remote_reads.source(image, &partition)) {
             indexes.push(index);
             positions.push((source, left.start));
         }

@@ -18,7 +18,6 @@ use super::set_aside::SetAsidePruner;
 use crate::broker::Broker;
 use crate::config::FlushPolicy;
 use crate::partitions::Partition;
-use crate::txn_markers;
 
 /// While a disk is full, old segments are looked for this often.
 const RETENTION_WHILE_FULL: Duration = Duration::from_secs(10);
@@ -112,7 +111,7 @@ impl Maintainer {
                     }
                     Task::Idle => {
                         self.rest();
-                        txn_markers::abort_abandoned(&self.broker);
+                        self.broker.transactions.abort_abandoned();
                     }
                     Task::Syncs => self.sync_due(),
                     Task::AllSyncs => self.sync_all(),

@@ -4,8 +4,8 @@ use stream_metadata::MetadataImage;
 
 use super::families::Kind;
 use super::series::Series;
-use crate::archive_status::ArchiveCounts;
 use crate::broker::Broker;
+use crate::store::ArchiveCounts;
 
 /// One archived topic on this broker.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -25,7 +25,7 @@ pub(super) fn take(broker: &Broker, image: &MetadataImage) -> Vec<ArchivedTopic>
             let archived = image.archive_progress(topic.id, *index).offset.max(reader.log_start());
             u64::try_from(reader.last_stable_offset().get() - archived.get()).ok()
         });
-        let counts = broker.archive.counts.lock().get(&topic.id).copied().unwrap_or_default();
+        let counts = broker.store.archive.counts.lock().get(&topic.id).copied().unwrap_or_default();
         ArchivedTopic { name: topic.name.to_string(), counts, pending: pending.sum() }
     });
     topics.collect()

@@ -11,8 +11,8 @@ pub(crate) struct BackupMetrics {
 
 impl BackupMetrics {
     pub(super) fn take(broker: &Broker) -> BackupMetrics {
-        let age_seconds = broker.backups.age_ms(broker.clock.wall()).map(|millis| millis as f64 / 1000.0);
-        BackupMetrics { age_seconds, uploaded_bytes: age_seconds.map(|_| broker.backups.uploaded_bytes()) }
+        let age_seconds = broker.store.backups.age_ms(broker.clock.wall()).map(|millis| millis as f64 / 1000.0);
+        BackupMetrics { age_seconds, uploaded_bytes: age_seconds.map(|_| broker.store.backups.uploaded_bytes()) }
     }
 
     pub(super) fn write(&self, families: &mut Families) {

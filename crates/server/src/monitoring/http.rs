@@ -1,4 +1,4 @@
-//! The HTTP listener: metrics and health of this broker, and its console. Who may ask for them is in `http_access`.
+//! The HTTP listener: metrics and health of this broker, and its console. Who may ask for them is in `http/access`.
 //!
 //! A port that nobody named and that is taken is a warning, and the broker runs without; a named one is an error.
 
@@ -17,7 +17,7 @@ use crate::broker::Broker;
 use crate::config::{HTTP_LISTENER, HttpListener, ServerConfig};
 use crate::console::ConsoleAuthenticator;
 use crate::health::readiness::StartProgress;
-use crate::http_access::HttpAccess;
+use crate::http::access::HttpAccess;
 use crate::net::{HttpBodies, ListenerTls};
 
 /// Binds `hanzo.http.listener`, if it is on and free.
@@ -72,7 +72,7 @@ pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, registry: Op
     tokio::spawn(async move {
         tokio::select! {
             () = ticking.metrics.keep_ticking() => {}
-            () = ticking.stopping.asked() => {}
+            () = ticking.stopping.requested() => {}
         }
     });
     if let Some(sockets) = sockets {
@@ -91,14 +91,14 @@ pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, registry: Op
         tokio::spawn(async move {
             tokio::select! {
                 () = keep_history(&noting) => {}
-                () = noting.stopping.asked() => {}
+                () = noting.stopping.requested() => {}
             }
         });
         let (backend, stopping) = (Arc::clone(&health), Arc::clone(broker));
         let site = Site::Broker(backend, Arc::new(ConsoleAuthenticator::new(broker, tls.clone(), registry)));
         let tls = tls.map(|tls| tls as Arc<dyn Tls>);
         tokio::spawn(async move {
-            let shutdown = async move { stopping.stopping.asked().await };
+            let shutdown = async move { stopping.stopping.requested().await };
             if let Err(error) = stream_http::serve(sockets, tls, site, shutdown).await {
                 tracing::error!("the HTTP listener failed: {error}");
             }

@@ -108,7 +108,7 @@ impl Groups {
         }
         let census = broker.groups.census();
         self.generations = census.generations;
-        let report = lag::report(broker, census.committed);
+        let report = broker.lag.report(census.committed);
         let totals = lag::by_group(&report.lags);
         let values = |value: fn(Backlog) -> Option<f64>| -> Vec<(Box<str>, f32)> {
             totals

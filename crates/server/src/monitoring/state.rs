@@ -15,7 +15,6 @@ use super::tiering::TieringMetrics;
 use crate::broker::Broker;
 use crate::coordinator::Census;
 use crate::health::open_transactions;
-use crate::lag;
 
 /// What the broker knows now. Waits for the coordinators, for the leaders of their groups' partitions, and for no disk.
 pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
@@ -27,7 +26,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         brokers: image.unfenced_brokers().count(),
         health: HealthGauges::take(broker, &image),
         store: StoreMetrics::take(broker),
-        remote_reads: broker.remote_reads.stats(),
+        remote_reads: broker.store.remote_reads.stats(),
         backup: BackupMetrics::take(broker),
         capture: broker.capture.get().map(stream_capture::Capture::stats),
         rest: broker.rest.get().map(stream_capture::Rest::stats),
@@ -36,7 +35,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         schemas: broker.schemas.registry().schema_count(),
         topics: image.topics().iter().map(|topic| ((&*topic.name).into(), topic.partitions.len())).collect(),
         refused_connections: broker.admission.refused().collect(),
-        misfits: broker.problems.counts(),
+        misfits: broker.validation.invalid_records.counts(),
         archives: super::archive::take(broker, &image),
         audit: broker.audit.count(),
         memory: memory(broker),
@@ -56,7 +55,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
     let mut census = broker.groups.census();
     state.groups = std::mem::take(&mut census.states).into_iter().collect();
     state.waiting = waiting(broker, &census);
-    state.group_lags = lag::report(broker, census.committed).lags;
+    state.group_lags = broker.lag.report(census.committed).lags;
     state
 }
 

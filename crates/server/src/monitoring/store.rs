@@ -13,7 +13,7 @@ pub(crate) struct StoreMetrics {
 
 impl StoreMetrics {
     pub(super) fn take(broker: &Broker) -> StoreMetrics {
-        let Some(store) = &broker.store else { return StoreMetrics::default() };
+        let Some(store) = &broker.store.client else { return StoreMetrics::default() };
         let now = broker.clock.wall();
         StoreMetrics {
             errors: Task::ALL.map(|task| (task, store.errors(task))).into(),

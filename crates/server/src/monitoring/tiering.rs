@@ -27,7 +27,7 @@ impl TieringMetrics {
         if !broker.static_config.has_tiered_storage() {
             return TieringMetrics::default();
         }
-        let (image, status) = (broker.image(), &broker.tiering);
+        let (image, status) = (broker.image(), &broker.store.tiering);
         let mut topics = BTreeMap::<String, TopicFigures>::new();
         for (led, backlog) in status.backlogs() {
             let range = image.tiered(led.key.topic_id, led.key.partition).unwrap_or_default();

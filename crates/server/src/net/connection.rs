@@ -243,7 +243,7 @@ impl<S: Service> Connection<S> {
             tokio::select! {
                 reason = closer.closed() => Event::Asked(reason),
                 () = service.disconnect().notified(), if !is_controller => Event::Asked("the broker is unavailable".into()),
-                () = stopping.asked() => Event::ShuttingDown,
+                () = stopping.requested() => Event::ShuttingDown,
             }
         };
         tokio::pin!(check, end);

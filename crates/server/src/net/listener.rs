@@ -95,7 +95,7 @@ async fn accept<S: Service>(socket: TcpListener, info: Arc<ListenerInfo>, servic
     loop {
         let accepted = tokio::select! {
             accepted = socket.accept() => accepted,
-            () = service.stopping().asked() => return,
+            () = service.stopping().requested() => return,
         };
         match accepted {
             Ok((stream, peer)) => match leave_some_for_logs(stream, service.admission()).await {

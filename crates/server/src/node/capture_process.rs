@@ -63,7 +63,7 @@ async fn serve(arguments: Arguments, config: CaptureProcessConfig, mut client: C
     net::watch_certificates(tls.as_slice(), &[], Clock::start(), &stopping);
     (client.timeout, client.request_timeout) = (Capture::COMMIT_WAIT_MAX, Capture::COMMIT_WAIT_MAX);
     client.client_id = USER.to_owned();
-    let descriptors = crate::capture::descriptors();
+    let descriptors = crate::http::capture::descriptors();
     let memory = HttpMemory::new(config.memory_bytes, descriptors - descriptors / RESERVED_DESCRIPTORS_PART, drop);
     let (listener, tokens) = ((sockets, tls.map(|tls| tls as Arc<dyn Tls>)), Tokens::parse(&config.tokens));
     let capture = Arc::new(Capture::start(listener, config.capture.service, tokens, Client::new(client), memory));
@@ -74,7 +74,7 @@ async fn serve(arguments: Arguments, config: CaptureProcessConfig, mut client: C
         tokio::spawn(reload_tokens(arguments, config.tokens, Arc::clone(&capture), stopping.clone()));
     }
     signals.wait(std::future::pending(), false).await;
-    stopping.ask();
+    stopping.request();
     capture.stop().await;
     tracing::info!("stopped");
     Ok(())
@@ -88,7 +88,7 @@ async fn bind(endpoint: &Endpoint) -> Result<Sockets, StartError> {
 async fn reload_tokens(arguments: Arguments, tokens: String, capture: Arc<Capture>, stopping: Stopping) {
     let mut applied = Ok(tokens);
     let mut previous = applied.clone();
-    while stopping.goes_on_after(RELOAD_INTERVAL).await {
+    while stopping.sleep(RELOAD_INTERVAL).await {
         let arguments = arguments.clone();
         let load = move || {
             CaptureProcessConfig::load(&arguments).map(|config| config.tokens).map_err(|error| error.to_string())

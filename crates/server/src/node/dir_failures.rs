@@ -26,7 +26,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
     loop {
         tokio::select! {
             () = broker.log_dirs.failure() => {}
-            () = broker.stopping.asked() => return,
+            () = broker.stopping.requested() => return,
         }
         let offline = broker.log_dirs.offline();
         let new: Vec<_> = offline.iter().filter(|dir| !known.contains(dir)).cloned().collect();
@@ -65,7 +65,7 @@ fn give_up(broker: &Broker) {
         partition.refuse_waiting();
     }
     broker.groups.lose(&partitions);
-    broker.transactions.lose(&partitions);
+    broker.transactions.coordinator.lose(&partitions);
 }
 
 /// Tells the controller until it has taken it: while the broker is not registered yet, or there is no controller, it does not.
@@ -84,7 +84,7 @@ async fn tell_controller(broker: Arc<Broker>, failed: Vec<FailedDir>) {
         if let Ok(Reply::OfflineLogDirs(Ok(_))) = broker.controller.submit(Command::OfflineLogDirs(command)).await {
             return;
         }
-        if !broker.stopping.goes_on_after(TELL_AGAIN).await {
+        if !broker.stopping.sleep(TELL_AGAIN).await {
             return;
         }
     }

@@ -11,9 +11,9 @@ pub(super) fn start(broker: &Arc<Broker>) {
     if !broker.tokens.are_on() {
         return;
     }
-    let (broker, interval) = (Arc::clone(broker), broker.config.tokens.check_interval);
-    tokio::spawn(async move {
-        while broker.stopping.goes_on_after(interval).await {
+    let (context, broker, interval) = (&broker.context, Arc::clone(broker), broker.config.tokens.check_interval);
+    context.spawn("token expiry", async move {
+        while broker.stopping.sleep(interval).await {
             match broker.controller.submit(Command::RemoveExpiredTokens).await {
                 Ok(Reply::RemoveExpiredTokens(ids)) => {
                     for id in ids {

@@ -10,15 +10,15 @@ use stream_types::{PartitionIndex, Uuid};
 
 use super::membership::step_aside;
 use crate::broker::Broker;
-use crate::leader_logs::{self, Query};
 use crate::partitions::Partition;
+use crate::replication::leader_logs::{self, Query};
 
 /// The file systems are asked as often.
 const LOOK: Duration = Duration::from_secs(1);
 
 /// Has others take over, until the broker stops.
 pub(super) async fn watch(broker: Arc<Broker>) {
-    while broker.stopping.goes_on_after(LOOK).await {
+    while broker.stopping.sleep(LOOK).await {
         if !broker.disk_space.is_any_full() {
             continue;
         }

@@ -25,7 +25,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
     loop {
         tokio::select! {
             () = broker.disk_watch.still_hung.notified() => {}
-            () = broker.stopping.asked() => return,
+            () = broker.stopping.requested() => return,
         }
         if broker.disk_watch.is_hung()
             && let Some(fenced_at) = fence(&broker).await
@@ -40,7 +40,7 @@ async fn fence(broker: &Broker) -> Option<i64> {
     resign(broker);
     let (image, broker_id) = (broker.image(), broker.node_id());
     if image.broker(broker_id)?.fenced {
-        return Some(broker.image_offset());
+        return Some(broker.metadata.offset());
     }
     if !shares_an_isr(broker) {
         return None;
@@ -70,12 +70,12 @@ async fn withdraw(broker: &Broker, fenced_at: i64) {
     let watch = &broker.disk_watch;
     watch.set_withdrawn(true);
     watch.disconnect.notify_waiters();
-    while watch.is_hung() || broker.image_offset() < fenced_at {
+    while watch.is_hung() || broker.metadata.offset() < fenced_at {
         if watch.is_hung() {
             // An UnfenceBroker that was already on its way may have taken effect, or this node may have been elected.
             fence(broker).await;
         }
-        if !broker.stopping.goes_on_after(POLL_INTERVAL).await {
+        if !broker.stopping.sleep(POLL_INTERVAL).await {
             return;
         }
     }

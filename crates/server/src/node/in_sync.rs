@@ -13,7 +13,7 @@ use crate::partitions::Partition;
 /// Maintains the ISRs of the partitions that this broker leads, until it stops.
 pub(super) async fn keep(broker: Arc<Broker>, mut to_review: mpsc::Receiver<Arc<Partition>>) {
     let mut proposer = IsrProposer::new(broker.config.cluster.replica_lag_max);
-    while !broker.stopping.is_asked() {
+    while !broker.stopping.is_requested() {
         while let Ok(partition) = to_review.try_recv() {
             proposer.review(key(&partition));
         }
@@ -30,7 +30,7 @@ pub(super) async fn keep(broker: Arc<Broker>, mut to_review: mpsc::Receiver<Arc<
             Some(partition) = to_review.recv() => proposer.review(key(&partition)),
             () = broker.replication.has_joined.notified() => proposer.review_all(),
             () = tokio::time::sleep(wait) => {}
-            () = broker.stopping.asked() => {}
+            () = broker.stopping.requested() => {}
         }
     }
 }

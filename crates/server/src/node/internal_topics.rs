@@ -15,7 +15,7 @@ pub(super) async fn grow(broker: Arc<Broker>, is_new: bool) {
     let replication_factor = usize::try_from(broker.config.offsets.replication_factor).unwrap_or(1);
     let mut growth = InternalTopicGrowth::new(replication_factor, &broker.image(), is_new.then(|| broker.node_id()))
         .with_transactions(usize::try_from(broker.config.transactions.replication_factor).unwrap_or(1));
-    while broker.stopping.goes_on_after(INTERVAL).await {
+    while broker.stopping.sleep(INTERVAL).await {
         let image = broker.image();
         let Some(command) = growth.poll(&image) else { continue };
         if let Ok(Reply::GrowInternalTopics(count)) =

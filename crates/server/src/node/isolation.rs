@@ -18,7 +18,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the broker stops.
 pub(super) async fn watch(broker: Arc<Broker>) {
-    while broker.stopping.goes_on_after(INTERVAL).await {
+    while broker.stopping.sleep(INTERVAL).await {
         let is_isolated = broker.controller.leaderless_for() >= broker.config.cluster.session_timeout
             && others_may_elect(&broker).await;
         if is_isolated && !broker.is_isolated.load(Ordering::Relaxed) {

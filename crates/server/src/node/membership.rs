@@ -9,10 +9,10 @@ use stream_metadata::controller::{
     ElectLeaders, ElectionType, RegisterBroker, ShutDownBroker, StepAside, UnfenceBroker,
 };
 use stream_metadata::{Command, MetadataImage, Reply};
+use stream_rpc::join_address;
 use stream_types::{PartitionIndex, Uuid};
 
 use crate::broker::Broker;
-use crate::peers::join_address;
 use crate::telemetry::logging::last_words;
 
 /// Between two looks at whether this broker is fenced, where no news of the metadata come.
@@ -35,7 +35,7 @@ pub(super) async fn stay(broker: Arc<Broker>, registration: RegisterBroker) {
         tokio::select! {
             _ = applied.changed() => {}
             () = tokio::time::sleep(LOOK) => {}
-            () = broker.stopping.asked() => return,
+            () = broker.stopping.requested() => return,
         }
     }
 }
@@ -114,7 +114,7 @@ async fn no_controller(broker: &Broker) {
 /// Gives partitions back to their preferred leaders, in time and while this node is the active controller.
 pub(super) async fn rebalance(broker: Arc<Broker>) {
     let Some(interval) = broker.config.cluster.rebalance_interval else { return };
-    while broker.stopping.goes_on_after(interval).await {
+    while broker.stopping.sleep(interval).await {
         if broker.controller.is_active() && !broker.controller.is_alone() {
             let command = ElectLeaders { election: ElectionType::Preferred, partitions: None };
             // Those that cannot lead now have their turn the next time.

@@ -1,6 +1,5 @@
 //! One node: how it starts and stops, and what it does with committed metadata. It alone knows everybody.
 
-mod audit_topic;
 mod capture_process;
 mod check;
 mod dir_failures;

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 
 use stream_metadata::controller::RegisterBroker;
+use stream_rpc::RouterSettings;
+use stream_rpc::quorum::PeerSettings;
 use stream_types::NodeId;
 use tokio::sync::mpsc;
 
@@ -15,8 +17,8 @@ use crate::config::ServerConfig;
 use crate::data_dir::DataDir;
 use crate::net::{self, BoundListener};
 use crate::partitions::{DiskSpace, LogDirs, Partition};
-use crate::peers::PeerSettings;
 use crate::replication::{FetchSettings, Replication};
+use crate::tasks;
 
 /// How the other nodes are reached, and this one by them.
 pub(super) fn peer_settings(config: &ServerConfig) -> PeerSettings {
@@ -31,6 +33,11 @@ pub(super) fn peer_settings(config: &ServerConfig) -> PeerSettings {
         addresses,
         security: config.cluster.controller_security.clone(),
     }
+}
+
+pub(super) fn router_settings(config: &ServerConfig) -> RouterSettings {
+    let (listener, security) = (config.inter_broker_listener_name.clone(), config.cluster.broker_security.clone());
+    RouterSettings { node_id: config.node_id, listener, security }
 }
 
 /// Following others, with the partitions whose in-sync replicas are to be looked at.
@@ -62,8 +69,8 @@ pub(super) fn meet(broker: &Arc<Broker>, listeners: Vec<BoundListener>) -> Vec<B
     if broker.controller.started_alone() {
         return listeners;
     }
-    tokio::spawn(broker.controller.clone().discover_voters(broker.image().cluster_id().to_owned()));
-    broker.controller.ask_for_messages();
+    broker.spawn("voter discovery", broker.controller.clone().discover_voters(broker.image().cluster_id().to_owned()));
+    broker.controller.start_polling();
     let (controllers, clients): (Vec<_>, Vec<_>) = listeners.into_iter().partition(BoundListener::is_controller);
     controllers.into_iter().for_each(|listener| listener.start(broker));
     clients
@@ -76,20 +83,20 @@ pub(super) async fn join(
     registration: Option<RegisterBroker>,
     to_review: mpsc::Receiver<Arc<Partition>>,
 ) {
-    tokio::spawn(in_sync::keep(Arc::clone(broker), to_review));
+    tasks::spawn_draining("ISR changes", in_sync::keep(Arc::clone(broker), to_review));
     if let Some(registration) = registration {
-        tokio::spawn(membership::stay(Arc::clone(broker), registration));
-        tokio::spawn(super::isolation::watch(Arc::clone(broker)));
-        tokio::spawn(super::reassigned::watch(Arc::clone(broker)));
-        tokio::spawn(super::voter_clocks::watch(Arc::clone(broker)));
-        tokio::spawn(super::report_logs::run(Arc::clone(broker)));
-        tokio::spawn(internal_topics::grow(Arc::clone(broker), data_dir.is_new));
+        broker.spawn("registration", membership::stay(Arc::clone(broker), registration));
+        broker.spawn("isolation check", super::isolation::watch(Arc::clone(broker)));
+        broker.spawn("reassigned logs", super::reassigned::watch(Arc::clone(broker)));
+        broker.spawn("voter clocks", super::voter_clocks::watch(Arc::clone(broker)));
+        broker.spawn("log reports", super::report_logs::run(Arc::clone(broker)));
+        broker.spawn("internal topic growth", internal_topics::grow(Arc::clone(broker), data_dir.is_new));
     }
-    tokio::spawn(full_dirs::watch(Arc::clone(broker)));
-    tokio::spawn(super::hung_disk::watch(Arc::clone(broker)));
-    tokio::spawn(repair::watch(Arc::clone(broker)));
-    tokio::spawn(relocate::watch(Arc::clone(broker)));
-    tokio::spawn(membership::rebalance(Arc::clone(broker)));
-    tokio::spawn(crate::handlers::probe_overdue_brokers(Arc::clone(broker)));
+    broker.spawn("full log directories", full_dirs::watch(Arc::clone(broker)));
+    broker.spawn("hung disk check", super::hung_disk::watch(Arc::clone(broker)));
+    broker.spawn("log repair", repair::watch(Arc::clone(broker)));
+    broker.spawn("log relocation", relocate::watch(Arc::clone(broker)));
+    broker.spawn("leader rebalance", membership::rebalance(Arc::clone(broker)));
+    broker.spawn("overdue brokers", crate::handlers::probe_overdue_brokers(Arc::clone(&broker.context)));
     super::register::wait_until_unfenced(broker).await;
 }

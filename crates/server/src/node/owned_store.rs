@@ -6,16 +6,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_client::Connection;
 use stream_remote::backup::MANIFESTS;
+use stream_rpc::{CallError, ClientId, Peer};
 use stream_store::{Store, StoreError};
 use stream_types::NodeId;
+use stream_wire::node_message::MessageKind;
 use tokio::task::JoinSet;
 
 use super::patience::Patience;
 use crate::config::ServerConfig;
 use crate::data_dir;
-use crate::peers::MessageKind;
 
 /// The time limit of a request to another voter, and the pause before it is repeated.
 const REQUEST_MAX: Duration = Duration::from_secs(3);
@@ -77,13 +77,15 @@ async fn has_cluster(config: &ServerConfig) -> bool {
         requests.spawn(async move {
             let (cluster_id, mut is_logged) = (Bytes::from(cluster_id.unwrap_or_default()), false);
             let ask = async || {
-                let connection = Connection::open(&address, "hanzo-stream-node", &security, REQUEST_MAX).await?;
-                connection.node_message(node.get(), MessageKind::Voters as i8, cluster_id.clone(), REQUEST_MAX).await
+                let connection = stream_rpc::connect(&address, ClientId::Node, &security, REQUEST_MAX).await?;
+                let peer = Peer { connection: &connection, sender: node, timeout: REQUEST_MAX };
+                peer.node_message(MessageKind::Voters, cluster_id.clone()).await
             };
             loop {
                 match Box::pin(ask()).await.map(|content| serde_json::from_slice::<Vec<(NodeId, String)>>(&content)) {
                     Ok(Ok(voters)) => return !voters.is_empty(),
-                    Err(error) if !error.is_nobody_there() && !std::mem::replace(&mut is_logged, true) => {
+                    Err(CallError::Unreachable(error)) if error.is_nobody_there() => {}
+                    Err(error) if !std::mem::replace(&mut is_logged, true) => {
                         tracing::info!("cannot ask the voter at {address} for its cluster: {error}");
                     }
                     _ => {}

@@ -6,7 +6,6 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use stream_log::delete::{Cause, Mark};
 use stream_log::{Log, LogError};
@@ -46,7 +45,7 @@ impl Publisher {
                     self.open_given_up().await;
                     continue;
                 }
-                () = broker.stopping.asked() => None,
+                () = broker.stopping.requested() => None,
             };
             let Some(published) = published else { return self };
             // Only the newest image counts; every reply waits for an image that holds its change.
@@ -86,7 +85,7 @@ impl Publisher {
             self.change_configs(&before, image);
             self.warn_of_no_use(&before, image);
             self.broker.replication.throttle(&self.broker.static_config, image);
-            self.broker.remote_reads.configure(&self.broker.static_config, image);
+            self.broker.store.remote_reads.configure(&self.broker.static_config, image);
             let (config, listeners) = (&self.broker.static_config, &self.broker.config.listeners);
             self.broker.admission.limit(ConnectionLimits::effective(config, image, listeners));
         }
@@ -96,9 +95,9 @@ impl Publisher {
             self.broker.quotas.follow(&before, image);
             self.broker.admission.follow(&before, image);
         }
-        self.broker.current_image.store(Arc::clone(image));
+        self.broker.metadata.publish(image);
         if !before.shares_configs_with(image) {
-            crate::capture::update_tokens(&self.broker);
+            crate::http::capture::update_tokens(&self.broker);
         }
         self.broker.replication.follow(&self.broker.partitions, image, &changes);
         let was_active = |id| before.broker(id).is_some_and(|broker| broker.is_active());
@@ -107,11 +106,15 @@ impl Publisher {
         }
         self.broker.group_metadata.follow(&self.broker.static_config, image, &changes);
         self.broker.groups.follow(self.broker.node_id(), &self.broker.partitions, image, &changes);
-        self.broker.transactions.follow_leadership(self.broker.node_id(), &self.broker.partitions, image, &changes);
+        self.broker.transactions.coordinator.follow_leadership(
+            self.broker.node_id(),
+            &self.broker.partitions,
+            image,
+            &changes,
+        );
         if !before.shares_topics_with(image) {
             self.broker.schemas.note_topics();
         }
-        self.broker.current_offset.store(published.offset, Ordering::Relaxed);
         self.broker.controller.set_applied(published.offset);
     }
 

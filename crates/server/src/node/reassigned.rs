@@ -10,13 +10,13 @@ use stream_partition::{Confirmation, ReassignedLog, ReassignedState};
 use tokio::task::spawn_blocking;
 
 use crate::broker::Broker;
-use crate::leader_logs::{self, Query};
+use crate::replication::leader_logs::{self, Query};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs until the broker stops.
 pub(super) async fn watch(broker: Arc<Broker>) {
-    while broker.stopping.goes_on_after(INTERVAL).await {
+    while broker.stopping.sleep(INTERVAL).await {
         let logs = broker.log_dirs.reassigned();
         if logs.is_empty() {
             continue;

@@ -13,7 +13,7 @@ use super::start::{StartError, storage, surroundings};
 use crate::broker::Broker;
 use crate::config::FlushPolicy;
 use crate::data_dir::{DataDir, boot_id, file_id, mount_id};
-use crate::duplicate_broker;
+use crate::health::duplicate_broker;
 
 /// How long there may be no controller before somebody wants to know why.
 const SAID_AFTER: Duration = Duration::from_secs(5);

@@ -21,7 +21,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
     loop {
         let moving = tokio::select! {
             moving = broker.log_dirs.relocations.next() => moving,
-            () = broker.stopping.asked() => return,
+            () = broker.stopping.requested() => return,
         };
         let (in_thread, to_move) = (Arc::clone(&broker), Arc::clone(&moving));
         let (partition, to) = (&moving.partition.id, moving.to.display());
@@ -31,7 +31,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
             Ok(Err(error)) => {
                 tracing::error!(%partition, "cannot move the partition to log directory {to}, it stays where it is: {error}");
             }
-            Ok(Ok(false)) if broker.stopping.is_asked() => {
+            Ok(Ok(false)) if broker.stopping.is_requested() => {
                 tracing::info!(%partition, "the partition has not moved to log directory {to} before the stop, and will not after it");
             }
             Ok(Ok(false)) | Err(_) => {}
@@ -56,7 +56,7 @@ fn relocate(broker: &Broker, moving: &Moving) -> Result<bool, String> {
 
 fn copy(broker: &Broker, moving: &Moving, relocation: &mut Relocation) -> Result<bool, String> {
     let Some(reader) = moving.partition.reader() else { return Ok(false) };
-    let goes_on = || !(moving.is_taken_back() || broker.stopping.is_asked() || moving.partition.is_deleted());
+    let goes_on = || !(moving.is_taken_back() || broker.stopping.is_requested() || moving.partition.is_deleted());
     let throttle = &broker.replication.relocation_throttle;
     let dir = relocation.copy.dir().to_owned();
     while goes_on() {

@@ -20,7 +20,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
     let mut repairs: HashMap<PartitionKey, Option<Repair>> = HashMap::new();
     // Whether a tiered log lacks records is known only since the registration.
     broker.workers.unopened().note_damaged();
-    while broker.stopping.goes_on_after(LOOK).await {
+    while broker.stopping.sleep(LOOK).await {
         if !broker.workers.unopened().take_damaged() && repairs.is_empty() {
             continue;
         }

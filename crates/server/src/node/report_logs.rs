@@ -23,9 +23,9 @@ pub(super) async fn run(broker: Arc<Broker>) {
     let mut applied = broker.controller.follow_applied();
     let (reports, checkpoints, losses) =
         (watch::Sender::new(None), watch::Sender::new(()), watch::Sender::new(Vec::new()));
-    tokio::spawn(send_reports(Arc::clone(&broker), reports.subscribe()));
-    tokio::spawn(write_checkpoints(Arc::clone(&broker), checkpoints.subscribe()));
-    tokio::spawn(rewind_offsets(Arc::clone(&broker), losses.subscribe()));
+    broker.spawn("log report sender", send_reports(Arc::clone(&broker), reports.subscribe()));
+    broker.spawn("election checkpoints", write_checkpoints(Arc::clone(&broker), checkpoints.subscribe()));
+    broker.spawn("offset rewind", rewind_offsets(Arc::clone(&broker), losses.subscribe()));
     let mut offsets_topic = None;
     loop {
         let image = broker.image();
@@ -54,7 +54,7 @@ pub(super) async fn run(broker: Arc<Broker>) {
         tokio::select! {
             Ok(()) = applied.changed() => {}
             () = tokio::time::sleep(POLL_INTERVAL) => {}
-            () = broker.stopping.asked() => return,
+            () = broker.stopping.requested() => return,
         }
     }
 }
@@ -97,7 +97,7 @@ async fn rewind_offsets(broker: Arc<Broker>, mut losses: watch::Receiver<Vec<Tru
         for reply in broker.groups.submit_to_all(&GroupCommand::LogsTruncated(logs)) {
             has_failed |= reply.wait().await.is_err();
         }
-        if has_failed && broker.stopping.goes_on_after(COORDINATOR_BACKOFF).await {
+        if has_failed && broker.stopping.sleep(COORDINATOR_BACKOFF).await {
             losses.mark_changed();
         }
     }

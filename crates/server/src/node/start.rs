@@ -8,7 +8,6 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 
-use arc_swap::ArcSwap;
 use stream_http::{BindError, Sockets};
 use stream_log::MemoryBudget;
 use stream_log::disk::Disk;
@@ -18,7 +17,7 @@ use stream_metadata::config_def::StaticConfig;
 use stream_metadata::controller::RegisterBroker;
 use stream_partition::Shared;
 use stream_quorum::NodeConfig;
-use stream_store::backup::BackupStatus;
+use stream_rpc::Router;
 use stream_types::{Uuid, limits};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -26,39 +25,42 @@ use tokio::task::JoinHandle;
 use super::patience::Patience;
 use super::publish::Publisher;
 use super::stop::{self, StopSignals};
-use super::{audit_topic, expired_tokens, founding, others, owned_store, register};
+use super::{expired_tokens, founding, others, owned_store, register};
 use crate::adopt::{AdoptError, adopt_at_start};
-use crate::audit::AuditTrail;
+use crate::audit::{self, AuditTrail};
+use crate::authorization::Authorization;
 use crate::bearer_keys::BearerKeys;
-use crate::broker::{Authorization, Broker, ProducerIds};
-use crate::broker_links::BrokerLinks;
-use crate::capture;
+use crate::broker::{Broker, ProducerIds};
 use crate::clients::Clients;
 use crate::clock::{self, Clock};
 use crate::config::{FlushPolicy, Listener, ServerConfig, TlsSettings};
+use crate::context::{Context, Metadata};
 use crate::controller::{self, ControllerStart};
-use crate::coordinator::{GroupCoordinator, GroupMetadata, TransactionCoordinator};
+use crate::coordinator::{GroupCoordinator, GroupMetadata};
 use crate::credentials::Credentials;
 use crate::data_dir::{self, DataDir, DataDirError};
 use crate::delegation_tokens::DelegationTokens;
 use crate::disk_watch::DiskWatch;
 use crate::ephemeral;
 use crate::fetch_sessions::FetchSessions;
+use crate::forwarding::Forwarding;
 use crate::history::History;
+use crate::http::{capture, registry, rest};
+use crate::lag::Lag;
 use crate::maintenance::Maintenance;
 use crate::monitoring::http;
 use crate::net::{self, Admission, BoundListener, ListenerInfo, ListenerTls, Memory};
 use crate::partitions::{DiskSpace, Flusher, LogDirs, Partition, PartitionTable, WorkerContext, Workers};
-use crate::problems::Problems;
 use crate::quotas::ClientQuotas;
-use crate::registry;
-use crate::remote_reads::RemoteReads;
-use crate::rest;
-use crate::schemas::Schemas;
+use crate::registry::Schemas;
 use crate::stopping::Stopping;
+use crate::store::StoreState;
+use crate::tasks;
 use crate::telemetry::logging;
 use crate::telemetry::metrics::Metrics;
+use crate::transactions::Transactions;
 use crate::unsecured;
+use crate::validation::Validation;
 
 const EXIT_CONFIGURATION: u8 = 2;
 const EXIT_STORAGE: u8 = 4;
@@ -131,62 +133,86 @@ async fn serve(mut config: ServerConfig, cores: usize, orphaned: impl Future<Out
     let data_dir = open_data_dir(&config, &patience).await?;
     let (disk_watch, disk) = DiskWatch::new(Arc::new(FileDisk), data_dir.paths());
     let (log_dirs, disk_space) = load_log_dirs(&config, &disk, &data_dir)?;
-    let (replication, to_review) = others::replication(&config, clock, &log_dirs, &disk_space);
     let static_config = registry::static_config(http_sockets.registry.as_ref(), &config);
     let (controller, images) = start_controller(&config, &data_dir, &static_config, &disk, clock)?;
-    let (metrics, memory) = (Metrics::new(), memory(&config));
-    let workers = start_workers(&config, clock, disk, &metrics, memory.budget(), cores)?;
-    let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
-    let group_metadata = Arc::new(GroupMetadata::new(&static_config));
-    let store = config.store.clone().map(stream_store::Store::open);
-    let broker = Arc::new(Broker {
-        clock,
-        incarnation_id: Uuid::from_random(clock::random_16()),
+    let metadata = Metadata::new(&data_dir.cluster_id, controller.clone());
+    let context = Arc::new(Context {
+        router: Router::new(others::router_settings(&config), metadata.changes()),
         partitions: PartitionTable::default(),
-        log_dirs,
-        replication,
-        disk_space,
-        disk_watch,
-        workers,
+        voter_clocks: Default::default(),
+        stopping: Stopping::default(),
+        config,
+        static_config,
+        clock,
+        metadata,
         controller,
-        credentials: Arc::new(Credentials::new(&config, data_dir.directory_id, bearer_keys, &tokens)),
-        groups: GroupCoordinator::start(clock, &config, &group_metadata, cores),
+        log_dirs,
+        disk_space,
+    });
+    let resources = Resources { cores, disk, disk_watch, certificates, bearer_keys };
+    let (broker, to_review) = assemble(&context, resources, &data_dir)?;
+    let publishing = follow(&broker, images);
+    join_and_serve(broker, data_dir, (listeners, http_sockets), publishing, to_review, orphaned).await
+}
+
+/// What a start has opened for the broker's features.
+struct Resources {
+    cores: usize,
+    disk: Arc<dyn Disk>,
+    disk_watch: Arc<DiskWatch>,
+    certificates: Vec<Arc<ListenerTls>>,
+    bearer_keys: BearerKeys,
+}
+
+/// Builds every feature on the context. Also returns the partitions whose ISR is to be reviewed.
+fn assemble(
+    context: &Arc<Context>,
+    Resources { cores, disk, disk_watch, certificates, bearer_keys }: Resources,
+    data_dir: &DataDir,
+) -> Result<(Arc<Broker>, mpsc::Receiver<Arc<Partition>>), StartError> {
+    let (config, clock, shared) = (&context.config, context.clock, || Arc::clone(context));
+    let (replication, to_review) = others::replication(config, clock, &context.log_dirs, &context.disk_space);
+    let (metrics, memory) = (Metrics::new(), memory(config));
+    let workers = start_workers(config, clock, disk, &metrics, memory.budget(), cores)?;
+    let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
+    let group_metadata = Arc::new(GroupMetadata::new(&context.static_config));
+    let groups = Arc::new(GroupCoordinator::start(clock, config, &group_metadata, cores));
+    let store = Arc::new(StoreState::new(shared(), Arc::clone(&groups), &memory));
+    let schemas = Arc::new(Schemas::new(shared()));
+    let audit = Arc::new(AuditTrail::new(clock, config.audit_topic.clone()));
+    let broker = Broker {
+        context: shared(),
+        incarnation_id: Uuid::from_random(clock::random_16()),
+        current_epoch: AtomicI64::new(-1),
+        is_isolated: Default::default(),
+        workers,
+        replication,
+        disk_watch,
+        fetch_sessions: FetchSessions::new(config.network.fetch_sessions_max),
+        producer_ids: ProducerIds::default(),
+        transactions: Transactions::start(shared(), Arc::clone(&groups), cores),
+        groups,
         group_metadata,
-        transactions: TransactionCoordinator::start(clock, &config, cores),
-        archive: Default::default(),
-        tiering: Default::default(),
-        schemas: Schemas::default(),
+        lag: Lag::new(shared(), Arc::clone(&store)),
+        validation: Validation::new(shared(), Arc::clone(&schemas)),
+        schemas,
+        store,
+        forwarding: Forwarding::new(shared()),
         capture: Default::default(),
         rest: Default::default(),
-        problems: Problems::default(),
-        links: BrokerLinks::new(),
-        remote_reads: RemoteReads::new(store.as_ref(), &memory, &static_config),
-        store,
-        unread: Arc::default(),
         certificates,
+        credentials: Arc::new(Credentials::new(config, data_dir.directory_id, bearer_keys, &tokens)),
+        tokens,
+        authorization: Arc::new(Authorization::new(config.authorizer.clone(), Arc::clone(&audit))),
+        audit,
+        admission: Arc::new(Admission::new(clock, config.network.connections.clone(), config.quotas.window)),
+        quotas: ClientQuotas::new(clock, &config.quotas),
         memory,
         metrics,
         history: History::new(clock.wall()),
         clients: Clients::new(clock),
-        audit: AuditTrail::new(clock, config.audit_topic.clone()),
-        current_image: ArcSwap::from_pointee(MetadataImage::empty(&data_dir.cluster_id)),
-        current_offset: AtomicI64::new(0),
-        current_epoch: AtomicI64::new(-1),
-        voter_clocks: Default::default(),
-        is_isolated: Default::default(),
-        authorization: Authorization::new(config.authorizer.clone()),
-        producer_ids: ProducerIds::default(),
-        backups: BackupStatus::default(),
-        fetch_sessions: FetchSessions::new(config.network.fetch_sessions_max),
-        admission: Arc::new(Admission::new(clock, config.network.connections.clone(), config.quotas.window)),
-        tokens,
-        quotas: ClientQuotas::new(clock, &config.quotas),
-        stopping: Stopping::default(),
-        static_config,
-        config,
-    });
-    let publishing = follow(&broker, images);
-    join_and_serve(broker, data_dir, (listeners, http_sockets), publishing, to_review, orphaned).await
+    };
+    Ok((Arc::new(broker), to_review))
 }
 
 /// Joins the cluster, opens the ports, and serves until the broker is told to stop.
@@ -241,9 +267,8 @@ async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result<Option<Opt
 
 /// Has the broker do what the controller decides, and notice disks that fail.
 fn follow(broker: &Arc<Broker>, images: mpsc::Receiver<controller::Published>) -> JoinHandle<Publisher> {
-    crate::transactions::start(broker);
-    tokio::spawn(super::dir_failures::watch(Arc::clone(broker)));
-    tokio::spawn(Publisher::new(Arc::clone(broker)).run(images))
+    tasks::spawn_draining("log directory failures", super::dir_failures::watch(Arc::clone(broker)));
+    tasks::spawn_draining("metadata publisher", Publisher::new(Arc::clone(broker)).run(images))
 }
 
 /// Opens the data directory, after taking it over from Apache Kafka where it is one of its own.
@@ -420,10 +445,10 @@ fn start_controller(
 /// Starts what writes by itself.
 async fn start_writing(broker: &Arc<Broker>) -> Result<(), StartError> {
     register::declare_acls(broker).await?;
-    audit_topic::start(broker);
-    tokio::spawn(registry::follow(Arc::clone(broker)));
+    audit::start(&broker.context, &broker.audit);
+    broker.schemas.start();
     expired_tokens::start(broker);
-    crate::store::start(broker);
+    broker.store.start(broker.replication.remote_starts());
     Ok(())
 }
 

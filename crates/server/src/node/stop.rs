@@ -102,12 +102,12 @@ pub(super) async fn stop(
     publishing: JoinHandle<Publisher>,
     maintenance: Maintenance,
 ) -> Result<(), LogError> {
-    tokio::join!(crate::capture::stop(broker), crate::rest::stop(broker));
+    tokio::join!(crate::http::capture::stop(broker), crate::http::rest::stop(broker));
     membership::hand_over(broker).await;
-    broker.stopping.ask();
+    broker.stopping.request();
     broker.replication.stop();
     broker.groups.stop();
-    broker.transactions.stop();
+    broker.transactions.coordinator.stop();
     let deadline = broker.clock.deadline(DRAIN_MAX);
     while broker.metrics.connections.load(Ordering::Relaxed) > 0 && !broker.clock.has_passed(deadline) {
         tokio::time::sleep(Duration::from_millis(5)).await;

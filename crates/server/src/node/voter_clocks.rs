@@ -6,10 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use stream_replica::ClockCheck;
 use stream_types::{ErrorCode, NodeId, WallMillis};
+use stream_wire::node_message::MessageKind;
 use tokio::task::JoinSet;
 
 use crate::broker::Broker;
-use crate::peers::MessageKind;
 
 const INTERVAL: Duration = Duration::from_secs(10);
 /// While retention is suspended.
@@ -35,7 +35,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
             (ClockCheck::Agrees, true) => tracing::info!("this broker's clock agrees with the voters' again"),
             _ => {}
         }
-        if !broker.stopping.goes_on_after(if check == ClockCheck::Agrees { INTERVAL } else { RETRY_BACKOFF }).await {
+        if !broker.stopping.sleep(if check == ClockCheck::Agrees { INTERVAL } else { RETRY_BACKOFF }).await {
             return;
         }
     }

@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal};
 
 use stream_client::ClientError;
 use stream_metadata::restore::{incomplete_without, skip_ahead, without_brokers};
+use stream_rpc::{CallError, join_address};
 use stream_types::{NodeId, WallMillis};
 
 use super::error::OfflineError;
@@ -11,7 +12,6 @@ use super::stopped_node::{StoppedNode, list, print_line, short_list};
 use crate::clock;
 use crate::config::ServerConfig;
 use crate::health::known_nodes;
-use crate::peers::join_address;
 
 /// Whether the operator has agreed to the change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -90,7 +90,8 @@ fn running_voters(config: &ServerConfig, node: &StoppedNode, voters: &[NodeId]) 
             response,
             Some(
                 Ok(true)
-                    | Err(ClientError::NoAnswer { .. } | ClientError::Tls { .. } | ClientError::Authentication { .. })
+                    | Err(CallError::TimedOut
+                        | CallError::Unreachable(ClientError::Tls { .. } | ClientError::Authentication { .. }))
             )
         )
     };

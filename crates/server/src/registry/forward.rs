@@ -1,66 +1,111 @@
-//! Passing a request on to the leader of `_schemas`, on the connection that brokers have among each other.
+//! Sends a registry request to the leader of `_schemas`.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use stream_metadata::image::SCHEMAS_TOPIC;
+use stream_rpc::{Backoff, Call, CallError, Lane, NodeRequest, Peer, Route, json_content};
 use stream_schema::registry::{RegistryError, Request};
-use stream_types::{ErrorCode, NodeId};
-use stream_wire::node_message::NodeMessageRequest;
+use stream_types::{ErrorCode, Offset, Uuid};
+use stream_wire::node_message::MessageKind;
 
-use super::{Answered, Reply, change};
-use crate::broker::Broker;
-use crate::broker_links::Traffic;
-use crate::peers::MessageKind;
+use super::{Schemas, SchemasPartition, timed_out};
+use crate::internal_topics::InternalTopic;
 
-/// How often a leader is looked for, and the pause in between: an election takes a moment.
-const TRIES: usize = 20;
-const PAUSE: Duration = Duration::from_millis(250);
-/// Longer than the leader may wait for its own replay.
-const ANSWER_MAX: Duration = Duration::from_secs(30);
+/// The timeout is longer than the leader may wait for its own replay.
+const ROUTE: Route = Route { lane: Lane::SchemaChange, timeout: Duration::from_secs(30) };
+/// Enough for an election.
+const RETRIES: u32 = 20;
+const RETRY_BACKOFF: Duration = Duration::from_millis(250);
 
-/// Has the leader answer, which may be this broker. The topic is created if it is missing.
-pub(super) async fn to_leader(broker: &Arc<Broker>, request: &Request) -> Result<Answered, RegistryError> {
-    let mut problem = "the topic _schemas has no leader".to_owned();
-    for _ in 0..TRIES {
-        let place = change::ensure_topic(broker).await?;
-        let reply = match place.leader {
-            None => Ok(Reply::NotLeader),
-            Some(leader) if leader == broker.node_id() => Ok(super::answer_broker(broker, request.clone()).await),
-            Some(leader) => ask(broker, leader, request, Traffic::SchemaChange, ANSWER_MAX).await,
-        };
-        match reply {
-            Ok(Reply::Answered(answered)) => return Ok(answered),
-            Ok(Reply::Refused(code, message)) => return Err(RegistryError::new(code, message)),
-            Ok(Reply::NotLeader) => {}
-            Err(error) => problem = error,
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-    Err(RegistryError::new(50003, format!("Error while forwarding the request to the primary: {problem}; try again")))
+/// A request that the sending broker has authorized.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct ForwardedRequest(Request);
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum ForwardedResponse {
+    #[serde(rename = "Answered")]
+    Served(Served),
+    /// `error_code` and message.
+    #[serde(rename = "Refused")]
+    Rejected(i32, String),
+    NotLeader,
 }
 
-pub(super) async fn ask(
-    broker: &Broker,
-    leader: NodeId,
-    request: &Request,
-    traffic: Traffic,
-    wait: Duration,
-) -> Result<Reply, String> {
-    let image = broker.image();
-    let content = serde_json::to_vec(request).map_err(|error| error.to_string())?;
-    let message = NodeMessageRequest {
-        sender_id: broker.node_id().get(),
-        kind: MessageKind::Schemas as i8,
-        content: Bytes::from(content),
-        ..NodeMessageRequest::default()
-    };
-    let (listener, security) = (&broker.config.inter_broker_listener_name, &broker.config.cluster.broker_security);
-    let connection = broker.links.to(&image, leader, traffic, listener, security).await?;
-    let response = connection.call(&message, 0, wait).await.map_err(|error| error.to_string())?;
-    match ErrorCode::from_code(response.error_code) {
-        Some(ErrorCode::None) => serde_json::from_slice(&response.content).map_err(|error| error.to_string()),
-        Some(error) => Err(format!("broker {leader} responded with {error}")),
-        None => Err(format!("broker {leader} responded with error {}", response.error_code)),
+/// The leader's response, and how far a broker must have replayed before it passes that on.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Served {
+    #[serde(rename = "answer")]
+    pub(super) response: Value,
+    /// Whether records were appended.
+    pub(super) is_changed: bool,
+    pub(super) topic: Uuid,
+    pub(super) end: Offset,
+}
+
+json_content!(ForwardedRequest, ForwardedResponse);
+
+impl NodeRequest for ForwardedRequest {
+    const KIND: MessageKind = MessageKind::Registry;
+    type Response = ForwardedResponse;
+}
+
+/// Turns [`ForwardedResponse::NotLeader`] into an error that the router retries.
+struct LeaderCall(ForwardedRequest);
+
+impl Call for LeaderCall {
+    type Response = Result<Served, RegistryError>;
+
+    async fn send(&self, peer: Peer<'_>) -> Result<Self::Response, CallError> {
+        match self.0.send(peer).await? {
+            ForwardedResponse::Served(served) => Ok(Ok(served)),
+            ForwardedResponse::Rejected(code, message) => Ok(Err(RegistryError::new(code, message))),
+            ForwardedResponse::NotLeader => Err(CallError::rejected(ErrorCode::NotLeaderOrFollower)),
+        }
+    }
+}
+
+impl Schemas {
+    /// Has the leader serve the request, which may be this broker. The topic is created if it is missing.
+    pub(super) async fn call_leader(&self, request: Request) -> Result<Served, RegistryError> {
+        InternalTopic::Schemas.ensure(&self.context).await.map_err(|error| match error.code {
+            ErrorCode::RequestTimedOut | ErrorCode::NotController => {
+                timed_out("the topic _schemas could not be created")
+            }
+            _ => RegistryError::new(50001, format!("the topic {SCHEMAS_TOPIC} cannot be created: {error}")),
+        })?;
+        self.route(request, ROUTE, Some(Backoff::new(RETRY_BACKOFF).retries(RETRIES))).await.map_err(|error| {
+            let problem = match error {
+                CallError::NoLeader => "the topic _schemas has no leader".to_owned(),
+                other => other.to_string(),
+            };
+            RegistryError::new(
+                50003,
+                format!("Error while forwarding the request to the primary: {problem}; try again"),
+            )
+        })?
+    }
+
+    pub(super) async fn route(
+        &self,
+        request: Request,
+        route: Route,
+        backoff: Option<Backoff>,
+    ) -> Result<Result<Served, RegistryError>, CallError> {
+        let call = LeaderCall(ForwardedRequest(request));
+        let local =
+            || async { self.serve_as_leader(call.0.0.clone()).await.transpose().ok_or(ErrorCode::NotLeaderOrFollower) };
+        self.context.router.call_leader(&SchemasPartition::id(), route, backoff, &call, local).await
+    }
+
+    /// Serves another broker's request.
+    pub(crate) async fn serve_forwarded(&self, request: ForwardedRequest) -> ForwardedResponse {
+        match self.serve_as_leader(request.0).await {
+            Ok(Some(served)) => ForwardedResponse::Served(served),
+            Ok(None) => ForwardedResponse::NotLeader,
+            Err(error) => ForwardedResponse::Rejected(error.code, error.message),
+        }
     }
 }

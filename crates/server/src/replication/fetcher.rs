@@ -10,6 +10,7 @@ use stream_client::{ClientError, Connection};
 use stream_log::LogError;
 use stream_partition::{Answered, FollowError, Pace};
 use stream_replica::{EpochEnd, FetchAnswer, FetchPosition};
+use stream_rpc::ClientId;
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex};
 use stream_wire::fetch::{FetchRequest, FetchResponse, PartitionData};
 use tokio::sync::{Notify, oneshot};
@@ -137,7 +138,7 @@ impl Fetcher {
 
     /// Fetches on one connection, until it ends or there are partitions that cannot wait for its next answer.
     async fn fetch_from(&self, address: &str) -> Result<(), ClientError> {
-        let connection = Connection::open(address, "hanzo-stream-follower", &self.settings.security, DIAL_MAX).await?;
+        let connection = stream_rpc::connect(address, ClientId::Follower, &self.settings.security, DIAL_MAX).await?;
         let (mut partitions, mut version) = self.partitions();
         let mut asked = Asked::begin(&partitions);
         let mut was_full = false;

@@ -3,6 +3,7 @@
 //! What an answer means is decided in `stream_partition`; each partition takes it in on its log's own thread.
 
 mod fetcher;
+pub(crate) mod leader_logs;
 mod remote_starts;
 mod request;
 mod throttle;
@@ -16,12 +17,13 @@ use parking_lot::Mutex;
 use stream_client::Security;
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{MetadataImage, TopicChanges};
+use stream_rpc::address_of;
 use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid};
 use tokio::sync::{Notify, mpsc};
 
-use crate::broker_links::address_of;
 use crate::clock::Clock;
 use crate::partitions::{DiskSpace, LogDirs, Partition, PartitionTable};
+use crate::tasks;
 use fetcher::Fetcher;
 pub(crate) use remote_starts::{RemoteStarts, StartRequest};
 pub(crate) use throttle::Throttle;
@@ -195,7 +197,7 @@ impl Replication {
     fn start(&self, leader: NodeId) -> Arc<Fetcher> {
         let (settings, log_dirs) = (Arc::clone(&self.settings), Arc::clone(&self.log_dirs));
         let fetcher = Arc::new(Fetcher::new(leader, self.clock, settings, log_dirs));
-        tokio::spawn(Arc::clone(&fetcher).run());
+        tasks::spawn_draining("replica fetcher", Arc::clone(&fetcher).run());
         fetcher
     }
 

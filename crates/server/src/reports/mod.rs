@@ -28,8 +28,6 @@ pub(crate) use groups::GroupReport;
 pub(crate) use status::Status;
 pub(crate) use topics::{InvalidRecords, LedPartition, Rates};
 
-/// The kind of NodeMessage. Its content is an envelope (`forwarding`) with a [`Query`].
-pub(crate) const MESSAGE_KIND: i8 = 73;
 /// How long one report waits for this broker's coordinators in all.
 const COORDINATOR_WAIT_MAX: Duration = Duration::from_secs(3);
 

@@ -7,9 +7,9 @@ use stream_security::acl::{Operation, ResourceType};
 
 use super::{Report, Reporter, TopicScope};
 use crate::health::min_isr::is_under_min_isr;
-use crate::problems::REDACTED;
-use crate::remote_reads::TieredSize;
+use crate::store::TieredSize;
 use crate::telemetry::metrics::RateValues;
+use crate::validation::REDACTED;
 
 /// Invalid records count as recent for this long (milliseconds).
 const RECENT_MILLIS: i64 = 5 * 60_000;
@@ -71,7 +71,7 @@ impl Reporter<'_> {
                 report.led.insert(topic.name.to_string(), led);
             }
         }
-        for (topic, _) in self.broker.problems.counts() {
+        for (topic, _) in self.broker.validation.invalid_records.counts() {
             if is_selected(&topic) && image.topic(&topic).is_some() {
                 let invalid = self.invalid_records(&topic, matches!(scope, TopicScope::One(_)));
                 report.invalid_records.insert(topic.to_string(), invalid);
@@ -106,7 +106,7 @@ impl Reporter<'_> {
     }
 
     fn invalid_records(self, topic: &str, with_last: bool) -> InvalidRecords {
-        let problems = self.broker.problems.of(topic).unwrap_or_default();
+        let problems = self.broker.validation.invalid_records.of(topic).unwrap_or_default();
         let since = self.broker.clock.wall().0 - RECENT_MILLIS;
         let recent = problems.last.iter().filter(|problem| problem.at >= since).count();
         let may_read = self.broker.would_let(self.session, Operation::Read, ResourceType::Topic, topic);

@@ -16,7 +16,7 @@ const TRANSACTIONS_MAX: usize = 1_000;
 
 impl Reporter<'_> {
     pub(super) fn add_transactions(self, report: &mut Report) {
-        let coordinator = &self.broker.transactions;
+        let coordinator = &self.broker.transactions.coordinator;
         let states = stream_client::DescribedTransaction::OPEN_STATES.into_iter().map(Str::from_static).collect();
         let filter = ListTransactions { states, producer_ids: [].into(), older_than_ms: None };
         for (shard, reply) in coordinator.submit_to_each(&TxnCommand::List(Arc::new(filter))) {

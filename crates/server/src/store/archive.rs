@@ -15,16 +15,16 @@ use stream_store::read::{RemoteRead, RemoteRecords};
 use stream_types::{ArchiveProgress, LeaderEpoch, Now, Offset};
 use tokio::task::spawn_blocking;
 
-use crate::broker::Broker;
+use super::StoreState;
 
 /// The size of one read of the log (bytes).
 const READ_BYTES: usize = 1024 * 1024;
 
 /// Starts the archive task.
-pub(super) fn start(broker: &Arc<Broker>, store: &Store) {
-    let Some(url) = &broker.config.archive_url else { return };
-    let host = Host { broker: Arc::clone(broker), topics: Mutex::default() };
-    super::spawn(broker, store, stream_store::archive::run(host, store.at(url)));
+pub(super) fn start(state: &Arc<StoreState>, store: &Store) {
+    let Some(url) = &state.context.config.archive_url else { return };
+    let host = Host { state: Arc::clone(state), topics: Mutex::default() };
+    super::spawn(&state.context, store, stream_store::archive::run(host, store.at(url)));
 }
 
 /// The archived topics, looked up again only when a configuration has changed.
@@ -48,22 +48,23 @@ impl ArchivedTopics {
 }
 
 struct Host {
-    broker: Arc<Broker>,
+    state: Arc<StoreState>,
     topics: Mutex<ArchivedTopics>,
 }
 
 impl Host {
     /// The partition's log, while this broker leads it in that epoch.
     fn reader(&self, led: &Led) -> Option<Arc<LogReader>> {
-        let partition = self.broker.partitions.get(led.partition.topic_id, led.partition.partition)?;
+        let partition = self.state.context.partitions.get(led.partition.topic_id, led.partition.partition)?;
         partition.check_leader_epoch(led.leader_epoch).ok()?;
         partition.online_reader().ok().cloned()
     }
 
     /// Reads records that are only in tiered storage. `None` if the metadata does not show them yet.
     async fn read_remote(&self, led: &Led, offset: Offset) -> Result<Option<RemoteRead>, String> {
-        let partition = self.broker.partitions.get(led.partition.topic_id, led.partition.partition);
-        let source = partition.and_then(|partition| self.broker.remote_reads.source(&self.broker.image(), &partition));
+        let partition = self.state.context.partitions.get(led.partition.topic_id, led.partition.partition);
+        let source =
+            partition.and_then(|partition| self.state.remote_reads.source(&self.state.context.image(), &partition));
         let Some((reader, source)) = source.filter(|(_, source)| offset < source.range.end) else { return Ok(None) };
         let read = reader.read_wait(&source, offset, READ_BYTES).await;
         read.map(Some).map_err(|error| format!("the tiered records at offset {offset} cannot be read: {error}"))
@@ -72,14 +73,14 @@ impl Host {
 
 impl ArchiveHost for Host {
     fn now(&self) -> Now {
-        self.broker.clock.now()
+        self.state.context.clock.now()
     }
 
     fn led(&self) -> Vec<Led> {
-        let (image, mut led) = (self.broker.image(), Vec::new());
+        let (image, mut led) = (self.state.context.image(), Vec::new());
         for (topic, settings) in self.topics.lock().of(&image) {
             for index in topic.partitions.keys().copied() {
-                let Some(replica) = self.broker.partitions.get(topic.id, index) else { continue };
+                let Some(replica) = self.state.context.partitions.get(topic.id, index) else { continue };
                 let leader_epoch = replica.leader_epoch();
                 let Some(reader) = replica.online_reader().ok().filter(|_| leader_epoch != LeaderEpoch::NONE) else {
                     continue;
@@ -99,7 +100,7 @@ impl ArchiveHost for Host {
                 });
             }
         }
-        self.broker.archive.counts.lock().retain(|topic_id, _| image.topics().by_id(*topic_id).is_some());
+        self.state.archive.counts.lock().retain(|topic_id, _| image.topics().by_id(*topic_id).is_some());
         led
     }
 
@@ -130,12 +131,12 @@ impl ArchiveHost for Host {
     async fn commit(&self, led: &Led, from: ArchiveProgress, to: ArchiveProgress) -> bool {
         let ArchivedPartition { topic_id, partition, .. } = led.partition;
         let command = CommitArchive { topic_id, partition, leader_epoch: led.leader_epoch, from, to };
-        let reply = self.broker.controller.submit(Command::CommitArchive(command)).await;
+        let reply = self.state.context.controller.submit(Command::CommitArchive(command)).await;
         matches!(reply, Ok(Reply::CommitArchive(Ok(()))))
     }
 
     fn uploaded(&self, led: &Led, uploaded: Uploaded) {
-        let mut counts = self.broker.archive.counts.lock();
+        let mut counts = self.state.archive.counts.lock();
         let counts = counts.entry(led.partition.topic_id).or_default();
         counts.objects += u64::from(uploaded.records > 0);
         counts.records += uploaded.records;

@@ -11,8 +11,8 @@ use stream_metadata::MetadataImage;
 use stream_types::{ErrorCode, Monotonic, Uuid};
 
 use super::archive::ArchivedTopics;
-use crate::broker::{ArchiveGroupRequest, Broker};
-use crate::coordinator::{OFFSETS_TOPIC, ensure_topic, offsets_topic};
+use super::{ArchiveGroupRequest, StoreState};
+use crate::internal_topics::InternalTopic;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Unchanged offsets are committed again after the topic's archive interval, within these bounds.
@@ -20,28 +20,28 @@ const REFRESH_MIN: Duration = Duration::from_secs(5);
 const REFRESH_MAX: Duration = Duration::from_secs(60);
 
 /// Runs until the broker stops.
-pub(super) async fn report(broker: Arc<Broker>) {
+pub(super) async fn report(state: Arc<StoreState>) {
     let mut topics = ArchivedTopics::default();
     let mut sent = BTreeMap::<Uuid, (ArchiveGroupRequest, Monotonic)>::new();
-    while broker.stopping.goes_on_after(POLL_INTERVAL).await {
-        let image = broker.image();
-        let wanted = commits(&broker, &image, &mut topics);
+    while state.context.stopping.sleep(POLL_INTERVAL).await {
+        let image = state.context.image();
+        let wanted = commits(&state, &image, &mut topics);
         sent.retain(|topic_id, _| wanted.contains_key(topic_id));
         let is_used = |group: &str| wanted.values().any(|(request, _)| request.group() == group);
-        broker.archive.groups_with_members.lock().retain(|group| is_used(group));
-        if !wanted.is_empty() && image.topic(OFFSETS_TOPIC).is_none() {
-            ensure_topic(&broker.controller, offsets_topic(&broker.config, &image)).await;
+        state.archive.groups_with_members.lock().retain(|group| is_used(group));
+        if !wanted.is_empty() {
+            InternalTopic::Offsets.ensure_or_warn(&state.context).await;
         }
         for (topic_id, (request, refresh)) in wanted {
-            let now = broker.clock.monotonic();
+            let now = state.context.clock.monotonic();
             if sent.get(&topic_id).is_some_and(|(last, at)| *last == request && now.since(*at) < refresh) {
                 continue;
             }
             let group = request.group().to_owned();
-            match broker.ask_archive_group(&request).await {
-                Ok(()) => broker.archive.groups_with_members.lock().remove(&group),
+            match state.call_archive_group(&request).await {
+                Ok(()) => state.archive.groups_with_members.lock().remove(&group),
                 // A group with members takes any other commit for that of an unknown member.
-                Err(ErrorCode::UnknownMemberId) => broker.archive.groups_with_members.lock().insert(group),
+                Err(ErrorCode::UnknownMemberId) => state.archive.groups_with_members.lock().insert(group),
                 // The coordinator is moving or loading.
                 Err(_) => continue,
             };
@@ -52,13 +52,13 @@ pub(super) async fn report(broker: Arc<Broker>) {
 
 /// For each archived topic of which this broker leads partitions: their commit, and how often to repeat it.
 fn commits(
-    broker: &Broker,
+    state: &StoreState,
     image: &Arc<MetadataImage>,
     topics: &mut ArchivedTopics,
 ) -> BTreeMap<Uuid, (ArchiveGroupRequest, Duration)> {
     let mut commits = BTreeMap::new();
     for (topic, settings) in topics.of(image) {
-        let led = topic.partitions.iter().filter(|(_, partition)| partition.leader == Some(broker.node_id()));
+        let led = topic.partitions.iter().filter(|(_, partition)| partition.leader == Some(state.context.node_id()));
         let offsets: Vec<_> = led.map(|(index, _)| (*index, image.archive_progress(topic.id, *index).offset)).collect();
         if !offsets.is_empty() {
             let request = ArchiveGroupRequest::Commit { group: settings.group.clone(), topic_id: topic.id, offsets };

@@ -10,18 +10,18 @@ use stream_store::Store;
 use stream_store::backup::{Host, run};
 use stream_types::{Offset, TopicPartition, WallMillis};
 
-use crate::broker::Broker;
+use super::StoreState;
 use crate::clock;
 use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
-struct BrokerHost(Arc<Broker>);
+struct BrokerHost(Arc<StoreState>);
 
-pub(super) fn start(broker: &Arc<Broker>, store: &Store) {
-    let Some(interval) = broker.config.backup_interval else { return };
-    let writer = Writer { generation: broker.image().store_generation(), node: broker.node_id() };
+pub(super) fn start(state: &Arc<StoreState>, store: &Store) {
+    let Some(interval) = state.context.config.backup_interval else { return };
+    let writer = Writer { generation: state.context.image().store_generation(), node: state.context.node_id() };
     let backup = Backup::new(writer, Limits::BROKER, clock::random_u64());
-    let host = BrokerHost(Arc::clone(broker));
-    super::spawn(broker, store, run(store.clone(), broker.backups.clone(), host, backup, interval));
+    let host = BrokerHost(Arc::clone(state));
+    super::spawn(&state.context, store, run(store.clone(), state.backups.clone(), host, backup, interval));
 }
 
 /// What is backed up of a topic, if none of it is tiered yet.
@@ -49,13 +49,13 @@ pub(crate) fn age_text(millis: i64) -> String {
 
 impl Host for BrokerHost {
     fn now(&self) -> WallMillis {
-        self.0.clock.wall()
+        self.0.context.clock.wall()
     }
 
     fn cut(&self) -> Result<Cut, String> {
-        let broker = &self.0;
+        let state = &self.0;
         // The offset is published after its image, so the image is at least this new.
-        let (time, offset, image) = (self.now(), broker.image_offset(), broker.image());
+        let (time, offset, image) = (self.now(), state.context.metadata.offset(), state.context.image());
         let records = encode_entry(&image.to_records());
         let metadata = Metadata {
             cluster_id: image.cluster_id().to_owned(),
@@ -65,25 +65,25 @@ impl Host for BrokerHost {
         };
         let mut sources = Vec::new();
         for topic in image.topics().iter() {
-            let of_topic = contents(&image, &broker.static_config, &topic.name);
+            let of_topic = contents(&image, &state.context.static_config, &topic.name);
             for (index, partition) in &topic.partitions {
                 let id = PartitionId { topic_id: topic.id, index: *index };
                 let contents = image.tiered(topic.id, *index).map_or(of_topic, |range| Contents::Records(range.end));
                 let name = TopicPartition::new(&*topic.name, *index);
-                sources.push(Source { id, name, contents, leader: leader(broker, id, partition) });
+                sources.push(Source { id, name, contents, leader: leader(state, id, partition) });
             }
         }
         Ok(Cut::take(time, metadata, sources))
     }
 }
 
-fn leader(broker: &Broker, id: PartitionId, assigned: &PartitionImage) -> Leader {
+fn leader(state: &StoreState, id: PartitionId, assigned: &PartitionImage) -> Leader {
     match assigned.leader {
-        Some(node) if node != broker.node_id() => return Leader::Other(Some(node)),
-        None if !assigned.replicas.contains(&broker.node_id()) => return Leader::Other(None),
+        Some(node) if node != state.context.node_id() => return Leader::Other(Some(node)),
+        None if !assigned.replicas.contains(&state.context.node_id()) => return Leader::Other(None),
         _ => {}
     }
-    let partition = broker.partitions.get(id.topic_id, id.index);
+    let partition = state.context.partitions.get(id.topic_id, id.index);
     // The high watermark of a new leader may be below that of its predecessor, until it is settled.
     let leading =
         partition.filter(|partition| partition.leader_epoch() == assigned.leader_epoch && partition.is_settled());

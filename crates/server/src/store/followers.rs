@@ -9,30 +9,30 @@ use stream_remote::tier::PartitionKey;
 use stream_store::tier::Manifests;
 use stream_store::{Store, StoreError, Task};
 
-use crate::broker::Broker;
-use crate::replication::StartRequest;
+use crate::context::Context;
+use crate::replication::{RemoteStarts, StartRequest};
 
 /// After a failure, the partition's next request waits this long.
 const BACKOFF: Duration = Duration::from_secs(1);
 
 /// Serves the fetchers' requests, each in a task of its own.
-pub(super) fn start(broker: &Arc<Broker>, store: &Store) {
-    let Some(mut requests) = broker.replication.remote_starts().map(|starts| starts.subscribe()) else { return };
-    let (shared, own_store) = (Arc::clone(broker), store.clone());
-    super::spawn(broker, store, async move {
+pub(super) fn start(context: &Arc<Context>, store: &Store, remote_starts: &RemoteStarts) {
+    let mut requests = remote_starts.subscribe();
+    let (shared, own_store) = (Arc::clone(context), store.clone());
+    super::spawn(context, store, async move {
         while let Some(request) = requests.recv().await {
             super::spawn(&shared, &own_store, serve(Arc::clone(&shared), own_store.clone(), request));
         }
     });
 }
 
-async fn serve(broker: Arc<Broker>, store: Store, request: StartRequest) {
+async fn serve(context: Arc<Context>, store: Store, request: StartRequest) {
     let subject = request.partition.id.to_string();
-    match load(&broker, &store, &request).await {
+    match load(&context, &store, &request).await {
         Ok(state) => {
             store.succeeded(Task::Read, &subject);
             if let Some(state) = state
-                && restart(&broker, &request, state).await.is_ok()
+                && restart(&context, &request, state).await.is_ok()
             {
                 return;
             }
@@ -43,10 +43,10 @@ async fn serve(broker: Arc<Broker>, store: Store, request: StartRequest) {
 }
 
 /// `None` while this broker knows of no remote segment that ends beyond the follower's log.
-async fn load(broker: &Broker, store: &Store, request: &StartRequest) -> Result<Option<LogState>, StoreError> {
+async fn load(context: &Context, store: &Store, request: &StartRequest) -> Result<Option<LogState>, StoreError> {
     let key = PartitionKey { topic_id: request.partition.topic_id, partition: request.partition.id.partition };
     let reached = request.position.fetch_offset.max(request.log_start);
-    let range = broker.image().tiered(key.topic_id, key.partition);
+    let range = context.image().tiered(key.topic_id, key.partition);
     let Some(range) = range.filter(|range| range.end > reached) else { return Ok(None) };
     // A follower needs its manifest once, so it is not kept.
     let manifests = Manifests::new(store.clone());
@@ -59,11 +59,11 @@ async fn load(broker: &Broker, store: &Store, request: &StartRequest) -> Result<
 }
 
 /// Logs the outcome.
-async fn restart(broker: &Arc<Broker>, request: &StartRequest, state: LogState) -> Result<(), LogError> {
+async fn restart(context: &Arc<Context>, request: &StartRequest, state: LogState) -> Result<(), LogError> {
     let start = RemoteStart { position: request.position, log_start: request.log_start, state };
-    let (broker, partition) = (Arc::clone(broker), Arc::clone(&request.partition));
+    let (context, partition) = (Arc::clone(context), Arc::clone(&request.partition));
     let work = move || {
-        let restarted = partition.restart_tiered(broker.clock.now(), &start, &broker.log_dirs);
+        let restarted = partition.restart_tiered(context.clock.now(), &start, &context.log_dirs);
         match &restarted {
             Ok(true) => tracing::info!(
                 partition = %partition.id,
@@ -71,7 +71,7 @@ async fn restart(broker: &Arc<Broker>, request: &StartRequest, state: LogState) 
                 start.state.offset
             ),
             Ok(false) => {}
-            Err(error) => partition.could_not_follow(broker.clock.monotonic(), &FollowError::Cut(error.clone())),
+            Err(error) => partition.could_not_follow(context.clock.monotonic(), &FollowError::Cut(error.clone())),
         }
         restarted.map(drop)
     };

@@ -3,53 +3,83 @@
 //! All of them run on the store's runtime. Neither a start nor a stop waits for the store.
 
 mod archive;
+mod archive_group;
 mod archive_offsets;
+mod archive_status;
 pub(crate) mod backup;
 mod followers;
+mod remote_reads;
 mod tier;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use stream_metadata::MetadataImage;
+use stream_store::backup::BackupStatus;
+use stream_store::tier::TierStatus;
 use stream_store::{Claim, Owner, Store, Task};
 
-use crate::broker::Broker;
+use crate::context::Context;
+use crate::coordinator::GroupCoordinator;
+use crate::net::Memory;
+use crate::replication::RemoteStarts;
+use crate::tasks;
+use archive_status::ArchiveStatus;
+use remote_reads::RemoteReads;
+
+pub(crate) use archive_group::ArchiveGroupRequest;
+pub(crate) use archive_status::ArchiveCounts;
+pub(crate) use remote_reads::TieredSize;
 
 /// How often the `cluster` object is read, so that a broken store is reported before a task needs it.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Starts the work on the store, if there is one. The broker is registered, so its metadata is current.
-pub(crate) fn start(broker: &Arc<Broker>) {
-    let Some(store) = broker.store.as_ref().filter(|_| broker.config.roles.broker) else { return };
-    set_owner(broker, store);
-    start_tasks(broker, store);
+/// This broker's use of the object store.
+#[derive(Debug)]
+pub(crate) struct StoreState {
+    context: Arc<Context>,
+    /// It keeps the offsets that report an archive's progress.
+    groups: Arc<GroupCoordinator>,
+    /// `None` without `hanzo.store.url`.
+    pub(crate) client: Option<Store>,
+    pub(crate) remote_reads: RemoteReads,
+    pub(crate) tiering: TierStatus,
+    pub(crate) archive: ArchiveStatus,
+    pub(crate) backups: BackupStatus,
 }
 
-fn start_tasks(broker: &Arc<Broker>, store: &Store) {
-    spawn(broker, store, check(Arc::clone(broker), store.clone()));
-    tier::start(broker, store);
-    archive::start(broker, store);
-    followers::start(broker, store);
-    tokio::spawn(archive_offsets::report(Arc::clone(broker)));
-    backup::start(broker, store);
+impl StoreState {
+    pub(crate) fn new(context: Arc<Context>, groups: Arc<GroupCoordinator>, memory: &Arc<Memory>) -> StoreState {
+        let client = context.config.store.clone().map(Store::open);
+        let remote_reads = RemoteReads::new(client.as_ref(), memory, &context.static_config);
+        let (tiering, archive, backups) = Default::default();
+        StoreState { context, groups, client, remote_reads, tiering, archive, backups }
+    }
+
+    /// Starts the work on the store, if there is one. The broker is registered, so its metadata is current.
+    pub(crate) fn start(self: &Arc<Self>, remote_starts: Option<&RemoteStarts>) {
+        let context = &self.context;
+        let Some(store) = self.client.as_ref().filter(|_| context.config.roles.broker) else { return };
+        set_owner(context, store);
+        spawn(context, store, check(Arc::clone(context), store.clone()));
+        tier::start(self, store);
+        archive::start(self, store);
+        if let Some(remote_starts) = remote_starts {
+            followers::start(context, store, remote_starts);
+        }
+        context.spawn("archive offsets", archive_offsets::report(Arc::clone(self)));
+        backup::start(self, store);
+    }
 }
 
 /// Runs a task on the store's runtime until the broker stops.
-pub(crate) fn spawn(broker: &Broker, store: &Store, task: impl Future<Output = ()> + Send + 'static) {
-    let (stopping, task) = (broker.stopping.clone(), Box::pin(task));
-    store.spawn(async move {
-        tokio::select! {
-            biased;
-            () = stopping.asked() => {}
-            () = task => {}
-        }
-    });
+fn spawn(context: &Context, store: &Store, task: impl Future<Output = ()> + Send + 'static) {
+    store.spawn(tasks::until_stopped(&context.stopping, task));
 }
 
-async fn check(broker: Arc<Broker>, store: Store) {
+async fn check(context: Arc<Context>, store: Store) {
     let attempt = || {
-        set_owner(&broker, &store);
+        set_owner(&context, &store);
         store.check_owner()
     };
     store.retry(Task::Check, "", attempt).await;
@@ -60,8 +90,8 @@ async fn check(broker: Arc<Broker>, store: Store) {
     }
 }
 
-fn set_owner(broker: &Broker, store: &Store) {
-    let image = broker.image();
+fn set_owner(context: &Context, store: &Store) {
+    let image = context.image();
     let owner = Owner { cluster_id: image.cluster_id().to_owned(), generation: generation(&image) };
     store.set_owner(owner, if has_remote_data(&image) { Claim::Never } else { Claim::IfUnowned });
 }

@@ -13,40 +13,40 @@ use stream_store::Store;
 use stream_store::tier::{self, CommitError, LedPartition, TierHost};
 use stream_types::{Now, TieredRange, TopicPartition, Uuid};
 
-use crate::broker::Broker;
+use super::StoreState;
 
-struct Host(Arc<Broker>);
+struct Host(Arc<StoreState>);
 
 /// Does nothing without `remote.log.storage.system.enable`.
-pub(super) fn start(broker: &Arc<Broker>, store: &Store) {
-    if !broker.static_config.has_tiered_storage() {
+pub(super) fn start(state: &Arc<StoreState>, store: &Store) {
+    if !state.context.static_config.has_tiered_storage() {
         return;
     }
-    let host = Host(Arc::clone(broker));
+    let host = Host(Arc::clone(state));
     let interval = Duration::from_millis(host.number("remote.log.manager.task.interval.ms"));
-    super::spawn(broker, store, tier::run(host, store.clone(), broker.tiering.clone(), interval));
+    super::spawn(&state.context, store, tier::run(host, store.clone(), state.tiering.clone(), interval));
 }
 
 impl Host {
     /// The value of a broker key that is at least 1.
     fn number(&self, key: &str) -> u64 {
-        self.0.static_config.effective_number(&self.0.image(), key).unwrap_or(1).max(1).cast_unsigned()
+        self.0.context.static_config.effective_number(&self.0.context.image(), key).unwrap_or(1).max(1).cast_unsigned()
     }
 }
 
 impl TierHost for Host {
     fn now(&self) -> Now {
-        self.0.clock.now()
+        self.0.context.clock.now()
     }
 
     fn led_partitions(&self) -> Vec<LedPartition> {
-        let image = self.0.image();
+        let image = self.0.context.image();
         let mut led = Vec::new();
         for topic in image.topics().iter() {
             let is_tiered = image.is_tiered(&topic.name);
             for (index, partition) in &topic.partitions {
                 let has_objects = is_tiered || image.tiered_sequence(topic.id, *index) > 0;
-                if has_objects && partition.leader == Some(self.0.node_id()) {
+                if has_objects && partition.leader == Some(self.0.context.node_id()) {
                     led.push(LedPartition {
                         key: PartitionKey { topic_id: topic.id, partition: *index },
                         leader_epoch: partition.leader_epoch,
@@ -59,15 +59,15 @@ impl TierHost for Host {
     }
 
     fn partition(&self, led: &LedPartition) -> Option<(Arc<LogReader>, TierPolicy)> {
-        let (image, PartitionKey { topic_id, partition: index }) = (self.0.image(), led.key);
+        let (image, PartitionKey { topic_id, partition: index }) = (self.0.context.image(), led.key);
         let topic = image.topics().by_id(topic_id)?;
-        let replica = self.0.partitions.get(topic_id, index)?;
+        let replica = self.0.context.partitions.get(topic_id, index)?;
         if topic.partition(index)?.leader_epoch != led.leader_epoch || replica.leader_epoch() != led.leader_epoch {
             return None;
         }
         // An upload would pass for complete.
         replica.online_reader().ok().filter(|reader| reader.missing_offsets().is_none())?;
-        let config = effective_topic_config(&image, &self.0.static_config, &topic.name);
+        let config = effective_topic_config(&image, &self.0.context.static_config, &topic.name);
         let retention = |limit: i64| Some(limit).filter(|limit| *limit >= 0 && config.cleanup_policy.delete);
         let policy = TierPolicy {
             committed: image.tiered(topic_id, index),
@@ -75,7 +75,7 @@ impl TierHost for Host {
             is_copy_enabled: config.tiering.is_some_and(|tiering| !tiering.is_copy_disabled),
             copy_lag_ms: config.tiering.map(|tiering| tiering.copy_lag_ms).filter(|lag| *lag >= 0),
             copy_lag_bytes: config.tiering.and_then(|tiering| u64::try_from(tiering.copy_lag_bytes).ok()),
-            retention_ms: retention(config.retention_ms).filter(|_| self.0.clock_check() == ClockCheck::Agrees),
+            retention_ms: retention(config.retention_ms).filter(|_| self.0.context.clock_check() == ClockCheck::Agrees),
             retention_bytes: retention(config.retention_bytes).map(i64::cast_unsigned),
             archive_limit: image.archive_limit(&topic.name, index),
             backups: self.backups(),
@@ -85,8 +85,8 @@ impl TierHost for Host {
 
     async fn commit(&self, key: PartitionKey, range: TieredRange) -> Result<(), CommitError> {
         let PartitionKey { topic_id, partition } = key;
-        let command = CommitManifest { broker_id: self.0.node_id(), topic_id, partition, range };
-        match self.0.controller.submit(Command::CommitManifest(command)).await {
+        let command = CommitManifest { broker_id: self.0.context.node_id(), topic_id, partition, range };
+        match self.0.context.controller.submit(Command::CommitManifest(command)).await {
             Ok(Reply::CommitManifest(reply)) => reply.map_err(|error| CommitError::Refused(error.message)),
             Ok(_) => Err(CommitError::Unknown("it answered another command".to_owned())),
             Err(code) => Err(CommitError::Unknown(code.to_string())),
@@ -95,20 +95,20 @@ impl TierHost for Host {
 
     /// The active broker with the lowest id deletes them. It does no harm if two do for a while.
     fn deleted_topics(&self) -> Vec<Uuid> {
-        let image = self.0.image();
-        let is_responsible = image.unfenced_brokers().next().is_some_and(|first| first.id == self.0.node_id());
+        let image = self.0.context.image();
+        let is_responsible = image.unfenced_brokers().next().is_some_and(|first| first.id == self.0.context.node_id());
         image.deleted_tiered_topics().filter(|_| is_responsible).collect()
     }
 
     async fn complete_removal(&self, topic_id: Uuid) {
         let command = Command::CompleteTieredRemoval(CompleteTieredRemoval { topic_id });
-        if let Err(code) = self.0.controller.submit(command).await {
+        if let Err(code) = self.0.context.controller.submit(command).await {
             tracing::debug!("the removal of topic {topic_id} from the object store is not recorded yet: {code}");
         }
     }
 
     fn backups(&self) -> Option<u64> {
-        self.0.config.backup_interval.map(|_| self.0.backups.completed())
+        self.0.context.config.backup_interval.map(|_| self.0.backups.completed())
     }
 
     fn copy_bytes_per_second(&self) -> u64 {

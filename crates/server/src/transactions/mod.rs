@@ -1,50 +1,35 @@
-//! What brokers ask of each other in a transaction: a partition's leader asks the coordinator before it appends, and the
-//! coordinator has leaders write markers. Both are local calls where one broker has both roles.
+//! Transactions across brokers: a partition's leader verifies with the coordinator before it appends, and the coordinator has the
+//! leaders append markers. Both are local calls where one broker has both roles.
 
+mod append_markers;
 mod send_markers;
 mod verify;
 
 use std::sync::Arc;
 
-use stream_client::Connection;
-use stream_metadata::MetadataImage;
-use stream_types::{ErrorCode, NodeId, TopicPartition};
+use stream_types::TopicPartition;
 
-use crate::broker::Broker;
-use crate::broker_links::Traffic;
+use crate::context::Context;
+use crate::coordinator::{GroupCoordinator, TransactionCoordinator};
 
-pub(crate) use send_markers::start;
-pub(crate) use verify::{Verification, add_or_verify, verify};
+pub(crate) use verify::Verification;
 
-/// The leader of a partition.
-///
-/// # Errors
-/// UNKNOWN_TOPIC_OR_PARTITION or LEADER_NOT_AVAILABLE.
-fn leader_of(image: &MetadataImage, partition: &TopicPartition) -> Result<NodeId, ErrorCode> {
-    let found = image.topic(&partition.topic).and_then(|topic| topic.partition(partition.partition));
-    found.ok_or(ErrorCode::UnknownTopicOrPartition)?.leader.ok_or(ErrorCode::LeaderNotAvailable)
+/// This broker's part in transactions, as a coordinator and as a leader.
+#[derive(Debug)]
+pub(crate) struct Transactions {
+    context: Arc<Context>,
+    pub(crate) coordinator: TransactionCoordinator,
+    /// It appends the markers of `__consumer_offsets`.
+    groups: Arc<GroupCoordinator>,
 }
 
-async fn connect(broker: &Broker, node: NodeId, traffic: Traffic) -> Result<Arc<Connection>, String> {
-    let config = &broker.config;
-    broker
-        .links
-        .to(&broker.image(), node, traffic, &config.inter_broker_listener_name, &config.cluster.broker_security)
-        .await
-}
-
-/// Runs `call` until it ends, or until `is_current` finds that its broker no longer leads what it was asked about.
-async fn while_leader<T>(
-    broker: &Broker,
-    is_current: impl Fn(&MetadataImage) -> bool,
-    call: impl Future<Output = T>,
-) -> Option<T> {
-    const CHECK_INTERVAL: std::time::Duration = std::time::Duration::from_millis(200);
-    let has_moved =
-        async { while broker.stopping.goes_on_after(CHECK_INTERVAL).await && is_current(&broker.image()) {} };
-    tokio::select! {
-        result = call => Some(result),
-        () = has_moved => None,
+impl Transactions {
+    /// Starts the coordinator's owners, and sends their markers from now on.
+    pub(crate) fn start(context: Arc<Context>, groups: Arc<GroupCoordinator>, owner_count: usize) -> Arc<Transactions> {
+        let coordinator = TransactionCoordinator::start(context.clock, &context.config, owner_count);
+        let transactions = Arc::new(Transactions { context, coordinator, groups });
+        send_markers::start(&transactions);
+        transactions
     }
 }
 

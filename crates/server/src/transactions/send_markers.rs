@@ -6,40 +6,39 @@ use std::time::Duration;
 
 use stream_coordinator::TxnMarker;
 use stream_coordinator::transaction::{MarkersWritten, TxnCommand, WriteMarkers};
-use stream_metadata::MetadataImage;
+use stream_rpc::{KafkaRequest, Lane, Route, leader_of};
 use stream_types::{ErrorCode, NodeId, PartitionIndex, TopicPartition};
 use stream_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 use tokio::task::JoinSet;
 
-use super::{by_topic, connect, leader_of, while_leader};
-use crate::broker::Broker;
-use crate::broker_links::Traffic;
+use super::{Transactions, by_topic};
+use crate::context::Context;
 use crate::coordinator::{Outgoing, TransactionKind};
-use crate::txn_markers;
+use crate::tasks;
 
 /// The first version that names the transaction version.
 const WRITE_TXN_MARKERS_VERSION: i16 = 2;
-const RESPONSE_MAX: Duration = Duration::from_secs(60);
+const ROUTE: Route = Route { lane: Lane::Markers, timeout: Duration::from_secs(60) };
 /// Failed attempts between two warnings: about half a minute, which is more than a failover takes.
 const FAILURES_PER_WARNING: u32 = 64;
 
 type Results = Vec<(TopicPartition, ErrorCode)>;
 
-/// Has the markers of this broker's coordinator sent from now on.
-pub(crate) fn start(broker: &Arc<Broker>) {
-    let weak = Arc::downgrade(broker);
-    broker.transactions.on_request(move |outgoing| {
-        if let Some(broker) = weak.upgrade() {
-            tokio::spawn(send(broker, outgoing));
+pub(super) fn start(transactions: &Arc<Transactions>) {
+    let weak = Arc::downgrade(transactions);
+    transactions.coordinator.on_request(move |outgoing| {
+        if let Some(transactions) = weak.upgrade() {
+            tasks::spawn_draining("transaction markers", send(transactions, outgoing));
         }
     });
 }
 
-async fn send(broker: Arc<Broker>, outgoing: Outgoing<TransactionKind>) {
+async fn send(transactions: Arc<Transactions>, outgoing: Outgoing<TransactionKind>) {
+    let context = &transactions.context;
     let WriteMarkers { transactional_id, partitions, failures, .. } = &outgoing.request;
     let marker = outgoing.request.marker(outgoing.coordinator_epoch);
     let (mut results, mut by_leader) = (Results::new(), BTreeMap::<NodeId, Vec<TopicPartition>>::new());
-    let image = broker.image();
+    let image = context.image();
     for partition in partitions {
         match leader_of(&image, partition) {
             Ok(leader) => by_leader.entry(leader).or_default().push(partition.clone()),
@@ -47,11 +46,13 @@ async fn send(broker: Arc<Broker>, outgoing: Outgoing<TransactionKind>) {
         }
     }
     drop(image);
-    let local = by_leader.remove(&broker.node_id()).unwrap_or_default();
+    let local = by_leader.remove(&context.node_id()).unwrap_or_default();
     let remote: JoinSet<Results> =
-        by_leader.into_iter().map(|(leader, led)| write_remote(Arc::clone(&broker), leader, marker, led)).collect();
-    let written =
-        write_local(&broker, marker, local).await.into_iter().chain(remote.join_all().await.into_iter().flatten());
+        by_leader.into_iter().map(|(leader, led)| write_remote(Arc::clone(context), leader, marker, led)).collect();
+    let written = write_local(&transactions, marker, local)
+        .await
+        .into_iter()
+        .chain(remote.join_all().await.into_iter().flatten());
     // A leader that does not know the partition is behind. Only this broker's metadata says that it is deleted.
     results.extend(written.map(|(partition, error)| match error {
         ErrorCode::UnknownTopicOrPartition => (partition, ErrorCode::NotLeaderOrFollower),
@@ -69,9 +70,9 @@ async fn send(broker: Arc<Broker>, outgoing: Outgoing<TransactionKind>) {
     outgoing.respond(TxnCommand::MarkersWritten(written));
 }
 
-async fn write_local(broker: &Arc<Broker>, marker: TxnMarker, partitions: Vec<TopicPartition>) -> Results {
+async fn write_local(transactions: &Transactions, marker: TxnMarker, partitions: Vec<TopicPartition>) -> Results {
     // All are queued before the first is awaited, so that they share a sync.
-    let writes: Vec<_> = partitions.iter().map(|partition| txn_markers::write(broker, partition, marker)).collect();
+    let writes: Vec<_> = partitions.iter().map(|partition| transactions.append_marker(partition, marker)).collect();
     let mut results = Results::with_capacity(writes.len());
     for (partition, write) in partitions.into_iter().zip(writes) {
         results.push((partition, write.await));
@@ -80,7 +81,7 @@ async fn write_local(broker: &Arc<Broker>, marker: TxnMarker, partitions: Vec<To
 }
 
 async fn write_remote(
-    broker: Arc<Broker>,
+    context: Arc<Context>,
     leader: NodeId,
     marker: TxnMarker,
     partitions: Vec<TopicPartition>,
@@ -97,14 +98,9 @@ async fn write_remote(
             transaction_version: if marker.bumps_epoch { 2 } else { 1 },
         }],
     };
-    let call = async {
-        let connection = connect(&broker, leader, Traffic::Markers).await.ok()?;
-        connection.call(&request, WRITE_TXN_MARKERS_VERSION, RESPONSE_MAX).await.ok()
-    };
+    let call = KafkaRequest { request, version: WRITE_TXN_MARKERS_VERSION };
     // A marker that is given up while its broker still leads could arrive after its retry, inside the next transaction.
-    let leads_any =
-        |image: &MetadataImage| partitions.iter().any(|partition| leader_of(image, partition) == Ok(leader));
-    let Some(response) = while_leader(&broker, leads_any, call).await.flatten() else {
+    let Ok(response) = context.router.call_while_leader(leader, &partitions, ROUTE, &call).await else {
         return partitions.into_iter().map(|partition| (partition, ErrorCode::NetworkException)).collect();
     };
     let mut results = Results::with_capacity(partitions.len());

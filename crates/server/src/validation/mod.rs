@@ -5,7 +5,8 @@
 //! no further letters, unless the broker's answer was lost before the append: readers know such repeats by their headers.
 //! A transactional batch is never divided.
 
-mod letter;
+mod dead_letters;
+mod invalid_records;
 mod validate;
 
 use std::collections::BTreeSet;
@@ -16,15 +17,24 @@ use stream_log::CheckedBatch;
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_types::{ErrorCode, PartitionIndex, WallMillis};
 
-use crate::broker::Broker;
-use crate::own_records;
+use crate::context::Context;
 use crate::partitions::{AppendOutcome, Partition, TopicValidation};
-use crate::problems::{Problem, Sender};
-use crate::schemas::{Freshness, Replayed};
+use crate::registry::{Freshness, Replayed, Schemas};
+use invalid_records::{InvalidRecord, InvalidRecords};
 use validate::{Fault, Pace, Unvalidated, validate};
+
+pub(crate) use invalid_records::{REDACTED, Sender};
 
 /// A refusal names at most so many records.
 const NAMED_MAX: usize = 1_000;
+
+/// Validates records by this broker's schemas.
+#[derive(Debug)]
+pub(crate) struct Validation {
+    context: Arc<Context>,
+    schemas: Arc<Schemas>,
+    pub(crate) invalid_records: InvalidRecords,
+}
 
 /// What becomes of a batch.
 pub(crate) enum Verdict {
@@ -32,11 +42,6 @@ pub(crate) enum Verdict {
     Append(CheckedBatch, Vec<BatchBuilder>),
     /// Nothing of it is.
     Refuse(AppendOutcome),
-}
-
-/// Whether a small batch may be appended as it is, as far as simple schemas say so; else [`check`] decides.
-pub(crate) fn fits_at_once(broker: &Broker, validation: &TopicValidation, batch: &CheckedBatch) -> bool {
-    validate(&broker.schemas, validation, batch, Pace::AtOnce).is_ok_and(|faults| faults.is_empty())
 }
 
 /// A batch, validated with the schemas that this broker had at the time.
@@ -57,83 +62,108 @@ impl Validated {
     }
 }
 
-/// Validates a batch; takes its time. An invalid one goes to [`conclude`] after the broker has caught up with `_schemas`.
-pub(crate) fn check(broker: &Broker, rules: Arc<TopicValidation>, batch: CheckedBatch) -> Validated {
-    // Read first: the validation knows at least as much.
-    let replayed = broker.schemas.replayed();
-    let faults = validate(&broker.schemas, &rules, &batch, Pace::InItsTime);
-    Validated { batch, rules, faults, replayed }
-}
+impl Validation {
+    pub(crate) fn new(context: Arc<Context>, schemas: Arc<Schemas>) -> Validation {
+        Validation { context, schemas, invalid_records: InvalidRecords::default() }
+    }
 
-/// Decides what becomes of an invalid batch, which is validated again if the registry has changed; takes its time.
-pub(crate) fn conclude(
-    broker: &Broker,
-    partition: &Partition,
-    mut validated: Validated,
-    freshness: Freshness,
-    sender: &Sender,
-) -> Verdict {
-    let is_replaying = may_lack_schemas(broker);
-    if validated.replayed != broker.schemas.replayed() {
-        validated = check(broker, validated.rules, validated.batch);
+    /// Whether a small batch may be appended as it is, as far as simple schemas say so; else [`Validation::check`] decides.
+    pub(crate) fn fits_at_once(&self, validation: &TopicValidation, batch: &CheckedBatch) -> bool {
+        validate(&self.schemas, validation, batch, Pace::AtOnce).is_ok_and(|faults| faults.is_empty())
     }
-    let must_retry = match freshness {
-        Freshness::Current => false,
-        Freshness::Behind => true,
-        // Validation by known schemas outlives the leader of `_schemas`.
-        Freshness::Unknown => is_replaying || validated.lacks_schema(),
-    };
-    let Validated { batch, rules, faults, replayed } = validated;
-    // A dead letter would stay if the transaction aborts, and a commit would lack the record.
-    let moves_away = rules.moves_away && !batch.header().attributes.is_transactional();
-    let faults = match faults {
-        Ok(faults) if faults.is_empty() => return Verdict::Append(batch, Vec::new()),
-        // A replay can start over at any time.
-        _ if must_retry || (is_replaying && replayed.topic.is_none()) => {
-            let message = "the schemas are still loading; retry".to_owned();
-            return Verdict::Refuse(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
-        }
-        Ok(faults) => faults,
-        Err(Unvalidated(message)) => {
-            let problem = Problem {
-                at: broker.clock.wall().0,
-                partition: partition.id.partition.get(),
-                path: String::new(),
-                message: message.clone(),
-                schema_id: None,
-                sender: sender.clone(),
-                is_moved: false,
-            };
-            let count = usize::try_from(batch.header().record_count).unwrap_or(0);
-            broker.problems.note(&partition.id.topic, count, std::iter::once(problem));
-            return Verdict::Refuse(AppendOutcome::refused(ErrorCode::InvalidRecord, message));
-        }
-    };
-    let now = broker.clock.wall();
-    // What was stored before is answered as then. Nothing else can be told yet: batches before this one may still be on their way.
-    let is_new = !partition.reader().is_some_and(|reader| reader.is_repeat(batch.header()));
-    if is_new {
-        note(broker, partition, sender, &faults, moves_away, now);
-    }
-    if !moves_away {
-        return Verdict::Refuse(refusal(&faults));
-    }
-    let letters = if is_new { letter::write(partition, &batch, &faults, sender, now) } else { Ok(Vec::new()) };
-    let places: BTreeSet<i32> = faults.iter().map(|fault| fault.place).collect();
-    match letters.and_then(|letters| Ok((batch.without(&places)?, letters))) {
-        Ok((batch, letters)) => Verdict::Append(batch, letters),
-        Err(error) => Verdict::Refuse(AppendOutcome::refused(ErrorCode::CorruptMessage, error.to_string())),
-    }
-}
 
-/// Whether there are schemas that this broker has not read yet, as after its start.
-fn may_lack_schemas(broker: &Broker) -> bool {
-    let image = broker.image();
-    let Some(topic) = image.topic(SCHEMAS_TOPIC) else { return false };
-    let replayed = broker.schemas.replayed();
-    let partition = broker.partitions.get(topic.id, PartitionIndex(0));
-    let end = partition.and_then(|partition| partition.reader().map(|reader| reader.high_watermark()));
-    replayed.topic != Some(topic.id) || end.is_some_and(|end| replayed.end < end)
+    /// Validates a batch; takes its time. An invalid one goes to [`Validation::conclude`] after the broker has caught up with `_schemas`.
+    pub(crate) fn check(&self, rules: Arc<TopicValidation>, batch: CheckedBatch) -> Validated {
+        // Read first: the validation knows at least as much.
+        let replayed = self.schemas.replayed();
+        let faults = validate(&self.schemas, &rules, &batch, Pace::InItsTime);
+        Validated { batch, rules, faults, replayed }
+    }
+
+    /// Decides what becomes of an invalid batch, which is validated again if the registry has changed; takes its time.
+    pub(crate) fn conclude(
+        &self,
+        partition: &Partition,
+        mut validated: Validated,
+        freshness: Freshness,
+        sender: &Sender,
+    ) -> Verdict {
+        let is_replaying = self.may_lack_schemas();
+        if validated.replayed != self.schemas.replayed() {
+            validated = self.check(validated.rules, validated.batch);
+        }
+        let must_retry = match freshness {
+            Freshness::Current => false,
+            Freshness::Behind => true,
+            // Validation by known schemas outlives the leader of `_schemas`.
+            Freshness::Unknown => is_replaying || validated.lacks_schema(),
+        };
+        let Validated { batch, rules, faults, replayed } = validated;
+        // A dead letter would stay if the transaction aborts, and a commit would lack the record.
+        let moves_away = rules.moves_away && !batch.header().attributes.is_transactional();
+        let faults = match faults {
+            Ok(faults) if faults.is_empty() => return Verdict::Append(batch, Vec::new()),
+            // A replay can start over at any time.
+            _ if must_retry || (is_replaying && replayed.topic.is_none()) => {
+                let message = "the schemas are still loading; retry".to_owned();
+                return Verdict::Refuse(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
+            }
+            Ok(faults) => faults,
+            Err(Unvalidated(message)) => {
+                let problem = InvalidRecord {
+                    at: self.context.clock.wall().0,
+                    partition: partition.id.partition.get(),
+                    path: String::new(),
+                    message: message.clone(),
+                    schema_id: None,
+                    sender: sender.clone(),
+                    is_moved: false,
+                };
+                let count = usize::try_from(batch.header().record_count).unwrap_or(0);
+                self.invalid_records.add(&partition.id.topic, count, std::iter::once(problem));
+                return Verdict::Refuse(AppendOutcome::refused(ErrorCode::InvalidRecord, message));
+            }
+        };
+        let now = self.context.clock.wall();
+        // What was stored before is answered as then. Nothing else can be told yet: batches before this one may still be on their way.
+        let is_new = !partition.reader().is_some_and(|reader| reader.is_repeat(batch.header()));
+        if is_new {
+            self.note(partition, sender, &faults, moves_away, now);
+        }
+        if !moves_away {
+            return Verdict::Refuse(refusal(&faults));
+        }
+        let letters =
+            if is_new { dead_letters::build(partition, &batch, &faults, sender, now) } else { Ok(Vec::new()) };
+        let places: BTreeSet<i32> = faults.iter().map(|fault| fault.place).collect();
+        match letters.and_then(|letters| Ok((batch.without(&places)?, letters))) {
+            Ok((batch, letters)) => Verdict::Append(batch, letters),
+            Err(error) => Verdict::Refuse(AppendOutcome::refused(ErrorCode::CorruptMessage, error.to_string())),
+        }
+    }
+
+    /// Whether there are schemas that this broker has not read yet, as after its start.
+    fn may_lack_schemas(&self) -> bool {
+        let image = self.context.image();
+        let Some(topic) = image.topic(SCHEMAS_TOPIC) else { return false };
+        let replayed = self.schemas.replayed();
+        let partition = self.context.partitions.get(topic.id, PartitionIndex(0));
+        let end = partition.and_then(|partition| partition.reader().map(|reader| reader.high_watermark()));
+        replayed.topic != Some(topic.id) || end.is_some_and(|end| replayed.end < end)
+    }
+
+    fn note(&self, partition: &Partition, sender: &Sender, faults: &[Fault], is_moved: bool, now: WallMillis) {
+        let problem = |fault: &Fault| InvalidRecord {
+            at: now.0,
+            partition: partition.id.partition.get(),
+            path: fault.path.clone(),
+            message: fault.message.clone(),
+            schema_id: fault.schema_id,
+            sender: sender.clone(),
+            is_moved,
+        };
+        self.invalid_records.add(&partition.id.topic, faults.len(), faults.iter().map(problem));
+    }
 }
 
 fn refusal(faults: &[Fault]) -> AppendOutcome {
@@ -143,44 +173,4 @@ fn refusal(faults: &[Fault]) -> AppendOutcome {
         record_errors: faults.iter().take(NAMED_MAX).map(|fault| (fault.place, fault.to_string())).collect(),
         ..AppendOutcome::refused(ErrorCode::InvalidRecord, message)
     }
-}
-
-fn note(broker: &Broker, partition: &Partition, sender: &Sender, faults: &[Fault], is_moved: bool, now: WallMillis) {
-    let problem = |fault: &Fault| Problem {
-        at: now.0,
-        partition: partition.id.partition.get(),
-        path: fault.path.clone(),
-        message: fault.message.clone(),
-        schema_id: fault.schema_id,
-        sender: sender.clone(),
-        is_moved,
-    };
-    broker.problems.note(&partition.id.topic, faults.len(), faults.iter().map(problem));
-}
-
-/// Stores dead letters; the topic is created if it is missing.
-///
-/// # Errors
-/// MESSAGE_TOO_LARGE if the topic cannot take a dead letter, else a retriable error. Nothing of the batch is appended then.
-pub(crate) async fn deliver(
-    broker: &Arc<Broker>,
-    partition: &Partition,
-    validation: &TopicValidation,
-    letters: Vec<BatchBuilder>,
-) -> Result<(), AppendOutcome> {
-    let topic = &validation.dead_letter_topic;
-    for letter in letters {
-        if let Err(error) = own_records::deliver(broker, topic, &partition.id.topic, letter).await {
-            if error == ErrorCode::MessageTooLarge {
-                // A retry would fail again, and hold up the producer's later batches.
-                let message = format!("an invalid record is too large for {topic}; raise max.message.bytes of {topic}");
-                tracing::warn!(partition = %partition.id, "batch rejected: {message}");
-                return Err(AppendOutcome::refused(error, message));
-            }
-            tracing::warn!(partition = %partition.id, "dead letters cannot be written to {topic}, so producers must retry: {error}");
-            let message = format!("records that failed schema validation could not be moved to {topic}: {error}");
-            return Err(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
-        }
-    }
-    Ok(())
 }

@@ -9,7 +9,7 @@ use stream_schema::registry::Registry;
 use stream_schema::{KeyField, Named, VALUE_SCHEMA_HEADER, Validator, unframe};
 
 use crate::partitions::TopicValidation;
-use crate::schemas::Schemas;
+use crate::registry::Schemas;
 
 /// A record that does not fit.
 #[derive(Debug)]

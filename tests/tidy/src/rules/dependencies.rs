@@ -19,6 +19,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
     ("schema", &["types"]),
     ("catalog", &["types", "metadata", "schema"]),
     ("client", &["types", "codec", "wire", "security"]),
+    ("rpc", &["types", "wire", "metadata", "client"]),
     ("http", &["types", "metadata", "security", "schema", "catalog"]),
     ("cli", &["types", "codec", "wire", "client", "catalog", "schema", "security", "log"]),
     ("capture", &["types", "codec", "schema", "client", "http"]),
@@ -41,6 +42,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
             "schema",
             "catalog",
             "client",
+            "rpc",
             "http",
             "cli",
             "capture",
@@ -73,7 +75,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
 
 /// Libraries that only these crates may use, tests included.
 const RESERVED: &[(&str, &[&str])] = &[
-    ("tokio", &["server", "http", "client", "cli", "capture", "store"]),
+    ("tokio", &["server", "http", "client", "rpc", "cli", "capture", "store"]),
     ("axum", &["http"]),
     ("object_store", &["store"]),
     ("raft", &["quorum"]),

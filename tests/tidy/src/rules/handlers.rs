@@ -10,10 +10,9 @@ const HANDLERS: &str = "crates/server/src/handlers/";
 /// Files beside the handlers that are shared by them.
 const SHARED: &[&str] = &[
     "mod",
-    "ask",
     "by_topic",
     "error_map",
-    "inside",
+    "in_process",
     "leaders",
     "list_answer",
     "long",

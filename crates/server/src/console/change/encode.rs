@@ -10,7 +10,7 @@ use stream_schema::{KeyField, MessageType, Named, SchemaType, Validator, Violati
 
 use crate::console::decoder::Part;
 use crate::partitions::TopicValidation;
-use crate::schemas::Schemas;
+use crate::registry::Schemas;
 
 /// The schemas for the keys, or for the values, of one topic.
 pub(super) struct Serializer<'a> {

@@ -1,7 +1,7 @@
 //! Changes made in the console, and their previews.
 //!
 //! - Every change is authorized before anything is looked up, so a refusal reveals neither a topic nor a setting.
-//! - Requests for the controller go to this broker's handlers; those for leaders and coordinators go through [`Pages::client`].
+//! - Every request goes through [`Pages::client`], in the user's name.
 //! - A preview names what it could not count. A change that was made only in part is an error.
 
 mod configure;
@@ -13,16 +13,14 @@ mod topics;
 use std::time::Duration;
 
 use stream_cli::{CliError, LettersToReplay};
-use stream_client::ClientError;
+use stream_client::{ClientError, Target};
 use stream_codec::Str;
 use stream_http::console::{Change, Effect, Failure, Refused};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 use stream_wire::api::Request;
-use tokio::runtime::Handle;
 
 use super::{Pages, dead_letters, remote, schemas};
-use crate::handlers::ask;
 
 pub(super) use produce::stored_record;
 
@@ -69,10 +67,10 @@ fn authorize(pages: &Pages, operation: Operation, kind: ResourceType, name: &str
     Err(Refused { failure: Failure::Forbidden, why })
 }
 
-/// Sends a request to this broker's handler. Blocks: not for tasks.
-fn call<R: Request>(pages: &Pages, version: i16, request: &R) -> Result<R::Response, Refused> {
-    let response = Handle::current().block_on(ask(&pages.broker, &pages.session, version, request));
-    response.map_err(|reason| Refused::unavailable(format!("The request failed: {reason}.")))
+/// Sends a request to this broker's handler, which passes it on to the controller. Blocks: not for tasks.
+fn call<R: Request + Sync>(pages: &Pages, request: &R) -> Result<R::Response, Refused> {
+    let response = try_run(pages.client_within(CHANGE_WAIT_MAX).call(Target::Any, request))?;
+    response.map_err(|error| Refused::unavailable(format!("The request failed: {error}.")))
 }
 
 /// The controller's result for one resource of a response.

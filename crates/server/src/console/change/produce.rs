@@ -17,8 +17,7 @@ use super::encode::{Serialized, Serializer};
 use super::{Pages, authorize, is_in_doubt, no_topic, refusal, run, try_run};
 use crate::console::decoder::{Decoded, Decoder, Part};
 use crate::partitions::TopicSettings;
-use crate::registry::catch_up;
-use crate::schemas::Freshness;
+use crate::registry::Freshness;
 
 /// How long a record is retried, as during a leader election.
 const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(15);
@@ -72,7 +71,7 @@ pub(super) fn produce(pages: &Pages, name: &str, new: &NewRecord, executes: bool
 
 /// Without the registry's state, a topic with a schema would be taken for one without.
 fn await_schemas(pages: &Pages) -> Result<(), Refused> {
-    match try_run(catch_up(&pages.broker, false))? {
+    match try_run(pages.broker.schemas.catch_up(false))? {
         Freshness::Current => Ok(()),
         Freshness::Unknown if pages.broker.schemas.replayed().topic.is_some() => Ok(()),
         _ => Err(Refused::unavailable("The schema registry is unavailable. Retry, or choose the format Text.")),
@@ -175,7 +174,7 @@ pub(in crate::console) fn stored_record(
     let is_written = ends.get(&partition).is_some_and(|end| (0..end.offset).contains(&offset));
     let record = if is_written { run(record_at(&client, name, partition, offset))? } else { None };
     let record = record.ok_or_else(|| format!("Partition {name}-{partition} has no record at offset {offset}."))?;
-    try_run(catch_up(&pages.broker, false))?;
+    try_run(pages.broker.schemas.catch_up(false))?;
     let mut decoder = Decoder::new(&pages.broker.schemas, &pages.broker.image(), name);
     let payload = |decoded: Result<Option<Decoded>, String>, bytes: &Bytes, is_indented: bool| {
         let json = decoded.ok().flatten().map(|Decoded { json, .. }| {

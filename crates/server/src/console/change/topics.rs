@@ -37,7 +37,7 @@ pub(super) fn create(
         ..CreatableTopic::default()
     };
     let request = CreateTopicsRequest { topics: vec![new], timeout_ms: TIMEOUT_MS, validate_only: !executes };
-    let response = call(pages, 7, &request)?;
+    let response = call(pages, &request)?;
     let created = response.topics.first();
     let result = created.map(|created| (created.error_code, created.error_message.as_ref()));
     check(&format!("topic {topic}"), result, executes)?;
@@ -55,7 +55,7 @@ pub(super) fn add_partitions(pages: &Pages, topic: &str, partitions: i32, execut
     let before = pages.broker.image().topic(topic).ok_or_else(|| no_topic(topic))?.partition_count();
     let wanted = CreatePartitionsTopic { name: topic.into(), count: partitions, assignments: None };
     let request = CreatePartitionsRequest { topics: vec![wanted], timeout_ms: TIMEOUT_MS, validate_only: !executes };
-    let response = call(pages, 3, &request)?;
+    let response = call(pages, &request)?;
     let result = response.results.first().map(|result| (result.error_code, result.error_message.as_ref()));
     check(&format!("topic {topic}"), result, executes)?;
     let says = vec![format!("Partitions of topic {topic}: {before} → {partitions}")];
@@ -108,7 +108,7 @@ pub(super) fn delete(pages: &Pages, name: &str, executes: bool) -> Result<Effect
     }
     let state = DeleteTopicState { name: Some(name.into()), ..DeleteTopicState::default() };
     let request = DeleteTopicsRequest { topics: vec![state], timeout_ms: TIMEOUT_MS, ..DeleteTopicsRequest::default() };
-    let response = call(pages, 6, &request)?;
+    let response = call(pages, &request)?;
     let result = response.responses.first().map(|result| (result.error_code, result.error_message.as_ref()));
     check(&format!("topic {name}"), result, executes)?;
     Ok(Effect { says: vec![format!("Deleted topic {name}.")], ..Effect::default() })

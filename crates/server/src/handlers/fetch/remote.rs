@@ -37,7 +37,7 @@ impl RemoteWait {
 
     /// Waits until it is worth reading again; without remote partitions, for ever.
     pub(super) async fn over(wait: Option<RemoteWait>, broker: &Broker) {
-        match wait.zip(broker.remote_reads.reader()) {
+        match wait.zip(broker.store.remote_reads.reader()) {
             Some((wait, reader)) => reader.loaded(wait.generation).await,
             None => std::future::pending().await,
         }
@@ -53,7 +53,7 @@ impl Pass {
     /// When to respond at the latest. A failure does not end the wait at once: clients fetch again without a pause.
     pub(super) fn deadline(&self, broker: &Broker, began: Instant, requested: Instant) -> Instant {
         let Some(wait) = self.remote else { return requested };
-        let remote = began + broker.remote_reads.fetch_wait();
+        let remote = began + broker.store.remote_reads.fetch_wait();
         match (wait.has_failed, self.awaits_download()) {
             (true, true) => remote,
             (true, false) => requested.min(remote),
@@ -75,7 +75,7 @@ impl Plan {
         if self.follower.is_some() {
             return Err(ReadFailure::Answer(ErrorCode::OffsetMovedToTieredStorage));
         }
-        let source = broker.remote_reads.source(&broker.image(), partition);
+        let source = broker.store.remote_reads.source(&broker.image(), partition);
         let (reader, source) = source.ok_or(ReadFailure::Answer(ErrorCode::KafkaStorageError))?;
         let is_committed = self.bound == ReadBound::LastStable;
         let bound = if is_committed { source.log.last_stable_offset() } else { source.log.high_watermark() };

@@ -34,7 +34,7 @@ impl Plan {
             let is_in_the_way = self.is_large && broker.memory.is_full();
             // What was acknowledged is worth a little more time: its sync wakes this.
             let until = if self.is_owed() { deadline + SYNC_WAIT_MAX } else { deadline };
-            let over = broker.clock.has_passed(until) || broker.stopping.is_asked() || is_in_the_way;
+            let over = broker.clock.has_passed(until) || broker.stopping.is_requested() || is_in_the_way;
             if self.is_complete(&pass) || over || self.has_news_for_follower() {
                 return self.answer(broker, pass);
             }
@@ -48,7 +48,7 @@ impl Plan {
             // Either way the next pass decides.
             tokio::select! {
                 _ = tokio::time::timeout_at(until, waiter.woken()) => {}
-                () = broker.stopping.asked() => {}
+                () = broker.stopping.requested() => {}
                 () = RemoteWait::over(remote, broker) => {}
             }
             drop(registered);

@@ -35,8 +35,7 @@ use super::request::Request;
 use crate::broker::Broker;
 use crate::clock::Clock;
 use crate::net::{Answer, Pending, Session};
-use crate::partitions::Partition;
-use crate::partitions::error_map;
+use crate::partitions::{Partition, error_map};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -87,7 +86,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             }
         }
         let requested = u64::try_from(body.timeout_ms).ok().filter(|millis| *millis > 0).map(Duration::from_millis);
-        remote::search(&broker, &mut lookups, requested.unwrap_or(broker.remote_reads.lookup_timeout())).await;
+        remote::search(&broker, &mut lookups, requested.unwrap_or(broker.store.remote_reads.lookup_timeout())).await;
         responder.respond(&answer(&body, lookups))
     })
 }

@@ -83,7 +83,7 @@ fn begin(broker: &Broker, lookup: &Lookup) -> Result<Option<impl Future<Output =
     if offsets.is_empty() {
         return Ok(None);
     }
-    let source = broker.remote_reads.source(&broker.image(), partition);
+    let source = broker.store.remote_reads.source(&broker.image(), partition);
     let (reader, source) = source.filter(|(_, source)| source.range.end >= end).ok_or(ErrorCode::KafkaStorageError)?;
     let reader = reader.clone();
     Ok(Some(async move {

@@ -26,7 +26,6 @@ use bytes::Bytes;
 use stream_codec::batch::{BatchBuilder, BatchHeader};
 use stream_codec::{Records, Str};
 use stream_log::CheckedBatch;
-use stream_metadata::image::is_internal_topic;
 use stream_partition::TopicRef;
 use stream_security::acl::{Operation, ResourceType};
 use stream_security::quota::QuotaType;
@@ -45,13 +44,13 @@ use super::leaders::{LeaderEndpoint, Leaders};
 use super::request::{Request, Responder};
 use crate::broker::Broker;
 use crate::clients::Visit;
+use crate::internal_topics::{InternalTopic, Writers};
 use crate::net::{Answer, ListenerInfo, Muter, Pending};
-use crate::partitions::error_map;
-use crate::partitions::{Acks, AppendOutcome, AppendReply, AppendRequest, OtherReplicas, Partition, ProduceJob};
-use crate::problems::Sender;
-use crate::registry;
-use crate::schemas::Freshness;
-use crate::validation::{self, Validated, Verdict};
+use crate::partitions::{
+    Acks, AppendOutcome, AppendReply, AppendRequest, OtherReplicas, Partition, ProduceJob, error_map,
+};
+use crate::registry::Freshness;
+use crate::validation::{Sender, Validated, Verdict};
 
 /// The first version that may carry zstd.
 const ZSTD_VERSION: i16 = 7;
@@ -345,7 +344,7 @@ impl Submission {
             let bytes = batch.size().max(opened_before - budget.opened);
             let Some(left) = budget.validated.checked_sub(bytes) else { return false };
             budget.validated = left;
-            validation::fits_at_once(&self.broker, &rules, &batch)
+            self.broker.validation.fits_at_once(&rules, &batch)
         });
         Ok(if is_fine { Look::Checked(batch) } else { Look::Large(records) })
     }
@@ -358,7 +357,7 @@ impl Submission {
         }
         if !self.invalid.is_empty() {
             let lacks_schema = self.invalid.iter().any(|(.., validated)| validated.lacks_schema());
-            let freshness = registry::catch_up(&self.broker, lacks_schema).await;
+            let freshness = self.broker.schemas.catch_up(lacks_schema).await;
             let (concluded, more) =
                 self.off_thread(move |submission| submission.conclude_invalid(freshness, &sender)).await?;
             (self, spent) = (concluded, spent + more);
@@ -395,7 +394,7 @@ impl Submission {
             match (checked, partition.validation()) {
                 (Err(error), _) => self.reject(slot, &partition, header, error_map::check_error(&error)),
                 (Ok(batch), None) => self.push(slot, partition, batch),
-                (Ok(batch), Some(rules)) => match validation::check(&self.broker, rules, batch) {
+                (Ok(batch), Some(rules)) => match self.broker.validation.check(rules, batch) {
                     validated if validated.is_valid() => self.push(slot, partition, validated.batch),
                     validated => self.invalid.push((slot, partition, validated)),
                 },
@@ -406,7 +405,7 @@ impl Submission {
     fn conclude_invalid(&mut self, freshness: Freshness, sender: &Sender) {
         for (slot, partition, validated) in std::mem::take(&mut self.invalid) {
             let header = *validated.batch.header();
-            match validation::conclude(&self.broker, &partition, validated, freshness, sender) {
+            match self.broker.validation.conclude(&partition, validated, freshness, sender) {
                 Verdict::Append(batch, letters) => {
                     if !letters.is_empty() {
                         self.letters.push((slot, Arc::clone(&partition), letters));
@@ -450,7 +449,7 @@ impl Submission {
     async fn deliver_letters(&mut self) {
         for (slot, partition, letters) in std::mem::take(&mut self.letters) {
             let Some(rules) = partition.validation() else { continue };
-            if let Err(outcome) = validation::deliver(&self.broker, &partition, &rules, letters).await {
+            if let Err(outcome) = self.broker.validation.store_dead_letters(&partition, &rules, letters).await {
                 let index = self.appends.iter().position(|append| append.reply.slot() == slot);
                 let header = index.map(|index| *self.appends.remove(index).batch.header());
                 self.reject(slot, &partition, header, outcome);
@@ -468,14 +467,17 @@ impl Submission {
 
 /// Whether clients may write to a partition now, and records like these.
 fn may_append(broker: &Broker, partition: &Partition, records: Option<&Records>) -> Result<(), AppendOutcome> {
-    if is_internal_topic(&partition.id.topic) {
-        // Its coordinator alone knows what comes next in it.
-        let message = format!("Cannot append to internal topic {}", partition.id.topic);
-        return Err(AppendOutcome::refused(ErrorCode::InvalidTopicException, message));
-    }
-    if broker.audit.is_trail(&partition.id.topic) {
-        let message = format!("{} is the audit log, which only the broker writes", partition.id.topic);
-        return Err(AppendOutcome::refused(ErrorCode::TopicAuthorizationFailed, message));
+    let topic = &partition.id.topic;
+    match InternalTopic::named(broker, topic).map(InternalTopic::writers) {
+        Some(Writers::Coordinator) => {
+            let message = format!("Cannot append to internal topic {topic}");
+            return Err(AppendOutcome::refused(ErrorCode::InvalidTopicException, message));
+        }
+        Some(Writers::Brokers) => {
+            let message = format!("{topic} is the audit log, which only the broker writes");
+            return Err(AppendOutcome::refused(ErrorCode::TopicAuthorizationFailed, message));
+        }
+        Some(Writers::BrokersAndClients) | None => {}
     }
     // The reserve is for Kafka's own topics and the metadata log.
     let bytes = records.map_or(0, Records::len);

@@ -53,7 +53,7 @@ impl Submission {
             let waiting = std::mem::take(&mut self.unverified);
             let Some(producer) = waiting.first().map(Unverified::producer) else { return };
             let partitions = waiting.iter().map(|unverified| unverified.partition.id.clone()).collect();
-            let mut responses = transactions::verify(&self.broker, &id, producer, partitions, mode).await.into_iter();
+            let mut responses = self.broker.transactions.verify(&id, producer, partitions, mode).await.into_iter();
             for Unverified { slot, partition, batch, guard } in waiting {
                 let response = responses.next().unwrap_or(ErrorCode::CoordinatorNotAvailable);
                 let step = partition.end_verification(batch.header(), protocol, guard, response);

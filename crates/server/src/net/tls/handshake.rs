@@ -8,10 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::ServerConnection;
+use stream_types::limits;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-
-use stream_types::limits;
 
 use super::session::Socket;
 use super::turns::Turns;
@@ -64,7 +63,7 @@ pub(crate) async fn accept(
         biased;
         reason = closer.closed() => Err(Failure::Asked(reason)),
         accepted = timeout(HANDSHAKE_MAX, begin(stream, tls)) => accepted.unwrap_or(Err(Failure::Late)),
-        () = service.stopping().asked() => return None,
+        () = service.stopping().requested() => return None,
     };
     match accepted {
         Ok(session) => Some(session),

@@ -179,7 +179,7 @@ async fn watch_all(mut watched: Vec<Watched>, mut outgoing: Vec<WatchedOutgoing>
         });
         let Ok(looked) = looked.await else { return };
         (watched, outgoing) = looked;
-        if !stopping.goes_on_after(INTERVAL).await {
+        if !stopping.sleep(INTERVAL).await {
             return;
         }
     }

@@ -1,0 +1,57 @@
+//! The requests of `cluster status` and `groups describe`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stream_client::Finding;
+use stream_rpc::to_json;
+use stream_security::acl::{Operation, ResourceType};
+use stream_types::ErrorCode;
+use tokio::sync::Semaphore;
+
+use super::{Request, respond_blocking, response};
+use crate::broker::Broker;
+use crate::health;
+use crate::net::Pending;
+
+/// Separate from the permits for backlogs, because this request waits for those of other brokers.
+static LOST_RECORDS_PERMITS: Semaphore = Semaphore::const_new(2);
+
+/// The group id in a request for lost records.
+pub(super) fn group_id(content: &[u8]) -> Result<&str, ErrorCode> {
+    std::str::from_utf8(content)
+        .ok()
+        .filter(|group| i16::try_from(group.len()).is_ok())
+        .ok_or(ErrorCode::InvalidRequest)
+}
+
+/// The values of `kafka_consumer_group_lost_records`, for the topics that the client may describe.
+pub(super) fn lost_records(broker: &Arc<Broker>, request: &Request, content: &[u8]) -> Pending {
+    let group = Box::<str>::from(group_id(content).unwrap_or_default());
+    let (broker, session) = (Arc::clone(broker), request.session.clone());
+    respond_blocking(request, &LOST_RECORDS_PERMITS, move || {
+        let mut committed = broker.groups.census().committed;
+        committed.retain(|offset| {
+            offset.group == group && broker.would_let(&session, Operation::Describe, ResourceType::Topic, &offset.topic)
+        });
+        let lags = broker.lag.report(committed).lags.into_iter();
+        let rows: Vec<_> = lags.filter_map(|lag| Some((lag.topic, lag.partition?, lag.backlog?.lost?))).collect();
+        Ok(to_json(&rows))
+    })
+}
+
+pub(super) fn findings(broker: &Arc<Broker>, request: &Request, content: &[u8]) -> Pending {
+    let Some(wait_ms) = std::str::from_utf8(content).ok().and_then(|text| text.parse::<u64>().ok()) else {
+        return request.ready(&response(Err(ErrorCode::InvalidRequest)));
+    };
+    let (broker, responder) = (Arc::clone(broker), request.responder);
+    // The connection begins no other request meanwhile, and every partition is visited off the threads that poll sockets.
+    Pending::beginning(async move {
+        let mut findings = health::inter_broker::findings(&broker, Duration::from_millis(wait_ms)).await;
+        let content = tokio::task::spawn_blocking(move || {
+            findings.extend(health::findings(&broker));
+            Finding::encode_all(&findings)
+        });
+        Pending::Ready(responder.respond(&response(content.await.map_err(|_| ErrorCode::UnknownServerError))))
+    })
+}

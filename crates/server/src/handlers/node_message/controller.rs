@@ -1,0 +1,43 @@
+//! Requests for a controller.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use stream_rpc::to_json;
+use stream_types::{ErrorCode, NodeId};
+
+use crate::context::Context;
+
+/// The response names the metadata entry with the change; the sender waits until it has applied that too.
+pub(super) async fn command(context: Arc<Context>, sender: NodeId, content: Bytes) -> Result<Bytes, ErrorCode> {
+    let command = decode(sender, "metadata change", &content)?;
+    Ok(to_json(&context.controller.decide(command).await?))
+}
+
+pub(super) async fn change_voters(context: Arc<Context>, sender: NodeId, content: Bytes) -> Result<Bytes, ErrorCode> {
+    context.controller.propose_members(decode(sender, "voter change", &content)?).await.map(|()| Bytes::new())
+}
+
+pub(super) fn quorum_status(context: &Context) -> Result<Bytes, ErrorCode> {
+    let status = context.controller.status();
+    if status.leader != Some(context.node_id()) {
+        return Err(ErrorCode::NotLeaderOrFollower);
+    }
+    Ok(to_json(&*status))
+}
+
+/// The addresses of the voters, for a node of the same cluster.
+pub(super) fn voters(context: &Context, cluster_id: &[u8]) -> Result<Bytes, ErrorCode> {
+    if cluster_id != context.image().cluster_id().as_bytes() {
+        return Err(ErrorCode::InconsistentClusterId);
+    }
+    Ok(context.controller.voter_addresses())
+}
+
+fn decode<T: DeserializeOwned>(sender: NodeId, what: &str, content: &[u8]) -> Result<T, ErrorCode> {
+    serde_json::from_slice(content).map_err(|error| {
+        tracing::error!("node {sender} requested an unknown {what}: {error}");
+        ErrorCode::InvalidRequest
+    })
+}

@@ -1,0 +1,171 @@
+//! NodeMessage (key 10000), version 0.
+//!
+//! - Requests between nodes, and two of the command line. Not advertised.
+//! - The table in `stream_wire::node_message` has each kind's listeners and ACL. The ACL is checked first; an unknown kind needs
+//!   ClusterAction.
+//! - A kind that is unknown, or not served on the listener, gets INVALID_REQUEST: senders recognize an older release by that.
+//! - A request that a console forwards is also authorized for the original principal (`forwarding`).
+
+mod command_line;
+mod controller;
+mod poll_quorum;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use stream_rpc::{Content, NodeRequest};
+use stream_security::acl::{Operation, ResourceType};
+use stream_types::{ErrorCode, NodeId};
+use stream_wire::node_message::{MessageKind, NodeMessageRequest, NodeMessageResponse, Permission, ServedOn};
+use tokio::sync::Semaphore;
+
+use super::in_process;
+use super::request::Request;
+use crate::audit;
+use crate::broker::Broker;
+use crate::health::{duplicate_broker, known_nodes};
+use crate::lag::BacklogsRequest;
+use crate::net::{Pending, Session};
+use crate::registry::ForwardedRequest;
+use crate::replication::leader_logs::{self, LeaderLogsRequest};
+use crate::store::ArchiveGroupRequest;
+
+pub(crate) use poll_quorum::probe_overdue_brokers;
+
+/// Limits the threads that read logs for other brokers.
+static READ_PERMITS: Semaphore = Semaphore::const_new(4);
+
+pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
+    let body: NodeMessageRequest = match request.decode() {
+        Ok(body) => body,
+        Err(pending) => return pending,
+    };
+    match admit(broker, &request.session, &body) {
+        Ok(kind) => dispatch(Arc::clone(broker), request, kind, body),
+        Err(error) => request.ready(&response(Err(error))),
+    }
+}
+
+/// Applies the kind's row of the table.
+fn admit(broker: &Broker, session: &Session, body: &NodeMessageRequest) -> Result<MessageKind, ErrorCode> {
+    let kind = MessageKind::from_code(body.kind);
+    let on_cluster = |operation| (broker.may_on_cluster(session, operation), ErrorCode::ClusterAuthorizationFailed);
+    let (is_allowed, denial) = match kind.map_or(Permission::ClusterAction, MessageKind::permission) {
+        Permission::ClusterAction => on_cluster(Operation::ClusterAction),
+        Permission::DescribeCluster => on_cluster(Operation::Describe),
+        Permission::DescribeGroup => {
+            let group = command_line::group_id(&body.content)?;
+            (broker.may(session, Operation::Describe, ResourceType::Group, group), ErrorCode::GroupAuthorizationFailed)
+        }
+    };
+    if !is_allowed {
+        return Err(denial);
+    }
+    let listener = if session.listener.is_controller { ServedOn::Controller } else { ServedOn::Broker };
+    kind.filter(|kind| [ServedOn::Any, listener].contains(&kind.served_on())).ok_or(ErrorCode::InvalidRequest)
+}
+
+fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: NodeMessageRequest) -> Pending {
+    let (sender, content) = (NodeId(body.sender_id), body.content);
+    let context = || Arc::clone(&broker.context);
+    let ready = |result| request.ready(&response(result));
+    match kind {
+        MessageKind::Quorum => {
+            broker.controller.receive(sender, &body.sender_address, content);
+            ready(Ok(Bytes::new()))
+        }
+        MessageKind::Command => respond_later(request, controller::command(context(), sender, content)),
+        MessageKind::QuorumStatus => ready(controller::quorum_status(&broker)),
+        MessageKind::ChangeVoters => respond_later(request, controller::change_voters(context(), sender, content)),
+        MessageKind::PollQuorum => {
+            let messages = poll_quorum::serve(context(), sender);
+            respond_later(request, async { Ok(messages.await) })
+        }
+        MessageKind::Registry => serve(request, content, |forwarded: ForwardedRequest| async move {
+            Ok(broker.schemas.serve_forwarded(forwarded).await)
+        }),
+        MessageKind::Voters => ready(controller::voters(&broker, &content)),
+        MessageKind::Clock => ready(Ok(broker.clock.wall().0.to_be_bytes().to_vec().into())),
+        MessageKind::Findings => command_line::findings(&broker, request, &content),
+        MessageKind::KnownNode => ready(Ok(known_nodes::respond(&broker, sender).encode())),
+        MessageKind::AuditEvents => {
+            let listener = Arc::clone(&request.session.listener);
+            respond_later(
+                request,
+                async move { audit::append_forwarded(&broker, &listener.name, sender, content).await },
+            )
+        }
+        MessageKind::Backlogs => {
+            serve_blocking(request, content, move |backlogs: BacklogsRequest| broker.lag.serve(&backlogs))
+        }
+        MessageKind::LostRecords => command_line::lost_records(&broker, request, &content),
+        MessageKind::ForwardedRequest | MessageKind::ForwardedQuery => {
+            in_process::handle_forwarded(&broker, request, kind, &content)
+        }
+        MessageKind::LeaderLogs => {
+            serve_blocking(request, content, move |queries: LeaderLogsRequest| leader_logs::serve(&broker, &queries))
+        }
+        MessageKind::DuplicateBroker => {
+            ready(decode(content).map(|probe| duplicate_broker::serve(&broker, sender, &probe).encode()))
+        }
+        MessageKind::ArchiveGroup => serve(request, content, |offsets: ArchiveGroupRequest| async move {
+            broker.store.serve_archive_group(&offsets).await
+        }),
+    }
+}
+
+/// Decodes a request, and responds with the result of `handler`.
+fn serve<R: NodeRequest, F>(request: &Request, content: Bytes, handler: impl FnOnce(R) -> F) -> Pending
+where
+    F: Future<Output = Result<R::Response, ErrorCode>> + Send + 'static,
+{
+    match decode(content) {
+        Ok(decoded) => respond_later(request, handler(decoded)),
+        Err(error) => request.ready(&response(Err(error))),
+    }
+}
+
+/// As [`serve`], on a thread that may block.
+fn serve_blocking<R: NodeRequest>(
+    request: &Request,
+    content: Bytes,
+    handler: impl FnOnce(R) -> Result<R::Response, ErrorCode> + Send + 'static,
+) -> Pending {
+    respond_blocking(request, &READ_PERMITS, move || Ok(handler(decode(content)?)?.encode()))
+}
+
+fn decode<R: NodeRequest>(content: Bytes) -> Result<R, ErrorCode> {
+    R::decode(content).ok_or(ErrorCode::InvalidRequest)
+}
+
+fn respond_later<T: Content>(
+    request: &Request,
+    result: impl Future<Output = Result<T, ErrorCode>> + Send + 'static,
+) -> Pending {
+    let responder = request.responder;
+    Pending::later(async move { responder.respond(&response(result.await.map(|content| content.encode()))) })
+}
+
+/// Computes the response on a thread that may block. The connection begins no other request meanwhile.
+fn respond_blocking(
+    request: &Request,
+    permits: &'static Semaphore,
+    compute: impl FnOnce() -> Result<Bytes, ErrorCode> + Send + 'static,
+) -> Pending {
+    let responder = request.responder;
+    Pending::beginning(async move {
+        let permit = permits.acquire().await;
+        let content = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            compute()
+        });
+        Pending::Ready(responder.respond(&response(content.await.unwrap_or(Err(ErrorCode::UnknownServerError)))))
+    })
+}
+
+fn response(result: Result<Bytes, ErrorCode>) -> NodeMessageResponse {
+    match result {
+        Ok(content) => NodeMessageResponse { content, ..NodeMessageResponse::default() },
+        Err(error) => NodeMessageResponse { error_code: error.code(), ..NodeMessageResponse::default() },
+    }
+}
