@@ -18,16 +18,6 @@ TESTS = REPOSITORY / "tests"
 pytestmark = pytest.mark.timeout(3600)
 
 
-@pytest.fixture(scope="session")
-def binary(request) -> str:
-    """The broker that can have the bugs."""
-    if request.config.getoption("--kafka") or request.config.getoption("--bootstrap"):
-        pytest.skip("bugs can be planted in this repository's broker only")
-    built = subprocess.run([TESTS / "setup" / "planted"], stdin=subprocess.DEVNULL, capture_output=True, text=True)
-    assert built.returncode == 0, built.stderr
-    return built.stdout.strip()
-
-
 def run(binary: str, tests: set[str], bug: str = "") -> tuple[int, str]:
     """The exit status and the output of pytest over these tests."""
     environment = {**os.environ, "HANZO_STREAM_BINARY": binary, "HANZO_STREAM_PLANTED": bug}

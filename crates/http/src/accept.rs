@@ -8,6 +8,7 @@ use std::time::Duration;
 use axum::extract::connect_info::Connected;
 use axum::serve::IncomingStream;
 use rustls_pki_types::CertificateDer;
+use stream_types::panics::isolated;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -86,7 +87,7 @@ impl axum::serve::Listener for Acceptor {
                 (connection, peer) = accept_one(&self.listener, &self.places) => match &self.tls {
                     None => return (connection, peer),
                     Some(tls) => {
-                        self.handshakes.spawn(shake_hands(Arc::clone(tls), connection, peer));
+                        self.handshakes.spawn(isolated(shake_hands(Arc::clone(tls), connection, peer)));
                     }
                 },
             }

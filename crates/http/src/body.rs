@@ -8,6 +8,7 @@ use axum::body::{Body, HttpBody};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
+use stream_types::panics::isolated;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// The memory of one request body. It is released on drop.
@@ -84,6 +85,6 @@ impl BodyLimits {
         if body.is_end_stream() {
             return;
         }
-        tokio::spawn(timeout(self.wait_max, async move { while let Some(Ok(_)) = body.frame().await {} }));
+        tokio::spawn(isolated(timeout(self.wait_max, async move { while let Some(Ok(_)) = body.frame().await {} })));
     }
 }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use axum::body::Bytes;
+use stream_types::panics::isolated_fn;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 
@@ -43,7 +44,7 @@ async fn answer(backend: Arc<dyn Backend>, mut asked: mpsc::Receiver<oneshot::Se
         }
         let backend = Arc::clone(&backend);
         // Thousands of partitions take milliseconds to write down; connections of clients do not wait for that.
-        let text = spawn_blocking(move || Bytes::from(backend.metrics())).await;
+        let text = spawn_blocking(isolated_fn(move || Bytes::from(backend.metrics()))).await;
         for scrape in scrapes.drain(..) {
             if let Ok(text) = &text {
                 // Nobody is there any more who asked.

@@ -12,11 +12,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
+use axum::middleware::Next;
 use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::{Router, middleware};
+use stream_types::panics::isolated;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -73,6 +75,7 @@ pub async fn serve(
         let check_host = middleware::from_fn_with_state(Arc::clone(&hosts), only_loopback);
         let router = if is_loopback { router.layer(check_host) } else { router };
         let router = router.layer(middleware::map_response(harden));
+        let router = router.layer(middleware::from_fn(|request: Request, next: Next| isolated(next.run(request))));
         let service = router.into_make_service_with_connect_info::<Peer>();
         let server = axum::serve(listener, service).with_graceful_shutdown(async move {
             let _ = stopped.changed().await;

@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 
 use crate::config::ServerConfig;
 use crate::stopping::Stopping;
+use crate::tasks;
 
 /// Shortest time between two readings that tokens ask for.
 const ASKED_INTERVAL: Duration = Duration::from_secs(10);
@@ -65,7 +66,7 @@ impl BearerKeys {
     /// Reads them again from now on, until the broker stops.
     pub(crate) fn start(&self, stopping: &Stopping) {
         for source in self.sources.values() {
-            tokio::spawn(keep_fresh(Arc::clone(source), stopping.clone()));
+            tasks::spawn_draining("OAuth keys", keep_fresh(Arc::clone(source), stopping.clone()));
         }
     }
 

@@ -12,6 +12,7 @@ mod uuid;
 
 pub mod lag;
 pub mod limits;
+pub mod panics;
 pub mod planted;
 pub mod recovery;
 

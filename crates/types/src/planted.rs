@@ -49,3 +49,9 @@ pub fn with<R>(bug: &str, work: impl FnOnce() -> R) -> R {
 pub fn choose(bug: String) {
     CHOSEN.get_or_init(|| bug);
 }
+
+/// Panics if the bug of this name is to happen.
+#[inline(always)]
+pub fn panic_at(bug: &str) {
+    assert!(!is(bug), "planted: {bug}");
+}

@@ -4,8 +4,8 @@ use std::process::Command;
 
 use stream_tidy::repository::{Offence, Repository, root};
 use stream_tidy::rules::{
-    deletions, dependencies, documentation, handlers, machine_paths, modules, names, purity, size, todo, traps, unused,
-    unwrap,
+    deletions, dependencies, documentation, handlers, machine_paths, modules, names, purity, size, structure, todo,
+    traps, unused, unwrap,
 };
 
 fn assert_none(rule: &str, mut offences: Vec<Offence>) {
@@ -28,6 +28,11 @@ fn crates_depend_as_designed() {
 #[test]
 fn modules_of_the_server_are_no_knot() {
     assert_none("modules", modules::check(&Repository::load()));
+}
+
+#[test]
+fn the_server_has_one_way_to_call_nodes_and_start_tasks() {
+    assert_none("structure", structure::check(&Repository::load()));
 }
 
 #[test]

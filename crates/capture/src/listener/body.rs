@@ -5,6 +5,7 @@ use std::time::Duration;
 use http_body_util::BodyExt;
 use hyper::StatusCode;
 use hyper::body::{Body, Incoming};
+use stream_types::panics::isolated;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::memory::{Charge, NoMemory};
@@ -109,7 +110,7 @@ impl RequestBody {
 impl Drop for RequestBody {
     fn drop(&mut self) {
         if let Some(mut body) = self.0.take().filter(|body| !body.is_end_stream()) {
-            tokio::spawn(timeout(PAUSE_MAX, async move { while let Some(Ok(_)) = body.frame().await {} }));
+            tokio::spawn(isolated(timeout(PAUSE_MAX, async move { while let Some(Ok(_)) = body.frame().await {} })));
         }
     }
 }

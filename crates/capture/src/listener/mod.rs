@@ -23,6 +23,7 @@ use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use rustls_pki_types::CertificateDer;
 use stream_http::{Sockets, Tls};
+use stream_types::panics::isolated;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -129,13 +130,13 @@ impl<H: Handler> Server<H> {
                 continue;
             };
             let (server, slot, stop) = (Arc::clone(&self), self.connections.admit(), stop.clone());
-            tokio::spawn(async move {
+            tokio::spawn(isolated(async move {
                 let _charge = server.memory.charge_connection(server.tls.is_some());
                 tokio::select! {
                     () = server.connect(stream, address, &slot, stop) => {}
                     () = slot.expired(IDLE_MAX) => {}
                 }
-            });
+            }));
         }
     }
 

@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use stream_client::{Client, ProducerRecord};
 use stream_http::{Arrival, Caller, Sockets, Tls};
 use stream_types::Uuid;
+use stream_types::panics::isolated_fn;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
@@ -189,10 +190,10 @@ impl<B: RestBackend> Service<B> {
             format.decode(&body)?
         } else {
             let turn = Arc::clone(&self.decoders).acquire_owned().await;
-            let decoded = spawn_blocking(move || {
+            let decoded = spawn_blocking(isolated_fn(move || {
                 let _turn = turn;
                 format.decode(&body)
-            });
+            }));
             decoded.await.map_err(|_| Refusal::new(503, "the body could not be decoded"))??
         };
         charge.shrink_to(size);

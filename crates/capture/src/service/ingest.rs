@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::StatusCode;
 use stream_client::{ProducerRecord, partition_for_key};
+use stream_types::panics::isolated_fn;
 use tokio::time::{Instant, timeout};
 
 use super::dead_letter::{DeadLetter, Origin};
@@ -111,10 +112,10 @@ impl Service {
             };
             let permit = timeout(DECODER_WAIT_MAX, Arc::clone(&self.decoders).acquire_owned()).await;
             let permit = permit.map_err(|_| busy())?;
-            let task = tokio::task::spawn_blocking(move || {
+            let task = tokio::task::spawn_blocking(isolated_fn(move || {
                 let _permit = permit;
                 (decode_within(Limits::MAX, &mut charge), charge)
-            });
+            }));
             (decoded, charge) = task.await.map_err(|_| Refusal::unavailable())?;
         }
         if decoded.is_ok() {

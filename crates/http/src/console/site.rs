@@ -10,6 +10,7 @@ use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use serde_json::json;
+use stream_types::panics::isolated_fn;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
@@ -196,10 +197,10 @@ async fn render(
 ) -> Response {
     // The semaphore is never closed. A disconnect does not stop the thread, so the thread holds the permit.
     let turn = Arc::clone(turns).acquire_owned().await;
-    let built = spawn_blocking(move || {
+    let built = spawn_blocking(isolated_fn(move || {
         let _turn = turn;
         build(&asked)
-    });
+    }));
     built.await.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
 }
 

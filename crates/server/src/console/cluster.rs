@@ -6,6 +6,7 @@ use std::time::Duration;
 use stream_client::ClientError;
 use stream_http::console::{BrokerRow, Cluster, LogDir, Missing, Quorum, QuorumMember};
 use stream_rpc::join_address;
+use stream_types::panics::isolated;
 use stream_types::{ErrorCode, NodeId};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -64,7 +65,7 @@ pub(super) fn gather_with_quorum(pages: &Pages, query: &Query) -> (Reports, Desc
     // A denied request would be audited on every refresh.
     let task = pages.sees_cluster().then(|| {
         let client = pages.client();
-        tokio::spawn(async move { timeout(QUORUM_WAIT_MAX, client.describe_quorum_as_known()).await })
+        tokio::spawn(isolated(async move { timeout(QUORUM_WAIT_MAX, client.describe_quorum_as_known()).await }))
     });
     let reports = gather(pages, query);
     let described = task.and_then(|task| Handle::current().block_on(task).ok()?.ok()).unwrap_or_else(|| {

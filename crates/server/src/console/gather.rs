@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use stream_http::console::Missing;
 use stream_metadata::{MetadataImage, TopicImage};
+use stream_types::panics::{isolated, isolated_fn};
 use stream_types::{NodeId, PartitionIndex};
 use stream_wire::node_message::MessageKind;
 use tokio::runtime::Handle;
@@ -59,7 +60,7 @@ pub(super) fn gather_from(pages: &Pages, query: &Query, is_wanted: impl Fn(NodeI
         let is_suspect = other.fenced || timed_out.is_some_and(|at| broker.clock.monotonic().since(at) < SUSPECT_MAX);
         let deadline = broker.clock.deadline(if is_suspect { SUSPECT_WAIT_MAX } else { REPORT_WAIT_MAX * 2 });
         // The task outlives a page that gives up early, and notes when the broker is back.
-        let task = tokio::spawn(request(Arc::clone(broker), pages.session.clone(), other.id, query));
+        let task = tokio::spawn(isolated(request(Arc::clone(broker), pages.session.clone(), other.id, query)));
         pending.push((other.id, other.fenced, deadline, task));
     }
     let own = is_wanted(broker.node_id()).then(|| (broker.node_id(), reports::report(broker, &pages.session, query)));
@@ -91,7 +92,9 @@ async fn request(broker: Arc<Broker>, session: Session, node: NodeId, query: Que
     }
     let response = response?;
     // The report of a large cluster takes milliseconds to decode.
-    Ok(tokio::task::spawn_blocking(move || serde_json::from_slice(&response)).await.map_err(io::Error::other)??)
+    Ok(tokio::task::spawn_blocking(isolated_fn(move || serde_json::from_slice(&response)))
+        .await
+        .map_err(io::Error::other)??)
 }
 
 impl Reports {

@@ -17,6 +17,7 @@ use stream_metadata::controller::{AlterConsoleSession, CONSOLE_SESSIONS_MAX, Con
 use stream_metadata::features::are_console_sessions_enabled;
 use stream_metadata::{Command, Reply};
 use stream_types::Monotonic;
+use stream_types::panics::isolated;
 use tokio::time::timeout;
 
 use crate::broker::Broker;
@@ -103,14 +104,14 @@ impl SessionStore {
         }
         renewing.insert(id.to_owned(), idle_expiry);
         let (store, id) = (Arc::clone(self), id.to_owned());
-        tokio::spawn(async move {
+        tokio::spawn(isolated(async move {
             // After a failure, the next request tries again.
             store.commit(AlterConsoleSession::Renew { id: id.clone(), idle_expiry }).await;
             let mut renewing = store.renewing.lock();
             if renewing.get(&id) == Some(&idle_expiry) {
                 renewing.remove(&id);
             }
-        });
+        }));
     }
 
     /// Whether the session was stored for every broker. If not, it may still be committed later, so its id must not be used.
@@ -136,7 +137,7 @@ impl SessionStore {
         self.ending.lock().insert(id.clone());
         let (store, (report, first_attempt)) = (Arc::clone(self), tokio::sync::oneshot::channel());
         // Spawned, so that a browser that disconnects does not cancel the logout.
-        tokio::spawn(async move {
+        tokio::spawn(isolated(async move {
             let end = || store.commit(AlterConsoleSession::End { id: id.clone() });
             let mut has_ended = end().await;
             let _ = report.send(has_ended);
@@ -147,7 +148,7 @@ impl SessionStore {
                 has_ended = end().await;
             }
             store.ending.lock().remove(&id);
-        });
+        }));
         first_attempt.await.unwrap_or(false)
     }
 

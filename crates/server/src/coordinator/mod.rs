@@ -29,6 +29,7 @@ use tokio::sync::oneshot;
 
 use crate::clock::Clock;
 use crate::partitions::{Partition, PartitionTable};
+use crate::tasks;
 use mailbox::{Mailbox, Refusal};
 use owner::{Callback, Event, Owner};
 
@@ -100,7 +101,10 @@ impl<K: Kind> Coordinator<K> {
     ) -> Self {
         let owners = (0..count.clamp(1, OWNERS_MAX)).map(|_| {
             let mailbox = Arc::new(Mailbox::new());
-            tokio::spawn(Owner::new(clock, Shards::new(new_machine.clone()), Arc::clone(&mailbox)).run());
+            tasks::spawn_draining(
+                "coordinator",
+                Owner::new(clock, Shards::new(new_machine.clone()), Arc::clone(&mailbox)).run(),
+            );
             mailbox
         });
         Coordinator { owners: owners.collect(), partition_count: AtomicI32::new(0), led: Mutex::new(BTreeMap::new()) }

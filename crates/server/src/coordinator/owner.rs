@@ -103,17 +103,6 @@ pub(super) struct Owner<K: Kind> {
     log_changed: Arc<FetchWaiter>,
 }
 
-/// A panic of an owner leaves its shards in doubt: the process ends before it can promise more.
-struct AbortOnPanic;
-
-impl Drop for AbortOnPanic {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            std::process::abort();
-        }
-    }
-}
-
 impl<K: Kind> Owner<K> {
     /// An owner without shards.
     pub(super) fn new(clock: Clock, shards: Shards<K::Machine>, mailbox: Arc<Mailbox<K>>) -> Owner<K> {
@@ -132,7 +121,6 @@ impl<K: Kind> Owner<K> {
                 () = tokio::time::sleep_until(clock.deadline(wait.unwrap_or_default())), if wait.is_some() => {}
             }
             mailbox.take(&mut events);
-            let _guard = AbortOnPanic;
             let weight = events.iter().map(Event::weight).fold(0, usize::saturating_add);
             let mut turn = || {
                 let now = self.clock.now();
@@ -224,7 +212,6 @@ impl<K: Kind> Owner<K> {
         let partition = self.partitions.get(&load.id().shard).cloned();
         let mailbox = Arc::clone(&self.mailbox);
         tokio::task::spawn_blocking(move || {
-            let _guard = AbortOnPanic;
             load.read(|offset| {
                 let partition = partition.ok_or(ReadError::Deleted)?;
                 let read =

@@ -16,6 +16,7 @@ use stream_coordinator::{
 };
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
+use stream_types::panics::{isolated, isolated_fn};
 use stream_wire::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
@@ -93,7 +94,7 @@ async fn decide(
         match reply {
             ConsumerHeartbeatReply::Accepted(mut accepted) => {
                 if let Some(job) = accepted.job.take() {
-                    tokio::spawn(assign(Arc::clone(broker), heartbeat.group_id.detached(), job));
+                    tokio::spawn(isolated(assign(Arc::clone(broker), heartbeat.group_id.detached(), job)));
                 }
                 return response(accepted);
             }
@@ -136,7 +137,7 @@ async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'sta
         let _permit = permit;
         work()
     };
-    tokio::task::spawn_blocking(work).await.ok()
+    tokio::task::spawn_blocking(isolated_fn(work)).await.ok()
 }
 
 fn response(accepted: AcceptedHeartbeat) -> ConsumerGroupHeartbeatResponse {

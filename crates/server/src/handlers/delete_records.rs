@@ -17,6 +17,7 @@ use std::time::Duration;
 use stream_log::{Log, LogError};
 use stream_metadata::{MetadataImage, features};
 use stream_security::acl::{Operation, ResourceType};
+use stream_types::panics::{isolated, isolated_fn};
 use stream_types::{ErrorCode, Offset, PartitionIndex, TopicPartition, planted};
 use stream_wire::delete_records::{
     DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopicResult,
@@ -65,7 +66,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let waits = features::is_recovery_enabled(&image);
     let awaited: Vec<_> = asked.iter().filter(|_| waits).map(|(partition, _)| Arc::clone(partition)).collect();
     // A task of its own: who leaves does not stop it halfway.
-    let deleting = tokio::spawn(delete(Arc::clone(broker), request.session.clone(), asked));
+    let deleting = tokio::spawn(isolated(delete(Arc::clone(broker), request.session.clone(), asked)));
     let (broker, responder) = (Arc::clone(broker), request.responder);
     Pending::later(async move {
         match deleting.await {
@@ -151,7 +152,7 @@ async fn delete(
         }
     }
     let noting = Arc::clone(&broker);
-    let (noted, others) = spawn_blocking(move || note(&noting, starts)).await?;
+    let (noted, others) = spawn_blocking(isolated_fn(move || note(&noting, starts))).await?;
     outcomes.extend(others.into_iter().map(|(partition, _)| (partition.id.clone(), Err(ErrorCode::KafkaStorageError))));
     let advancing: Vec<Asked> = noted
         .into_iter()

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use stream_security::acl::Operation;
 use stream_types::ErrorCode;
+use stream_types::panics::isolated_fn;
 use stream_wire::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
     DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -40,7 +41,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let responder = request.responder;
     Pending::later(async move {
         // Asking a file system for its free space may wait for it.
-        let described = tokio::task::spawn_blocking(move || describe(&broker, body.topics.as_deref())).await;
+        let described =
+            tokio::task::spawn_blocking(isolated_fn(move || describe(&broker, body.topics.as_deref()))).await;
         match described {
             Ok(results) => responder.respond(&DescribeLogDirsResponse { results, ..Default::default() }),
             Err(error) => Answer::Close(format!("the log directories were not described: {error}")),

@@ -11,7 +11,7 @@ use stream_log::ActiveProducer;
 use stream_metadata::MetadataImage;
 use stream_metadata::controller::check_topic_name;
 use stream_security::acl::{Operation, ResourceType};
-use stream_types::{ErrorCode, PartitionIndex};
+use stream_types::{ErrorCode, PartitionIndex, planted};
 use stream_wire::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState, TopicResponse,
 };
@@ -22,6 +22,7 @@ use crate::net::Pending;
 
 /// Describes the producers of partitions.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
+    planted::panic_at("panic-in-a-request");
     let body: DescribeProducersRequest = match request.decode() {
         Ok(body) => body,
         Err(pending) => return pending,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use stream_coordinator::{GroupCommand, GroupReply, Heartbeat};
 use stream_security::acl::{Operation, ResourceType};
-use stream_types::ErrorCode;
+use stream_types::{ErrorCode, planted};
 use stream_wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
 use super::request::Request;
@@ -17,6 +17,7 @@ use crate::net::Pending;
 
 /// Keeps a member's session alive.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
+    planted::panic_at("panic-in-a-request");
     let body: HeartbeatRequest = match request.decode() {
         Ok(body) => body,
         Err(pending) => return pending,

@@ -10,6 +10,7 @@ use stream_client::{Client, ClientConfig, Link, Security};
 use stream_codec::Decoder;
 use stream_log::disk::read_up_to;
 use stream_rpc::address_of;
+use stream_types::panics::{isolated, isolated_fn};
 use stream_types::{NodeId, limits};
 use stream_wire::api::ApiKey;
 use stream_wire::node_message::MessageKind;
@@ -74,13 +75,13 @@ async fn connect(broker: Arc<Broker>, session: Session, node: NodeId, wait: Dura
         broker.forwarding.forward(node, &session, MessageKind::ForwardedRequest, &[], wait).await?;
     }
     let (near, mut far) = duplex(BUFFER_BYTES);
-    tokio::spawn(async move {
+    tokio::spawn(isolated(async move {
         if let Err(error) = serve(&mut far, &broker, &session, node, wait).await
             && error.kind() != io::ErrorKind::UnexpectedEof
         {
             tracing::debug!("an in-process connection to broker {node} ended: {error}");
         }
-    });
+    }));
     Ok(near)
 }
 
@@ -143,10 +144,10 @@ async fn serve_query(broker: Arc<Broker>, envelope: Envelope) -> io::Result<Byte
         return Err(io::Error::other(DISK_HANGS));
     }
     let permit = REPORT_PERMITS.acquire().await;
-    let report = spawn_blocking(move || {
+    let report = spawn_blocking(isolated_fn(move || {
         let _permit = permit;
         serde_json::to_vec(&reports::report(&broker, &envelope.session, &query))
-    });
+    }));
     Ok(report.await.map_err(io::Error::other)??.into())
 }
 
@@ -180,7 +181,7 @@ async fn respond(broker: &Arc<Broker>, request: Request) -> io::Result<Bytes> {
     if segments.iter().all(|segment| matches!(segment, OutputSegment::Bytes(_))) {
         return concatenate(&segments);
     }
-    spawn_blocking(move || concatenate(&segments)).await.map_err(io::Error::other)?
+    spawn_blocking(isolated_fn(move || concatenate(&segments))).await.map_err(io::Error::other)?
 }
 
 /// Runs a request as a connection does: with the same permissions, quotas and audit events.

@@ -11,6 +11,7 @@ use std::future::Future;
 use std::sync::{Arc, OnceLock};
 
 use stream_types::limits;
+use stream_types::panics::isolated;
 use stream_wire::api::ApiKey;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::{JoinError, JoinHandle};
@@ -96,13 +97,13 @@ pub(super) fn begin(broker: &Arc<Broker>, request: Request) -> Pending {
     let Some(threads) = threads() else { return super::answer_and_charge(broker, &request) };
     let broker = Arc::clone(broker);
     // A client that leaves does not take back what it sent.
-    let beginning = threads.spawn(async move {
+    let beginning = threads.spawn(isolated(async move {
         let must_wait = answers_much(request.responder.api) && broker.memory.is_short();
         let turn = if must_wait { Some(broker.memory.room_to_answer(0).await) } else { None };
         let pending = super::answer_and_charge(&broker, &request);
         drop(turn);
         pending
-    });
+    }));
     Pending::beginning(
         async move { beginning.await.map_or_else(|error| ended(&error), |pending| go_on(threads, pending)) },
     )
@@ -129,7 +130,7 @@ async fn run<T: Send + 'static>(
     threads: &'static Runtime,
     future: impl Future<Output = T> + Send + 'static,
 ) -> Result<T, JoinError> {
-    let mut running = Running(threads.spawn(future));
+    let mut running = Running(threads.spawn(isolated(future)));
     (&mut running.0).await
 }
 

@@ -14,6 +14,7 @@ use stream_codec::Str;
 use stream_coordinator::{CommitOffsets, CommitPartition, CommitTopic, GroupCommand, GroupReply};
 use stream_metadata::TopicImage;
 use stream_security::acl::{Operation, ResourceType};
+use stream_types::panics::isolated;
 use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid};
 use stream_wire::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
@@ -124,14 +125,14 @@ fn store(
         });
     }
     // A task, as all of it is stored even if the client leaves.
-    let stored = tokio::spawn(async move {
+    let stored = tokio::spawn(isolated(async move {
         let mut unanswered = results.iter_mut().flat_map(|topic| &mut topic.partitions);
         for piece in pieces {
             let count = piece.iter().map(|topic| topic.partitions.len()).sum();
             note(ask(piece).wait().await, unanswered.by_ref().take(count));
         }
         respond(results)
-    });
+    }));
     Pending::beginning(async move {
         let ended = |error| Answer::Close(format!("an OffsetCommit request ended without a response: {error}"));
         Pending::Ready(stored.await.unwrap_or_else(ended))

@@ -16,6 +16,7 @@ use stream_types::{NodeId, Offset};
 
 use super::known_nodes::{self, Known};
 use crate::broker::Broker;
+use crate::tasks;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Each round opens a connection to every voter.
@@ -36,7 +37,7 @@ impl StartProgress {
         let progress = Arc::new(StartProgress::default());
         if !broker.controller.started_alone() {
             let (broker, progress) = (Arc::clone(broker), Arc::clone(&progress));
-            tokio::spawn(async move {
+            tasks::spawn_draining("readiness", async move {
                 tokio::join!(progress.ask_voters(&broker), progress.wait_until_ready(&broker));
             });
         }

@@ -17,6 +17,7 @@ use stream_security::sasl::scram::ScramMechanism;
 use stream_security::sasl::server::{Users, check_password};
 use stream_security::{Principal, Secret};
 use stream_types::WallMillis;
+use stream_types::panics::isolated_fn;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
@@ -198,14 +199,14 @@ impl HttpAccess {
                 let (broker, listener) = (Arc::clone(broker), Arc::clone(&self.listener));
                 let failure = |reason| Failure { mechanism: Some(Mechanism::Plain), scheme: "Basic", reason };
                 let _turn = checks.acquire().await;
-                let checked = spawn_blocking(move || {
+                let checked = spawn_blocking(isolated_fn(move || {
                     let Some(sasl) = &listener.sasl else { return Err("no listener has users".to_owned()) };
                     let image = broker.image();
                     let users = broker.credentials.users(sasl, &image);
                     check_password(&user, &password, &users, broker.credentials.salt_key())
                         .map_err(|refusal| format!("user {user}: {}", refusal.reason))
                         .inspect(|_| broker.metrics.authenticated(Some(Mechanism::Plain), true))
-                });
+                }));
                 let login = checked.await.unwrap_or_else(|error| Err(error.to_string())).map_err(failure)?;
                 Ok(Some(Known { principal: Principal::user(&login.user), ends: login.expires }))
             }

@@ -148,6 +148,7 @@ impl Work {
         if !topic.cleanup_policy.compact {
             return Ok(Outcome::NothingToDo);
         }
+        planted::panic_at("panic-in-the-cleaner");
         let wall = self.trusted_wall();
         if let Some(now) = wall.filter(|_| topic.max_compaction_lag_ms < i64::MAX) {
             // What nobody writes to any more would wait for ever.

@@ -76,9 +76,8 @@ impl Maintenance {
     /// or forgets it.
     pub(crate) fn stop(self) {
         self.signal.stop();
-        if self.thread.join().is_err() {
-            tracing::error!("the maintenance thread has panicked");
-        }
+        // A panic in it has aborted the process already.
+        let _ = self.thread.join();
     }
 }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use prometheus::core::Collector;
 use stream_http::{Access, Backend, BindError, BodyCharge, Caller, Readiness, Resource, Site, Sockets, Tls};
+use stream_types::planted;
 
 use super::collector::BrokerCollector;
 use super::families::to_text;
@@ -19,6 +20,7 @@ use crate::console::ConsoleAuthenticator;
 use crate::health::readiness::StartProgress;
 use crate::http::access::HttpAccess;
 use crate::net::{HttpBodies, ListenerTls};
+use crate::tasks;
 
 /// Binds `hanzo.http.listener`, if it is on and free.
 ///
@@ -69,12 +71,7 @@ pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, registry: Op
     let bodies = HttpBodies::new(&broker.memory);
     let health = Arc::new(Health { broker: Arc::clone(broker), progress, collector, access, bodies });
     let ticking = Arc::clone(broker);
-    tokio::spawn(async move {
-        tokio::select! {
-            () = ticking.metrics.keep_ticking() => {}
-            () = ticking.stopping.requested() => {}
-        }
-    });
+    broker.spawn("rates", async move { ticking.metrics.keep_ticking().await });
     if let Some(sockets) = sockets {
         let scheme = if tls.is_some() { "https" } else { "http" };
         for address in sockets.addresses() {
@@ -88,16 +85,11 @@ pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, registry: Op
         }
         // Nobody else could look at it.
         let noting = Arc::clone(broker);
-        tokio::spawn(async move {
-            tokio::select! {
-                () = keep_history(&noting) => {}
-                () = noting.stopping.requested() => {}
-            }
-        });
+        broker.spawn("history", async move { keep_history(&noting).await });
         let (backend, stopping) = (Arc::clone(&health), Arc::clone(broker));
         let site = Site::Broker(backend, Arc::new(ConsoleAuthenticator::new(broker, tls.clone(), registry)));
         let tls = tls.map(|tls| tls as Arc<dyn Tls>);
-        tokio::spawn(async move {
+        tasks::spawn_draining("HTTP listener", async move {
             let shutdown = async move { stopping.stopping.requested().await };
             if let Err(error) = stream_http::serve(sockets, tls, site, shutdown).await {
                 tracing::error!("the HTTP listener failed: {error}");
@@ -109,6 +101,7 @@ pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, registry: Op
 
 impl Backend for Health {
     fn readiness(&self) -> Readiness {
+        planted::panic_at("panic-in-a-request");
         if let Some(obstacle) = self.progress.obstacle(&self.broker) {
             return Readiness::NotReady(obstacle);
         }
@@ -123,6 +116,7 @@ impl Backend for Health {
     }
 
     fn metrics(&self) -> String {
+        planted::panic_at("panic-in-a-request");
         to_text(&self.collector.collect())
     }
 

@@ -8,12 +8,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rustix::io::Errno;
+use stream_types::panics::isolated;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::admission::Admission;
 use super::connection::{self, ListenerInfo};
 use super::service::Service;
 use crate::config::BindAddress;
+use crate::tasks;
 
 const BACKLOG_MAX: u32 = 4096;
 /// Before the next connection is accepted.
@@ -85,7 +87,7 @@ impl BoundListener {
     /// Starts accepting; runs until the broker stops.
     pub(crate) fn start<S: Service>(self, service: &Arc<S>) {
         for socket in self.sockets {
-            tokio::spawn(accept(socket, Arc::clone(&self.info), Arc::clone(service)));
+            tasks::spawn_draining("listener", accept(socket, Arc::clone(&self.info), Arc::clone(service)));
         }
     }
 }
@@ -150,12 +152,12 @@ fn welcome<S: Service>(stream: TcpStream, peer: SocketAddr, info: &Arc<ListenerI
         Err(refusal) => return service.connection_refused(&info.name, peer.ip(), refusal.reason()),
     };
     let service = Arc::clone(service);
-    tokio::spawn(async move {
+    tokio::spawn(isolated(async move {
         service.metrics().connection_opened();
         service.metrics().connections.fetch_add(1, Ordering::Relaxed);
         connection::serve(stream, peer, admitted, Arc::clone(&service)).await;
         service.metrics().connections.fetch_sub(1, Ordering::Relaxed);
-    });
+    }));
 }
 
 /// That connections cannot be accepted is said once, until one is again.

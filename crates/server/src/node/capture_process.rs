@@ -16,6 +16,7 @@ use crate::config::{Arguments, CaptureProcessConfig, Endpoint};
 use crate::monitoring::capture::process_text;
 use crate::net::{self, ListenerTls};
 use crate::stopping::Stopping;
+use crate::tasks;
 use crate::telemetry::logging;
 
 /// How often the configuration file is read for new tokens.
@@ -45,7 +46,10 @@ pub fn run_capture(
     raise_file_limit();
     leave_no_core();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(surroundings);
-    let served = runtime.and_then(|runtime| runtime.block_on(Box::pin(serve(arguments, config, client))));
+    let served = runtime.and_then(|runtime| {
+        let _supervisor = tasks::Supervisor::start();
+        runtime.block_on(Box::pin(serve(arguments, config, client)))
+    });
     let status = served.map_or_else(report, |()| ExitCode::SUCCESS);
     logging::finish();
     status
@@ -71,7 +75,10 @@ async fn serve(arguments: Arguments, config: CaptureProcessConfig, mut client: C
     let _metrics =
         http_sockets.map(|sockets| stream_capture::serve_metrics(sockets, move || process_text(&scraped.stats())));
     if arguments.config_file.is_some() {
-        tokio::spawn(reload_tokens(arguments, config.tokens, Arc::clone(&capture), stopping.clone()));
+        tasks::spawn_draining(
+            "capture tokens",
+            reload_tokens(arguments, config.tokens, Arc::clone(&capture), stopping.clone()),
+        );
     }
     signals.wait(std::future::pending(), false).await;
     stopping.request();

@@ -13,6 +13,7 @@ use stream_metadata::{Command, Reply};
 use stream_partition::FailedDir;
 
 use crate::broker::Broker;
+use crate::tasks;
 use crate::telemetry::logging::last_words;
 
 /// The exit status that says that the storage failed.
@@ -42,7 +43,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
         }
         give_up(&broker);
         if !new.is_empty() {
-            tokio::spawn(tell_controller(Arc::clone(&broker), new));
+            tasks::spawn_draining("log directory failure report", tell_controller(Arc::clone(&broker), new));
         }
         known = offline;
     }

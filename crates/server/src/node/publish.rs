@@ -12,7 +12,7 @@ use stream_log::{Log, LogError};
 use stream_metadata::config_def::{self, ConfigKey};
 use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, PartitionImage, TopicChanges, TopicImage};
 use stream_partition::Assignment;
-use stream_types::{TopicPartition, Uuid};
+use stream_types::{TopicPartition, Uuid, planted};
 use tokio::sync::{mpsc, oneshot};
 
 use super::open_logs::Opening;
@@ -73,6 +73,9 @@ impl Publisher {
         super::membership::exit_if_replaced(&self.broker, image);
         let before = self.broker.image();
         let changes = image.topics_changed_since(&before);
+        if !changes.gone.is_empty() {
+            planted::panic_at("panic-in-the-publisher");
+        }
         remote_ranges::follow(&self.broker, &before, image);
         if !before.shares_topics_with(image) {
             self.remove_gone(image, &changes).await;

@@ -98,7 +98,6 @@ pub fn missing_log_dirs(config: &ServerConfig) -> Vec<String> {
 /// Runs the server until SIGTERM, Ctrl-C or a failure. 0: stopped as told; 2: the configuration or its surroundings do
 /// not allow a start; 4: the storage failed.
 pub fn run(config: ServerConfig) -> ExitCode {
-    abort_when_an_owner_panics();
     raise_file_limit();
     leave_no_core();
     let cores = std::thread::available_parallelism().map_or(2, usize::from);
@@ -108,6 +107,7 @@ pub fn run(config: ServerConfig) -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return report(storage(format!("cannot start the runtime's threads: {error}"))),
     };
+    let _supervisor = tasks::Supervisor::start();
     let orphaned = ephemeral::parent_ended();
     let served = runtime.block_on(async {
         stop::survive_quit().map_err(cannot("catch SIGQUIT"))?;
@@ -487,23 +487,6 @@ fn announce(broker: &Broker, data_dir: &DataDir) {
     if config.is_ephemeral {
         ephemeral::print_address(&config.advertised_listeners[0].endpoint);
     }
-}
-
-/// The owner of durable state is suspect once it panicked: the process ends before it can promise more.
-fn abort_when_an_owner_panics() {
-    let report = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |info| {
-        if logging::finish() {
-            report(info);
-        }
-        let thread = std::thread::current();
-        let is_owner = thread
-            .name()
-            .is_some_and(|name| name.starts_with("append-") || name.starts_with("flusher") || name == "controller");
-        if is_owner {
-            std::process::abort();
-        }
-    }));
 }
 
 /// A core would hold passwords and keys. 1 instead of 0: the kernel then hands none to a program either.

@@ -13,6 +13,7 @@ use super::membership;
 use super::publish::Publisher;
 use crate::broker::Broker;
 use crate::maintenance::Maintenance;
+use crate::tasks;
 
 /// How long connections may take to get their last answers.
 const DRAIN_MAX: Duration = Duration::from_secs(10);
@@ -23,7 +24,7 @@ const DRAIN_MAX: Duration = Duration::from_secs(10);
 /// When the operating system refuses.
 pub(super) fn survive_quit() -> io::Result<()> {
     let mut quit = signal(SignalKind::quit())?;
-    tokio::spawn(async move {
+    tasks::spawn_draining("SIGQUIT", async move {
         while quit.recv().await.is_some() {
             tracing::info!("SIGQUIT ignored: there is no JVM to dump threads from");
         }

@@ -11,6 +11,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use stream_types::panics::Scope;
+use stream_types::planted;
+
 use super::append::{self, Gathered};
 use super::worker::{AppendRequest, WorkerContext};
 
@@ -30,6 +33,11 @@ pub(super) struct DirectPath {
 impl DirectPath {
     /// Appends what can be appended here and now; gives back the rest for the workers.
     pub(super) fn append(&self, context: &WorkerContext, requests: Vec<AppendRequest>) -> Vec<AppendRequest> {
+        // The connection's task is isolated, but a panic here leaves a log in doubt.
+        Scope::Critical(Some("direct append")).run(|| self.try_append(context, requests))
+    }
+
+    fn try_append(&self, context: &WorkerContext, requests: Vec<AppendRequest>) -> Vec<AppendRequest> {
         let start = context.clock.monotonic();
         let millis = |moment: stream_types::Monotonic| u64::try_from(moment.0.as_millis()).unwrap_or(u64::MAX);
         if millis(start) < self.paused_until.load(Ordering::Relaxed) || self.is_taken.swap(true, Ordering::Acquire) {
@@ -44,6 +52,7 @@ impl DirectPath {
             // Looked at while nobody else can write: a worker takes batches from the queue only to append them.
             match writer.filter(|_| !partition.route.has_queued()) {
                 Some(writer) => {
+                    planted::panic_at("panic-in-a-direct-append");
                     let work = append::append(context.clock, &partition, writer, requests);
                     works.extend(work.map(|work| (Arc::clone(&partition), work)));
                     if context.clock.monotonic().since(start) > SLOW_WRITE {

@@ -2,6 +2,7 @@
 
 use stream_codec::batch::BatchBuilder;
 use stream_schema::registry::{RegistryError, Request};
+use stream_types::panics::isolated_fn;
 use stream_types::{ErrorCode, Offset, PartitionIndex, Uuid};
 use tokio::task::spawn_blocking;
 
@@ -41,7 +42,7 @@ impl Schemas {
             return Err(timed_out("_schemas is not fully replicated yet"));
         }
         let registry = self.registry();
-        let decided = spawn_blocking(move || registry.decide(&request)).await;
+        let decided = spawn_blocking(isolated_fn(move || registry.decide(&request))).await;
         let decision = decided.unwrap_or_else(|_| Err(check_failed()))?;
         if decision.records.is_empty() {
             return Ok(Some(Served { response: decision.answer, is_changed: false, topic, end }));

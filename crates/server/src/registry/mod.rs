@@ -18,6 +18,7 @@ use std::time::Duration;
 use serde_json::Value;
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_schema::registry::{RegistryError, Request};
+use stream_types::panics::isolated_fn;
 use stream_types::{NodeId, Offset, PartitionIndex, TopicPartition, Uuid};
 use tokio::task::spawn_blocking;
 
@@ -96,7 +97,9 @@ impl Schemas {
             return registry.read(&request);
         }
         let user = user.clone();
-        let read = spawn_blocking(move || registry.read_visible(&request, &|subject| user.may_see(subject))).await;
+        let read =
+            spawn_blocking(isolated_fn(move || registry.read_visible(&request, &|subject| user.may_see(subject))))
+                .await;
         read.unwrap_or_else(|_| Err(check_failed()))
     }
 }

@@ -7,6 +7,7 @@ use stream_codec::batch::Batch;
 use stream_log::{LogReader, ReadBound, ReadError};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_schema::registry::Registry;
+use stream_types::panics::isolated_fn;
 use stream_types::{Offset, PartitionIndex, Uuid, limits};
 use tokio::task::spawn_blocking;
 
@@ -54,7 +55,7 @@ async fn replay(schemas: &Schemas, topic: Uuid, partition: Arc<Partition>) {
             if next < reader.high_watermark() {
                 partition.fetch_waiters.remove(&waiter);
                 let (reader, before) = (Arc::clone(reader), registry.clone());
-                match spawn_blocking(move || read(&reader, next, before)).await {
+                match spawn_blocking(isolated_fn(move || read(&reader, next, before))).await {
                     Ok(Ok(read)) => (registry, next) = read,
                     Ok(Err(error)) => {
                         partition.read_failed(&error);

@@ -11,7 +11,7 @@ use stream_log::LogError;
 use stream_partition::{Answered, FollowError, Pace};
 use stream_replica::{EpochEnd, FetchAnswer, FetchPosition};
 use stream_rpc::ClientId;
-use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex};
+use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, planted};
 use stream_wire::fetch::{FetchRequest, FetchResponse, PartitionData};
 use tokio::sync::{Notify, oneshot};
 
@@ -192,6 +192,7 @@ impl Fetcher {
                     ));
                 }
             }
+            planted::panic_at("panic-in-a-fetcher");
             let session_id = response.session_id;
             self.take_in(&mut asked, &partitions, response).await;
             asked.answered(session_id, &partitions);

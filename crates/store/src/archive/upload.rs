@@ -2,6 +2,7 @@
 
 use stream_remote::archive::{ArchiveError, ObjectLimits, Step, Upload, Uploaded};
 use stream_types::Offset;
+use stream_types::panics::isolated_fn;
 
 use super::{ArchiveHost, Led};
 use crate::{Created, Store, StoreError};
@@ -57,7 +58,7 @@ async fn compute(
     mut upload: Upload,
     work: impl FnOnce(&mut Upload) -> Result<Step, ArchiveError> + Send + 'static,
 ) -> Result<(Upload, Step), StoreError> {
-    let done = tokio::task::spawn_blocking(move || work(&mut upload).map(|step| (upload, step))).await;
+    let done = tokio::task::spawn_blocking(isolated_fn(move || work(&mut upload).map(|step| (upload, step)))).await;
     done.map_err(other)?.map_err(other)
 }
 

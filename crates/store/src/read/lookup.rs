@@ -12,6 +12,7 @@ use stream_log::TimestampOffset;
 use stream_remote::tier::RemoteSegment;
 use stream_types::Offset;
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
+use stream_types::panics::isolated_fn;
 
 use super::chunk::Chunk;
 use super::download::span;
@@ -196,7 +197,7 @@ impl RemoteReader {
     /// local log, a batch whose records cannot be decoded has none.
     async fn search(&self, batch: Batch, offsets: &Range<Offset>, since: Option<i64>) -> Option<TimestampOffset> {
         let (offsets, room) = (offsets.clone(), self.0.memory.room_to_decompress().await);
-        let search = tokio::task::spawn_blocking(move || {
+        let search = tokio::task::spawn_blocking(isolated_fn(move || {
             let (best, leader_epoch) = (Cell::new(None), batch.header().partition_leader_epoch);
             let _ = batch.find(DECOMPRESSED_BATCH_BYTES_MAX, |record| {
                 let is_match = offsets.contains(&record.offset) && since.is_none_or(|since| record.timestamp >= since);
@@ -206,7 +207,7 @@ impl RemoteReader {
             });
             drop(room);
             best.get()
-        });
+        }));
         search.await.ok().flatten()
     }
 }

@@ -9,6 +9,7 @@ pub mod modules;
 pub mod names;
 pub mod purity;
 pub mod size;
+pub mod structure;
 pub mod todo;
 pub mod traps;
 pub mod unused;

@@ -14,6 +14,7 @@ use axum::response::{IntoResponse, Response};
 use http_body_util::channel::{Channel, Sender};
 use maud::html;
 use serde_json::json;
+use stream_types::panics::{isolated, isolated_fn};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_blocking;
@@ -69,7 +70,7 @@ pub(super) fn respond(asked: &Asked, query: MessageQuery, format: FileFormat, fi
         ticket: asked.ticket.clone(),
         _permit: permit,
     };
-    Handle::current().spawn(download.send(first, sender));
+    Handle::current().spawn(isolated(download.send(first, sender)));
     response
 }
 
@@ -160,7 +161,7 @@ impl Download {
     async fn next_piece(&self) -> Result<Messages, String> {
         let permit = Arc::clone(&self.scans).acquire_owned().await;
         let (console, topic, query) = (Arc::clone(&self.console), self.topic.clone(), self.query.clone());
-        let scan = spawn_blocking(move || {
+        let scan = spawn_blocking(isolated_fn(move || {
             let _permit = permit;
             // An ACL may have changed since the previous piece.
             if let Some(why) = console.denied(Right::Messages(&topic)) {
@@ -168,7 +169,7 @@ impl Download {
             }
             let piece = console.messages(&topic, &query).filter(|piece| piece.faults.is_empty());
             piece.ok_or_else(|| "The topic was deleted.".to_owned())
-        });
+        }));
         scan.await.unwrap_or_else(|_| Err("The broker is shutting down.".to_owned()))
     }
 }

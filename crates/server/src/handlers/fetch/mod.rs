@@ -32,6 +32,7 @@ use stream_log::disk::file::without_waiting;
 use stream_log::{LogReader, LogSlice, ReadBound, ReadError, SlicePart};
 use stream_replica::EpochEnd;
 use stream_security::quota::QuotaType;
+use stream_types::panics::isolated_fn;
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset, limits};
 use stream_wire::api::ApiKey;
 use stream_wire::fetch::{
@@ -267,11 +268,11 @@ impl Plan {
         // The semaphore is never closed.
         let _permit = COLD_FETCHES.acquire().await;
         let (plan, shared) = (Arc::clone(self), Arc::clone(broker));
-        let read = tokio::task::spawn_blocking(move || {
+        let read = tokio::task::spawn_blocking(isolated_fn(move || {
             let mut pass = plan.pass(&shared);
             plan.verify_files(&mut pass);
             pass
-        });
+        }));
         // The thread gives no pass only where the runtime ends.
         read.await.unwrap_or_else(|_| self.pass(broker))
     }

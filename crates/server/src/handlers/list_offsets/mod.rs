@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use stream_log::{LogReader, ReadBound};
 use stream_security::acl::{Operation, ResourceType};
+use stream_types::panics::isolated_fn;
 use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, limits};
 use stream_wire::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
@@ -74,12 +75,12 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             let room = broker.memory.room_to_open().await;
             let mut blocking = lookup.clone();
             // Looking into segments may wait for the disk: not on a thread that serves connections.
-            let found = tokio::task::spawn_blocking(move || {
+            let found = tokio::task::spawn_blocking(isolated_fn(move || {
                 blocking.run();
                 // The turn ends with the work, even if nobody waits for it any more.
                 drop((turn, room));
                 blocking
-            });
+            }));
             match found.await {
                 Ok(found) => *lookup = found,
                 Err(error) => return Answer::Close(format!("the offset lookup ended without a response: {error}")),

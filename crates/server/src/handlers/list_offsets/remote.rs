@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use stream_log::{LogReader, ReadBound, TimestampOffset};
 use stream_store::StoreError;
+use stream_types::panics::isolated;
 use stream_types::{ErrorCode, Offset};
 use tokio::task::JoinSet;
 use tokio::time::timeout_at;
@@ -44,7 +45,9 @@ pub(super) async fn search(broker: &Broker, lookups: &mut [Lookup], timeout: Dur
             && let Some(lookup) = lookups.get_mut(next)
         {
             match begin(broker, lookup) {
-                Ok(Some(search)) => drop(searches.spawn(async move { (next, timeout_at(deadline, search).await) })),
+                Ok(Some(search)) => {
+                    drop(searches.spawn(isolated(async move { (next, timeout_at(deadline, search).await) })))
+                }
                 Ok(None) => {}
                 Err(error) => lookup.set(Err(error)),
             }

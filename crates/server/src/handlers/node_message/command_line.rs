@@ -7,6 +7,7 @@ use stream_client::Finding;
 use stream_rpc::to_json;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
+use stream_types::panics::isolated_fn;
 use tokio::sync::Semaphore;
 
 use super::{Request, respond_blocking, response};
@@ -48,10 +49,10 @@ pub(super) fn findings(broker: &Arc<Broker>, request: &Request, content: &[u8]) 
     // The connection begins no other request meanwhile, and every partition is visited off the threads that poll sockets.
     Pending::beginning(async move {
         let mut findings = health::inter_broker::findings(&broker, Duration::from_millis(wait_ms)).await;
-        let content = tokio::task::spawn_blocking(move || {
+        let content = tokio::task::spawn_blocking(isolated_fn(move || {
             findings.extend(health::findings(&broker));
             Finding::encode_all(&findings)
-        });
+        }));
         Pending::Ready(responder.respond(&response(content.await.map_err(|_| ErrorCode::UnknownServerError))))
     })
 }

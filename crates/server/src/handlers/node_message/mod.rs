@@ -15,6 +15,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use stream_rpc::{Content, NodeRequest};
 use stream_security::acl::{Operation, ResourceType};
+use stream_types::panics::isolated_fn;
 use stream_types::{ErrorCode, NodeId};
 use stream_wire::node_message::{MessageKind, NodeMessageRequest, NodeMessageResponse, Permission, ServedOn};
 use tokio::sync::Semaphore;
@@ -155,10 +156,10 @@ fn respond_blocking(
     let responder = request.responder;
     Pending::beginning(async move {
         let permit = permits.acquire().await;
-        let content = tokio::task::spawn_blocking(move || {
+        let content = tokio::task::spawn_blocking(isolated_fn(move || {
             let _permit = permit;
             compute()
-        });
+        }));
         Pending::Ready(responder.respond(&response(content.await.unwrap_or(Err(ErrorCode::UnknownServerError)))))
     })
 }

@@ -29,6 +29,7 @@ use stream_log::CheckedBatch;
 use stream_partition::TopicRef;
 use stream_security::acl::{Operation, ResourceType};
 use stream_security::quota::QuotaType;
+use stream_types::panics::{isolated, isolated_fn};
 use stream_types::{ErrorCode, Monotonic, PartitionIndex, Uuid, limits};
 use stream_wire::api::ApiKey;
 use stream_wire::produce::{
@@ -134,7 +135,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let (session, client_id) = (request.session.clone(), request.client_id.clone());
     let sender = sender(request);
     // A task of its own: who leaves does not take back what was sent.
-    let checking = tokio::spawn(submission.complete(sender));
+    let checking = tokio::spawn(isolated(submission.complete(sender)));
     Pending::beginning(async move {
         let Ok(Ok((is_silent, others, spent))) = checking.await else {
             return Pending::Ready(Answer::Close("the check of a batch ended early".to_owned()));
@@ -376,13 +377,13 @@ impl Submission {
     ) -> Result<(Submission, Duration), JoinError> {
         let turn = CHECKS.acquire().await;
         let room = self.broker.memory.room_to_open().await;
-        tokio::task::spawn_blocking(move || {
+        tokio::task::spawn_blocking(isolated_fn(move || {
             let began = self.broker.clock.monotonic();
             step(&mut self);
             let spent = self.broker.clock.monotonic().since(began);
             drop((turn, room));
             (self, spent)
-        })
+        }))
         .await
     }
 

@@ -16,6 +16,7 @@ use super::{ListenerTls, build, files};
 use crate::clock::Clock;
 use crate::config::OutgoingTls;
 use crate::stopping::Stopping;
+use crate::tasks;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
@@ -164,7 +165,7 @@ pub(crate) fn watch(certificates: &[Arc<ListenerTls>], outgoing: &[OutgoingTls],
     if !certificates.is_empty() || !outgoing.is_empty() {
         let watched: Vec<Watched> = certificates.iter().cloned().map(Watched::new).collect();
         let outgoing = outgoing.iter().map(|tls| WatchedOutgoing::new(tls, &watched)).collect();
-        tokio::spawn(watch_all(watched, outgoing, clock, stopping.clone()));
+        tasks::spawn_draining("certificate reload", watch_all(watched, outgoing, clock, stopping.clone()));
     }
 }
 
