@@ -245,7 +245,9 @@ class ProductionCluster(Deployment):
 
     def _settings(self) -> dict[str, str]:
         users = " ".join(f'user_{user}="{password(user)}"' for user in (ADMIN, *USERS, *_SPARE_USERS))
-        node = f'{_PLAIN} username="node" password="{password("node")}" user_node="{password("node")}";'
+        node, controller = (
+            f'{_PLAIN} username="{user}" password="{password(user)}" user_{user}="{password(user)}";' for user in ("node", "controller")
+        )
         return {
             **self.certificates.pem_settings(),
             "listener.security.protocol.map": "CLIENTS:SASL_SSL,INTERNAL:SASL_SSL,CONTROLLER:SASL_SSL",
@@ -255,9 +257,10 @@ class ProductionCluster(Deployment):
             "sasl.mechanism.controller.protocol": "PLAIN",
             "listener.name.clients.plain.sasl.jaas.config": f"{_PLAIN} {users};",
             "listener.name.internal.plain.sasl.jaas.config": node,
-            "listener.name.controller.plain.sasl.jaas.config": node,
+            "listener.name.controller.plain.sasl.jaas.config": controller,
             "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-            "super.users": f"User:node;User:{ADMIN}",
+            # The quorum must form before any ACL can be read. The inter-broker user has only ClusterAction.
+            "super.users": f"User:controller;User:{ADMIN}",
             "default.replication.factor": "3",
             "min.insync.replicas": "2",
             "offsets.topic.num.partitions": "8",
@@ -266,7 +269,10 @@ class ProductionCluster(Deployment):
         }
 
     def start(self, *numbers: int) -> None:
+        is_new = not any(broker.has_served for broker in self.brokers.values())
         super().start(*numbers)
+        if is_new:
+            self.allow("node", "--cluster", "--operation", "ClusterAction")
         self._startup_complaints = set(super().unexpected_complaints())
 
     def complaints_since_start(self) -> list[str]:

@@ -117,6 +117,10 @@ kinds! {
     65 KnownNode: Controller, ClusterAction, Exempt;
     /// Audit events, for the leader of the audit topic.
     66 AuditEvents: Any, ClusterAction, Exempt;
+    /// A batch of a broker's own records, for the partition's leader.
+    67 AppendRecords: Broker, ClusterAction, Exempt;
+    /// A long poll for the committed records of `_schemas`, for its leader.
+    68 ReadSchemas: Broker, ClusterAction, Exempt;
     /// The backlogs at committed offsets, for a replica.
     70 Backlogs: Any, ClusterAction, Exempt;
     /// The records that were deleted before a group had read them. The request has the group's id.

@@ -25,8 +25,8 @@ impl ControllerHandle {
         applied.wait_for(|applied| *applied >= published).await.map(drop).map_err(|_| ErrorCode::NotController)
     }
 
-    /// Waits until [`ControllerHandle::catch_up`] on any broker covers what this one has applied: a controller sends its replies a
-    /// moment before it updates its status.
+    /// Waits until [`ControllerHandle::catch_up`] on any broker covers what this one has applied: a controller of release 0.3.0 sends
+    /// its replies a moment before it updates its status.
     pub(crate) async fn wait_until_reported(&self) {
         let applied = *self.applied.borrow();
         while self.status_of_leader().await.is_ok_and(|status| status.high_watermark.0 < applied) {

@@ -456,6 +456,8 @@ impl Driver {
         if has_image || !turn.replies.is_empty() {
             let (image, offset) = (Arc::clone(self.controller.committed()), self.controller.committed_index() as i64);
             self.published_index.store(offset, Ordering::Release);
+            // Before the replies leave: `catch_up` on any broker must cover what they acknowledge.
+            self.status.store(Arc::new(self.controller.status()));
             let published = Published { image, offset, replies: turn.replies };
             // The publisher ends only with the broker.
             let _ = self.published.blocking_send(published);

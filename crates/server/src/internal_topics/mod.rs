@@ -14,7 +14,7 @@ use crate::controller::LEADERLESS_MAX;
 use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
 pub(crate) use append::{append, submit};
-pub(crate) use append_on_leader::append_on_leader;
+pub(crate) use append_on_leader::{AppendRequest, append_on_leader, serve_append};
 
 /// A topic that is created on its first use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -8,6 +8,7 @@ mod catch_up;
 mod change;
 mod forward;
 mod protected;
+mod read_on_leader;
 mod replay_local;
 mod replay_remote;
 mod schemas;
@@ -28,6 +29,7 @@ use forward::Served;
 pub(crate) use access::RegistryUser;
 pub(crate) use catch_up::Freshness;
 pub(crate) use forward::ForwardedRequest;
+pub(crate) use read_on_leader::ReadRequest;
 pub(crate) use schemas::{Replayed, Schemas};
 
 /// How long a request waits for the replay of `_schemas`.

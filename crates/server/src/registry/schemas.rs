@@ -60,9 +60,13 @@ impl Schemas {
         *self.replayed.borrow()
     }
 
+    pub(super) fn subscribe(&self) -> watch::Receiver<Replayed> {
+        self.replayed.subscribe()
+    }
+
     /// Waits until everything below `end` of the topic is replayed; whether that was within `wait`.
     pub(super) async fn wait_for(&self, topic: Uuid, end: Offset, wait: Duration) -> bool {
-        let mut replayed = self.replayed.subscribe();
+        let mut replayed = self.subscribe();
         let is_there = |replayed: &Replayed| replayed.topic == Some(topic) && replayed.end >= end;
         timeout(wait, replayed.wait_for(is_there)).await.is_ok_and(|found| found.is_ok())
     }

@@ -51,6 +51,7 @@ impl Validation {
     /// The dead letters of one source share a partition, and so keep their order.
     async fn append(&self, name: &str, source: &str, batch: BatchBuilder) -> Result<(), ErrorCode> {
         let context = &self.context;
+        // Such a topic must not be created with the settings of a dead-letter topic.
         if InternalTopic::named(context, name).is_some_and(|topic| topic.writers() != Writers::BrokersAndClients) {
             return Err(ErrorCode::InvalidTopicException);
         }

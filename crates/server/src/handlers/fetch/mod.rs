@@ -48,6 +48,7 @@ use self::remote::RemoteWait;
 use super::leaders::{LeaderEndpoint, Leaders};
 use super::request::{FileRange, Request, Responder};
 use crate::broker::Broker;
+use crate::clients::Visit;
 use crate::clock;
 use crate::fetch_sessions::{Asked, SessionContext};
 use crate::net::{Answer, ListenerInfo, Pending, Session};
@@ -78,6 +79,7 @@ struct Plan {
     responder: Responder,
     /// The one that was asked.
     listener: Arc<ListenerInfo>,
+    visit: Visit,
     session: SessionContext,
     wanted: Vec<Wanted>,
     /// The broker that follows this one, if it is no consumer.
@@ -223,6 +225,7 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<Plan, 
     Ok(Plan {
         responder,
         listener,
+        visit: request.session.visit.clone(),
         session,
         wanted,
         follower,
@@ -424,8 +427,7 @@ impl Plan {
         for (wanted, mut data) in self.wanted.iter().zip(pass.results) {
             if let Some(error) = ErrorCode::from_code(data.error_code).filter(|error| !error.is_none()) {
                 broker.metrics.error(ApiKey::Fetch, error);
-                let client = self.quota.as_ref().and_then(|(session, _)| session.visit.client());
-                client.inspect(|client| client.failed(ApiKey::Fetch));
+                self.visit.client().inspect(|client| client.failed(ApiKey::Fetch));
                 let leaders = leaders.get_or_insert_with(|| Leaders::new(broker));
                 let Asked { topic, topic_id, .. } = &wanted.asked;
                 let leader = leaders.of(error, (*topic_id, topic), data.partition_index);

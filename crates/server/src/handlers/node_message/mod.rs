@@ -25,9 +25,10 @@ use super::request::Request;
 use crate::audit;
 use crate::broker::Broker;
 use crate::health::{duplicate_broker, known_nodes};
+use crate::internal_topics::{self, AppendRequest};
 use crate::lag::BacklogsRequest;
 use crate::net::{Pending, Session};
-use crate::registry::ForwardedRequest;
+use crate::registry::{ForwardedRequest, ReadRequest};
 use crate::replication::leader_logs::{self, LeaderLogsRequest};
 use crate::store::ArchiveGroupRequest;
 
@@ -95,6 +96,12 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
                 request,
                 async move { audit::append_forwarded(&broker, &listener.name, sender, content).await },
             )
+        }
+        MessageKind::AppendRecords => {
+            serve(request, content, |append: AppendRequest| internal_topics::serve_append(context(), append))
+        }
+        MessageKind::ReadSchemas => {
+            serve(request, content, |read: ReadRequest| async move { broker.schemas.serve_read(read).await })
         }
         MessageKind::Backlogs => {
             serve_blocking(request, content, move |backlogs: BacklogsRequest| broker.lag.serve(&backlogs))
