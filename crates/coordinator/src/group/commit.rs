@@ -18,7 +18,7 @@ use stream_types::{ErrorCode, LeaderEpoch, Now, Uuid, WallMillis};
 
 use super::offsets::CommittedOffset;
 use super::reply::{CommitReply, CommittedTopic, GroupReply, PartitionResult};
-use super::{Group, GroupState, Groups};
+use super::{ClassicGroup, Group, GroupState, Groups};
 use crate::record::{self, TEXT_BYTES_MAX};
 use crate::{CommitOffsets, CommitPartition, CommitTopic, Step, StepKind};
 
@@ -90,11 +90,9 @@ impl<Token> Groups<Token> {
         if let Some(guard) = &commit.transaction {
             self.producers.check_guard(guard)?;
         }
-        if let Some(checked) = self.check_consumer_commit(commit) {
-            return checked;
-        }
         match self.groups.get(&commit.group_id) {
-            Some(group) => group.check_commit(commit),
+            Some(Group::Classic(group)) => group.check_commit(commit),
+            Some(Group::Consumer(group)) => group.check_commit(commit),
             None if commit.generation_id_or_member_epoch < 0 => Ok(()),
             None if commit.transaction.is_some() => Err(ErrorCode::GroupIdNotFound),
             None => Err(ErrorCode::IllegalGeneration),
@@ -150,7 +148,7 @@ fn committed_offset(
     }
 }
 
-impl<Token> Group<Token> {
+impl<Token> ClassicGroup<Token> {
     fn check_commit(&self, commit: &CommitOffsets) -> Result<(), ErrorCode> {
         let generation = commit.generation_id_or_member_epoch;
         if generation < 0 && self.state == GroupState::Empty {

@@ -3,29 +3,26 @@
 use stream_types::{ErrorCode, Now};
 
 use super::reply::GroupReply;
-use super::{GroupState, Groups};
+use super::{Group, Groups};
 use crate::{DeleteGroup, Step, record};
 
 impl<Token> Groups<Token> {
     pub(super) fn delete_group(&mut self, now: Now, delete: DeleteGroup, token: Token, step: &mut Step<Token>) {
         let error = match self.groups.get(&delete.group_id) {
-            None => match self.has_consumers(&delete.group_id) {
-                None => ErrorCode::GroupIdNotFound,
-                Some(true) => ErrorCode::NonEmptyGroup,
-                Some(false) => ErrorCode::None,
-            },
-            Some(group) if group.state != GroupState::Empty => ErrorCode::NonEmptyGroup,
+            None => ErrorCode::GroupIdNotFound,
+            Some(group) if group.has_members() => ErrorCode::NonEmptyGroup,
             Some(_) => ErrorCode::None,
         };
         if error.is_none() {
             for (topic, partition) in self.offsets.keys_of_group(&delete.group_id) {
                 step.records.push(self.offsets.propose(&delete.group_id, &topic, partition, None));
             }
-            if self.consumer.contains(&delete.group_id) {
-                self.delete_consumer_group(now, &delete.group_id, step);
-            } else {
-                step.records.push(record::group_tombstone(&delete.group_id));
-                self.remove_group(&delete.group_id);
+            match self.groups[&delete.group_id] {
+                Group::Classic(_) => {
+                    step.records.push(record::group_tombstone(&delete.group_id));
+                    self.remove_group(&delete.group_id);
+                }
+                Group::Consumer(_) => self.delete_consumer_group(now, &delete.group_id, step),
             }
         }
         step.replies.push((token, GroupReply::Delete(error)));

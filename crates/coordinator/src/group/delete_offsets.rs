@@ -3,25 +3,23 @@
 use stream_types::ErrorCode;
 
 use super::reply::{DeleteOffsetsReply, GroupReply, PartitionResult, TopicResults};
-use super::{GroupState, Groups};
+use super::{Group, GroupState, Groups};
 use crate::{DeleteOffsets, Step};
 
 impl<Token> Groups<Token> {
     pub(super) fn delete_offsets(&mut self, delete: DeleteOffsets, token: Token, step: &mut Step<Token>) {
         let error = match self.groups.get(&delete.group_id) {
-            None if self.consumer.contains(&delete.group_id) => ErrorCode::None,
             None => ErrorCode::GroupIdNotFound,
-            Some(group) if group.state != GroupState::Empty && !group.uses_consumer_protocol() => {
+            Some(Group::Classic(group)) if group.state != GroupState::Empty && !group.uses_consumer_protocol() => {
                 ErrorCode::NonEmptyGroup
             }
-            Some(_) => ErrorCode::None,
+            Some(Group::Classic(_) | Group::Consumer(_)) => ErrorCode::None,
         };
         let mut topics = Vec::new();
         if error.is_none() {
             for topic in &delete.topics {
                 let group = self.groups.get(&delete.group_id);
-                let is_subscribed = group.is_some_and(|group| group.is_subscribed_to(&topic.name))
-                    || self.do_consumers_subscribe_to(&delete.group_id, &topic.name);
+                let is_subscribed = group.is_some_and(|group| group.is_subscribed_to(&topic.name));
                 let error = if is_subscribed { ErrorCode::GroupSubscribedToTopic } else { ErrorCode::None };
                 for partition in &topic.partitions {
                     let exists = self.offsets.get(&delete.group_id, &topic.name, *partition).is_some()

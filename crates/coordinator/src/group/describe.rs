@@ -8,22 +8,17 @@ use stream_codec::Str;
 use stream_types::ErrorCode;
 
 use super::reply::{DescribeReply, DescribedMember, GroupReply};
-use super::{DEAD, Group, GroupState, Groups};
+use super::{DEAD, ClassicGroup, Group, GroupState, Groups};
 use crate::{DescribeGroup, Step};
 
 impl<Token> Groups<Token> {
     pub(super) fn describe_group(&mut self, describe: DescribeGroup, token: Token, step: &mut Step<Token>) {
+        let not_found = |message| DescribeReply { error: ErrorCode::GroupIdNotFound, error_message: Some(message), ..dead(&describe) };
         let reply = match self.groups.get(&describe.group_id) {
-            Some(group) => group.describe(),
-            None if describe.unknown_is_error => DescribeReply {
-                error: ErrorCode::GroupIdNotFound,
-                error_message: Some(match self.consumer.contains(&describe.group_id) {
-                    true => format!("Group {} is not a classic group.", describe.group_id),
-                    false => format!("Group {} not found.", describe.group_id),
-                }),
-                ..dead(&describe)
-            },
-            None => dead(&describe),
+            Some(Group::Classic(group)) => group.describe(),
+            _ if !describe.unknown_is_error => dead(&describe),
+            Some(Group::Consumer(_)) => not_found(format!("Group {} is not a classic group.", describe.group_id)),
+            None => not_found(format!("Group {} not found.", describe.group_id)),
         };
         step.replies.push((token, GroupReply::Describe(reply)));
     }
@@ -33,7 +28,7 @@ fn dead(describe: &DescribeGroup) -> DescribeReply {
     DescribeReply { group_id: describe.group_id.detached(), state: Str::from_static(DEAD), ..DescribeReply::default() }
 }
 
-impl<Token> Group<Token> {
+impl<Token> ClassicGroup<Token> {
     fn describe(&self) -> DescribeReply {
         let is_stable = self.state == GroupState::Stable;
         let protocol = self.protocol_name.clone().filter(|_| is_stable).unwrap_or_default();

@@ -14,7 +14,7 @@ use stream_types::{Now, PartitionIndex, WallMillis};
 
 use super::offsets::CommittedOffset;
 use super::timers::TimerKey;
-use super::{Group, GroupState, Groups};
+use super::{ClassicGroup, Group, GroupState, Groups};
 use crate::timers::wall_clock_jumped;
 use crate::{Step, record};
 
@@ -35,16 +35,17 @@ impl<Token> Groups<Token> {
             }
         }
         let first = resume_at.unwrap_or_default();
-        let classic_ids = self.groups.range(first.clone()..).map(|(group_id, _)| group_id);
-        let mut group_ids: Vec<Str> = classic_ids.chain(self.consumer.ids_from(first)).cloned().collect();
-        group_ids.sort();
+        let group_ids: Vec<Str> = self.groups.range(first..).map(|(group_id, _)| group_id.clone()).collect();
         for group_id in group_ids {
             if step.records.len() >= EXPIRY_RECORDS_MAX {
                 self.retention.resume_at = Some(group_id);
                 self.schedule_expiry(now, RESUME_AFTER);
                 return;
             }
-            self.expire_group(now, &group_id, step);
+            match self.groups[&group_id] {
+                Group::Classic(_) => self.expire_classic_group(now, &group_id, step),
+                Group::Consumer(_) => self.expire_consumer_group(now, &group_id, step),
+            }
         }
         self.schedule_expiry(now, self.config.offsets_retention_check_interval);
     }
@@ -53,9 +54,9 @@ impl<Token> Groups<Token> {
         self.timers.set(TimerKey::Retention, now.monotonic.plus(after));
     }
 
-    fn expire_group(&mut self, now: Now, group_id: &Str, step: &mut Step<Token>) {
-        let Some(group) = self.groups.get(group_id) else { return self.expire_consumer_group(now, group_id, step) };
-        if group.protocol_type.is_none() && (self.foreign.contains(group_id) || self.consumer.is_stored(group_id)) {
+    fn expire_classic_group(&mut self, now: Now, group_id: &Str, step: &mut Step<Token>) {
+        let Some(group) = self.classic_group(group_id) else { return };
+        if group.protocol_type.is_none() && (self.foreign.contains(group_id) || self.consumer.is_hidden(group_id)) {
             return;
         }
         let mut expired: Vec<(Str, PartitionIndex)> = Vec::new();
@@ -80,7 +81,7 @@ impl<Token> Groups<Token> {
     }
 }
 
-impl<Token> Group<Token> {
+impl<Token> ClassicGroup<Token> {
     fn has_expired(&self, topic: &str, committed: &CommittedOffset, now: WallMillis, retention: Duration) -> bool {
         let kept_since = match self.state {
             _ if self.protocol_type.is_none() => committed.commit_timestamp,

@@ -23,7 +23,7 @@ impl<Token> Groups<Token> {
             producers: Producers::new(seed),
             foreign: BTreeSet::new(),
             groups: BTreeMap::new(),
-            consumer: ConsumerGroups::default(),
+            consumer: ConsumerProtocol::default(),
             timers: Timers::default(),
             retention: Retention::default(),
             record_bytes_max: usize::MAX,
@@ -31,15 +31,15 @@ impl<Token> Groups<Token> {
         }
     }
 
-    /// Lets one group make a transition; `None` if it is not there.
+    /// Lets a classic group make a transition; `None` if there is none of this id.
     pub(super) fn with_group<R>(
         &mut self,
         group_id: &str,
         now: Now,
         step: &mut Step<Token>,
-        transition: impl FnOnce(&mut Group<Token>, &mut Context<'_, Token>) -> R,
+        transition: impl FnOnce(&mut ClassicGroup<Token>, &mut Context<'_, Token>) -> R,
     ) -> Option<R> {
-        let group = self.groups.get_mut(group_id)?;
+        let Group::Classic(group) = self.groups.get_mut(group_id)? else { return None };
         let mut context = Context {
             now,
             config: &self.config,
@@ -52,17 +52,17 @@ impl<Token> Groups<Token> {
     }
 
     /// The classic group, made if the id is free. `None` if it is a consumer group's.
-    pub(super) fn group_or_new(&mut self, now: Now, group_id: &Str) -> Option<&mut Group<Token>> {
-        if !self.groups.contains_key(group_id) && !self.consumer.contains(group_id) {
-            let group_id = group_id.detached();
-            self.groups.insert(group_id.clone(), Group::new(group_id.clone(), now.wall));
+    pub(super) fn group_or_new(&mut self, now: Now, group_id: &Str) -> Option<&mut ClassicGroup<Token>> {
+        if !self.groups.contains_key(group_id) {
+            self.insert_classic_group(ClassicGroup::new(group_id.detached(), now.wall));
         }
-        self.groups.get_mut(group_id)
+        if let Group::Classic(group) = self.groups.get_mut(group_id)? { Some(group) } else { None }
     }
 
-    /// Forgets an empty group's soft state.
+    /// Forgets an empty classic group's soft state.
     pub(super) fn remove_group(&mut self, group_id: &str) {
         let Some(group) = self.groups.remove(group_id) else { return };
+        let Group::Classic(group) = group else { unreachable!("a consumer group ends with its last tombstone") };
         assert!(group.state == GroupState::Empty);
         for member_id in group.pending_members {
             self.timers.cancel(TimerKey::Session { group_id: group.id.clone(), member_id });

@@ -6,10 +6,10 @@ use stream_codec::Str;
 use stream_types::{Offset, PartitionIndex, Uuid};
 
 use super::reply::{GroupReply, ListedGroup};
-use super::{GroupState, Groups, consumer};
+use super::{Group, GroupState, Groups, consumer};
 use crate::{ListGroups, Step};
 
-const CLASSIC: &str = "classic";
+pub(super) const CLASSIC: &str = "classic";
 pub(super) const CONSUMER: &str = "consumer";
 
 impl ListGroups {
@@ -45,25 +45,17 @@ impl<Token> Groups<Token> {
 
     /// The groups of this shard, sorted; for metrics and administration.
     pub fn groups(&self) -> impl Iterator<Item = ListedGroup> {
-        let classic = self.groups.values().map(|group| ListedGroup {
-            group_id: group.id.clone(),
-            protocol_type: group.protocol_type.clone().unwrap_or_default(),
-            state: Str::from_static(group.state.name()),
-            group_type: Str::from_static(CLASSIC),
-        });
-        let mut groups: Vec<ListedGroup> = classic.chain(self.consumer.list()).collect();
-        groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
-        groups.into_iter()
+        self.groups.iter().map(|(group_id, group)| group.listed(group_id))
     }
 
     /// Each group with a number that every rebalance increases: a classic group's generation.
     pub fn generations(&self) -> impl Iterator<Item = (&Str, i32)> {
-        self.groups.values().map(|group| (&group.id, group.generation)).chain(self.consumer.rebalances())
+        self.groups.iter().map(|(group_id, group)| (group_id, group.generation()))
     }
 
     /// Members that wait for the answer to their JoinGroup, and to their SyncGroup; for metrics.
     pub fn waiting_members(&self) -> (usize, usize) {
-        let members = || self.groups.values().flat_map(|group| group.members.values());
+        let members = || self.groups.values().filter_map(Group::as_classic).flat_map(|group| group.members.values());
         let joining = members().filter(|member| member.joining.is_some()).count();
         (joining, members().filter(|member| member.syncing.is_some()).count())
     }

@@ -4,7 +4,7 @@
 //! Soft, changed by commands and lost with the shard: who waits for which answer, deadlines, rebalances under way, and
 //! the members as of the newest record that was *proposed*. When an append fails the shard is dropped and rebuilt.
 //!
-//! `classic/` and `consumer/` hold the two group types, which share one namespace and the offsets.
+//! `classic/` and `consumer/` hold the two types of `any_group::Group`, which share one namespace and the offsets.
 
 pub mod command;
 pub mod consumer;
@@ -12,6 +12,7 @@ pub mod logs_truncated;
 pub mod producers;
 pub mod reply;
 
+mod any_group;
 mod classic;
 mod commit;
 mod delete;
@@ -39,8 +40,9 @@ use stream_codec::Str;
 use stream_codec::stored::classic_group::GroupMetadataValue;
 use stream_types::Now;
 
-use crate::group::classic::{Group, GroupState, Member};
-use crate::group::consumer::ConsumerGroups;
+use crate::group::any_group::Group;
+use crate::group::classic::{ClassicGroup, GroupState, Member};
+use crate::group::consumer::ConsumerProtocol;
 use crate::group::offsets::Offsets;
 use crate::group::producers::Producers;
 use crate::group::reply::GroupReply;
@@ -61,9 +63,9 @@ pub struct Groups<Token> {
     producers: Producers,
     /// Durable: groups with metadata of a kind that this coordinator only keeps (KIP-932, KIP-1071).
     foreign: BTreeSet<Str>,
-    /// The classic groups.
+    /// The groups that requests see.
     groups: BTreeMap<Str, Group<Token>>,
-    consumer: ConsumerGroups,
+    consumer: ConsumerProtocol,
     timers: Timers,
     retention: Retention,
     /// What key and value of a record may take together; more does not fit into the log.

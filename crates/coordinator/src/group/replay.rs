@@ -11,7 +11,7 @@ use stream_codec::{DecodeError, Str};
 use stream_types::{Now, Offset, WallMillis};
 
 use super::offsets::CommittedOffset;
-use super::{Group, GroupState, Groups, Member};
+use super::{ClassicGroup, Group, GroupState, Groups, Member};
 use crate::{JoinProtocol, Step, TxnProducer};
 
 impl<Token> Groups<Token> {
@@ -83,7 +83,7 @@ impl<Token> Groups<Token> {
         self.loaded = true;
         let mut step = Step::new();
         for (group_id, value) in &self.stored {
-            self.groups.insert(group_id.clone(), Group::restore(group_id.clone(), value));
+            self.groups.insert(group_id.clone(), Group::Classic(Box::new(ClassicGroup::restore(group_id.clone(), value))));
         }
         let simple_groups: Vec<Str> = self.offsets.group_ids().cloned().collect();
         for group_id in &simple_groups {
@@ -142,10 +142,10 @@ fn detached(mut value: GroupMetadataValue) -> GroupMetadataValue {
     value
 }
 
-impl<Token> Group<Token> {
+impl<Token> ClassicGroup<Token> {
     /// The group as its newest record tells. Whatever a log says, the invariants hold.
     fn restore(group_id: Str, value: &GroupMetadataValue) -> Self {
-        let mut group = Group::new(group_id, WallMillis(0));
+        let mut group = ClassicGroup::new(group_id, WallMillis(0));
         group.state_since = (value.current_state_timestamp != -1).then_some(WallMillis(value.current_state_timestamp));
         group.generation = value.generation;
         group.protocol_type = Some(value.protocol_type.clone()).filter(|protocol_type| !protocol_type.is_empty());

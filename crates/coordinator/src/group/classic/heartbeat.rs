@@ -3,7 +3,7 @@
 use stream_types::{ErrorCode, Now};
 
 use super::GroupState;
-use crate::group::Groups;
+use crate::group::{Group, Groups};
 use crate::group::reply::GroupReply;
 use crate::{Heartbeat, Step};
 
@@ -11,7 +11,7 @@ impl<Token> Groups<Token> {
     pub(in crate::group) fn heartbeat(&mut self, now: Now, heartbeat: Heartbeat, token: Token, step: &mut Step<Token>) {
         let error = if heartbeat.group_id.is_empty() {
             ErrorCode::InvalidGroupId
-        } else if self.consumer.contains(&heartbeat.group_id) {
+        } else if let Some(Group::Consumer(_)) = self.groups.get(&heartbeat.group_id) {
             self.heartbeat_in_consumer_group(now, &heartbeat, step)
         } else {
             let heard = self.with_group(&heartbeat.group_id, now, step, |group, context| {

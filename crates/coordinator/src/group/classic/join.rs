@@ -13,7 +13,7 @@ use std::time::Duration;
 use stream_codec::Str;
 use stream_types::{ErrorCode, Now};
 
-use super::{Group, GroupState, Member};
+use super::{ClassicGroup, GroupState, Member};
 use crate::group::reply::{GroupReply, JoinReply};
 use crate::group::{Context, Groups, milliseconds};
 use crate::record::TEXT_BYTES_MAX;
@@ -30,11 +30,11 @@ impl<Token> Groups<Token> {
             return;
         }
         keep_first_of_each_name(&mut join.protocols);
-        if self.has_consumers(&join.group_id) == Some(true) {
+        if self.consumer_group(&join.group_id).is_some_and(|group| group.has_members()) {
             let reply = self.join_consumer_group(now, &join, step);
             return step.replies.push((token, GroupReply::Join(reply)));
         }
-        let is_new_group = !self.groups.contains_key(&join.group_id);
+        let is_new_group = self.classic_group(&join.group_id).is_none();
         if is_new_group {
             let error = if !join.member_id.is_empty() {
                 Some(ErrorCode::UnknownMemberId)
@@ -48,7 +48,8 @@ impl<Token> Groups<Token> {
                 step.replies.push((token, GroupReply::Join(reply)));
                 return;
             }
-            if self.consumer.contains(&join.group_id) {
+            // An empty consumer group makes way.
+            if self.consumer_group(&join.group_id).is_some() {
                 self.delete_consumer_group(now, &join.group_id, step);
             }
             // As Kafka does: a group that gives out ids is in the log.
@@ -85,7 +86,7 @@ fn keep_first_of_each_name(protocols: &mut Vec<JoinProtocol>) {
     }
 }
 
-impl<Token> Group<Token> {
+impl<Token> ClassicGroup<Token> {
     fn join(&mut self, context: &mut Context<'_, Token>, join: &JoinGroup, token: Token) {
         if !self.has_room_for(context.config.size_max, &join.member_id) {
             let reply = JoinReply::failed(ErrorCode::GroupMaxSizeReached, Str::EMPTY);

@@ -6,7 +6,7 @@
 use stream_codec::Str;
 use stream_types::{ErrorCode, Now};
 
-use super::{Group, GroupState};
+use super::{ClassicGroup, GroupState};
 use crate::group::reply::{GroupReply, LeaveReply, LeftMember};
 use crate::group::{Context, Groups};
 use crate::{LeaveGroup, LeavingMember, Step};
@@ -36,7 +36,7 @@ fn left_member(leaving: &LeavingMember, error: ErrorCode) -> LeftMember {
     }
 }
 
-impl<Token> Group<Token> {
+impl<Token> ClassicGroup<Token> {
     fn leave(&mut self, context: &mut Context<'_, Token>, leaving: &[LeavingMember]) -> Vec<LeftMember> {
         let mut left = Vec::new();
         let mut somebody_left = false;

@@ -10,15 +10,15 @@ use stream_codec::stored::consumer_protocol::ConsumerProtocolSubscription;
 use stream_types::{ErrorCode, WallMillis};
 
 use super::protocols::ProtocolCounts;
-use super::{Group, GroupState, Member};
+use super::{ClassicGroup, GroupState, Member};
 use crate::group::reply::{GroupReply, JoinMember, JoinReply, SyncReply};
 use crate::group::timers::TimerKey;
 use crate::group::{CONSUMER_PROTOCOL_TYPE, Context, milliseconds};
 use crate::{CoordinatorRecord, JoinGroup, JoinProtocol, record};
 
-impl<Token> Group<Token> {
+impl<Token> ClassicGroup<Token> {
     pub(in crate::group) fn new(id: Str, now: WallMillis) -> Self {
-        Group {
+        ClassicGroup {
             id,
             state: GroupState::Empty,
             state_since: Some(now),

@@ -40,7 +40,7 @@ pub(super) enum GroupState {
 }
 
 #[derive(Debug)]
-pub(super) struct Group<Token> {
+pub(super) struct ClassicGroup<Token> {
     pub(super) id: Str,
     pub(super) state: GroupState,
     /// When it came into `state`; `None` if an old record does not say.

@@ -7,14 +7,14 @@ use bytes::Bytes;
 use stream_codec::Str;
 use stream_types::ErrorCode;
 
-use super::{Group, GroupState, InitialRebalance};
+use super::{ClassicGroup, GroupState, InitialRebalance};
 use crate::group::Context;
 use crate::group::reply::{GroupReply, SyncReply};
 
 /// Shortest wait before a rebalance that nobody joined is looked at again.
 const NOBODY_JOINED_WAIT_MIN: Duration = Duration::from_millis(100);
 
-impl<Token> Group<Token> {
+impl<Token> ClassicGroup<Token> {
     /// Something changed in the group: begin a rebalance, or see whether the one that goes on is over.
     pub(in crate::group) fn rebalance_or_complete_join(&mut self, context: &mut Context<'_, Token>) {
         if self.state == GroupState::PreparingRebalance {

@@ -2,10 +2,10 @@
 
 use stream_codec::Str;
 
-use super::{Group, GroupState};
+use super::{ClassicGroup, GroupState};
 use crate::group::Context;
 
-impl<Token> Group<Token> {
+impl<Token> ClassicGroup<Token> {
     pub(in crate::group) fn session_expired(&mut self, context: &mut Context<'_, Token>, member_id: &Str) {
         let was_member = match self.members.get(member_id) {
             Some(member) if member.is_waiting() && !member.is_new => {

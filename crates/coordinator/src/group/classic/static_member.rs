@@ -4,12 +4,12 @@
 use stream_codec::Str;
 use stream_types::ErrorCode;
 
-use super::{Group, GroupState};
+use super::{ClassicGroup, GroupState};
 use crate::JoinGroup;
 use crate::group::Context;
 use crate::group::reply::GroupReply;
 
-impl<Token> Group<Token> {
+impl<Token> ClassicGroup<Token> {
     pub(in crate::group) fn rejoin_static(
         &mut self,
         context: &mut Context<'_, Token>,

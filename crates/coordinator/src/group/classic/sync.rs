@@ -12,21 +12,21 @@ use bytes::Bytes;
 use stream_codec::Str;
 use stream_types::{ErrorCode, Now};
 
-use super::{Group, GroupState};
+use super::{ClassicGroup, GroupState};
 use crate::group::reply::{GroupReply, SyncReply};
-use crate::group::{Context, Groups};
+use crate::group::{Context, Group, Groups};
 use crate::{Step, SyncGroup};
 
 impl<Token> Groups<Token> {
     pub(in crate::group) fn sync(&mut self, now: Now, sync: SyncGroup, token: Token, step: &mut Step<Token>) {
-        if self.consumer.contains(&sync.group_id) {
-            let reply = self.sync_consumer_group(now, &sync, step);
-            return step.replies.push((token, GroupReply::Sync(reply)));
-        }
-        let error = if sync.group_id.is_empty() {
-            Some(ErrorCode::InvalidGroupId)
-        } else {
-            self.groups.get(&sync.group_id).map_or(Some(ErrorCode::UnknownMemberId), |group| group.check_sync(&sync))
+        let error = match self.groups.get(&sync.group_id) {
+            Some(Group::Consumer(_)) => {
+                let reply = self.sync_consumer_group(now, &sync, step);
+                return step.replies.push((token, GroupReply::Sync(reply)));
+            }
+            _ if sync.group_id.is_empty() => Some(ErrorCode::InvalidGroupId),
+            Some(Group::Classic(group)) => group.check_sync(&sync),
+            None => Some(ErrorCode::UnknownMemberId),
         };
         if let Some(error) = error {
             step.replies.push((token, GroupReply::Sync(SyncReply::failed(error))));
@@ -36,7 +36,7 @@ impl<Token> Groups<Token> {
     }
 }
 
-impl<Token> Group<Token> {
+impl<Token> ClassicGroup<Token> {
     fn check_sync(&self, sync: &SyncGroup) -> Option<ErrorCode> {
         if let Err(error) = self.check_member(&sync.member_id, sync.group_instance_id.as_ref()) {
             return Some(error);

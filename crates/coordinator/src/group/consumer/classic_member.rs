@@ -50,7 +50,7 @@ impl<Token> Groups<Token> {
         };
         // A static member may just have replaced the last member of the consumer protocol.
         self.downgrade_if_all_classic(now, &join.group_id, step);
-        let protocol_name = match self.groups.get(&join.group_id) {
+        let protocol_name = match self.classic_group(&join.group_id) {
             Some(classic_group) => classic_group.protocol_name.clone(),
             None => join.protocols.first().map(|protocol| protocol.name.detached()),
         };
@@ -86,7 +86,7 @@ impl<Token> Groups<Token> {
         leave: &LeaveGroup,
         step: &mut Step<Token>,
     ) -> Vec<ErrorCode> {
-        let Some(group) = self.consumer.get(&leave.group_id) else {
+        let Some(group) = self.consumer_group(&leave.group_id) else {
             return vec![ErrorCode::UnknownMemberId; leave.members.len()];
         };
         let mut leaving = BTreeSet::new();

@@ -4,7 +4,7 @@ use stream_codec::Str;
 
 use super::command::{AssignedTopic, DescribedConsumer, DescribedConsumerGroup, by_topic};
 use super::metadata::ClusterMetadata;
-use super::{ConsumerGroups, Durable};
+use super::{ConsumerGroup, Durable};
 use crate::assignor::TopicPartition;
 use crate::group::{CONSUMER_PROTOCOL_TYPE, Groups, list};
 use crate::{GroupReply, ListedGroup, Step};
@@ -20,7 +20,7 @@ const STABLE: &str = "Stable";
 
 impl<Token> Groups<Token> {
     pub(in crate::group) fn describe_consumer_group(&self, group_id: &Str, token: Token, step: &mut Step<Token>) {
-        let reply = match (self.consumer.get(group_id), &self.consumer.metadata) {
+        let reply = match (self.consumer_group(group_id), &self.consumer.metadata) {
             (Some(group), Some(metadata)) => Ok(group.durable.describe(group_id, &**metadata)),
             _ => Err(self.not_a_consumer_group(group_id)),
         };
@@ -28,19 +28,9 @@ impl<Token> Groups<Token> {
     }
 }
 
-impl ConsumerGroups {
-    pub(in crate::group) fn list(&self) -> impl Iterator<Item = ListedGroup> {
-        self.groups.values().filter(|_| self.is_active).map(|group| ListedGroup {
-            group_id: group.id.clone(),
-            protocol_type: Str::from_static(CONSUMER_PROTOCOL_TYPE),
-            state: Str::from_static(group.durable.state()),
-            group_type: Str::from_static(list::CONSUMER),
-        })
-    }
-
-    /// Each group with its rebalances since the shard was loaded. Epochs would overstate them: every join raises the epoch.
-    pub(in crate::group) fn rebalances(&self) -> impl Iterator<Item = (&Str, i32)> {
-        self.groups.values().filter(|_| self.is_active).map(|group| (&group.id, group.soft.rebalances))
+impl ConsumerGroup {
+    pub(in crate::group) fn state(&self) -> &'static str {
+        self.durable.state()
     }
 }
 

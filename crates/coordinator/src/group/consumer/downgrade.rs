@@ -5,11 +5,11 @@ use stream_types::Now;
 
 use super::{ConsumerGroup, Transition};
 use crate::Step;
-use crate::group::{CONSUMER_PROTOCOL_TYPE, Group, GroupState, Groups, classic};
+use crate::group::{CONSUMER_PROTOCOL_TYPE, ClassicGroup, GroupState, Groups, classic};
 
 impl<Token> Groups<Token> {
     pub(super) fn downgrade_if_all_classic(&mut self, now: Now, group_id: &Str, step: &mut Step<Token>) {
-        let Some(ConsumerGroup { durable, .. }) = self.consumer.get(group_id) else { return };
+        let Some(ConsumerGroup { durable, .. }) = self.consumer_group(group_id) else { return };
         let member_count = durable.members.len();
         if durable.index.classic_count != member_count || !(1..=self.config.size_max).contains(&member_count) {
             return;
@@ -17,14 +17,14 @@ impl<Token> Groups<Token> {
         let is_settled = durable.target_epoch() == durable.epoch() && durable.are_all_reconciled();
         let record_bytes_max = self.record_bytes_max;
         let converted = self.transition(now, group_id, step, |transition| {
-            let group: Group<Token> = transition.to_classic_group()?;
+            let group: ClassicGroup<Token> = transition.to_classic_group()?;
             (group.metadata_record().size() <= record_bytes_max / 2).then(|| {
                 transition.delete_group();
                 group
             })
         });
         let Some(group) = converted else { return };
-        self.groups.insert(group.id.clone(), group);
+        self.insert_classic_group(group);
         self.with_group(group_id, now, step, |group, context| {
             // The record has no room for "a rebalance is due". It gets the next generation instead, which no member has, so that
             // the members also join again if another coordinator loads it.
@@ -44,11 +44,11 @@ impl<Token> Groups<Token> {
 
 impl Transition<'_> {
     /// A stable classic group with the same members and partitions, if the policy allows it.
-    fn to_classic_group<Token>(&self) -> Option<Group<Token>> {
+    fn to_classic_group<Token>(&self) -> Option<ClassicGroup<Token>> {
         if !self.settings.allows_downgrade {
             return None;
         }
-        let mut group = Group::new(self.group_id.clone(), self.now.wall);
+        let mut group = ClassicGroup::new(self.group_id.clone(), self.now.wall);
         for (member_id, member) in &self.group().members {
             let classic = member.classic.as_ref()?;
             let converted = classic::Member {

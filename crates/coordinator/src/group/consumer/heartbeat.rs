@@ -34,7 +34,7 @@ impl<Token> Groups<Token> {
         if let Some(owned) = &mut request.owned {
             owned.sort_unstable();
         }
-        let members = self.consumer.get(&request.group_id).map_or(0, |group| group.durable.members.len());
+        let members = self.consumer_group(&request.group_id).map_or(0, |group| group.durable.members.len());
         step.can_linger = members >= LINGERING_MEMBERS_MIN;
         let reply = self.try_heartbeat(now, request, step).unwrap_or_else(ConsumerHeartbeatReply::Rejected);
         step.replies.push((token, GroupReply::ConsumerHeartbeat(reply)));
@@ -50,7 +50,7 @@ impl<Token> Groups<Token> {
         let metadata = metadata.ok_or_else(|| Rejection::new(ErrorCode::UnsupportedVersion, DISABLED))?;
         let (settings, metadata_version) = (metadata.settings(&request.group_id), metadata.version());
         validate(&request, &settings, self.record_bytes_max)?;
-        let group = self.consumer.get(&request.group_id);
+        let group = self.consumer_group(&request.group_id);
         match group {
             Some(group) => group.durable.check_heartbeat(&request, &settings)?,
             None if request.member_epoch == JOIN_EPOCH => {}

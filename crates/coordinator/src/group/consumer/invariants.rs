@@ -1,24 +1,33 @@
 //! What must hold for consumer groups between any two commands; the list is in `mod.rs`.
 
+use std::collections::BTreeMap;
+
+use stream_codec::Str;
+
+use super::ConsumerGroup;
 use super::transition::{rebalance_key, session_key};
 use crate::group::Groups;
 
 /// Live and rebuilt from the log, the groups are the same.
 pub(in crate::group) fn check_durable<Token>(live: &Groups<Token>, rebuilt: &Groups<Token>) {
-    let (live, rebuilt) = (&live.consumer.groups, &rebuilt.consumer.groups);
+    let [live, rebuilt]: [BTreeMap<_, _>; 2] = [live, rebuilt].map(|shard| visible(shard).chain(&shard.consumer.hidden).collect());
     assert!(live.keys().eq(rebuilt.keys()));
     for (live, rebuilt) in live.values().zip(rebuilt.values()) {
         assert_eq!(live.durable, rebuilt.durable);
     }
 }
 
+fn visible<Token>(shard: &Groups<Token>) -> impl Iterator<Item = (&Str, &ConsumerGroup)> {
+    shard.groups.keys().filter_map(|group_id| Some((group_id, shard.consumer_group(group_id)?)))
+}
+
 /// Returns how many timers the groups have.
 pub(in crate::group) fn check_groups<Token>(shard: &Groups<Token>) -> usize {
     assert_eq!(shard.consumer.replayed_ahead, 0);
     let mut timer_count = 0;
-    for (group_id, group) in shard.consumer.groups.iter().filter(|_| shard.consumer.is_active) {
+    for (group_id, group) in visible(shard) {
         let group = &group.durable;
-        assert!(!shard.groups.contains_key(group_id) && !shard.stored.contains_key(group_id));
+        assert!(!shard.stored.contains_key(group_id));
         assert!(group.target_epoch() <= group.epoch());
         assert!(group.index.owners.values().all(|holders| *holders == 1), "a partition has two owners: {group:#?}");
         assert!(group.recorded_member_ids().iter().eq(group.members.keys()));

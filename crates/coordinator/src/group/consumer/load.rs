@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
-use stream_codec::Str;
 use stream_types::Now;
 
 use super::metadata::ClusterMetadata;
 use super::record::Record;
 use super::{Assignment, Transition};
-use crate::group::Groups;
+use crate::group::{Group, Groups};
 use crate::{Step, record};
 
 impl<Token> Groups<Token> {
@@ -25,8 +24,8 @@ impl<Token> Groups<Token> {
         }
         self.consumer.is_active = true;
         let superseded = std::mem::take(&mut self.consumer.superseded);
-        let group_ids: Vec<Str> = self.consumer.groups.keys().cloned().collect();
-        for group_id in &group_ids {
+        for (group_id, group) in std::mem::take(&mut self.consumer.hidden) {
+            let (group_id, group) = (&group_id, Group::Consumer(Box::new(group)));
             // Where the log has both types, the later one wins. The other is deleted, or compaction could bring it back.
             let classic = self.stored.get(group_id).map(|value| record::group_metadata(group_id, value));
             if classic.is_some() {
@@ -34,11 +33,14 @@ impl<Token> Groups<Token> {
                 step.records.push(record::group_tombstone(group_id));
             }
             if let Some(classic) = classic.filter(|_| superseded.contains(group_id)) {
+                let winner = self.groups.insert(group_id.clone(), group);
                 self.delete_consumer_group(now, group_id, step);
+                self.groups.extend(winner.map(|winner| (group_id.clone(), winner)));
                 step.records.push(classic);
             } else {
                 self.with_group(group_id, now, step, |group, context| group.dissolve(context));
                 self.remove_group(group_id);
+                self.groups.insert(group_id.clone(), group);
                 self.transition(now, group_id, step, |transition| transition.resume());
             }
         }

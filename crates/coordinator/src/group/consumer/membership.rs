@@ -53,11 +53,6 @@ impl<Token> Groups<Token> {
     pub(in crate::group) fn delete_consumer_group(&mut self, now: Now, group_id: &Str, step: &mut Step<Token>) {
         self.transition(now, group_id, step, |transition| transition.delete_group());
     }
-
-    /// Whether a consumer group has members; `None` if there is no such group.
-    pub(in crate::group) fn has_consumers(&self, group_id: &str) -> Option<bool> {
-        self.consumer.get(group_id).map(|group| !group.durable.members.is_empty())
-    }
 }
 
 impl Durable {

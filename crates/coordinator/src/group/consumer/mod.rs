@@ -8,7 +8,7 @@
 //! - `member epoch ≤ target epoch ≤ group epoch`.
 //! - A partition is assigned to, or being revoked from, at most one member.
 //! - Every member has a session deadline. A member of the consumer protocol has a rebalance deadline exactly while it revokes.
-//! - No classic group has the same id.
+//! - No classic group of the same id is stored.
 
 pub mod command;
 pub mod metadata;
@@ -54,10 +54,11 @@ const STATIC_LEAVE_EPOCH: i32 = -2;
 /// The group epoch and target epoch of a new group. A member that joins before the first assignment gets this epoch.
 const INITIAL_EPOCH: i32 = 1;
 
-/// The consumer groups of one shard.
+/// What one shard needs to serve consumer groups.
 #[derive(Debug, Default)]
-pub(super) struct ConsumerGroups {
-    groups: BTreeMap<Str, ConsumerGroup>,
+pub(super) struct ConsumerProtocol {
+    /// Until activation: the groups that were replayed.
+    hidden: BTreeMap<Str, ConsumerGroup>,
     pub(super) metadata: Option<Arc<dyn ClusterMetadata>>,
     /// False while the shard loads or the feature is off: the groups are then kept, but hidden from all requests.
     is_active: bool,
@@ -68,7 +69,7 @@ pub(super) struct ConsumerGroups {
 }
 
 #[derive(Debug)]
-struct ConsumerGroup {
+pub(super) struct ConsumerGroup {
     id: Str,
     durable: Durable,
     soft: Soft,
@@ -171,24 +172,29 @@ struct RegexTopics {
     timestamp: WallMillis,
 }
 
-impl ConsumerGroups {
-    fn get(&self, group_id: &str) -> Option<&ConsumerGroup> {
-        self.groups.get(group_id).filter(|_| self.is_active)
+impl ConsumerProtocol {
+    /// Whether the log has a consumer group of this id that requests do not see yet.
+    pub(super) fn is_hidden(&self, group_id: &str) -> bool {
+        self.hidden.contains_key(group_id)
+    }
+}
+
+impl ConsumerGroup {
+    fn new(group_id: &Str) -> ConsumerGroup {
+        ConsumerGroup { id: group_id.detached(), durable: Durable::default(), soft: Soft::default() }
     }
 
-    /// Whether requests for this id go to a consumer group.
-    pub(super) fn contains(&self, group_id: &str) -> bool {
-        self.get(group_id).is_some()
+    pub(super) fn has_members(&self) -> bool {
+        !self.durable.members.is_empty()
     }
 
-    /// Whether the log has a consumer group of this id, even a hidden one.
-    pub(super) fn is_stored(&self, group_id: &str) -> bool {
-        self.groups.contains_key(group_id)
+    pub(super) fn is_subscribed_to(&self, topic: &str) -> bool {
+        self.durable.index.topics.contains_key(topic)
     }
 
-    /// The ids from `first` on, sorted.
-    pub(super) fn ids_from(&self, first: Str) -> impl Iterator<Item = &Str> {
-        self.groups.range(first..).map(|(group_id, _)| group_id).filter(|_| self.is_active)
+    /// Since the shard was loaded. Epochs would overstate them: every join raises the epoch.
+    pub(super) fn rebalances(&self) -> i32 {
+        self.soft.rebalances
     }
 }
 

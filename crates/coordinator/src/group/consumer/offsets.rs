@@ -3,25 +3,25 @@
 use stream_codec::Str;
 use stream_types::{ErrorCode, Now, PartitionIndex};
 
-use super::Member;
+use super::{ConsumerGroup, Member};
 use crate::group::Groups;
 use crate::{CommitOffsets, FetchOffsets, Step};
 
-impl<Token> Groups<Token> {
-    /// Validates a commit, transactional or not; `None` if the group is not a consumer group.
+impl ConsumerGroup {
+    /// Validates a commit, transactional or not.
     ///
     /// An older member epoch is valid for the partitions that the member has held since that epoch (KIP-1251), so that a rebalance
     /// does not fail the commits of partitions that it does not move. One invalid partition fails the whole commit.
-    pub(in crate::group) fn check_consumer_commit(&self, commit: &CommitOffsets) -> Option<Result<(), ErrorCode>> {
-        let group = &self.consumer.get(&commit.group_id)?.durable;
+    pub(in crate::group) fn check_commit(&self, commit: &CommitOffsets) -> Result<(), ErrorCode> {
+        let group = &self.durable;
         let epoch = commit.generation_id_or_member_epoch;
         let is_anonymous = epoch == -1 && commit.member_id.is_empty() && commit.group_instance_id.is_none();
         if epoch < 0 && group.members.is_empty() || is_anonymous && commit.transaction.is_some() {
-            return Some(Ok(()));
+            return Ok(());
         }
-        let Some(member) = group.members.get(&commit.member_id) else { return Some(Err(ErrorCode::UnknownMemberId)) };
+        let member = group.members.get(&commit.member_id).ok_or(ErrorCode::UnknownMemberId)?;
         if member.classic.is_none() && !commit.supports_member_epoch {
-            return Some(Err(ErrorCode::UnsupportedVersion));
+            return Err(ErrorCode::UnsupportedVersion);
         }
         let assignment = group.assignment(&commit.member_id);
         let has_held = |partition| {
@@ -35,12 +35,14 @@ impl<Token> Groups<Token> {
                 .all(|topic| topic.partitions.iter().all(|one| has_held((topic.topic_id, one.partition.get()))))
         };
         let is_valid = epoch == assignment.epoch || epoch < assignment.epoch && has_held_all();
-        Some(if is_valid { Ok(()) } else { Err(member.stale_epoch_error()) })
+        if is_valid { Ok(()) } else { Err(member.stale_epoch_error()) }
     }
+}
 
+impl<Token> Groups<Token> {
     /// A fetch that names a member of a consumer group must have its current epoch.
     pub(in crate::group) fn check_consumer_fetch(&self, fetch: &FetchOffsets) -> Result<(), ErrorCode> {
-        let Some(group) = self.consumer.get(&fetch.group_id) else { return Ok(()) };
+        let Some(group) = self.consumer_group(&fetch.group_id) else { return Ok(()) };
         let member_id = fetch.member_id.as_deref().unwrap_or_default();
         if member_id.is_empty() && fetch.member_epoch <= 0 {
             return Ok(());
@@ -53,15 +55,10 @@ impl<Token> Groups<Token> {
         }
     }
 
-    /// Whether a consumer group subscribes to the topic, by name or by regular expression.
-    pub(in crate::group) fn do_consumers_subscribe_to(&self, group_id: &str, topic: &str) -> bool {
-        self.consumer.get(group_id).is_some_and(|group| group.durable.index.topics.contains_key(topic))
-    }
-
     /// Deletes the offsets of unsubscribed topics once the retention has passed since the commit and, in an empty group, since the last
     /// member left. An empty group without offsets is deleted.
     pub(in crate::group) fn expire_consumer_group(&mut self, now: Now, group_id: &Str, step: &mut Step<Token>) {
-        let Some(group) = self.consumer.get(group_id).map(|group| &group.durable) else { return };
+        let Some(group) = self.consumer_group(group_id).map(|group| &group.durable) else { return };
         let is_empty = group.members.is_empty();
         let empty_since = group.target_epoch.filter(|_| is_empty).map_or(0, |target| target.timestamp.0);
         let retention_ms = i64::try_from(self.config.offsets_retention.as_millis()).unwrap_or(i64::MAX);

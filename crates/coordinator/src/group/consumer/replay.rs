@@ -8,9 +8,9 @@ use stream_codec::Str;
 use stream_codec::stored::{GroupRecord, record_type};
 
 use super::record::Record;
-use super::{Assignment, ConsumerGroup, ConsumerGroups, Durable, Index, Member, Soft};
+use super::{Assignment, ConsumerGroup, ConsumerProtocol, Durable, Index, Member};
 
-impl ConsumerGroups {
+impl ConsumerProtocol {
     /// Replays the record if it is a readable record of a consumer group, and returns whether it is.
     pub(in crate::group) fn replay(&mut self, key: &Bytes, value: Option<&Bytes>) -> bool {
         if !matches!(record_type(key), Ok(3..=8 | 16)) {
@@ -28,29 +28,20 @@ impl ConsumerGroups {
         if value.is_some() {
             self.superseded.remove(&group_id);
         }
-        let group = ConsumerGroup::find_or_insert(&mut self.groups, &group_id);
+        assert!(!self.is_active, "after the load only transitions write the records of consumer groups");
+        let group = self.hidden.entry(group_id.detached()).or_insert_with_key(ConsumerGroup::new);
         group.durable.replay(record);
         if group.durable.is_void() {
-            self.groups.remove(&group_id);
+            self.hidden.remove(&group_id);
         }
         true
     }
 
     /// A classic group's record was replayed. Release 2ddb31d wrote those without deleting an adopted consumer group.
     pub(in crate::group) fn note_classic_group(&mut self, group_id: &Str) {
-        if !self.is_active && self.groups.contains_key(group_id) {
+        if self.is_hidden(group_id) {
             self.superseded.insert(group_id.detached());
         }
-    }
-}
-
-impl ConsumerGroup {
-    pub(super) fn find_or_insert<'a>(groups: &'a mut BTreeMap<Str, Self>, group_id: &Str) -> &'a mut Self {
-        if !groups.contains_key(group_id) {
-            let id = group_id.detached();
-            groups.insert(id.clone(), ConsumerGroup { id, durable: Durable::default(), soft: Soft::default() });
-        }
-        groups.get_mut(group_id).expect("it was just inserted")
     }
 }
 

@@ -58,7 +58,7 @@ impl<Token> Groups<Token> {
         step: &mut Step<Token>,
     ) {
         let group_id = computed.group_id.clone();
-        let job = self.consumer.get(&group_id).and_then(|group| group.soft.job);
+        let job = self.consumer_group(&group_id).and_then(|group| group.soft.job);
         if job.is_some_and(|(id, _)| id == computed.job_id) {
             self.transition(now, &group_id, step, |transition| transition.store_target(computed));
         }

@@ -10,7 +10,7 @@ use super::metadata::{ClusterMetadata, ConsumerSettings};
 use super::record::Record;
 use super::{ConsumerGroup, Durable, Soft};
 use crate::group::timers::{TimerKey, Timers};
-use crate::group::{Groups, milliseconds};
+use crate::group::{Group, Groups, milliseconds};
 use crate::random::Random;
 use crate::{CoordinatorRecord, Step};
 
@@ -37,7 +37,11 @@ impl<Token> Groups<Token> {
     ) -> R {
         assert!(self.consumer.is_active);
         let metadata = self.consumer.metadata.as_deref().expect("activation needs the cluster's metadata");
-        let group = ConsumerGroup::find_or_insert(&mut self.consumer.groups, group_id);
+        let mut new = None;
+        let group = match self.groups.get_mut(group_id) {
+            Some(Group::Consumer(group)) => group,
+            _ => new.insert(Box::new(ConsumerGroup::new(group_id))),
+        };
         let first_record = step.records.len();
         let result = run(&mut Transition {
             now,
@@ -50,8 +54,13 @@ impl<Token> Groups<Token> {
             durable: &mut group.durable,
             records: &mut step.records,
         });
-        if group.durable.is_void() {
-            self.consumer.groups.remove(group_id);
+        match (group.durable.is_void(), new) {
+            (true, None) => drop(self.groups.remove(group_id)),
+            (false, Some(new)) => {
+                let replaced = self.groups.insert(new.id.clone(), Group::Consumer(new));
+                assert!(replaced.is_none(), "an id has one group");
+            }
+            (true, Some(_)) | (false, None) => {}
         }
         self.consumer.replayed_ahead += step.records.len() - first_record;
         // A change that is too large for one batch is split. Every prefix of its records can be loaded.

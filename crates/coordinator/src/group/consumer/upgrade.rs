@@ -12,7 +12,7 @@ use super::metadata::ClusterMetadata;
 use super::record::Record;
 use super::{Assignment, ClassicMember, GroupEpoch, INITIAL_EPOCH, Member, TargetEpoch, Transition};
 use crate::assignor::TopicPartition;
-use crate::group::{Group, GroupState, Groups, classic};
+use crate::group::{ClassicGroup, GroupState, Groups, classic};
 use crate::{Step, record};
 
 /// The assignors of client libraries whose user data only serves stickiness. Another assignor's data would be lost.
@@ -41,7 +41,7 @@ impl<Token> Groups<Token> {
                 format!("Group {group_id} is a share or streams group."),
             ));
         }
-        let (Some(group), Some(metadata)) = (self.groups.get(group_id), &self.consumer.metadata) else { return Ok(()) };
+        let (Some(group), Some(metadata)) = (self.classic_group(group_id), &self.consumer.metadata) else { return Ok(()) };
         let (members, generation) = (convert(group, &**metadata, request)?, group.generation);
         // Partitions may be without an owner in the middle of a rebalance.
         let needs_assignment = group.state != GroupState::Stable;
@@ -59,7 +59,7 @@ impl<Token> Groups<Token> {
 }
 
 fn convert<Token>(
-    group: &Group<Token>,
+    group: &ClassicGroup<Token>,
     metadata: &dyn ClusterMetadata,
     request: &ConsumerHeartbeat,
 ) -> Result<Vec<ConvertedMember>, Rejection> {

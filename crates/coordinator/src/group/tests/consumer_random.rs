@@ -242,7 +242,7 @@ impl World {
                 }
             }
             // The leader of a classic group would have to notice this.
-            4 if self.bench.shard.consumer.contains("g")
+            4 if self.bench.shard.consumer_group("g").is_some()
                 && self.clients.iter().any(|one| !one.is_classic && one.epoch > 0) =>
             {
                 self.bench.cluster.change(|state| *state.topics.get_mut("v").unwrap() += 1);

@@ -1,7 +1,7 @@
 //! What must hold between any two commands; the list stands in `group/mod.rs`.
 
 use super::super::timers::TimerKey;
-use super::super::{Group, GroupState, Groups, consumer};
+use super::super::{ClassicGroup, GroupState, Groups, consumer};
 use super::bench::Token;
 
 /// Live and rebuilt by replay, the durable state is the same.
@@ -17,7 +17,7 @@ pub(super) fn check_durable(live: &Groups<Token>, rebuilt: &Groups<Token>) {
 pub(super) fn check_groups(shard: &Groups<Token>, everything_is_replayed: bool) {
     assert!(shard.timers.contains(&TimerKey::Retention));
     let mut timer_count = 1 + consumer::invariants::check_groups(shard);
-    for (group_id, group) in &shard.groups {
+    for (group_id, group) in shard.groups.iter().filter_map(|(id, group)| Some((id, group.as_classic()?))) {
         assert_eq!(*group_id, group.id);
         timer_count += check_group(shard, group);
         if everything_is_replayed && group.state == GroupState::Stable {
@@ -28,7 +28,7 @@ pub(super) fn check_groups(shard: &Groups<Token>, everything_is_replayed: bool) 
 }
 
 /// Returns how many timers the group has.
-fn check_group(shard: &Groups<Token>, group: &Group<Token>) -> usize {
+fn check_group(shard: &Groups<Token>, group: &ClassicGroup<Token>) -> usize {
     assert_eq!(group.state == GroupState::Empty, group.members.is_empty() && group.state == GroupState::Empty);
     if group.state == GroupState::Empty {
         assert!(group.members.is_empty() && group.leader.is_none() && group.protocol_name.is_none());
@@ -76,7 +76,7 @@ fn check_group(shard: &Groups<Token>, group: &Group<Token>) -> usize {
 }
 
 /// The newest record says what the stable group is.
-fn check_stored(shard: &Groups<Token>, group: &Group<Token>) {
+fn check_stored(shard: &Groups<Token>, group: &ClassicGroup<Token>) {
     let stored = shard.stored.get(&group.id).unwrap();
     assert_eq!(stored.generation, group.generation);
     assert_eq!(stored.protocol, group.protocol_name);

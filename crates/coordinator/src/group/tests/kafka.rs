@@ -71,7 +71,7 @@ fn a_log_of_kafka_is_taken_over() {
     assert!(shard.loaded(Now::default()).is_empty());
     let groups: Vec<String> = shard.groups().map(|group| format!("{} {}", group.group_id, group.state)).collect();
     assert_eq!(groups, ["h Stable", "p Empty"]);
-    let group = &shard.groups["h"];
+    let group = shard.classic_group("h").unwrap();
     assert_eq!(group.generation, 2);
     assert_eq!(group.members.len(), 2);
     assert_eq!(group.static_members.len(), 2);

@@ -1,0 +1,68 @@
+//! A group of any type. A new type is a variant here, and the compiler then names every request that must decide about it.
+
+use stream_codec::Str;
+
+use super::classic::{ClassicGroup, GroupState};
+use super::consumer::ConsumerGroup;
+use super::list::{CLASSIC, CONSUMER};
+use super::reply::ListedGroup;
+use super::{CONSUMER_PROTOCOL_TYPE, Groups};
+
+#[derive(Debug)]
+pub(super) enum Group<Token> {
+    Classic(Box<ClassicGroup<Token>>),
+    Consumer(Box<ConsumerGroup>),
+}
+
+impl<Token> Group<Token> {
+    pub(super) fn as_classic(&self) -> Option<&ClassicGroup<Token>> {
+        if let Group::Classic(group) = self { Some(group) } else { None }
+    }
+
+    pub(super) fn has_members(&self) -> bool {
+        match self {
+            Group::Classic(group) => group.state != GroupState::Empty,
+            Group::Consumer(group) => group.has_members(),
+        }
+    }
+
+    /// By name or by regular expression.
+    pub(super) fn is_subscribed_to(&self, topic: &str) -> bool {
+        match self {
+            Group::Classic(group) => group.is_subscribed_to(topic),
+            Group::Consumer(group) => group.is_subscribed_to(topic),
+        }
+    }
+
+    /// A number that every rebalance increases.
+    pub(super) fn generation(&self) -> i32 {
+        match self {
+            Group::Classic(group) => group.generation,
+            Group::Consumer(group) => group.rebalances(),
+        }
+    }
+
+    pub(super) fn listed(&self, group_id: &Str) -> ListedGroup {
+        let (group_type, protocol_type, state) = match self {
+            Group::Classic(group) => (CLASSIC, group.protocol_type.clone().unwrap_or_default(), group.state.name()),
+            Group::Consumer(group) => (CONSUMER, Str::from_static(CONSUMER_PROTOCOL_TYPE), group.state()),
+        };
+        let (state, group_type) = (Str::from_static(state), Str::from_static(group_type));
+        ListedGroup { group_id: group_id.clone(), protocol_type, state, group_type }
+    }
+}
+
+impl<Token> Groups<Token> {
+    pub(super) fn classic_group(&self, group_id: &str) -> Option<&ClassicGroup<Token>> {
+        self.groups.get(group_id)?.as_classic()
+    }
+
+    pub(super) fn consumer_group(&self, group_id: &str) -> Option<&ConsumerGroup> {
+        if let Group::Consumer(group) = self.groups.get(group_id)? { Some(group) } else { None }
+    }
+
+    pub(super) fn insert_classic_group(&mut self, group: ClassicGroup<Token>) {
+        let replaced = self.groups.insert(group.id.clone(), Group::Classic(Box::new(group)));
+        assert!(replaced.is_none(), "an id has one group");
+    }
+}
