@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stream_metadata::{MetadataImage, RandomSource, encode_entry, features};
+use stream_metadata::{MetadataImage, RandomSource, features};
 use stream_quorum::{Effects, Leadership};
 use stream_types::{Now, planted};
 
@@ -25,12 +25,13 @@ impl<Token> QuorumController<Token> {
             self.committed = Arc::new(MetadataImage::empty(self.committed.cluster_id()));
             Arc::make_mut(&mut self.committed).replay_entry(snapshot.data.clone())?;
             self.committed_index = snapshot.index;
-            self.snapshot_index = snapshot.index;
+            self.snapshots.reset(snapshot.index);
         }
         for entry in &committed {
             self.committed_index = entry.index;
             if !entry.data.is_empty() {
                 Arc::make_mut(&mut self.committed).replay_entry(entry.data.clone())?;
+                self.snapshots.count(now.monotonic, entry);
             }
         }
         self.node.set_founding_id(self.committed.founding_id());
@@ -40,7 +41,7 @@ impl<Token> QuorumController<Token> {
             None => {}
         }
         let replies = self.take_committed_replies();
-        let snapshot = self.snapshot_if_due(snapshot_wanted);
+        let snapshot = self.snapshot_if_due(now.monotonic, snapshot_wanted);
         let refused = std::mem::take(&mut self.refused);
         Ok(Turn { installed: installed_snapshot, committed, leadership, messages, replies, refused, snapshot, is_idle })
     }
@@ -77,19 +78,5 @@ impl<Token> QuorumController<Token> {
         let is_committed = |parked: &&Parked<Token>| parked.index <= self.committed_index || is_early;
         let count = self.parked.iter().take_while(is_committed).count();
         self.parked.drain(..count).collect()
-    }
-
-    fn snapshot_if_due(&mut self, is_wanted: bool) -> Option<Result<(), String>> {
-        let is_due = self.committed_index >= self.snapshot_index + self.snapshot_entries;
-        if !is_due && !is_wanted {
-            return None;
-        }
-        let written = encode_entry(&self.committed.to_records())
-            .map_err(|error| error.to_string())
-            .and_then(|data| self.node.snapshot(self.committed_index, data).map_err(|error| error.to_string()));
-        if written.is_ok() {
-            self.snapshot_index = self.committed_index;
-        }
-        Some(written)
     }
 }

@@ -15,6 +15,7 @@ mod decide;
 mod error;
 mod feature_gate;
 mod sessions;
+mod snapshot;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -28,8 +29,10 @@ use stream_quorum::{
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Now};
 
 use sessions::Sessions;
+use snapshot::Snapshots;
 
 pub use error::ControllerError;
+pub use snapshot::SnapshotLimits;
 
 /// One node's part in the metadata quorum. `Token` is whatever the caller wants back with a reply.
 #[derive(Debug)]
@@ -43,9 +46,7 @@ pub struct QuorumController<Token> {
     /// What commands are decided on.
     speculative: Arc<MetadataImage>,
     last_proposed: u64,
-    snapshot_index: u64,
-    /// So many entries since the last snapshot make the next one worth writing.
-    snapshot_entries: u64,
+    snapshots: Snapshots,
     leading: Option<LeaderEpoch>,
     /// At start everybody may wait for the first leader.
     waiting_for_leader: Vec<(Command, Token)>,
@@ -123,8 +124,7 @@ impl<Token> QuorumController<Token> {
             committed_index: 0,
             speculative: image,
             last_proposed: 0,
-            snapshot_index: 0,
-            snapshot_entries,
+            snapshots: Snapshots::new(snapshot_entries),
             leading: None,
             waiting_for_leader: Vec::new(),
             parked: VecDeque::new(),
@@ -171,7 +171,7 @@ impl<Token> QuorumController<Token> {
 
     /// When the node wants to be told the time; `None` for ever: a leader that is alone has no heartbeats to send.
     pub fn next_deadline(&self) -> Option<Monotonic> {
-        self.node.next_deadline()
+        self.node.next_deadline().into_iter().chain(self.snapshots.deadline()).min()
     }
 
     /// Tells the node the time.

@@ -20,7 +20,8 @@ pub mod restore;
 pub use controller::{ApiError, Command, Controller, Decision, RandomSource, Reply};
 pub use error::MetadataError;
 pub use image::{
-    BrokerRegistration, ConfigResource, ConfigResourceType, ControllerRegistration, Endpoint, LeaderRecoveryState,
-    MetadataImage, PartitionImage, SecurityProtocol, SupportedVersions, TopicChanges, TopicImage, TopicsImage,
+    Acls, BrokerRegistration, ConfigResource, ConfigResourceType, ControllerRegistration, Endpoint,
+    LeaderRecoveryState, MetadataImage, PartitionImage, SecurityProtocol, SupportedVersions, TopicChanges, TopicImage,
+    TopicsImage,
 };
 pub use record::{MetadataRecord, decode_entry, encode_entry};

@@ -73,6 +73,7 @@ pub(crate) fn decode(reader: &mut Reader) -> Result<Entry, Malformed> {
     let index = reader.index()?;
     let term = reader.term()?;
     let kind = Kind::from_code(reader.u8()?)?;
-    let payload = reader.bytes()?;
+    // A slice would keep the buffer of the whole message for as long as the entry.
+    let payload = Bytes::copy_from_slice(&reader.bytes()?);
     build(index, term, kind, payload)
 }

@@ -4,7 +4,7 @@ use std::io;
 
 use stream_types::NodeId;
 
-/// An operating error: after any of these the node does nothing any more until it is opened again.
+/// An operating error: after any of these but `NoSpaceForSnapshot` the node does nothing any more until it is opened again.
 #[derive(Debug, thiserror::Error)]
 pub enum QuorumError {
     /// The metadata directory could not be read or written.
@@ -16,6 +16,12 @@ pub enum QuorumError {
         file: String,
         /// What the disk answered.
         error: io::Error,
+    },
+    /// The node goes on without the snapshot.
+    #[error("there is no space left in {dir}")]
+    NoSpaceForSnapshot {
+        /// The metadata directory.
+        dir: String,
     },
     /// A file holds bytes that this broker never writes.
     #[error("{file} of the metadata log is corrupt: {reason}")]

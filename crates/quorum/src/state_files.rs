@@ -49,6 +49,18 @@ impl StateFiles {
         replaced.map_err(|error| self.error("replacing", name, error))
     }
 
+    /// As `replace`, but a full disk loses nothing: the log still has the entries. The ballast is left for the vote.
+    pub(crate) fn write_snapshot(&self, name: &str, content: &[u8]) -> Result<(), QuorumError> {
+        match self.disk.replace(&self.dir.join(name), content) {
+            Err(error) if is_no_space(&error) => {
+                // It may not have been created.
+                let _ = self.disk.remove(&self.dir.join(format!("{name}.tmp")));
+                Err(QuorumError::NoSpaceForSnapshot { dir: self.dir.display().to_string() })
+            }
+            written => written.map_err(|error| self.error("replacing", name, error)),
+        }
+    }
+
     /// Takes some space, if there is any, for a time when there is none.
     pub(crate) fn hold_ballast(&self) {
         let path = self.dir.join(BALLAST);

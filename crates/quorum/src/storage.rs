@@ -16,6 +16,10 @@ use crate::error::QuorumError;
 use crate::membership::{Membership, Standing};
 use crate::state_files::StateFiles;
 
+/// What is kept before a snapshot for followers that lag a little.
+const ENTRIES_KEPT: u64 = 500;
+const BYTES_KEPT: usize = 4 * 1024 * 1024;
+
 /// Position of one entry: its index and the term it was proposed in.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Position {
@@ -102,6 +106,16 @@ impl EntryStorage {
         self.entries.clear();
         self.base = Position { index: id.index, term: id.term };
         self.snapshot = Some((id, members));
+    }
+
+    /// The newest entry that is not worth keeping once there is a snapshot up to `snapshot_index`.
+    pub(crate) fn compaction_point(&self, snapshot_index: u64) -> u64 {
+        let (oldest, mut bytes) = (snapshot_index.saturating_sub(ENTRIES_KEPT), 0);
+        let exceeds = |index: &u64| {
+            bytes += self.entry(*index).map_or(0, |entry| entry.data.len());
+            bytes > BYTES_KEPT
+        };
+        (oldest + 1..=snapshot_index).rev().find(exceeds).unwrap_or(oldest)
     }
 
     /// Forgets entries up to `index`, of which there must be a snapshot.

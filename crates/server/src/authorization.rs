@@ -6,31 +6,39 @@
 use std::sync::Arc;
 
 use arc_swap::{ArcSwapOption, Guard};
-use stream_metadata::MetadataImage;
-use stream_metadata::acl::AclBinding;
+use parking_lot::Mutex;
+use stream_metadata::{Acls, MetadataImage};
 use stream_security::acl::{Authorizer, AuthorizerSettings, Operation, ResourceType};
+use stream_types::cow_map::Change;
 
 use crate::audit::AuditTrail;
 use crate::net::Session;
 
 #[derive(Debug)]
 pub(crate) struct Authorization {
+    is_on: bool,
     /// `None`: everything is allowed.
-    settings: Option<AuthorizerSettings>,
     authorizer: ArcSwapOption<Authorizer>,
+    /// What the authorizer contains.
+    applied: Mutex<Acls>,
     audit: Arc<AuditTrail>,
 }
 
 impl Authorization {
     /// It has no ACLs until [`Authorization::follow`].
     pub(crate) fn new(settings: Option<AuthorizerSettings>, audit: Arc<AuditTrail>) -> Authorization {
-        let authorizer = settings.clone().map(|settings| Arc::new(Authorizer::new(settings, [])));
-        Authorization { settings, authorizer: ArcSwapOption::new(authorizer), audit }
+        let authorizer = settings.map(|settings| Arc::new(Authorizer::new(settings, [])));
+        Authorization {
+            is_on: authorizer.is_some(),
+            authorizer: ArcSwapOption::new(authorizer),
+            applied: Mutex::default(),
+            audit,
+        }
     }
 
     /// Whether there is an authorizer.
     pub(crate) fn is_on(&self) -> bool {
-        self.settings.is_some()
+        self.is_on
     }
 
     pub(crate) fn authorizer(&self) -> Guard<Option<Arc<Authorizer>>> {
@@ -59,13 +67,18 @@ impl Authorization {
         authorizer.authorize(&session.principal, session.peer.ip(), operation, resource_type, name)
     }
 
-    /// Applies the ACLs of `image`.
-    pub(crate) fn follow(&self, before: &MetadataImage, image: &MetadataImage) {
-        let Some(settings) = &self.settings else { return };
-        if before.shares_security_with(image) || before.security().acls == image.security().acls {
-            return;
+    /// Applies the ACLs of `image`, at the cost of what has changed.
+    pub(crate) fn follow(&self, image: &MetadataImage) {
+        let (acls, mut applied) = (&image.security().acls, self.applied.lock());
+        let Some(current) = self.authorizer.load_full().filter(|_| !acls.is_shared_with(&applied)) else { return };
+        let mut next = Authorizer::clone(&current);
+        for change in acls.changes_since(&applied) {
+            match change {
+                Change::Removed(_, acl) => next.remove(acl.into()),
+                Change::Added(_, acl) => next.add(acl.into()),
+            }
         }
-        let acls = image.security().acls.values().map(AclBinding::from);
-        self.authorizer.store(Some(Arc::new(Authorizer::new(settings.clone(), acls))));
+        self.authorizer.store(Some(Arc::new(next)));
+        *applied = acls.clone();
     }
 }

@@ -115,7 +115,7 @@ impl Users for ListenerUsers<'_> {
     }
 
     fn scram_shape(&self, mechanism: ScramMechanism, name: &str) -> ScramShape {
-        let stored = self.image.security().scram.range((name.to_owned(), i8::MIN)..);
+        let stored = self.image.security().scram.iter_from(&(name.to_owned(), i8::MIN));
         let next =
             stored.map(|((user, code), record)| (user, *code, record)).find(|(_, code, _)| *code == mechanism.code());
         let declared = self.credentials.declared.range(name.to_owned()..).next();

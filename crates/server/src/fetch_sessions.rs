@@ -6,8 +6,9 @@
 //! - An answer to an incremental Fetch leaves out partitions that have neither records nor an error
 //!   nor a changed high watermark or log start.
 //! - Partitions that returned records go to the end, so that none starves behind a busy one.
-//! - A full cache makes room only by sessions that were idle for [`IDLE_BEFORE_EVICTION`]. Sessions are counted, and the
-//!   partitions of all of them; who finds no room fetches without a session.
+//! - The cache limits the number of sessions and their total of partitions. A full cache evicts sessions that were idle for
+//!   [`IDLE_BEFORE_EVICTION`], and for a follower any consumer's. Who finds no room fetches without a session.
+//! - A follower has one session: a new one replaces the one that it left behind when it reconnected.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_codec::Str;
-use stream_types::{ErrorCode, Monotonic, Uuid, limits};
+use stream_types::{ErrorCode, Monotonic, NodeId, Uuid, limits};
 use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 
 /// Kafka's `min.incremental.fetch.session.eviction.ms`.
@@ -85,6 +86,8 @@ pub(crate) enum SessionContext {
 struct Slot {
     session: SharedSession,
     last_used: Monotonic,
+    /// `None` for a consumer.
+    follower: Option<NodeId>,
     /// How many the session has.
     partitions: usize,
 }
@@ -94,6 +97,19 @@ struct Slots {
     by_id: HashMap<i32, Slot>,
     /// Of all of them together.
     partitions: usize,
+    evictions: u64,
+    rejections: u64,
+}
+
+/// For the metrics.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct FetchSessionStats {
+    pub(crate) consumers: usize,
+    pub(crate) followers: usize,
+    pub(crate) partitions: usize,
+    pub(crate) evictions: u64,
+    /// Requests for a session that found no room.
+    pub(crate) rejections: u64,
 }
 
 impl Slots {
@@ -101,6 +117,18 @@ impl Slots {
         if let Some(slot) = self.by_id.remove(&id) {
             self.partitions -= slot.partitions;
         }
+    }
+
+    /// Evicts the least recently used session that has to give way; whether there was one.
+    fn evict(&mut self, now: Monotonic, is_for_follower: bool) -> bool {
+        let gives_way = |slot: &Slot| {
+            now.since(slot.last_used) >= IDLE_BEFORE_EVICTION || is_for_follower && slot.follower.is_none()
+        };
+        let candidates = self.by_id.iter().filter(|(_, slot)| gives_way(slot));
+        let Some((&id, _)) = candidates.min_by_key(|(_, slot)| slot.last_used) else { return false };
+        self.remove(id);
+        self.evictions += 1;
+        true
     }
 }
 
@@ -131,7 +159,15 @@ impl FetchSessions {
             && self.slots.lock().by_id.get(&id).is_some_and(|slot| slot.partitions > partitions)
     }
 
-    /// Finds, makes or ends the session that `request` is about, and says what it asks for in all.
+    pub(crate) fn stats(&self) -> FetchSessionStats {
+        let slots = self.slots.lock();
+        let followers = slots.by_id.values().filter(|slot| slot.follower.is_some()).count();
+        let Slots { partitions, evictions, rejections, .. } = *slots;
+        FetchSessionStats { consumers: slots.by_id.len() - followers, followers, partitions, evictions, rejections }
+    }
+
+    /// Finds, makes or ends the session that `request` is about, and says what it asks for in all. `follower` is a registered broker
+    /// that is authorized to replicate.
     ///
     /// # Errors
     /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH or FETCH_SESSION_TOPIC_ID_ERROR: the
@@ -140,6 +176,7 @@ impl FetchSessions {
         &self,
         now: Monotonic,
         version: i16,
+        follower: Option<NodeId>,
         random: impl FnMut() -> i32,
         request: FetchRequest,
     ) -> Result<(SessionContext, Vec<Asked>), ErrorCode> {
@@ -152,7 +189,7 @@ impl FetchSessions {
             if epoch == FINAL_EPOCH || asked.is_empty() || version < 7 {
                 return Ok((SessionContext::Sessionless, asked));
             }
-            let context = match self.insert(now, version, random, &asked) {
+            let context = match self.insert(now, version, follower, random, &asked) {
                 Some(session) => SessionContext::Full(session),
                 None => SessionContext::Sessionless,
             };
@@ -160,21 +197,27 @@ impl FetchSessions {
         }
         let session = self.find(now, id)?;
         let all = session.lock().update(version, epoch, request)?;
-        self.resize(id, all.len())?;
+        self.resize(now, id, all.len())?;
         Ok((SessionContext::Incremental(session), all))
     }
 
     /// Notes how many partitions a session has now; one that has become too large is given up.
-    fn resize(&self, id: i32, partitions: usize) -> Result<(), ErrorCode> {
+    fn resize(&self, now: Monotonic, id: i32, partitions: usize) -> Result<(), ErrorCode> {
         let mut slots = self.slots.lock();
-        let Slots { by_id, partitions: total } = &mut *slots;
+        let Slots { by_id, partitions: total, .. } = &mut *slots;
         let Some(slot) = by_id.get_mut(&id) else { return Ok(()) };
         let grows = partitions > slot.partitions;
         self.largest.fetch_max(partitions, Ordering::Relaxed);
         *total = *total - slot.partitions + partitions;
         slot.partitions = partitions;
-        if grows && (*total > self.partitions_max || partitions > limits::FETCH_PARTITIONS_MAX) {
+        if !grows {
+            return Ok(());
+        }
+        let (is_follower, is_too_large) = (slot.follower.is_some(), partitions > limits::FETCH_PARTITIONS_MAX);
+        while !is_too_large && slots.partitions > self.partitions_max && slots.evict(now, is_follower) {}
+        if is_too_large || slots.partitions > self.partitions_max {
             slots.remove(id);
+            slots.evictions += 1;
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
         Ok(())
@@ -191,17 +234,20 @@ impl FetchSessions {
         &self,
         now: Monotonic,
         version: i16,
+        follower: Option<NodeId>,
         mut random: impl FnMut() -> i32,
         asked: &[Asked],
     ) -> Option<SharedSession> {
         let mut slots = self.slots.lock();
+        let replaced = follower.and_then(|_| slots.by_id.iter().find(|(_, slot)| slot.follower == follower));
+        if let Some((&id, _)) = replaced {
+            slots.remove(id);
+        }
         while slots.by_id.len() >= self.slots_max || slots.partitions + asked.len() > self.partitions_max {
-            let all = slots.by_id.iter().map(|(id, slot)| (*id, slot.last_used));
-            let (oldest, last_used) = all.min_by_key(|slot| slot.1)?;
-            if now.since(last_used) < IDLE_BEFORE_EVICTION {
+            if !slots.evict(now, follower.is_some()) {
+                slots.rejections += 1;
                 return None;
             }
-            slots.remove(oldest);
         }
         let id = loop {
             let id = random() & i32::MAX;
@@ -222,7 +268,7 @@ impl FetchSessions {
         let session = Arc::new(Mutex::new(session));
         slots.partitions += partitions;
         self.largest.fetch_max(partitions, Ordering::Relaxed);
-        slots.by_id.insert(id, Slot { session: Arc::clone(&session), last_used: now, partitions });
+        slots.by_id.insert(id, Slot { session: Arc::clone(&session), last_used: now, follower, partitions });
         Some(session)
     }
 }
@@ -383,7 +429,7 @@ mod tests {
     }
 
     fn begin(sessions: &FetchSessions, now: Monotonic, id: i32) -> SessionContext {
-        sessions.open(now, 12, || id, request(0, 0, &[(0, 5), (1, 7)])).unwrap().0
+        sessions.open(now, 12, None, || id, request(0, 0, &[(0, 5), (1, 7)])).unwrap().0
     }
 
     fn offsets(asked: &[Asked]) -> Vec<(i32, i64)> {
@@ -405,7 +451,7 @@ mod tests {
         let mut next = request(42, 1, &[(1, 9), (2, 0)]);
         next.forgotten_topics_data =
             vec![ForgottenTopic { topic: "t".into(), topic_id: Uuid::ZERO, partitions: vec![0] }];
-        let (context, all) = sessions.open(NOW, 12, || 0, next).unwrap();
+        let (context, all) = sessions.open(NOW, 12, None, || 0, next).unwrap();
         assert!(matches!(context, SessionContext::Incremental(_)));
         assert_eq!(offsets(&all), [(1, 9), (2, 0)]);
     }
@@ -414,7 +460,7 @@ mod tests {
     fn a_wrong_epoch_id_or_naming_is_refused() {
         let sessions = FetchSessions::new(10);
         begin(&sessions, NOW, 42);
-        let open = |id, epoch, version| sessions.open(NOW, version, || 0, request(id, epoch, &[])).map(|_| ());
+        let open = |id, epoch, version| sessions.open(NOW, version, None, || 0, request(id, epoch, &[])).map(|_| ());
         assert_eq!(open(7, 1, 12), Err(ErrorCode::FetchSessionIdNotFound));
         assert_eq!(open(42, 2, 12), Err(ErrorCode::InvalidFetchSessionEpoch));
         assert_eq!(open(42, 1, 13), Err(ErrorCode::FetchSessionTopicIdError));
@@ -446,16 +492,44 @@ mod tests {
         let later = NOW.plus(IDLE_BEFORE_EVICTION);
         assert!(matches!(begin(&sessions, later, 2), SessionContext::Full(_)));
         assert_eq!(
-            sessions.open(later, 12, || 0, request(1, 1, &[])).map(|_| ()),
+            sessions.open(later, 12, None, || 0, request(1, 1, &[])).map(|_| ()),
             Err(ErrorCode::FetchSessionIdNotFound)
         );
     }
+
+    #[test]
+    fn a_follower_evicts_a_consumer_and_has_one_session() {
+        let sessions = FetchSessions::new(2);
+        let follow = |node, id| sessions.open(NOW, 12, Some(NodeId(node)), || id, request(0, 0, &[(0, 5)])).unwrap().0;
+        begin(&sessions, NOW, 1);
+        begin(&sessions, NOW, 2);
+        (10..20).for_each(|id| assert!(matches!(follow(7, id), SessionContext::Full(_))));
+        let stats = FetchSessionStats { consumers: 1, followers: 1, partitions: 3, evictions: 1, rejections: 0 };
+        assert_eq!(sessions.stats(), stats);
+        assert!(matches!(follow(8, 20), SessionContext::Full(_)));
+        assert!(matches!(follow(9, 21), SessionContext::Sessionless), "no follower evicts another");
+        assert!(matches!(begin(&sessions, NOW, 3), SessionContext::Sessionless));
+        assert_eq!(sessions.stats().rejections, 2);
+    }
+
+    #[test]
+    fn a_growing_session_of_a_follower_evicts_a_consumer() {
+        let sessions = FetchSessions { partitions_max: 3, ..FetchSessions::new(10) };
+        begin(&sessions, NOW, 1);
+        let follow =
+            |id, epoch, index| sessions.open(NOW, 12, Some(NodeId(7)), || 2, request(id, epoch, &[(index, 0)]));
+        follow(0, 0, 0).unwrap();
+        assert_eq!(follow(2, 1, 1).unwrap().1.len(), 2);
+        assert_eq!((sessions.stats().consumers, sessions.stats().followers), (0, 1));
+    }
+
     #[test]
     fn a_session_too_many_partitions_is_none() {
         let sessions = FetchSessions { partitions_max: 3, ..FetchSessions::new(10) };
         assert!(matches!(begin(&sessions, NOW, 1), SessionContext::Full(_)));
         assert!(matches!(begin(&sessions, NOW, 2), SessionContext::Sessionless));
-        let grown = |epoch, partitions: &[(i32, i64)]| sessions.open(NOW, 12, || 0, request(1, epoch, partitions));
+        let grown =
+            |epoch, partitions: &[(i32, i64)]| sessions.open(NOW, 12, None, || 0, request(1, epoch, partitions));
         assert_eq!(grown(1, &[(2, 0)]).unwrap().1.len(), 3);
         assert!(sessions.has_more_than(2, 1) && !sessions.has_more_than(3, 1) && !sessions.has_more_than(0, 2));
         assert!(matches!(grown(2, &[(3, 0)]), Err(ErrorCode::FetchSessionIdNotFound)));

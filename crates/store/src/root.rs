@@ -119,7 +119,10 @@ fn check_directory(path: &Path, marker: Option<&str>, url: String) -> Result<(),
 
 fn build(config: &StoreConfig) -> object_store::Result<Arc<dyn ObjectStore>> {
     let bucket = match &config.url {
-        StoreUrl::Directory(path) => return Ok(Arc::new(LocalFileSystem::new_with_prefix(path)?.with_fsync(true))),
+        StoreUrl::Directory(path) => {
+            // The cleanup removes a directory with its last object.
+            return Ok(Arc::new(LocalFileSystem::new_with_prefix(path)?.with_fsync(true).with_automatic_cleanup(true)));
+        }
         StoreUrl::S3 { bucket, .. } => bucket,
     };
     // An error means that it is installed already.

@@ -10,6 +10,7 @@ mod tiered;
 mod time;
 mod uuid;
 
+pub mod cow_map;
 pub mod lag;
 pub mod limits;
 pub mod panics;

@@ -8,12 +8,16 @@ use stream_codec::Str;
 use stream_types::ErrorCode;
 
 use super::reply::{DescribeReply, DescribedMember, GroupReply};
-use super::{DEAD, ClassicGroup, Group, GroupState, Groups};
+use super::{ClassicGroup, DEAD, Group, GroupState, Groups};
 use crate::{DescribeGroup, Step};
 
 impl<Token> Groups<Token> {
     pub(super) fn describe_group(&mut self, describe: DescribeGroup, token: Token, step: &mut Step<Token>) {
-        let not_found = |message| DescribeReply { error: ErrorCode::GroupIdNotFound, error_message: Some(message), ..dead(&describe) };
+        let not_found = |message| DescribeReply {
+            error: ErrorCode::GroupIdNotFound,
+            error_message: Some(message),
+            ..dead(&describe)
+        };
         let reply = match self.groups.get(&describe.group_id) {
             Some(Group::Classic(group)) => group.describe(),
             _ if !describe.unknown_is_error => dead(&describe),

@@ -83,7 +83,8 @@ impl<Token> Groups<Token> {
         self.loaded = true;
         let mut step = Step::new();
         for (group_id, value) in &self.stored {
-            self.groups.insert(group_id.clone(), Group::Classic(Box::new(ClassicGroup::restore(group_id.clone(), value))));
+            self.groups
+                .insert(group_id.clone(), Group::Classic(Box::new(ClassicGroup::restore(group_id.clone(), value))));
         }
         let simple_groups: Vec<Str> = self.offsets.group_ids().cloned().collect();
         for group_id in &simple_groups {

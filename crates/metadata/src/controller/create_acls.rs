@@ -33,13 +33,14 @@ impl Controller {
             let refusal = || Err(ApiError::new(ErrorCode::PolicyViolation, too_many()));
             return Decision::nothing(CreateAclsReply { results: command.acls.iter().map(|_| refusal()).collect() });
         }
-        let mut known: HashSet<AclBinding<'_>> = self.image.security().acls.values().map(AclBinding::from).collect();
+        let mut requested: HashSet<AclBinding<'_>> = HashSet::new();
         let mut given: HashSet<Uuid> = HashSet::new();
         let mut records = Vec::new();
         let mut results = Vec::with_capacity(command.acls.len());
         for acl in &command.acls {
             let checked = check(&acl.binding());
-            if checked.is_ok() && known.insert(acl.binding()) {
+            if checked.is_ok() && !self.image.security().acls.contains(acl.binding()) && requested.insert(acl.binding())
+            {
                 let mut record = acl.record();
                 record.id = self.new_acl_id(random, &given);
                 given.insert(record.id);
@@ -55,7 +56,7 @@ impl Controller {
             let mut bytes = [0; 16];
             random.fill(&mut bytes);
             let id = Uuid::from_random(bytes);
-            if !id.is_zero() && !given.contains(&id) && !self.image.security().acls.contains_key(&id) {
+            if !id.is_zero() && !given.contains(&id) && self.image.security().acls.get(&id).is_none() {
                 return id;
             }
         }

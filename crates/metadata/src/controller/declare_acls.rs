@@ -4,7 +4,7 @@
 //! - An ACL that somebody made by hand is never touched, not even if the file declares the same: it was there first.
 //! - One that somebody removed by hand comes back, because the file still declares it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use stream_codec::Str;
@@ -53,16 +53,10 @@ impl Controller {
     pub fn declare_acls(&self, random: &mut dyn RandomSource, command: &DeclareAcls) -> Decision<DeclareAclsReply> {
         let security = self.image.security();
         let wanted: BTreeSet<&DeclaredAcl> = command.acls.iter().collect();
-        let mut existing: BTreeMap<DeclaredAcl, Uuid> = BTreeMap::new();
-        for (id, acl) in &security.acls {
-            if let Some(declared) = as_declared(acl) {
-                existing.insert(declared, *id);
-            }
-        }
         let mut records: Vec<MetadataRecord> = Vec::new();
         let mut reply = DeclareAclsReply::default();
         let mut ids = BTreeSet::new();
-        for id in &security.declared_acls {
+        for id in security.declared_acls.iter() {
             match security.acls.get(id).and_then(as_declared) {
                 Some(acl) if wanted.contains(&acl) => drop(ids.insert(*id)),
                 Some(acl) => {
@@ -73,7 +67,7 @@ impl Controller {
             }
         }
         for acl in wanted {
-            if existing.contains_key(acl) {
+            if security.acls.contains((&record(Uuid::ZERO, acl)).into()) {
                 continue;
             }
             let mut bytes = [0; 16];
@@ -83,7 +77,7 @@ impl Controller {
             records.push(record(id, acl).into());
             reply.added.push(acl.clone());
         }
-        if ids != security.declared_acls {
+        if ids != *security.declared_acls {
             records.push(DeclaredAclsRecord { ids: ids.into_iter().collect() }.into());
         }
         Decision { records, reply }

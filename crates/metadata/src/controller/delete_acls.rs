@@ -3,6 +3,7 @@
 //! - Each filter is answered with the ACLs that it finds; one that several filters find is in each of their answers.
 //! - A request with more filters, or answers with more ACLs, than [`ACLS_PER_REQUEST_MAX`] is POLICY_VIOLATION and removes nothing.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeSet, HashMap};
 
 use serde::{Deserialize, Serialize};
@@ -13,6 +14,7 @@ use stream_types::{ErrorCode, Uuid};
 use super::create_acls::too_many;
 use super::{ApiError, Controller, Decision};
 use crate::acl::{AclBinding, AclFilter, MATCH};
+use crate::image::Acls;
 
 /// ACLs to forget.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -41,14 +43,14 @@ impl Controller {
         if command.filters.len() > ACLS_PER_REQUEST_MAX {
             return refused();
         }
-        let index = Index::of(self.image.security().acls.values());
+        let index = Index { acls: &self.image.security().acls, by_principal: OnceCell::new() };
         let mut results = Vec::with_capacity(command.filters.len());
         for filter in &command.filters {
             if !filter.has_known_numbers() {
                 results.push(Err(ApiError::new(ErrorCode::InvalidRequest, "Unknown patternFilter or entryFilter.")));
                 continue;
             }
-            let acls = index.candidates(filter).iter().copied();
+            let acls = index.candidates(filter).into_iter();
             let mut found: Vec<_> = acls.filter(|acl| filter.matches(&AclBinding::from(*acl))).cloned().collect();
             // Every filter that finds an ACL has it in its answer: answers are bounded, too.
             found_count += found.len();
@@ -66,31 +68,27 @@ impl Controller {
 
 /// The ACLs by what most filters name, so that many filters do not each look at all of them.
 struct Index<'a> {
-    all: Vec<&'a AccessControlEntryRecord>,
-    by_resource: HashMap<&'a str, Vec<&'a AccessControlEntryRecord>>,
-    by_principal: HashMap<&'a str, Vec<&'a AccessControlEntryRecord>>,
+    acls: &'a Acls,
+    /// Built for the first filter that needs it.
+    by_principal: OnceCell<HashMap<&'a str, Vec<&'a AccessControlEntryRecord>>>,
 }
 
 impl<'a> Index<'a> {
-    fn of(acls: impl Iterator<Item = &'a AccessControlEntryRecord>) -> Self {
-        let mut index = Index { all: Vec::new(), by_resource: HashMap::new(), by_principal: HashMap::new() };
-        for acl in acls {
-            let binding = AclBinding::from(acl);
-            index.all.push(acl);
-            index.by_resource.entry(binding.resource_name).or_default().push(acl);
-            index.by_principal.entry(binding.principal).or_default().push(acl);
+    /// Everything that the filter can find, and more.
+    fn candidates(&self, filter: &'a AclFilter) -> Vec<&'a AccessControlEntryRecord> {
+        match (&filter.resource_name, &filter.principal) {
+            (Some(name), _) if filter.pattern_type != MATCH => self.acls.named(name).collect(),
+            (_, Some(principal)) => self.by_principal().get(principal.as_str()).cloned().unwrap_or_default(),
+            _ => self.acls.values().collect(),
         }
-        index
     }
 
-    /// Everything that the filter can find, and more.
-    fn candidates(&self, filter: &AclFilter) -> &[&'a AccessControlEntryRecord] {
-        let found = match (&filter.resource_name, &filter.principal) {
-            (Some(name), _) if filter.pattern_type != MATCH => self.by_resource.get(name.as_str()),
-            (_, Some(principal)) => self.by_principal.get(principal.as_str()),
-            _ => return &self.all,
-        };
-        found.map_or(&[], Vec::as_slice)
+    fn by_principal(&self) -> &HashMap<&'a str, Vec<&'a AccessControlEntryRecord>> {
+        self.by_principal.get_or_init(|| {
+            let mut index = HashMap::<_, Vec<_>>::new();
+            self.acls.values().for_each(|acl| index.entry(acl.principal.as_str()).or_default().push(acl));
+            index
+        })
     }
 }
 

@@ -7,6 +7,7 @@
 //! - a partition has as many directories as replicas;
 //! - no broker's epoch is above `broker_epoch_highest`.
 
+mod acls;
 mod archive;
 mod changes;
 mod cluster;
@@ -23,6 +24,7 @@ use std::sync::Arc;
 
 use stream_types::{NodeId, Uuid};
 
+pub use acls::Acls;
 pub(crate) use archive::archive_record;
 pub use archive::{ARCHIVE_GROUP_KEY, ARCHIVE_INTERVAL_KEY, ARCHIVE_KEY, ArchiveSettings};
 pub use changes::TopicChanges;
@@ -115,9 +117,14 @@ impl MetadataImage {
         Arc::ptr_eq(&self.configs, &other.configs)
     }
 
-    /// Whether no ACL, credential, quota or token changed between the two images; may say no where nothing did.
-    pub fn shares_security_with(&self, other: &MetadataImage) -> bool {
-        Arc::ptr_eq(&self.security, &other.security)
+    /// Whether no ACL changed between the two images; may say no where none did.
+    pub fn shares_acls_with(&self, other: &MetadataImage) -> bool {
+        self.security.acls.is_shared_with(&other.security.acls)
+    }
+
+    /// Whether no client quota changed between the two images; may say no where none did.
+    pub fn shares_quotas_with(&self, other: &MetadataImage) -> bool {
+        Arc::ptr_eq(&self.security.quotas, &other.security.quotas)
     }
 
     /// Dynamic configuration of every resource.

@@ -4,6 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use stream_codec::stored::metadata::{
+    BrokerRegistrationChangeRecord, ClientQuotaRecord, ConfigRecord, PartitionChangeRecord, PartitionRecord,
+    RegisterBrokerRecord, RegisterControllerRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
+};
 use stream_types::{LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, Uuid, limits};
 
 use super::security::{QuotaEntity, quota_entity};
@@ -14,10 +18,6 @@ use super::{
 use crate::controller::ConsoleSession;
 use crate::error::MetadataError;
 use crate::record::{MetadataRecord, decode_entry};
-use stream_codec::stored::metadata::{
-    BrokerRegistrationChangeRecord, ClientQuotaRecord, ConfigRecord, PartitionChangeRecord, PartitionRecord,
-    RegisterBrokerRecord, RegisterControllerRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
-};
 
 /// `leader` of a PartitionChangeRecord that leaves the leader alone.
 const NO_LEADER_CHANGE: i32 = -2;
@@ -300,20 +300,18 @@ impl MetadataImage {
     fn replay_security(&mut self, record: &MetadataRecord) {
         let security = Arc::make_mut(&mut self.security);
         match record {
-            MetadataRecord::AccessControlEntry(acl) => {
-                security.acls.insert(acl.id, acl.clone());
+            MetadataRecord::AccessControlEntry(acl) => security.acls.insert(acl),
+            MetadataRecord::RemoveAccessControlEntry(removed) => security.acls.remove(&removed.id),
+            MetadataRecord::DeclaredAcls(declared) => {
+                security.declared_acls = Arc::new(declared.ids.iter().copied().collect())
             }
-            MetadataRecord::RemoveAccessControlEntry(removed) => {
-                security.acls.remove(&removed.id);
-            }
-            MetadataRecord::DeclaredAcls(declared) => security.declared_acls = declared.ids.iter().copied().collect(),
             MetadataRecord::UserScramCredential(credential) => {
                 security.scram.insert((credential.name.to_string(), credential.mechanism), credential.clone());
             }
             MetadataRecord::RemoveUserScramCredential(removed) => {
                 security.scram.remove(&(removed.name.to_string(), removed.mechanism));
             }
-            MetadataRecord::ClientQuota(quota) => replay_quota(&mut security.quotas, quota),
+            MetadataRecord::ClientQuota(quota) => replay_quota(Arc::make_mut(&mut security.quotas), quota),
             MetadataRecord::ConsoleSession(session) => {
                 security.console_sessions.insert(session.id.to_string(), ConsoleSession::of(session));
             }

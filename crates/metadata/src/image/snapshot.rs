@@ -1,16 +1,16 @@
 //! The records that rebuild an image on an empty one: what a snapshot of the metadata log holds.
 
 use stream_codec::Str;
-use stream_types::NodeId;
-
-use super::{BrokerRegistration, ControllerRegistration, MetadataImage, PartitionImage, PartitionRecovery};
-use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::{
     BrokerEndpoint, BrokerFeature, ClientQuotaRecord, ConfigRecord, ControllerEndpoint, ControllerFeature,
     DeclaredAclsRecord, EntityData, FeatureLevelRecord, FoundingIdRecord, PartitionRecord, ProducerIdsRecord,
     RegisterBrokerRecord, RegisterControllerRecord, RemoveTopicRecord, StoreGenerationRecord, TopicRecord,
     UnregisterBrokerRecord,
 };
+use stream_types::NodeId;
+
+use super::{BrokerRegistration, ControllerRegistration, MetadataImage, PartitionImage, PartitionRecovery};
+use crate::record::MetadataRecord;
 
 /// The broker id of a record that only says which broker epochs are used up.
 const NO_BROKER: i32 = -1;
@@ -77,7 +77,7 @@ impl MetadataImage {
 
     fn security_records(&self, records: &mut Vec<MetadataRecord>) {
         records.extend(self.security.scram.values().cloned().map(MetadataRecord::from));
-        for ((entity, key), value) in &self.security.quotas {
+        for ((entity, key), value) in self.security.quotas.iter() {
             let entity = entity
                 .iter()
                 .map(|(kind, name)| EntityData { entity_type: kind.into(), entity_name: name.as_ref().map(Str::from) })

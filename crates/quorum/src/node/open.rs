@@ -11,7 +11,6 @@ use stream_log::disk::Disk;
 use stream_types::{Monotonic, Now};
 
 use super::rejoin::Rejoin;
-use super::snapshot::ENTRIES_KEPT;
 use super::{Effects, InstalledSnapshot, Node, NodeConfig};
 use crate::checkpoint::{Checkpoint, SnapshotId};
 use crate::election_timer::{ELECTION_TICKS, ElectionTimer, HEARTBEAT_TICKS};
@@ -223,7 +222,7 @@ fn load_entries(
     }
     storage.append(&entries);
     storage.set_snapshot(checkpoint.id, checkpoint.members.clone());
-    storage.compact(index.saturating_sub(ENTRIES_KEPT));
+    storage.compact(storage.compaction_point(index));
     Ok(commit.max(index))
 }
 

@@ -6,9 +6,6 @@ use super::Node;
 use crate::checkpoint::{Checkpoint, SnapshotId};
 use crate::error::QuorumError;
 
-/// Entries kept before a snapshot for followers that lag a little.
-pub(super) const ENTRIES_KEPT: u64 = 500;
-
 impl Node {
     /// Takes over the state machine's state as of the entry with Raft index `index`, which must
     /// have been handed out, and forgets older entries. An older snapshot than the last is ignored.
@@ -16,14 +13,14 @@ impl Node {
     /// Entries of Raft's own after `index`, which change nothing for the state machine, count as
     /// contained: the index of the last entry handed out is as good as [`Node::applied`].
     ///
-    /// Written and synced before it returns. After an error the node has stopped.
+    /// Written and synced before it returns. After an error the node has stopped, unless the snapshot found no space.
     pub fn snapshot(&mut self, index: u64, data: Bytes) -> Result<(), QuorumError> {
         if self.stopped {
             return Err(QuorumError::Stopped);
         }
         assert!(index <= self.applied, "a snapshot holds what was handed out");
         let result = self.write_snapshot(index, data);
-        self.stopped |= result.is_err();
+        self.stopped |= !matches!(result, Ok(()) | Err(QuorumError::NoSpaceForSnapshot { .. }));
         result
     }
 
@@ -54,10 +51,10 @@ impl Node {
         if self.written.as_ref().is_some_and(|state| state.commit < index) {
             self.write_state()?;
         }
-        self.files.replace(&id.file_name(), &checkpoint.encoded)?;
+        self.files.write_snapshot(&id.file_name(), &checkpoint.encoded)?;
         let storage = self.raw.mut_store();
         storage.set_snapshot(id, members);
-        let compacted = index.saturating_sub(ENTRIES_KEPT);
+        let compacted = storage.compaction_point(index);
         if compacted > storage.base().index {
             storage.compact(compacted);
             // The entry at the base is kept: it says the term before the first one.

@@ -8,13 +8,15 @@
 //!
 //! A decision allocates nothing: Produce and Fetch ask for each topic.
 
-use core::net::IpAddr;
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 use stream_metadata::acl::AclBinding;
+use stream_types::cow_map::CowMap;
 
 use super::{Operation, PatternType, Permission, ResourceType};
 use crate::Principal;
+use core::net::IpAddr;
 
 /// What the configuration says about authorization.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -25,26 +27,30 @@ pub struct AuthorizerSettings {
     pub allow_everyone_if_no_acl_found: bool,
 }
 
-/// Decides on one state of the ACLs; a new one is made when they change.
-#[derive(Debug)]
+/// Decides on one state of the ACLs. A clone shares them, so the next state costs only what changes.
+#[derive(Clone, Debug)]
 pub struct Authorizer {
-    settings: AuthorizerSettings,
+    settings: Arc<AuthorizerSettings>,
     types: HashMap<ResourceType, TypeIndex>,
 }
 
 /// The ACLs on resources of one type.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct TypeIndex {
-    literal: HashMap<Box<[u8]>, Vec<Entry>>,
-    prefixed: HashMap<Box<[u8]>, Vec<Entry>>,
-    /// Every length that a prefix has.
-    prefix_lengths: BTreeSet<usize>,
+    literal: ByName,
+    prefixed: ByName,
+    /// The number of prefixed ACLs, by the length of their prefix.
+    prefix_lengths: CowMap<usize, usize>,
     /// The literal name `*`.
-    everything: Vec<Entry>,
+    everything: Entries,
 }
 
+type Entries = Arc<Vec<Entry>>;
+/// A name without entries is removed.
+type ByName = CowMap<Arc<[u8]>, Entries>;
+
 /// An ACL without its resource.
-#[derive(Debug)]
+#[derive(Clone, PartialEq, Debug)]
 struct Entry {
     /// None: `User:*`.
     principal: Option<Principal>,
@@ -53,7 +59,7 @@ struct Entry {
     permission: Permission,
 }
 
-#[derive(Debug)]
+#[derive(Clone, PartialEq, Debug)]
 enum Host {
     Any,
     Address(IpAddr),
@@ -75,7 +81,7 @@ const WILDCARD: &str = "*";
 impl Authorizer {
     /// An authorizer over these ACLs. One with a number that Kafka does not know, or without a principal's type, says nothing.
     pub fn new<'a>(settings: AuthorizerSettings, acls: impl IntoIterator<Item = AclBinding<'a>>) -> Authorizer {
-        let mut authorizer = Authorizer { settings, types: HashMap::new() };
+        let mut authorizer = Authorizer { settings: Arc::new(settings), types: HashMap::new() };
         for acl in acls {
             authorizer.add(acl);
         }
@@ -152,36 +158,67 @@ impl Authorizer {
         allowed.fold(0, |bits, operation| bits | 1 << operation.code())
     }
 
-    fn add(&mut self, acl: AclBinding<'_>) {
-        let (Some(resource_type), Some(pattern_type)) =
-            (ResourceType::from_code(acl.resource_type), PatternType::from_code(acl.pattern_type))
-        else {
-            return;
-        };
-        let (Some(operation), Some(permission)) =
-            (Operation::from_code(acl.operation), Permission::from_code(acl.permission_type))
-        else {
-            return;
-        };
-        let principal = match acl.principal {
-            "User:*" => None,
-            text => match Principal::parse(text) {
-                Some(principal) => Some(principal),
-                None => return,
-            },
-        };
-        let entry = Entry { principal, host: Host::of(acl.host), operation, permission };
+    /// Adds an ACL.
+    pub fn add(&mut self, acl: AclBinding<'_>) {
+        let Some((resource_type, pattern_type, entry)) = parse(acl) else { return };
         let index = self.types.entry(resource_type).or_default();
         let name = acl.resource_name.as_bytes();
-        match pattern_type {
-            PatternType::Literal if acl.resource_name == WILDCARD => index.everything.push(entry),
-            PatternType::Literal => index.literal.entry(name.into()).or_default().push(entry),
-            PatternType::Prefixed => {
-                index.prefix_lengths.insert(name.len());
-                index.prefixed.entry(name.into()).or_default().push(entry);
+        let by_name = match pattern_type {
+            PatternType::Literal if acl.resource_name == WILDCARD => {
+                return Arc::make_mut(&mut index.everything).push(entry);
             }
+            PatternType::Literal => &mut index.literal,
+            PatternType::Prefixed => {
+                let count = index.prefix_lengths.get(&name.len()).map_or(1, |count| count + 1);
+                index.prefix_lengths.insert(name.len(), count);
+                &mut index.prefixed
+            }
+        };
+        match by_name.get_mut(name) {
+            Some(entries) => Arc::make_mut(entries).push(entry),
+            None => drop(by_name.insert(name.into(), Arc::new(vec![entry]))),
         }
     }
+
+    /// Removes an ACL that was added. One that was added twice still applies.
+    pub fn remove(&mut self, acl: AclBinding<'_>) {
+        let Some((resource_type, pattern_type, entry)) = parse(acl) else { return };
+        let Some(index) = self.types.get_mut(&resource_type) else { return };
+        let name = acl.resource_name.as_bytes();
+        let remove_from = |entries: &mut Entries| {
+            let position = entries.iter().position(|known| *known == entry);
+            position.map(|position| Arc::make_mut(entries).swap_remove(position)).is_some()
+        };
+        let by_name = match pattern_type {
+            PatternType::Literal if acl.resource_name == WILDCARD => {
+                remove_from(&mut index.everything);
+                return;
+            }
+            PatternType::Literal => &mut index.literal,
+            PatternType::Prefixed => &mut index.prefixed,
+        };
+        if !by_name.get_mut(name).is_some_and(remove_from) {
+            return;
+        }
+        if by_name[name].is_empty() {
+            by_name.remove(name);
+        }
+        if pattern_type == PatternType::Prefixed
+            && let Some(count @ 2..) = index.prefix_lengths.remove(&name.len())
+        {
+            index.prefix_lengths.insert(name.len(), count - 1);
+        }
+    }
+}
+
+fn parse(acl: AclBinding<'_>) -> Option<(ResourceType, PatternType, Entry)> {
+    let entry = Entry {
+        principal: if acl.principal == "User:*" { None } else { Some(Principal::parse(acl.principal)?) },
+        host: Host::of(acl.host),
+        operation: Operation::from_code(acl.operation)?,
+        permission: Permission::from_code(acl.permission_type)?,
+    };
+    Some((ResourceType::from_code(acl.resource_type)?, PatternType::from_code(acl.pattern_type)?, entry))
 }
 
 impl TypeIndex {
@@ -201,8 +238,8 @@ impl TypeIndex {
     }
 
     /// The ACLs on each prefix of the name.
-    fn prefixes_of<'a>(&'a self, name: &'a [u8]) -> impl Iterator<Item = &'a Vec<Entry>> {
-        let lengths = self.prefix_lengths.range(..=name.len());
+    fn prefixes_of<'a>(&'a self, name: &'a [u8]) -> impl Iterator<Item = &'a Entries> {
+        let lengths = self.prefix_lengths.keys().take_while(|length| **length <= name.len());
         lengths.filter_map(move |length| self.prefixed.get(name.get(..*length)?))
     }
 }

@@ -1,11 +1,10 @@
 //! The authorizer against examples, and against the obvious way to decide after 10,000 random changes of the ACLs.
 
-use core::net::{IpAddr, Ipv4Addr};
-
 use stream_metadata::acl::NewAcl;
 
 use super::{Authorizer, AuthorizerSettings, Operation, PatternType, Permission, ResourceType, java_address};
 use crate::Principal;
+use core::net::{IpAddr, Ipv4Addr};
 
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 7));
 
@@ -196,14 +195,14 @@ fn decisions_are_those_of_the_rules_after_any_change() {
     let mut random = Seeded(4);
     let mut acls: Vec<NewAcl> = Vec::new();
     let (mut allowed, mut denied) = (0, 0);
+    let settings = AuthorizerSettings { allow_everyone_if_no_acl_found: true, ..Default::default() };
+    let mut authorizer = Authorizer::new(settings, []);
     for change in 0..10_000 {
         if acls.len() > 30 || (!acls.is_empty() && random.below(3) == 0) {
-            acls.swap_remove(random.below(acls.len()));
+            authorizer.remove(acls.swap_remove(random.below(acls.len())).binding());
         } else {
-            acls.push(random_acl(&mut random));
+            authorizer.add(acls.push_mut(random_acl(&mut random)).binding());
         }
-        let settings = AuthorizerSettings { allow_everyone_if_no_acl_found: true, ..Default::default() };
-        let authorizer = Authorizer::new(settings, acls.iter().map(NewAcl::binding));
         for _ in 0..8 {
             let (user, host) = (random.one(&["a", "b", "c"]), random.one(&["10.0.0.7", "10.0.0.8", "10.0.0.9"]));
             let operation = Operation::ALL[1 + random.below(10)];

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use stream_client::{Security, SecurityError, TLS_KEYS};
+use stream_controller::SnapshotLimits;
 use stream_metadata::SecurityProtocol;
 
 use super::declared::DeclaredUser;
@@ -24,6 +25,8 @@ const NAME_CHECK: &str = "ssl.endpoint.identification.algorithm";
 pub struct ClusterSettings {
     /// `broker.session.timeout.ms`
     pub session_timeout: Duration,
+    /// When a snapshot of the metadata is due.
+    pub snapshot_limits: SnapshotLimits,
     /// `controlled.shutdown.enable`
     pub controlled_shutdown: bool,
     /// `auto.leader.rebalance.enable` and `leader.imbalance.check.interval.seconds`; none for never.
@@ -92,6 +95,7 @@ impl PartialEq for ClusterSettings {
                 replica_lag_max,
                 settings.reads_closest,
                 fetching,
+                settings.snapshot_limits,
             )
         };
         numbers(self) == numbers(other)
@@ -123,6 +127,10 @@ pub(super) fn resolve(
     };
     Ok(ClusterSettings {
         session_timeout: millis("broker.session.timeout.ms")?,
+        snapshot_limits: SnapshotLimits {
+            bytes: reader.long("metadata.log.max.record.bytes.between.snapshots")?.unsigned_abs(),
+            interval: Some(millis("metadata.log.max.snapshot.interval.ms")?).filter(|interval| !interval.is_zero()),
+        },
         controlled_shutdown: reader.bool("controlled.shutdown.enable")?,
         rebalance_interval: rebalances.then(|| Duration::from_secs(interval)),
         replica_lag_max: millis("replica.lag.time.max.ms")?,

@@ -11,7 +11,7 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use serde::{Deserialize, Serialize};
-use stream_controller::{QuorumController, Refused, Turn};
+use stream_controller::{QuorumController, Refused, SnapshotLimits, Turn};
 use stream_log::disk::Disk;
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{Command, MetadataImage, RandomSource, Reply};
@@ -247,6 +247,7 @@ pub(crate) struct ControllerStart {
     pub(crate) peers: PeerSettings,
     /// `broker.session.timeout.ms`
     pub(crate) session_timeout: Duration,
+    pub(crate) snapshot_limits: SnapshotLimits,
     /// Where committed images go.
     pub(crate) published: mpsc::Sender<Published>,
 }
@@ -295,7 +296,7 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
     let peers = Arc::new(Peers::new(start.peers, Arc::clone(&mailbox) as Arc<dyn PeerListener>));
     let controller = QuorumController::new(node, start.image, start.static_config, SNAPSHOT_ENTRIES);
     let mut driver = Driver {
-        controller: controller.with_session_timeout(start.session_timeout),
+        controller: controller.with_session_timeout(start.session_timeout).with_snapshot_limits(start.snapshot_limits),
         clock: start.clock,
         published: start.published,
         published_index: Arc::clone(&published_index),

@@ -62,7 +62,7 @@ impl GroupMetadata {
         };
         let has_changed = !changes.gone.is_empty()
             || changes.changed.iter().any(is_new_or_larger)
-            || !before.image.shares_security_with(image);
+            || !before.image.shares_acls_with(image);
         let settings = match before.image.shares_configs_with(image) {
             true => Arc::clone(&before.settings),
             false => Arc::new(AllSettings::new(image, config)),

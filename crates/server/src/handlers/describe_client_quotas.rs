@@ -49,7 +49,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     };
     let image = broker.image();
     let mut found: BTreeMap<&QuotaEntity, Vec<ValueData>> = BTreeMap::new();
-    for ((entity, key), value) in &image.security().quotas {
+    for ((entity, key), value) in image.security().quotas.iter() {
         if matches(&filter, body.strict, entity) {
             found.entry(entity).or_default().push(ValueData { key: key.as_str().into(), value: *value });
         }

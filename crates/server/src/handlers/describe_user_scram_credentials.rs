@@ -44,7 +44,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     }
     let image = broker.image();
     let mut known: BTreeMap<&str, Vec<CredentialInfo>> = BTreeMap::new();
-    for ((user, mechanism), credential) in &image.security().scram {
+    for ((user, mechanism), credential) in image.security().scram.iter() {
         let info = CredentialInfo { mechanism: *mechanism, iterations: credential.iterations };
         known.entry(user).or_default().push(info);
     }

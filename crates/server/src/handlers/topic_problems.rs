@@ -29,7 +29,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     if broker.image().topic(&body.topic).is_none() {
         return request.ready(&refused(ErrorCode::UnknownTopicOrPartition));
     }
-    let mut problems = broker.validation.invalid_records.of(&body.topic).unwrap_or_default();
+    let mut problems = broker.validation.invalid_records.of(&broker.image(), &body.topic).unwrap_or_default();
     if !broker.would_let(&request.session, Operation::Read, ResourceType::Topic, &body.topic) {
         for problem in &mut problems.last {
             (problem.path, problem.message) = (String::new(), REDACTED.to_owned());

@@ -121,6 +121,11 @@ impl History {
         state.restless.note(&sample.generations);
     }
 
+    /// A new topic of the same name begins without values.
+    pub(crate) fn forget_topic(&self, topic: &str) {
+        self.state.lock().topics.remove(topic);
+    }
+
     /// When the values begin and end.
     pub(crate) fn times(&self) -> Times {
         let state = self.state.lock();

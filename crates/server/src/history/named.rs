@@ -71,6 +71,10 @@ impl Named {
         self.series.remove(&name).is_some()
     }
 
+    pub(super) fn remove(&mut self, name: &str) {
+        self.series.remove(name);
+    }
+
     pub(super) fn get(&self, name: &str) -> Option<&Series> {
         self.series.get(name).map(|entry| &entry.series)
     }

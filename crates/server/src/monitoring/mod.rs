@@ -6,6 +6,7 @@ pub(crate) mod capture;
 mod collector;
 mod entities;
 mod families;
+mod fetch_sessions;
 mod health;
 pub(crate) mod http;
 mod process;

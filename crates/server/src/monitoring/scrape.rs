@@ -13,6 +13,7 @@ use super::tiering::TieringMetrics;
 use super::{entities, process, remote_reads};
 use crate::audit::AuditCount;
 use crate::config::MetricsSettings;
+use crate::fetch_sessions::FetchSessionStats;
 use crate::health::open_transactions::Blocker;
 use crate::lag::GroupLag;
 use crate::telemetry::metrics::{LATENCY_BOUNDS, Metrics};
@@ -32,6 +33,7 @@ pub(crate) struct ClusterState {
     pub(crate) store: StoreMetrics,
     /// Downloads from tiered storage.
     pub(crate) remote_reads: ReadStats,
+    pub(crate) fetch_sessions: FetchSessionStats,
     /// None without capture.
     pub(crate) capture: Option<stream_capture::Stats>,
     /// None without REST produce.
@@ -163,6 +165,7 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     entities::write(families, metrics, state, settings);
     write_requests(families, metrics, state);
     write_network(families, metrics, state);
+    super::fetch_sessions::write(families, &state.fetch_sessions);
     write_misfits(families, &state.misfits);
     write_audit(families, &state.audit);
     process::write(families);

@@ -93,8 +93,8 @@ impl Publisher {
             self.broker.admission.limit(ConnectionLimits::effective(config, image, listeners));
         }
         self.tell_of_others(&before, image);
-        self.broker.authorization.follow(&before, image);
-        if !before.shares_security_with(image) {
+        self.broker.authorization.follow(image);
+        if !before.shares_quotas_with(image) {
             self.broker.quotas.follow(&before, image);
             self.broker.admission.follow(&before, image);
         }
@@ -117,6 +117,7 @@ impl Publisher {
         );
         if !before.shares_topics_with(image) {
             self.broker.schemas.note_topics();
+            self.broker.validation.invalid_records.retain_topics(image);
         }
         self.broker.controller.set_applied(published.offset);
     }
@@ -144,7 +145,10 @@ impl Publisher {
                 *held = left;
             }
         });
-        gone.iter().for_each(|partition| broker.metrics.forget_topic(&partition.id.topic));
+        for topic in &changes.gone {
+            broker.metrics.forget_topic(&topic.name);
+            broker.history.forget_topic(&topic.name);
+        }
         gone.extend(moved);
         let mut deleting = Vec::new();
         for partition in gone {

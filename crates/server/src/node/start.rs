@@ -436,6 +436,7 @@ fn start_controller(
         clock,
         peers: others::peer_settings(config),
         session_timeout: config.cluster.session_timeout,
+        snapshot_limits: config.cluster.snapshot_limits,
         published,
     });
     let controller = started.map_err(|error| storage(format!("cannot open the metadata log: {error}")))?;

@@ -49,11 +49,10 @@ impl ClientQuotas {
 
     /// Takes over the quotas of a new image.
     pub(crate) fn follow(&self, before: &MetadataImage, image: &MetadataImage) {
-        let (before, after) = (before.security(), image.security());
-        if before.quotas == after.quotas {
+        if before.security().quotas == image.security().quotas {
             return;
         }
-        let table = QuotaTable::of(&after.quotas);
+        let table = QuotaTable::of(&image.security().quotas);
         let limited: Vec<bool> = QuotaType::ALL.iter().map(|kind| table.limits_any(*kind)).collect();
         self.quotas.lock().set_table(table);
         for (flag, limited) in self.limited.iter().zip(limited) {

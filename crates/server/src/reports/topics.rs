@@ -106,7 +106,7 @@ impl Reporter<'_> {
     }
 
     fn invalid_records(self, topic: &str, with_last: bool) -> InvalidRecords {
-        let problems = self.broker.validation.invalid_records.of(topic).unwrap_or_default();
+        let problems = self.broker.validation.invalid_records.of(&self.broker.image(), topic).unwrap_or_default();
         let since = self.broker.clock.wall().0 - RECENT_MILLIS;
         let recent = problems.last.iter().filter(|problem| problem.at >= since).count();
         let may_read = self.broker.would_let(self.session, Operation::Read, ResourceType::Topic, topic);

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use serde::Serialize;
+use stream_metadata::MetadataImage;
+use stream_types::Uuid;
 
 /// Kept of each topic.
 const RECORDS_PER_TOPIC_MAX: usize = 20;
@@ -42,6 +44,8 @@ pub(crate) struct InvalidRecord {
 /// Of one topic.
 #[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct TopicInvalidRecords {
+    #[serde(skip)]
+    topic_id: Uuid,
     /// Records since the broker's start.
     pub(crate) count: u64,
     /// The newest first.
@@ -56,12 +60,20 @@ pub(crate) struct InvalidRecords {
 
 impl InvalidRecords {
     /// Adds records of one batch, `count` in all.
-    pub(crate) fn add(&self, topic: &str, count: usize, records: impl Iterator<Item = InvalidRecord>) {
+    pub(crate) fn add(
+        &self,
+        (topic, topic_id): (&str, Uuid),
+        count: usize,
+        records: impl Iterator<Item = InvalidRecord>,
+    ) {
         let mut topics = self.topics.lock();
         if topics.len() >= TOPICS_MAX && !topics.contains_key(topic) {
             topics.pop_first();
         }
         let known = topics.entry(topic.into()).or_default();
+        if known.topic_id != topic_id {
+            *known = TopicInvalidRecords { topic_id, ..TopicInvalidRecords::default() };
+        }
         known.count += count as u64;
         for record in records.take(RECORDS_PER_TOPIC_MAX) {
             known.last.push_front(record);
@@ -69,8 +81,15 @@ impl InvalidRecords {
         known.last.truncate(RECORDS_PER_TOPIC_MAX);
     }
 
-    pub(crate) fn of(&self, topic: &str) -> Option<TopicInvalidRecords> {
-        self.topics.lock().get(topic).cloned()
+    /// Never those of a deleted topic of the same name.
+    pub(crate) fn of(&self, image: &MetadataImage, topic: &str) -> Option<TopicInvalidRecords> {
+        let topic_id = image.topic(topic)?.id;
+        self.topics.lock().get(topic).filter(|known| known.topic_id == topic_id).cloned()
+    }
+
+    /// Forgets the topics that were deleted.
+    pub(crate) fn retain_topics(&self, image: &MetadataImage) {
+        self.topics.lock().retain(|_, known| image.topics().by_id(known.topic_id).is_some());
     }
 
     /// How many records there were, by topic.

@@ -120,7 +120,7 @@ impl Validation {
                     is_moved: false,
                 };
                 let count = usize::try_from(batch.header().record_count).unwrap_or(0);
-                self.invalid_records.add(&partition.id.topic, count, std::iter::once(problem));
+                self.invalid_records.add((&partition.id.topic, partition.topic_id), count, std::iter::once(problem));
                 return Verdict::Refuse(AppendOutcome::refused(ErrorCode::InvalidRecord, message));
             }
         };
@@ -162,7 +162,7 @@ impl Validation {
             sender: sender.clone(),
             is_moved,
         };
-        self.invalid_records.add(&partition.id.topic, faults.len(), faults.iter().map(problem));
+        self.invalid_records.add((&partition.id.topic, partition.topic_id), faults.len(), faults.iter().map(problem));
     }
 }
 

@@ -32,7 +32,7 @@ pub fn check(repository: &Repository) -> Vec<Offence> {
         forbid("Connection::open", None, "use the router, or stream_rpc::connect");
         forbid("NodeMessageRequest {", None, "implement stream_rpc::NodeRequest");
         if is_in(FEATURES) {
-            forbid("Broker", None, "a feature takes a Context");
+            forbid("crate::broker", None, "a feature takes a Context");
         }
         if path != "tasks.rs" {
             forbid("tokio::spawn", Some("isolated("), "use crate::tasks, or panics::isolated for a client's request");
@@ -65,8 +65,8 @@ mod tests {
 
     #[test]
     fn a_feature_does_not_know_the_broker() {
-        assert_eq!(count("lag/mod.rs", "fn f(broker: &Broker, host: BrokerHost) {}"), 1);
-        assert_eq!(count("console/mod.rs", "fn f(broker: &Broker) {}"), 0);
+        assert_eq!(count("lag/mod.rs", "use crate::broker::Broker; const A: Kind = Kind::Broker;"), 1);
+        assert_eq!(count("console/mod.rs", "use crate::broker::Broker;"), 0);
     }
 
     #[test]

@@ -3,8 +3,8 @@
 use stream_types::{ErrorCode, Now};
 
 use super::GroupState;
-use crate::group::{Group, Groups};
 use crate::group::reply::GroupReply;
+use crate::group::{Group, Groups};
 use crate::{Heartbeat, Step};
 
 impl<Token> Groups<Token> {

@@ -10,7 +10,8 @@ use crate::group::Groups;
 
 /// Live and rebuilt from the log, the groups are the same.
 pub(in crate::group) fn check_durable<Token>(live: &Groups<Token>, rebuilt: &Groups<Token>) {
-    let [live, rebuilt]: [BTreeMap<_, _>; 2] = [live, rebuilt].map(|shard| visible(shard).chain(&shard.consumer.hidden).collect());
+    let [live, rebuilt]: [BTreeMap<_, _>; 2] =
+        [live, rebuilt].map(|shard| visible(shard).chain(&shard.consumer.hidden).collect());
     assert!(live.keys().eq(rebuilt.keys()));
     for (live, rebuilt) in live.values().zip(rebuilt.values()) {
         assert_eq!(live.durable, rebuilt.durable);

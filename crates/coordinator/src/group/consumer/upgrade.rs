@@ -41,7 +41,9 @@ impl<Token> Groups<Token> {
                 format!("Group {group_id} is a share or streams group."),
             ));
         }
-        let (Some(group), Some(metadata)) = (self.classic_group(group_id), &self.consumer.metadata) else { return Ok(()) };
+        let (Some(group), Some(metadata)) = (self.classic_group(group_id), &self.consumer.metadata) else {
+            return Ok(());
+        };
         let (members, generation) = (convert(group, &**metadata, request)?, group.generation);
         // Partitions may be without an owner in the middle of a rebalance.
         let needs_assignment = group.state != GroupState::Stable;

@@ -129,11 +129,13 @@ pub(super) static KEYS: &[ConfigKey] = &[
     long("metadata.log.max.record.bytes.between.snapshots", "20971520")
         .from(1)
         .high()
-        .doc("How much the metadata log grows before a snapshot is made."),
+        .honoured()
+        .doc("How much the metadata log grows before a snapshot is made. One is also made every 10,000 entries."),
     long("metadata.log.max.snapshot.interval.ms", "3600000")
         .from(0)
         .high()
-        .doc("How long the metadata log goes without a snapshot."),
+        .honoured()
+        .doc("How long a change of metadata waits for a snapshot; 0 for no limit."),
     int("metadata.log.segment.bytes", "1073741824")
         .from(8_388_608)
         .high()

@@ -176,11 +176,7 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<Plan, 
         let broker_epoch = if request.version() >= 15 { body.replica_state.replica_epoch } else { registered };
         Follower { node, epochs: (broker_epoch, registered) }
     });
-    let bound = match follower {
-        Some(_) => ReadBound::LogEnd,
-        None if body.isolation_level == 1 => ReadBound::LastStable,
-        None => ReadBound::HighWatermark,
-    };
+    let bound = read_bound(follower, &body);
     let bytes_max = usize::try_from(body.max_bytes).unwrap_or(0).min(broker.config.network.fetch_bytes_max);
     let (session, client_id) = (&request.session, request.client_id.as_deref());
     let listener = Arc::clone(&session.listener);
@@ -197,8 +193,9 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<Plan, 
     let is_spread = broker.config.cluster.reads_closest && (follower.is_some() || request.version() >= CLOSEST_VERSION);
     let rack = body.rack_id.clone();
     let now = broker.clock.monotonic();
+    let replica = follower.filter(|node| readable.may_replicate() && image.broker(*node).is_some());
     let random = || clock::random_u64() as i32;
-    let (session, asked) = broker.fetch_sessions.open(now, request.version(), random, body)?;
+    let (session, asked) = broker.fetch_sessions.open(now, request.version(), replica, random, body)?;
     let mut wanted = Vec::with_capacity(asked.len());
     for asked in asked {
         let known = if by_id { image.topics().by_id(asked.topic_id) } else { image.topic(&asked.topic) };
@@ -237,6 +234,14 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<Plan, 
         is_large,
         quota,
     })
+}
+
+fn read_bound(follower: Option<NodeId>, body: &FetchRequest) -> ReadBound {
+    match follower {
+        Some(_) => ReadBound::LogEnd,
+        None if body.isolation_level == 1 => ReadBound::LastStable,
+        None => ReadBound::HighWatermark,
+    }
 }
 
 /// A follower that is held back asks again as soon as it may have more.

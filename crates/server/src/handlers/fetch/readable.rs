@@ -34,6 +34,10 @@ impl<'a> Readable<'a> {
         Ok(Readable { broker, session, as_follower, last: None })
     }
 
+    pub(super) fn may_replicate(&self) -> bool {
+        self.as_follower == Some(true)
+    }
+
     pub(super) fn may(&self, topic: &str) -> bool {
         if !self.broker.authorization.is_on() {
             return true;
