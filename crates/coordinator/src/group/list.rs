@@ -2,6 +2,8 @@
 //!
 //! - Versions: 4 filters by state (KIP-518), 5 by type (KIP-848).
 
+use std::ops::Bound;
+
 use stream_codec::Str;
 use stream_types::{Offset, PartitionIndex, Uuid};
 
@@ -62,7 +64,15 @@ impl<Token> Groups<Token> {
 
     /// Every committed offset that the log holds: group, topic with its id or zero, partition, offset. Sorted; for the lag metric.
     pub fn committed_offsets(&self) -> impl Iterator<Item = (&Str, (&Str, Uuid), PartitionIndex, Offset)> {
-        self.offsets.replayed().map(|(group, topic, partition, committed)| {
+        self.committed_offsets_from(Bound::Unbounded)
+    }
+
+    /// The same, of the groups from `first` on.
+    pub fn committed_offsets_from(
+        &self,
+        first: Bound<&str>,
+    ) -> impl Iterator<Item = (&Str, (&Str, Uuid), PartitionIndex, Offset)> + use<'_, Token> {
+        self.offsets.replayed(first).map(|(group, topic, partition, committed)| {
             (group, (topic, committed.topic_id), partition, committed.offset)
         })
     }

@@ -7,6 +7,7 @@
 //! later in the log wins, wherever the markers are: that is what compaction keeps. A tombstone also removes pending offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use stream_codec::Str;
 use stream_codec::stored::offset_commit::{OffsetCommitKey, OffsetCommitValue};
@@ -149,9 +150,12 @@ impl Offsets {
         self.groups.keys()
     }
 
-    /// Every offset that the log holds.
-    pub(crate) fn replayed(&self) -> impl Iterator<Item = (&Str, &Str, PartitionIndex, &CommittedOffset)> {
-        self.groups.iter().flat_map(|(group_id, topics)| {
+    /// Every offset that the log holds, of the groups from `first` on.
+    pub(crate) fn replayed(
+        &self,
+        first: Bound<&str>,
+    ) -> impl Iterator<Item = (&Str, &Str, PartitionIndex, &CommittedOffset)> + use<'_> {
+        self.groups.range::<str, _>((first, Bound::Unbounded)).flat_map(|(group_id, topics)| {
             topics.iter().flat_map(move |(topic, partitions)| {
                 partitions.iter().filter_map(move |(partition, slot)| {
                     slot.replayed.as_ref().map(|committed| (group_id, topic, PartitionIndex(*partition), committed))

@@ -187,6 +187,14 @@ impl<M: Machine> Shards<M> {
         })
     }
 
+    /// The machine of this shard, if it serves.
+    pub fn machine_of(&self, shard: i32) -> Option<&M> {
+        match &self.led.get(&shard)?.state {
+            State::Active(shard) => Some(shard.machine()),
+            State::Loading(_) => None,
+        }
+    }
+
     /// The shards that this broker leads but does not serve, and since when.
     pub fn unavailable(&self) -> impl Iterator<Item = (i32, Monotonic)> {
         self.led.iter().filter_map(|(shard, led)| match &led.state {

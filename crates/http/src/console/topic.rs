@@ -9,7 +9,7 @@ use super::model::{self, InvalidRecord, Partition, Reader, Setting, Topic};
 use super::parts::command::{command, shown};
 use super::parts::figure::{count, figure, meaning, per_second, size};
 use super::parts::missing::banner;
-use super::parts::table::{Column, choose, plain, table};
+use super::parts::table::{Column, choose, paged, plain, table};
 use super::parts::text::foreign;
 use super::parts::time::time;
 use super::topic_archive::archive_figure;
@@ -196,7 +196,7 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
                 p { "No group with committed offsets was found. To consume in a group:" }
                 (shown(&format!("{} --group my-service", command(&clients, "consume", Some(name)))))
             }
-        } @else { (plain("Consumer groups", READERS, &topic.readers)) }
+        } @else { (paged(address, ("Consumer groups", "groups_page"), READERS, &topic.readers)) }
         @if topic.invalid_records > 0 {
             h2 { "Invalid records" }
             p { (count(topic.invalid_records)) " failed schema validation since the brokers started; see also the " a href="/dead-letters" { "dead letters" } ". The latest:" }

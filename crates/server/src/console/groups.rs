@@ -1,6 +1,7 @@
 //! Consumer groups: what their coordinators report, and their lag from the partition leaders (`lag`).
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 
 use stream_cli::Unread;
 use stream_http::console::{Action, Group, GroupRow, Missing, OpenTransaction, Partial, Permissions, Position};
@@ -9,31 +10,33 @@ use stream_types::{Offset, PartitionIndex, Uuid};
 
 use super::Pages;
 use super::gather::{Gaps, Reports, gather};
-use crate::coordinator::{Committed, OFFSETS_TOPIC};
-use crate::lag::{GroupLag, Retention};
+use crate::coordinator::{Committed, OFFSETS_TOPIC, PAGE_OFFSETS};
+use crate::lag::{GroupLag, Measurement, Retention};
 use crate::reports::{GroupReport, GroupScope, Query};
 
 /// Every group that the user may describe, by name.
 pub(super) fn rows(pages: &Pages) -> Partial<GroupRow> {
     let reports = gather(pages, &Query { groups: Some(GroupScope::All), ..Query::default() });
-    rows_of(&reports, &lags(pages, &reports))
+    rows_of(pages, &reports, |_| {})
 }
 
-/// The same from reports with [`GroupScope::All`], and their [`lags`].
-pub(super) fn rows_of(reports: &Reports, lags: &[GroupLag]) -> Partial<GroupRow> {
-    let empty = |(id, group): (&str, _)| (id.to_owned(), (empty_row(id, group), BTreeSet::new()));
-    let mut groups: BTreeMap<String, (GroupRow, BTreeSet<&str>)> = reported(reports).into_iter().map(empty).collect();
-    let positions = as_positions(reports, lags);
-    for (group, position) in &positions {
-        let Some((row, topics)) = groups.get_mut(group) else { continue };
-        add(row, position);
-        topics.insert(&position.topic);
+/// The same from reports with [`GroupScope::All`]. `inspect` sees the lags, a page at a time.
+pub(super) fn rows_of(pages: &Pages, reports: &Reports, mut inspect: impl FnMut(&[GroupLag])) -> Partial<GroupRow> {
+    let mut rows: Vec<GroupRow> = reported(reports).into_iter().map(|(id, group)| empty_row(id, group)).collect();
+    let (rates, mut unknown) = (rates(reports), BTreeSet::new());
+    for lags in lags(pages, reports) {
+        inspect(&lags);
+        for lags in lags.chunk_by(|one, next| one.group == next.group) {
+            let Ok(index) = rows.binary_search_by(|row| row.group.as_str().cmp(&lags[0].group)) else { continue };
+            rows[index].topics = lags.chunk_by(|one, next| one.topic == next.topic).count();
+            for position in lags.iter().filter_map(|lag| position(reports, &rates, lag)) {
+                add(&mut rows[index], &position);
+                unknown.extend(position.lag.is_none().then_some((position.topic, position.partition)));
+            }
+        }
     }
-    let lags = missing_lags(reports, positions.iter().map(|(_, position)| position));
-    Partial {
-        rows: groups.into_values().map(|(row, topics)| GroupRow { topics: topics.len(), ..row }).collect(),
-        missing: [missing_coordinators(reports), lags].concat(),
-    }
+    let unknown = unknown.iter().map(|(topic, partition)| (topic.as_str(), *partition));
+    Partial { rows, missing: [missing_coordinators(reports), missing_lags(reports, unknown)].concat() }
 }
 
 /// The names of the groups that the user may describe.
@@ -54,43 +57,47 @@ pub(super) fn one(pages: &Pages, id: &str) -> Result<Option<Group>, String> {
     let Some(group) = reported(&reports).remove(id) else {
         return check_coordinator(pages, &reports, id).map(|()| None);
     };
-    let mut positions: Vec<Position> = positions(pages, &reports).into_iter().map(|(_, position)| position).collect();
+    let mut positions: Vec<Position> =
+        lags(pages, &reports).flat_map(|lags| self::positions(&reports, &lags)).collect();
     let topics: BTreeSet<&str> = positions.iter().map(|position| position.topic.as_str()).collect();
     let mut row = GroupRow { topics: topics.len(), ..empty_row(id, group) };
     positions.iter().for_each(|position| add(&mut row, position));
     positions.extend(uncommitted(pages, &reports, group, &positions));
     positions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+    let unknown = positions.iter().filter(|it| it.lag.is_none()).map(|it| (it.topic.as_str(), it.partition));
     Ok(Some(Group {
         row,
         assignor: group.assignor.clone(),
         members: group.members.clone(),
-        missing: missing_lags(&reports, positions.iter()),
+        missing: missing_lags(&reports, unknown),
         positions,
         may_reset: pages.allows(Action::ResetOffsets(id)),
         may_delete: pages.allows(Action::DeleteGroup(id)),
     }))
 }
 
-/// The reported offsets with their groups, in no order.
-pub(super) fn positions(pages: &Pages, reports: &Reports) -> Vec<(String, Position)> {
-    as_positions(reports, &lags(pages, reports))
-}
-
-/// The lag at each reported offset.
-pub(super) fn lags(pages: &Pages, reports: &Reports) -> Vec<GroupLag> {
-    let mut committed = Vec::new();
-    for (id, group) in reported(reports) {
-        for (topic, offsets) in &group.committed {
-            committed.extend(offsets.iter().map(|&(topic_id, partition, offset)| Committed {
-                group: id.into(),
-                topic: topic.clone(),
-                topic_id,
-                partition,
-                offset,
-            }));
+/// The lag at each reported offset, in pages of whole groups that are sorted by group and topic.
+pub(super) fn lags(pages: &Pages, reports: &Reports) -> impl Iterator<Item = Vec<GroupLag>> {
+    let (mut groups, mut measurement) = (reported(reports).into_iter(), begin_measurement(pages, reports));
+    std::iter::from_fn(move || {
+        let mut page = Vec::new();
+        while page.len() < PAGE_OFFSETS
+            && let Some((id, report)) = groups.next()
+        {
+            let group = Arc::<str>::from(id);
+            for (topic, offsets) in &report.committed {
+                let topic = Arc::<str>::from(&**topic);
+                page.extend(offsets.iter().map(|&(topic_id, partition, offset)| Committed {
+                    group: Arc::clone(&group),
+                    topic: Arc::clone(&topic),
+                    topic_id,
+                    partition,
+                    offset,
+                }));
+            }
         }
-    }
-    measure(pages, reports, committed)
+        (!page.is_empty()).then(|| measurement.measure(page))
+    })
 }
 
 /// The facts for the rule of `cluster status` about groups that will lose records. The reports must cover the topics.
@@ -163,10 +170,7 @@ fn add(row: &mut GroupRow, position: &Position) {
     row.kept_seconds = [row.kept_seconds, position.kept_seconds].into_iter().flatten().reduce(f64::min);
 }
 
-fn missing_lags<'a>(reports: &Reports, positions: impl Iterator<Item = &'a Position>) -> Vec<Missing> {
-    let unknown = positions.filter(|position| position.lag.is_none());
-    let unknown: BTreeSet<(&str, i32)> =
-        unknown.map(|position| (position.topic.as_str(), position.partition)).collect();
+fn missing_lags<'a>(reports: &Reports, unknown: impl Iterator<Item = (&'a str, i32)>) -> Vec<Missing> {
     let mut gaps = Gaps::default();
     for (topic, partition) in unknown {
         reports.image.topic(topic).into_iter().for_each(|topic| gaps.add(topic, partition));
@@ -183,53 +187,53 @@ fn uncommitted(pages: &Pages, reports: &Reports, group: &GroupReport, positions:
     for (topic, partitions) in topics.filter(|(topic, _)| pages.sees_topic(topic)) {
         // Nothing follows the largest offset, so the leader reports only the end.
         assigned.extend(partitions.iter().filter(|index| known.insert((topic, **index))).map(|index| Committed {
-            group: Box::default(),
+            group: Arc::default(),
             topic: topic.as_str().into(),
             topic_id: Uuid::ZERO,
             partition: PartitionIndex(*index),
             offset: Offset(i64::MAX),
         }));
     }
-    let ends = as_positions(reports, &measure(pages, reports, assigned)).into_iter();
-    ends.map(|(_, position)| Position { committed: None, age_seconds: None, ..position }).collect()
+    let ends = self::positions(reports, &begin_measurement(pages, reports).measure(assigned)).into_iter();
+    ends.map(|position| Position { committed: None, age_seconds: None, ..position }).collect()
 }
 
-fn measure(pages: &Pages, reports: &Reports, committed: Vec<Committed>) -> Vec<GroupLag> {
-    if committed.is_empty() {
-        return Vec::new();
-    }
-    let unreachable: Vec<_> = reports.unreachable().map(|(node, _)| node).collect();
-    pages.broker.lag.report_without(committed, &unreachable).lags
+fn begin_measurement<'a>(pages: &'a Pages, reports: &Reports) -> Measurement<'a> {
+    pages.broker.lag.begin(reports.unreachable().map(|(node, _)| node).collect())
 }
 
-fn as_positions(reports: &Reports, lags: &[GroupLag]) -> Vec<(String, Position)> {
-    let mut rates = HashMap::<&str, f64>::new();
+/// Bytes produced to each topic (per second).
+fn rates(reports: &Reports) -> HashMap<&str, f64> {
+    let mut rates = HashMap::new();
     for (topic, reported) in reports.reports.values().flat_map(|report| &report.topic_rates) {
-        *rates.entry(topic).or_default() += reported.bytes_in;
+        *rates.entry(topic.as_str()).or_default() += reported.bytes_in;
     }
-    let position = |lag: &GroupLag| {
-        let partition = lag.partition?;
-        // Brokers measure topics, so each partition is assumed to get an equal share.
-        let partitions = reports.image.topic(&lag.topic)?.partition_count().max(1) as f64;
-        let rate = rates.get(&*lag.topic).map_or(0.0, |rate| rate / partitions);
-        let backlog = lag.backlog.unwrap_or_default();
-        let until_full = backlog.margin_bytes.filter(|_| rate > 0.0).map(|bytes| bytes as f64 / rate);
-        let position = Position {
-            topic: lag.topic.to_string(),
-            partition,
-            committed: Some(lag.committed),
-            end: lag.backlog.map(|known| known.high_watermark.get()),
-            lag: lag.backlog.map(|known| known.lag),
-            lost: backlog.lost,
-            age_seconds: backlog.age_seconds,
-            kept_seconds: [backlog.margin_seconds, until_full].into_iter().flatten().reduce(f64::min),
-            open_transaction: backlog.open_transaction.map(|open| OpenTransaction {
-                producer_id: open.producer_id,
-                start_offset: open.start_offset.get(),
-                age_seconds: open.age_seconds,
-            }),
-        };
-        Some((lag.group.to_string(), position))
-    };
-    lags.iter().filter_map(position).collect()
+    rates
+}
+
+fn positions(reports: &Reports, lags: &[GroupLag]) -> Vec<Position> {
+    let rates = rates(reports);
+    lags.iter().filter_map(|lag| position(reports, &rates, lag)).collect()
+}
+
+fn position(reports: &Reports, rates: &HashMap<&str, f64>, lag: &GroupLag) -> Option<Position> {
+    // Brokers measure topics, so each partition is assumed to get an equal share.
+    let partitions = reports.image.topic(&lag.topic)?.partition_count().max(1) as f64;
+    let rate = rates.get(&*lag.topic).map_or(0.0, |rate| rate / partitions);
+    let backlog = lag.backlog.unwrap_or_default();
+    Some(Position {
+        topic: lag.topic.to_string(),
+        partition: lag.partition?,
+        committed: Some(lag.committed),
+        end: lag.backlog.map(|known| known.high_watermark.get()),
+        lag: lag.backlog.map(|known| known.lag),
+        lost: backlog.lost,
+        age_seconds: backlog.age_seconds,
+        kept_seconds: backlog.kept_seconds(rate),
+        open_transaction: backlog.open_transaction.map(|open| OpenTransaction {
+            producer_id: open.producer_id,
+            start_offset: open.start_offset.get(),
+            age_seconds: open.age_seconds,
+        }),
+    })
 }

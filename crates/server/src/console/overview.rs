@@ -11,7 +11,6 @@ use stream_types::{ErrorCode, NodeId};
 use super::cluster::{self, DescribedQuorum};
 use super::gather::Reports;
 use super::{Pages, groups, topics};
-use crate::lag::GroupLag;
 use crate::reports::{GroupScope, Query, Rates, TopicScope};
 
 pub(super) fn overview(pages: &Pages) -> Overview {
@@ -19,9 +18,9 @@ pub(super) fn overview(pages: &Pages) -> Overview {
     let query = Query { topics, groups, status: true, findings: true, ..Query::default() };
     let (reports, described) = cluster::gather_with_quorum(pages, &query);
     let (image, quorum) = (&reports.image, cluster::quorum(&pages.broker, &described));
-    let lags = groups::lags(pages, &reports);
-    let groups = groups::rows_of(&reports, &lags);
-    let (diagnoses, notes) = facts(pages, &reports, described, &lags).diagnose();
+    let mut unread = Vec::new();
+    let groups = groups::rows_of(pages, &reports, |lags| unread.extend(groups::unread(pages, &reports, lags)));
+    let (diagnoses, notes) = facts(pages, &reports, described, unread).diagnose();
     let causes = diagnoses.into_iter().map(|found| Cause {
         kind: found.kind,
         name: found.name,
@@ -62,7 +61,7 @@ pub(super) fn overview(pages: &Pages) -> Overview {
 }
 
 /// What `cluster status` would collect, limited to what the user may see.
-fn facts(pages: &Pages, reports: &Reports, quorum: DescribedQuorum, lags: &[GroupLag]) -> ClusterFacts {
+fn facts(pages: &Pages, reports: &Reports, quorum: DescribedQuorum, unread: Vec<stream_cli::Unread>) -> ClusterFacts {
     let image = &reports.image;
     let [brokers, fenced_brokers] = [false, true].map(|fenced| {
         let listed = image.brokers().filter(|known| known.fenced == fenced);
@@ -110,7 +109,7 @@ fn facts(pages: &Pages, reports: &Reports, quorum: DescribedQuorum, lags: &[Grou
         quorum,
         log_dirs,
         findings,
-        unread: groups::unread(pages, reports, lags),
+        unread,
     }
 }
 

@@ -1,7 +1,6 @@
 //! Topics: their metadata, and what the leader of each partition reports.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 use stream_http::console::{InvalidRecord, Log, Missing, Partial, Partition, Reader, Setting, Topic, TopicRow};
 use stream_metadata::config_def::{self, ConfigEntry, ConfigSource};
@@ -176,14 +175,15 @@ fn setting(entry: ConfigEntry) -> Setting {
 
 /// The reported groups, the largest lag first.
 fn readers(pages: &Pages, reports: &Reports) -> Vec<Reader> {
-    let mut readers = BTreeMap::<String, Reader>::new();
-    for (group, position) in groups::positions(pages, reports) {
-        let reader = readers.entry(group.clone()).or_insert_with(|| Reader { group, ..Reader::default() });
-        reader.partitions += 1;
-        reader.unknown_partitions += usize::from(position.lag.is_none());
-        reader.lag = reader.lag.saturating_add(position.lag.unwrap_or(0));
+    let mut readers = Vec::new();
+    for lags in groups::lags(pages, reports) {
+        readers.extend(lags.chunk_by(|one, next| one.group == next.group).map(|lags| Reader {
+            group: lags[0].group.to_string(),
+            partitions: lags.len(),
+            unknown_partitions: lags.iter().filter(|lag| lag.backlog.is_none()).count(),
+            lag: lags.iter().filter_map(|lag| lag.backlog).fold(0, |sum, backlog| backlog.lag.saturating_add(sum)),
+        }));
     }
-    let mut readers: Vec<Reader> = readers.into_values().collect();
     readers.sort_by_key(|reader| Reverse(reader.lag));
     readers
 }

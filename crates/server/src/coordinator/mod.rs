@@ -8,6 +8,7 @@
 
 mod begin_anew;
 mod census;
+mod committed;
 mod group_metadata;
 mod groups;
 mod mailbox;
@@ -33,7 +34,8 @@ use crate::tasks;
 use mailbox::{Mailbox, Refusal};
 use owner::{Callback, Event, Owner};
 
-pub(crate) use census::{Census, Committed};
+pub(crate) use census::Census;
+pub(crate) use committed::{Committed, PAGE_OFFSETS};
 pub(crate) use group_metadata::GroupMetadata;
 pub(crate) use groups::GroupCoordinator;
 pub(crate) use owner::Outgoing;
@@ -160,6 +162,19 @@ impl<K: Kind> Coordinator<K> {
         let results: Vec<_> = self.owners.iter().map(ask).collect();
         // An owner that ended with the broker has no shards any more.
         results.into_iter().filter_map(|result| result.blocking_recv().ok()).collect()
+    }
+
+    /// Has the owner of `shard` call `look` with its machine; `None` if that does not serve. Blocks: not for tasks.
+    fn inspect_shard<T: Send + 'static>(
+        &self,
+        shard: i32,
+        look: impl FnOnce(&K::Machine) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (to, result) = oneshot::channel();
+        // The caller may have given up.
+        let callback = move |shards: &Shards<K::Machine>| drop(to.send(shards.machine_of(shard).map(look)));
+        self.owner(shard).post(Event::Inspect(Callback(Box::new(callback))));
+        result.blocking_recv().ok().flatten()
     }
 
     fn submit_to(&self, shard: i32, command: K::Command) -> PendingReply<K::Reply> {

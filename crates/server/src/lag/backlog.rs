@@ -11,14 +11,14 @@ use stream_log::{Kept, ReadError};
 use stream_metadata::{MetadataImage, config_def};
 use stream_types::lag::GroupOffsets;
 use stream_types::limits::OPEN_TRANSACTION_REPORT_MILLIS;
-use stream_types::{Offset, PartitionIndex, Uuid, WallMillis};
+use stream_types::{Monotonic, Offset, PartitionIndex, Uuid, WallMillis};
 
 use super::Lag;
 use super::tiered::{self, Oldest};
 use super::unread::Unread;
 use crate::context::Context;
 
-/// How long one call reads from the page cache. The smallest lags then wait for a later call.
+/// How long one measurement reads from the page cache. The smallest lags of a page, and further pages, then wait for a later one.
 const READING_MAX: Duration = Duration::from_secs(1);
 
 /// A committed offset. Sent between nodes.
@@ -60,6 +60,12 @@ pub(crate) struct OpenTransaction {
 }
 
 impl Backlog {
+    /// Time until retention deletes the oldest unread record, if the partition keeps growing by this many bytes per second.
+    pub(crate) fn kept_seconds(self, rate: f64) -> Option<f64> {
+        let until_full = self.margin_bytes.filter(|_| rate > 0.0).map(|bytes| bytes as f64 / rate);
+        self.margin_seconds.into_iter().chain(until_full).reduce(f64::min)
+    }
+
     /// Of two partitions together. A sum or maximum is unknown if a part is.
     pub(crate) fn combine(self, other: Backlog) -> Backlog {
         Backlog {
@@ -75,7 +81,7 @@ impl Backlog {
 
 /// The backlog at each position; `None` where this broker has no online replica. Waits for no disk, and only briefly for the
 /// object store.
-pub(super) fn measure(lag: &Lag, positions: &[Position]) -> Vec<Option<Backlog>> {
+pub(super) fn measure(lag: &Lag, positions: &[Position], started: Monotonic) -> Vec<Option<Backlog>> {
     let context = &*lag.context;
     let (image, now) = (context.image(), context.clock.now());
     lag.unread.expire(now.monotonic);
@@ -83,12 +89,17 @@ pub(super) fn measure(lag: &Lag, positions: &[Position]) -> Vec<Option<Backlog>>
     let mut held: Vec<(usize, (Backlog, Unread))> = held.collect();
     held.sort_by_key(|(_, (backlog, _))| Reverse(backlog.lag));
     let (mut backlogs, mut cold, mut retentions) = (vec![None; positions.len()], Vec::new(), HashMap::new());
-    let oldest = tiered::oldest(lag, &image, held.iter_mut().map(|(_, (_, unread))| unread).collect());
+    let oldest = tiered::oldest(
+        lag,
+        &image,
+        now.monotonic.since(started),
+        held.iter_mut().map(|(_, (_, unread))| unread).collect(),
+    );
     let age = |timestamp: Option<i64>| timestamp.map(|written| seconds_between(written, now.wall.0).max(0.0));
     for ((index, (mut backlog, unread)), oldest) in held.into_iter().zip(oldest) {
         let retention = retentions.entry(unread.reader.topic_id());
         let retention = *retention.or_insert_with_key(|topic_id| Retention::of(context, &image, *topic_id));
-        let may_read = context.clock.monotonic().since(now.monotonic) < READING_MAX;
+        let may_read = context.clock.monotonic().since(started) < READING_MAX;
         if let Oldest::Remote { timestamp, kept } = oldest {
             backlog.age_seconds = age(timestamp);
             retention.set_margins(&mut backlog, kept, now.wall);

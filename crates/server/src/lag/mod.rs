@@ -2,6 +2,7 @@
 //!
 //! - Only its coordinator reports a group, so every committed partition has one series in the cluster.
 //! - The numbers come from the partition's leader. A follower may be behind, and would report too little.
+//! - All offsets are measured a page at a time, so that memory does not grow with their number.
 //! - Without a response from the leader the lag is unknown, and so is every total that would include it.
 
 mod backlog;
@@ -9,13 +10,12 @@ mod remote;
 mod tiered;
 mod unread;
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use stream_metadata::MetadataImage;
-use stream_types::NodeId;
+use stream_types::{Monotonic, NodeId};
 
 use crate::context::Context;
 use crate::coordinator::Committed;
@@ -26,9 +26,11 @@ use unread::UnreadRecords;
 pub(crate) use backlog::{Backlog, Position, Retention};
 pub(crate) use remote::BacklogsRequest;
 
-/// Together well below Prometheus' default scrape timeout of 10 seconds.
+/// With `WAITED_MAX`, these stay within Prometheus' default scrape timeout of 10 seconds.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(3);
 const FOLLOWER_WAIT_MAX: Duration = Duration::from_secs(2);
+/// One measurement calls no other broker once it has waited this long for them.
+const WAITED_MAX: Duration = Duration::from_secs(5);
 
 /// Measures backlogs, on this broker and on the others.
 #[derive(Debug)]
@@ -41,8 +43,8 @@ pub(crate) struct Lag {
 /// How far a group is behind in one partition.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct GroupLag {
-    pub(crate) group: Box<str>,
-    pub(crate) topic: Box<str>,
+    pub(crate) group: Arc<str>,
+    pub(crate) topic: Arc<str>,
     /// `None` where a topic's partitions are taken together.
     pub(crate) partition: Option<i32>,
     /// The first offset that the group has not committed as read.
@@ -51,11 +53,12 @@ pub(crate) struct GroupLag {
     pub(crate) backlog: Option<Backlog>,
 }
 
-/// The result of [`Lag::report`].
+/// One scrape or page. What it learns from some offsets, such as an unreachable broker, holds for the next.
 #[derive(Debug)]
-pub(crate) struct Report {
-    /// The largest lag first.
-    pub(crate) lags: Vec<GroupLag>,
+pub(crate) struct Measurement<'a> {
+    lag: &'a Lag,
+    started: Monotonic,
+    unreachable: Vec<NodeId>,
     /// Time spent waiting for other brokers.
     pub(crate) waited: Duration,
 }
@@ -65,14 +68,16 @@ impl Lag {
         Lag { context, store, unread: Arc::default() }
     }
 
-    /// The lag at each committed offset. Waits for other brokers and for no disk. Blocks: not for tasks.
-    pub(crate) fn report(&self, committed: Vec<Committed>) -> Report {
-        self.report_without(committed, &[])
+    /// Begins a measurement that does not wait for the `unreachable` brokers.
+    pub(crate) fn begin(&self, unreachable: Vec<NodeId>) -> Measurement<'_> {
+        Measurement { lag: self, started: self.context.clock.monotonic(), unreachable, waited: Duration::ZERO }
     }
+}
 
-    /// As [`Lag::report`], without waiting for brokers that are known to be `unreachable`.
-    pub(crate) fn report_without(&self, committed: Vec<Committed>, unreachable: &[NodeId]) -> Report {
-        let image = self.context.image();
+impl Measurement<'_> {
+    /// The lag at each committed offset, in their order. Waits for other brokers and for no disk. Blocks: not for tasks.
+    pub(crate) fn measure(&mut self, committed: Vec<Committed>) -> Vec<GroupLag> {
+        let image = self.lag.context.image();
         let (mut requests, mut rows) = (Requests::new(), Vec::new());
         for Committed { group, topic, topic_id, partition, offset } in committed {
             // The offset may belong to a deleted topic of the same name.
@@ -81,15 +86,15 @@ impl Lag {
             };
             let Some(assigned) = known.partition(partition) else { continue };
             let position = Position { topic_id: known.id, partition, offset };
-            if let Some(leader) = assigned.leader.filter(|leader| !unreachable.contains(leader)) {
+            if let Some(leader) = assigned.leader {
                 requests.entry(leader).or_default().insert(position);
             }
             rows.push((group, topic, position));
         }
-        let (found, mut waited) = self.collect(requests, LEADER_WAIT_MAX);
+        let found = self.collect(requests, LEADER_WAIT_MAX);
         let mut backlogs: HashMap<Position, Backlog> =
             found.into_iter().filter(|(_, backlog)| backlog.is_leader).collect();
-        waited += self.confirm_losses(&image, &mut backlogs, unreachable);
+        self.confirm_losses(&image, &mut backlogs);
         let lags = rows.into_iter().map(|(group, topic, position)| GroupLag {
             group,
             topic,
@@ -97,30 +102,20 @@ impl Lag {
             committed: position.offset.get(),
             backlog: backlogs.get(&position).copied(),
         });
-        Report { lags: largest_first(lags.collect()), waited }
+        lags.collect()
     }
 
     /// A leader that got its replica after a deletion does not know which deleted offsets had no record. An older replica does.
-    fn confirm_losses(
-        &self,
-        image: &MetadataImage,
-        backlogs: &mut HashMap<Position, Backlog>,
-        unreachable: &[NodeId],
-    ) -> Duration {
+    fn confirm_losses(&mut self, image: &MetadataImage, backlogs: &mut HashMap<Position, Backlog>) {
         let mut requests = Requests::new();
         for (position, _) in backlogs.iter().filter(|(_, backlog)| backlog.lost > Some(0)) {
             let topic = image.topics().by_id(position.topic_id);
             let Some(partition) = topic.and_then(|topic| topic.partition(position.partition)) else { continue };
-            for follower in partition
-                .isr
-                .iter()
-                .filter(|replica| Some(**replica) != partition.leader && !unreachable.contains(replica))
-            {
+            for follower in partition.isr.iter().filter(|replica| Some(**replica) != partition.leader) {
                 requests.entry(*follower).or_default().insert(*position);
             }
         }
-        let (found, waited) = self.collect(requests, FOLLOWER_WAIT_MAX);
-        for (position, follower) in found {
+        for (position, follower) in self.collect(requests, FOLLOWER_WAIT_MAX) {
             if let Some(leader) = backlogs.get_mut(&position)
                 && follower.log_start >= leader.log_start
                 && follower.lost.is_some()
@@ -128,16 +123,15 @@ impl Lag {
                 leader.lost = leader.lost.min(follower.lost);
             }
         }
-        waited
     }
 }
 
 /// The total of each group.
-pub(crate) fn by_group(lags: &[GroupLag]) -> BTreeMap<&str, Option<Backlog>> {
-    totals(lags, |lag| &*lag.group)
+pub(crate) fn by_group(lags: &[GroupLag]) -> BTreeMap<Arc<str>, Option<Backlog>> {
+    totals(lags, |lag| Arc::clone(&lag.group))
 }
 
-/// The total of each group in each topic, the largest lag first.
+/// The total of each group in each topic.
 pub(crate) fn by_topic(lags: &[GroupLag]) -> Vec<GroupLag> {
     let topics = totals(lags, |lag| (&lag.group, &lag.topic)).into_iter().map(|((group, topic), backlog)| GroupLag {
         group: group.clone(),
@@ -146,7 +140,7 @@ pub(crate) fn by_topic(lags: &[GroupLag]) -> Vec<GroupLag> {
         committed: 0,
         backlog,
     });
-    largest_first(topics.collect())
+    topics.collect()
 }
 
 fn totals<'a, K: Ord>(lags: &'a [GroupLag], key: impl Fn(&'a GroupLag) -> K) -> BTreeMap<K, Option<Backlog>> {
@@ -157,12 +151,6 @@ fn totals<'a, K: Ord>(lags: &'a [GroupLag], key: impl Fn(&'a GroupLag) -> K) -> 
         totals.entry(key(lag)).and_modify(add).or_insert(lag.backlog);
     }
     totals
-}
-
-fn largest_first(mut lags: Vec<GroupLag>) -> Vec<GroupLag> {
-    let size = |lag: &GroupLag| Reverse(lag.backlog.map(|backlog| backlog.lag));
-    lags.sort_by(|a, b| (size(a), &a.group, &a.topic, a.partition).cmp(&(size(b), &b.group, &b.topic, b.partition)));
-    lags
 }
 
 #[cfg(test)]

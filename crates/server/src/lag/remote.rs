@@ -9,8 +9,8 @@ use stream_types::{ErrorCode, NodeId};
 use stream_wire::node_message::MessageKind;
 use tokio::runtime::Handle;
 
-use super::Lag;
 use super::backlog::{Backlog, Position, measure};
+use super::{Lag, Measurement, WAITED_MAX};
 
 const POSITIONS_MAX: usize = 10_000;
 
@@ -28,45 +28,50 @@ impl NodeRequest for BacklogsRequest {
     type Response = Vec<Option<Backlog>>;
 }
 
-impl Lag {
-    /// The backlogs that brokers reported, and how long this thread waited for other brokers. Blocks for at most `timeout`.
-    pub(super) fn collect(&self, mut requests: Requests, timeout: Duration) -> (Vec<(Position, Backlog)>, Duration) {
-        let local = Vec::from_iter(requests.remove(&self.context.node_id()).unwrap_or_default());
+impl Measurement<'_> {
+    /// The backlogs that brokers reported. Blocks for at most `timeout`.
+    pub(super) fn collect(&mut self, mut requests: Requests, timeout: Duration) -> Vec<(Position, Backlog)> {
+        let (lag, context) = (self.lag, &self.lag.context);
+        let local = Vec::from_iter(requests.remove(&context.node_id()).unwrap_or_default());
+        requests.retain(|node, _| !self.unreachable.contains(node) && self.waited < WAITED_MAX);
         let mut calls = Vec::new();
         for (node, positions) in requests {
             calls.extend(
                 Vec::from_iter(positions).chunks(POSITIONS_MAX).map(|chunk| (node, BacklogsRequest(chunk.to_vec()))),
             );
         }
-        let responses = self.context.router.call_all(Route { lane: Lane::Lag, timeout }, calls);
+        let nodes: Vec<NodeId> = calls.iter().map(|(node, _)| *node).collect();
+        let responses = context.router.call_all(Route { lane: Lane::Lag, timeout }, calls);
         let mut found = Vec::new();
         let mut add = |positions: &[Position], backlogs: Vec<Option<Backlog>>| {
             found.extend(positions.iter().zip(backlogs).filter_map(|(position, backlog)| Some((*position, backlog?))));
         };
-        add(&local, measure(self, &local));
-        let started = self.context.clock.monotonic();
+        add(&local, measure(lag, &local, self.started));
+        let started = context.clock.monotonic();
         let responses = Handle::current().block_on(responses);
-        let waited = self.context.clock.monotonic().since(started);
-        for (BacklogsRequest(positions), response) in responses {
+        self.waited += context.clock.monotonic().since(started);
+        for (node, (BacklogsRequest(positions), response)) in nodes.into_iter().zip(responses) {
             match response {
                 Ok(backlogs) => add(&positions, backlogs),
                 // Until that broker is upgraded, a local replica stands in for it, as in its release.
                 Err(CallError::Unsupported) => {
-                    let mut backlogs = measure(self, &positions);
+                    let mut backlogs = measure(lag, &positions, self.started);
                     backlogs.iter_mut().flatten().for_each(|backlog| backlog.is_leader = true);
                     add(&positions, backlogs);
                 }
-                Err(_) => {}
+                Err(_) => self.unreachable.push(node),
             }
         }
-        (found, waited)
+        found
     }
+}
 
+impl Lag {
     /// Serves another broker's request. Reads the page cache: not for threads that poll sockets.
     pub(crate) fn serve(&self, request: &BacklogsRequest) -> Result<Vec<Option<Backlog>>, ErrorCode> {
         if request.0.len() > POSITIONS_MAX {
             return Err(ErrorCode::InvalidRequest);
         }
-        Ok(measure(self, &request.0))
+        Ok(measure(self, &request.0, self.context.clock.monotonic()))
     }
 }

@@ -23,8 +23,9 @@ pub(super) enum Oldest {
     Unknown,
 }
 
-/// One result for each backlog. Where the store has only markers left, the backlog's start moves past them.
-pub(super) fn oldest(lag: &Lag, image: &MetadataImage, mut unread: Vec<&mut Unread>) -> Vec<Oldest> {
+/// One result for each backlog. Where the store has only markers left, the backlog's start moves past them. `elapsed` is
+/// what the measurement has taken so far.
+pub(super) fn oldest(lag: &Lag, image: &MetadataImage, elapsed: Duration, mut unread: Vec<&mut Unread>) -> Vec<Oldest> {
     let mut oldest = vec![Oldest::Local; unread.len()];
     let Some(reader) = lag.store.remote_reads.reader() else { return oldest };
     let (mut indexes, mut positions) = (Vec::new(), Vec::new());
@@ -43,7 +44,7 @@ pub(super) fn oldest(lag: &Lag, image: &MetadataImage, mut unread: Vec<&mut Unre
     if positions.is_empty() {
         return oldest;
     }
-    let backlogs = reader.backlogs(&positions, WAIT_MAX);
+    let backlogs = reader.backlogs(&positions, WAIT_MAX.saturating_sub(elapsed));
     for ((index, (source, _)), backlog) in indexes.into_iter().zip(&positions).zip(backlogs) {
         match backlog {
             Some(RemoteBacklog::Record { timestamp, retention_timestamp, bytes_after }) => {

@@ -2,7 +2,7 @@
 
 use stream_capture::Stats;
 
-use super::families::{Families, Kind, to_text};
+use super::families::{Families, Kind};
 use super::process;
 
 /// Where capture is off, the families have no samples.
@@ -39,5 +39,5 @@ pub(crate) fn process_text(stats: &Stats) -> String {
     let mut families = Families::default();
     write(&mut families, Some(stats));
     process::write(&mut families);
-    to_text(&families.into_vec())
+    families.into_text()
 }

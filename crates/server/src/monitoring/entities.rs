@@ -2,16 +2,14 @@
 //! much of it.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::families::{Families, Family, Kind};
-
 use super::scrape::{ClusterState, PartitionState};
 use super::series::Series;
 use super::state::partitions_by_topic;
 use crate::config::MetricsSettings;
 use crate::health::open_transactions::Blocker;
-use crate::lag::{self, Backlog, GroupLag};
 use crate::telemetry::metrics::{Metrics, RateValues, TrafficCount};
 
 pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterState, settings: MetricsSettings) {
@@ -22,12 +20,11 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
         false => Cow::Owned(partitions_by_topic(&state.partitions)),
     };
     write_partitions(&mut series, &partitions);
-    let lags = match settings.partition_labels {
-        true => Cow::Borrowed(&state.group_lags),
-        false => Cow::Owned(lag::by_topic(&state.group_lags)),
-    };
-    write_lags(&mut series, &lags);
-    write_groups(&mut series, state);
+    state.group_lags.write(&mut series);
+    let family = ("kafka_groups", Kind::Gauge, "Groups that this broker coordinates, by state.");
+    series.family(family, state.groups.iter(), |family, (state, count)| {
+        family.integer(&[("state", state)], *count as u64);
+    });
     state.tiering.write(&mut series);
     super::archive::write(&mut series, &state.archives);
     let mut topics = BTreeSet::new();
@@ -99,52 +96,5 @@ fn write_open_transactions(series: &mut Series<'_>, blockers: &[&Blocker]) {
     let help = "Producer id of the oldest open transaction.";
     family("hanzo_open_transaction_producer_id", help, |family, labels, open| {
         family.signed(labels, open.producer_id.0)
-    });
-}
-
-fn write_lags(series: &mut Series<'_>, lags: &[GroupLag]) {
-    let mut family = |name, help, value: fn(Backlog) -> Option<f64>| {
-        let known = lags.iter().filter_map(|lag| Some((lag, value(lag.backlog?)?)));
-        series.family((name, Kind::Gauge, help), known, |family, (lag, value)| write_lag(family, lag, value));
-    };
-    let help = "Consumer lag: offsets in the log after the group's committed offset.";
-    family("kafka_consumer_group_lag", help, |lag| Some(lag.lag as f64));
-    let help = "Age of the oldest record that the group has not consumed; 0 without lag (seconds).";
-    family("kafka_consumer_group_lag_seconds", help, |lag| lag.age_seconds);
-    let help = "Records that were deleted before the group had read them.";
-    family("kafka_consumer_group_lost_records", help, |lag| lag.lost.map(|lost| lost as f64));
-    let help = "Time until retention.ms may delete what the group has not read (seconds).";
-    family("kafka_consumer_group_retention_margin_seconds", help, |lag| lag.margin_seconds);
-    let help = "Bytes that may be appended until retention.bytes deletes what the group has not read.";
-    family("kafka_consumer_group_retention_margin_bytes", help, |lag| lag.margin_bytes.map(|bytes| bytes as f64));
-}
-
-fn write_lag(family: &mut Family<'_>, lag: &GroupLag, value: f64) {
-    let number = lag.partition.map(|partition| partition.to_string());
-    match &number {
-        Some(number) => {
-            family.sample(&[("group", &lag.group), ("topic", &lag.topic), ("partition", number)], value);
-        }
-        None => family.sample(&[("group", &lag.group), ("topic", &lag.topic)], value),
-    }
-}
-
-fn write_groups(series: &mut Series<'_>, state: &ClusterState) {
-    let mut unknown = BTreeMap::<&str, u64>::new();
-    for lag in state.group_lags.iter().filter(|lag| lag.backlog.is_none()) {
-        *unknown.entry(&lag.group).or_default() += 1;
-    }
-    let help = "Partitions in which the group's lag is unknown, because no leader responded.";
-    let family = ("hanzo_consumer_group_unknown_partitions", Kind::Gauge, help);
-    series.family(family, unknown.into_iter(), |family, (group, count)| family.integer(&[("group", group)], count));
-    let totals = lag::by_group(&state.group_lags).into_iter();
-    let mut by_group: Vec<(&str, u64)> = totals.filter_map(|(group, total)| Some((group, total?.lag))).collect();
-    // The largest first, as above.
-    by_group.sort_by_key(|(_, lag)| std::cmp::Reverse(*lag));
-    let family = ("kafka_consumer_lag", Kind::Gauge, "The group's total lag across its partitions.");
-    series.family(family, by_group.into_iter(), |family, (group, lag)| family.integer(&[("group", group)], lag));
-    let family = ("kafka_groups", Kind::Gauge, "Groups that this broker coordinates, by state.");
-    series.family(family, state.groups.iter(), |family, (state, count)| {
-        family.integer(&[("state", state)], *count as u64);
     });
 }

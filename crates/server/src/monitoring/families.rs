@@ -17,24 +17,31 @@ pub(super) enum Kind {
     Histogram,
 }
 
-/// Families under construction, in the order in which they are told.
+/// Samples are encoded in batches of this many, because a sample takes ten times the memory of its text.
+const BATCH_SAMPLES: usize = 256;
+
+/// The text of a scrape, in Prometheus' format (version 0.0.4).
 #[derive(Debug, Default)]
 pub(super) struct Families {
-    families: Vec<MetricFamily>,
+    text: String,
+    /// The last family, with the samples that are not in the text yet.
+    batch: MetricFamily,
 }
 
 impl Families {
     /// Begins a family. `name` is a metric name and `help` one sentence.
     pub(super) fn family(&mut self, name: &'static str, kind: Kind, help: &'static str) -> Family<'_> {
-        let mut family = MetricFamily::default();
+        self.flush();
+        let family = &mut self.batch;
         family.set_name(name.to_owned());
-        family.set_help(help.to_owned());
         family.set_field_type(match kind {
             Kind::Counter => MetricType::COUNTER,
             Kind::Gauge => MetricType::GAUGE,
             Kind::Histogram => MetricType::HISTOGRAM,
         });
-        Family { kind, samples: self.families.push_mut(family).mut_metric() }
+        // Written even without samples, so that people find the name before there is something to count.
+        let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {}", format!("{kind:?}").to_lowercase());
+        Family { kind, families: self }
     }
 
     /// A counter of one sample.
@@ -47,9 +54,28 @@ impl Families {
         self.family(name, Kind::Gauge, help).sample(&[], value);
     }
 
-    /// All of them.
-    pub(super) fn into_vec(self) -> Vec<MetricFamily> {
-        self.families
+    pub(super) fn into_text(mut self) -> String {
+        self.flush();
+        self.text
+    }
+
+    fn push(&mut self, sample: Metric) {
+        self.batch.mut_metric().push(sample);
+        if self.batch.get_metric().len() >= BATCH_SAMPLES {
+            self.flush();
+        }
+    }
+
+    fn flush(&mut self) {
+        if self.batch.get_metric().is_empty() {
+            return;
+        }
+        match TextEncoder::new().encode_to_string(std::slice::from_ref(&self.batch)) {
+            // Its first line repeats the type.
+            Ok(text) => self.text.push_str(text.split_once('\n').map_or("", |(_, samples)| samples)),
+            Err(error) => tracing::error!("the metric {} could not be written: {error}", self.batch.name()),
+        }
+        self.batch.mut_metric().clear();
     }
 }
 
@@ -57,7 +83,7 @@ impl Families {
 #[derive(Debug)]
 pub(super) struct Family<'a> {
     kind: Kind,
-    samples: &'a mut Vec<Metric>,
+    families: &'a mut Families,
 }
 
 impl Family<'_> {
@@ -73,7 +99,7 @@ impl Family<'_> {
             gauge.set_value(value);
             sample.set_gauge(gauge);
         }
-        self.samples.push(sample);
+        self.families.push(sample);
     }
 
     /// A whole number with its labels.
@@ -103,7 +129,7 @@ impl Family<'_> {
         histogram.set_sample_sum(sum);
         let mut sample = Metric::from_label(pairs(labels));
         sample.set_histogram(histogram);
-        self.samples.push(sample);
+        self.families.push(sample);
     }
 }
 
@@ -134,21 +160,6 @@ fn printable(value: &str) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
-/// What a scrape is answered: Prometheus' text format (version 0.0.4).
-pub(super) fn to_text(families: &[MetricFamily]) -> String {
-    let mut text = String::new();
-    for family in families {
-        if family.get_metric().is_empty() {
-            // The encoder refuses these. Their names are told all the same, so that people find them before there is something to count.
-            let kind = format!("{:?}", family.get_field_type()).to_lowercase();
-            let _ = writeln!(text, "# HELP {0} {1}\n# TYPE {0} {kind}", family.name(), family.help());
-        } else if let Err(error) = TextEncoder::new().encode_utf8(std::slice::from_ref(family), &mut text) {
-            tracing::error!("the metric {} could not be written: {error}", family.name());
-        }
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -162,7 +173,7 @@ mod tests {
         family.signed(&[], -1);
         families.family("c", Kind::Gauge, "Nothing yet.");
         assert_eq!(
-            to_text(&families.into_vec()),
+            families.into_text(),
             "# HELP a_total Things.\n# TYPE a_total counter\na_total 3\n\
              # HELP b Levels.\n# TYPE b gauge\n\
              b{group=\"a\\\"b\\\\c\\nd\\\\u{1b}\",topic=\"é\"} 0.5\nb -1\n\
@@ -176,6 +187,6 @@ mod tests {
         families.family("h", Kind::Histogram, "Times.").histogram(&[("api", "Fetch")], &[0.001, 1.0], &[2, 0, 1], 3.5);
         let expected = "h_bucket{api=\"Fetch\",le=\"0.001\"} 2\nh_bucket{api=\"Fetch\",le=\"1\"} 2\n\
                         h_bucket{api=\"Fetch\",le=\"+Inf\"} 3\nh_sum{api=\"Fetch\"} 3.5\nh_count{api=\"Fetch\"} 3\n";
-        assert!(to_text(&families.into_vec()).ends_with(expected));
+        assert!(families.into_text().ends_with(expected));
     }
 }

@@ -7,13 +7,12 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use prometheus::core::Collector;
 use stream_http::{Access, Backend, BindError, BodyCharge, Caller, Readiness, Resource, Site, Sockets, Tls};
 use stream_types::planted;
 
-use super::collector::BrokerCollector;
-use super::families::to_text;
+use super::families::Families;
 use super::sampler::keep_history;
+use super::{scrape, state};
 use crate::broker::Broker;
 use crate::config::{HTTP_LISTENER, HttpListener, ServerConfig};
 use crate::console::ConsoleAuthenticator;
@@ -43,7 +42,6 @@ pub(crate) async fn bind(config: &ServerConfig) -> Result<Option<Sockets>, BindE
 pub(crate) struct Health {
     broker: Arc<Broker>,
     progress: Arc<StartProgress>,
-    collector: BrokerCollector,
     access: HttpAccess,
     bodies: HttpBodies,
 }
@@ -67,9 +65,9 @@ impl Health {
 pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, registry: Option<String>) -> Arc<Health> {
     let tls = broker.certificates.iter().find(|tls| tls.listener() == HTTP_LISTENER).cloned();
     let access = HttpAccess::new(broker, HTTP_LISTENER, tls.clone());
-    let (progress, collector) = (StartProgress::watch(broker), BrokerCollector::new(Arc::clone(broker)));
+    let progress = StartProgress::watch(broker);
     let bodies = HttpBodies::new(&broker.memory);
-    let health = Arc::new(Health { broker: Arc::clone(broker), progress, collector, access, bodies });
+    let health = Arc::new(Health { broker: Arc::clone(broker), progress, access, bodies });
     let ticking = Arc::clone(broker);
     broker.spawn("rates", async move { ticking.metrics.keep_ticking().await });
     if let Some(sockets) = sockets {
@@ -117,7 +115,9 @@ impl Backend for Health {
 
     fn metrics(&self) -> String {
         planted::panic_at("panic-in-a-request");
-        to_text(&self.collector.collect())
+        let mut families = Families::default();
+        scrape::write(&mut families, &self.broker.metrics, &state::take(&self.broker), self.broker.config.metrics);
+        families.into_text()
     }
 
     fn body_charge(&self) -> Box<dyn BodyCharge> {

@@ -3,12 +3,12 @@
 mod archive;
 mod backup;
 pub(crate) mod capture;
-mod collector;
 mod entities;
 mod families;
 mod fetch_sessions;
 mod health;
 pub(crate) mod http;
+mod lag;
 mod process;
 mod remote_reads;
 mod rest;

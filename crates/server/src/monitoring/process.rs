@@ -68,7 +68,6 @@ fn kibibytes(status: &str, name: &str) -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::families::to_text;
     use super::*;
 
     #[test]
@@ -81,7 +80,7 @@ mod tests {
     fn this_process_is_described() {
         let mut families = Families::default();
         write(&mut families);
-        let text = to_text(&families.into_vec());
+        let text = families.into_text();
         let names = [
             "cpu_seconds_total",
             "threads",

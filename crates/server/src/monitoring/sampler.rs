@@ -106,19 +106,19 @@ impl Groups {
         if now < self.ask_at {
             return;
         }
-        let census = broker.groups.census();
-        self.generations = census.generations;
-        let report = broker.lag.report(census.committed);
-        let totals = lag::by_group(&report.lags);
+        self.generations = broker.groups.generations();
+        let mut measurement = broker.lag.begin(Vec::new());
+        let totals: Vec<_> =
+            broker.groups.offset_pages().flat_map(|page| lag::by_group(&measurement.measure(page))).collect();
         let values = |value: fn(Backlog) -> Option<f64>| -> Vec<(Box<str>, f32)> {
             totals
                 .iter()
-                .map(|(group, total)| ((*group).into(), total.and_then(value).unwrap_or(f64::NAN) as f32))
+                .map(|(group, total)| ((**group).into(), total.and_then(value).unwrap_or(f64::NAN) as f32))
                 .collect()
         };
         self.lags = values(|total| Some(total.lag as f64));
         self.ages = values(|total| total.age_seconds);
-        let took: Duration = broker.clock.monotonic().since(now).saturating_sub(report.waited);
+        let took: Duration = broker.clock.monotonic().since(now).saturating_sub(measurement.waited);
         // The shorter of two counts: one stall would otherwise freeze the lag for minutes.
         self.ask_at = now.plus(took.min(self.took).saturating_mul(GROUPS_PART));
         self.took = took;

@@ -8,6 +8,7 @@ use stream_store::read::ReadStats;
 use super::backup::BackupMetrics;
 use super::families::{Families, Kind};
 use super::health::HealthGauges;
+use super::lag::LagMetrics;
 use super::store::StoreMetrics;
 use super::tiering::TieringMetrics;
 use super::{entities, process, remote_reads};
@@ -15,7 +16,6 @@ use crate::audit::AuditCount;
 use crate::config::MetricsSettings;
 use crate::fetch_sessions::FetchSessionStats;
 use crate::health::open_transactions::Blocker;
-use crate::lag::GroupLag;
 use crate::telemetry::metrics::{LATENCY_BOUNDS, Metrics};
 
 /// What a scrape asks of the broker, apart from its counters: computed at that moment from what is in memory.
@@ -62,8 +62,8 @@ pub(crate) struct ClusterState {
     pub(crate) quorum: QuorumState,
     /// Requests that wait, by what is delayed.
     pub(crate) waiting: Vec<(&'static str, usize)>,
-    /// How far the groups are behind that this broker coordinates, the largest lag first.
-    pub(crate) group_lags: Vec<GroupLag>,
+    /// How far the groups are behind that this broker coordinates.
+    pub(crate) group_lags: LagMetrics,
     /// The oldest open transaction of each partition that this broker leads, the oldest first.
     pub(crate) open_transactions: Vec<Blocker>,
     /// Groups that this broker coordinates, counted by state.
@@ -361,9 +361,8 @@ mod tests {
     use stream_types::ErrorCode;
     use stream_wire::api::ApiKey;
 
-    use super::super::families::to_text;
     use super::*;
-    use crate::lag::Backlog;
+    use crate::lag::{Backlog, GroupLag};
 
     fn scrape() -> String {
         scrape_with(MetricsSettings { partition_labels: true, series_max: 100 })
@@ -392,7 +391,10 @@ mod tests {
         let state = ClusterState {
             flush_policy: "auto",
             under_replicated_partitions: 3,
-            group_lags: vec![lag("billing", 1, 7), lag("billing", 0, 5), lag("audit", 0, 0)],
+            group_lags: LagMetrics::of(
+                [vec![lag("audit", 0, 0)], vec![lag("billing", 0, 5), lag("billing", 1, 7)]].into_iter(),
+                settings,
+            ),
             groups: vec![("Stable".into(), 2)],
             topics: vec![("llm_usage".into(), 2)],
             schemas: 5,
@@ -419,7 +421,7 @@ mod tests {
         };
         let mut families = Families::default();
         write(&mut families, &metrics, &state, settings);
-        to_text(&families.into_vec())
+        families.into_text()
     }
 
     #[test]

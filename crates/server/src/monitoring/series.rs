@@ -20,7 +20,18 @@ impl<'a> Series<'a> {
     /// A family with the sample that `write` writes for each item, in their order.
     pub(super) fn family<T>(
         &mut self,
+        family: (&'static str, Kind, &'static str),
+        items: impl Iterator<Item = T>,
+        write: impl Fn(&mut Family<'_>, T),
+    ) {
+        self.part_of_family(family, 0, items, write);
+    }
+
+    /// The same for the first items of `total`.
+    pub(super) fn part_of_family<T>(
+        &mut self,
         (name, kind, help): (&'static str, Kind, &'static str),
+        total: usize,
         items: impl Iterator<Item = T>,
         write: impl Fn(&mut Family<'_>, T),
     ) {
@@ -32,6 +43,7 @@ impl<'a> Series<'a> {
                 write(&mut family, item);
             }
         }
+        let count = count.max(total);
         if count > self.max {
             self.left_out.push((name, count - self.max));
         }

@@ -9,6 +9,7 @@ use stream_types::{NodeId, Offset};
 
 use super::backup::BackupMetrics;
 use super::health::HealthGauges;
+use super::lag::LagMetrics;
 use super::scrape::{ClusterState, LogDirState, MemoryUse, PartitionState, QuorumState};
 use super::store::StoreMetrics;
 use super::tiering::TieringMetrics;
@@ -56,7 +57,9 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
     let mut census = broker.groups.census();
     state.groups = std::mem::take(&mut census.states).into_iter().collect();
     state.waiting = waiting(broker, &census);
-    state.group_lags = broker.lag.report(census.committed).lags;
+    let mut measurement = broker.lag.begin(Vec::new());
+    let pages = broker.groups.offset_pages().map(|page| measurement.measure(page));
+    state.group_lags = LagMetrics::of(pages, broker.config.metrics);
     state
 }
 

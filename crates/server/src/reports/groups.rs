@@ -1,8 +1,8 @@
 //! The groups that this broker coordinates, with their committed offsets. The console gets their lag from the partition leaders.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use stream_codec::stored::consumer_protocol::ConsumerProtocolAssignment;
 use stream_coordinator::{AssignedTopic, DescribeGroup, DescribedMember, GroupCommand, GroupReply, ListGroups};
 use stream_http::console::Member;
@@ -10,6 +10,10 @@ use stream_security::acl::ResourceType;
 use stream_types::{Offset, PartitionIndex, Uuid};
 
 use super::{GroupScope, Report, Reporter};
+use crate::coordinator::Committed;
+
+/// The topic id is zero where the offset's record has none.
+type Offsets = Box<[(Uuid, PartitionIndex, Offset)]>;
 
 /// A group as its coordinator sees it.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -20,8 +24,9 @@ pub(crate) struct GroupReport {
     /// Only for [`GroupScope::One`], like `members`.
     pub(crate) assignor: String,
     pub(crate) members: Vec<Member>,
-    /// By topic. The topic id is zero where the offset's record has none.
-    pub(crate) committed: BTreeMap<Box<str>, Vec<(Uuid, PartitionIndex, Offset)>>,
+    /// By topic. A map in JSON, but a map in memory would be larger than the offsets of most groups.
+    #[serde(serialize_with = "as_map", deserialize_with = "from_map")]
+    pub(crate) committed: Vec<(Box<str>, Offsets)>,
     /// Records per second by which its lag grows.
     pub(crate) growth: Option<f64>,
     /// In the last five minutes, if it rebalances too often.
@@ -38,19 +43,18 @@ impl Reporter<'_> {
         if report.groups.is_empty() || matches!(scope, GroupScope::Names) {
             return;
         }
-        for committed in self.broker.groups.census().committed {
-            if let Some(group) = report.groups.get_mut(&*committed.group)
-                && !matches!(scope, GroupScope::Reading(topic) if *topic != *committed.topic)
-            {
-                let offset = (committed.topic_id, committed.partition, committed.offset);
-                group.committed.entry(committed.topic).or_default().push(offset);
-            }
+        match scope {
+            GroupScope::One(id) => add_offsets(report, &self.broker.groups.offsets_of(id)),
+            _ => self.broker.groups.offset_pages().for_each(|mut page| {
+                page.retain(|offset| !matches!(scope, GroupScope::Reading(topic) if *topic != *offset.topic));
+                add_offsets(report, &page);
+            }),
         }
         let mut trends: HashMap<Box<str>, f64> = self.broker.history.group_trends().into_iter().collect();
         for (id, group) in &mut report.groups {
             let topics = group.committed.len();
             // As in OffsetFetch.
-            group.committed.retain(|topic, _| self.sees(ResourceType::Topic, topic));
+            group.committed.retain(|(topic, _)| self.sees(ResourceType::Topic, topic));
             // The trend is that of all its topics together.
             let is_whole = group.committed.len() == topics && !matches!(scope, GroupScope::Reading(_));
             group.growth = trends.remove(id.as_str()).filter(|_| is_whole);
@@ -65,9 +69,7 @@ impl Reporter<'_> {
 
     /// Whether the user may describe every topic in which the group has committed.
     pub(super) fn sees_topics_of(self, group: &str) -> bool {
-        let committed = self.broker.groups.census().committed;
-        let topics: BTreeSet<&str> = committed.iter().filter(|it| &*it.group == group).map(|it| &*it.topic).collect();
-        topics.into_iter().all(|topic| self.sees(ResourceType::Topic, topic))
+        self.broker.groups.offsets_of(group).iter().all(|offset| self.sees(ResourceType::Topic, &offset.topic))
     }
 
     fn list(self, report: &mut Report) {
@@ -122,6 +124,28 @@ impl Reporter<'_> {
         report.group_shards.extend(groups.partition_of(id).map(PartitionIndex::get));
         report.groups.extend(group.map(|group| (id.to_owned(), group)));
     }
+}
+
+/// `page` has whole groups, sorted by topic.
+fn add_offsets(report: &mut Report, page: &[Committed]) {
+    for offsets in page.chunk_by(|one, next| one.group == next.group) {
+        let Some(group) = report.groups.get_mut(&*offsets[0].group) else { continue };
+        let topics = offsets.chunk_by(|one, next| one.topic == next.topic).map(|offsets| {
+            ((*offsets[0].topic).into(), offsets.iter().map(|it| (it.topic_id, it.partition, it.offset)).collect())
+        });
+        group.committed = topics.collect();
+        group.committed.shrink_to_fit();
+    }
+}
+
+fn as_map<S: Serializer>(topics: &[(Box<str>, Offsets)], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(topics.iter().map(|(topic, offsets)| (topic, offsets)))
+}
+
+fn from_map<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(Box<str>, Offsets)>, D::Error> {
+    let mut topics = Vec::from_iter(BTreeMap::deserialize(deserializer)?);
+    topics.shrink_to_fit();
+    Ok(topics)
 }
 
 fn classic_member(member: DescribedMember) -> Member {

@@ -6,8 +6,8 @@ use super::command::{AssignedTopic, DescribedConsumer, DescribedConsumerGroup, b
 use super::metadata::ClusterMetadata;
 use super::{ConsumerGroup, Durable};
 use crate::assignor::TopicPartition;
-use crate::group::{CONSUMER_PROTOCOL_TYPE, Groups, list};
-use crate::{GroupReply, ListedGroup, Step};
+use crate::group::Groups;
+use crate::{GroupReply, Step};
 
 /// The states that only consumer groups have.
 pub(in crate::group) const REBALANCE_STATES: [&str; 2] = [ASSIGNING, RECONCILING];

@@ -82,7 +82,7 @@ pub(crate) fn table<T>(address: &Address, what: &str, columns: &[Column<T>], row
                 }
             }
         }
-        (pages(address, rows))
+        (pages(address, ("More rows", "page"), rows.page, rows.pages))
     }
 }
 
@@ -95,6 +95,21 @@ pub(crate) fn plain<T>(what: &str, columns: &[Column<T>], rows: &[T]) -> Markup 
                 tbody { @for row in rows { (cells(columns, row)) } }
             }
         }
+    }
+}
+
+/// The same a page at a time, for a second table of a page: `parameter` has the number of the page in the address.
+pub(crate) fn paged<T>(
+    address: &Address,
+    (what, parameter): (&str, &str),
+    columns: &[Column<T>],
+    rows: &[T],
+) -> Markup {
+    let count = rows.len().div_ceil(ROWS_MAX).max(1);
+    let page = address.number(parameter).unwrap_or(1).clamp(1, count);
+    html! {
+        (plain(what, columns, rows.chunks(ROWS_MAX).nth(page - 1).unwrap_or_default()))
+        (pages(address, (&format!("More {}", what.to_lowercase()), parameter), page, count))
     }
 }
 
@@ -148,14 +163,14 @@ fn filter<T>(address: &Address, what: &str, rows: &Rows<T>) -> Markup {
     }
 }
 
-fn pages<T>(address: &Address, rows: &Rows<T>) -> Markup {
-    let to = |page: usize| address.with(&[("page", &page.to_string())]);
+fn pages(address: &Address, (label, parameter): (&str, &str), page: usize, count: usize) -> Markup {
+    let to = |page: usize| address.with(&[(parameter, &page.to_string())]);
     html! {
-        @if rows.pages > 1 {
-            nav.pages aria-label="More rows" {
-                @if rows.page > 1 { a href=(to(rows.page - 1)) rel="prev" { "← Previous" } }
-                span.note { "Page " (rows.page) " of " (rows.pages) }
-                @if rows.page < rows.pages { a href=(to(rows.page + 1)) rel="next" { "Next →" } }
+        @if count > 1 {
+            nav.pages aria-label=(label) {
+                @if page > 1 { a href=(to(page - 1)) rel="prev" { "← Previous" } }
+                span.note { "Page " (page) " of " (count) }
+                @if page < count { a href=(to(page + 1)) rel="next" { "Next →" } }
             }
         }
     }

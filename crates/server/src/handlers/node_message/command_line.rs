@@ -31,12 +31,11 @@ pub(super) fn lost_records(broker: &Arc<Broker>, request: &Request, content: &[u
     let group = Box::<str>::from(group_id(content).unwrap_or_default());
     let (broker, session) = (Arc::clone(broker), request.session.clone());
     respond_blocking(request, &LOST_RECORDS_PERMITS, move || {
-        let mut committed = broker.groups.census().committed;
-        committed.retain(|offset| {
-            offset.group == group && broker.would_let(&session, Operation::Describe, ResourceType::Topic, &offset.topic)
-        });
-        let lags = broker.lag.report(committed).lags.into_iter();
-        let rows: Vec<_> = lags.filter_map(|lag| Some((lag.topic, lag.partition?, lag.backlog?.lost?))).collect();
+        let mut committed = broker.groups.offsets_of(&group);
+        committed.retain(|offset| broker.would_let(&session, Operation::Describe, ResourceType::Topic, &offset.topic));
+        let lags = broker.lag.begin(Vec::new()).measure(committed).into_iter();
+        let rows: Vec<_> =
+            lags.filter_map(|lag| Some((lag.topic.to_string(), lag.partition?, lag.backlog?.lost?))).collect();
         Ok(to_json(&rows))
     })
 }

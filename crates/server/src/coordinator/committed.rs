@@ -1,0 +1,82 @@
+//! Copies of committed offsets, for metrics and the console: those of one group, or all of them a page at a time.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use stream_codec::Str;
+use stream_types::{Offset, PartitionIndex, Uuid};
+
+use super::GroupCoordinator;
+
+/// A page ends with the first group that brings it to this many offsets.
+pub(crate) const PAGE_OFFSETS: usize = 4096;
+
+/// A committed offset.
+#[derive(Debug)]
+pub(crate) struct Committed {
+    pub(crate) group: Arc<str>,
+    pub(crate) topic: Arc<str>,
+    /// Zero where the record does not say.
+    pub(crate) topic_id: Uuid,
+    pub(crate) partition: PartitionIndex,
+    pub(crate) offset: Offset,
+}
+
+impl GroupCoordinator {
+    /// Sorted by topic and partition. Blocks: not for tasks.
+    pub(crate) fn offsets_of(&self, group: &str) -> Vec<Committed> {
+        let (shard, group) = (self.partition_of(group), group.to_owned());
+        let offsets = shard.and_then(|shard| {
+            self.inspect_shard(shard.get(), move |machine| {
+                let offsets = machine.committed_offsets_from(Bound::Included(&group));
+                copy(offsets.take_while(|(id, ..)| id.as_str() == group), usize::MAX)
+            })
+        });
+        offsets.unwrap_or_default()
+    }
+
+    /// Every offset, in pages of whole groups. A page is copied when it is requested. Blocks: not for tasks.
+    pub(crate) fn offset_pages(&self) -> impl Iterator<Item = Vec<Committed>> {
+        let mut shards: Vec<i32> = self.led.lock().keys().copied().collect();
+        // The last group that was copied of the last of these shards.
+        let mut after: Option<Arc<str>> = None;
+        std::iter::from_fn(move || {
+            let mut page = Vec::new();
+            while let Some(&shard) = shards.last().filter(|_| page.len() < PAGE_OFFSETS) {
+                let (first, room) = (after.take(), PAGE_OFFSETS - page.len());
+                let part = self.inspect_shard(shard, move |machine| {
+                    copy(
+                        machine.committed_offsets_from(first.as_deref().map_or(Bound::Unbounded, Bound::Excluded)),
+                        room,
+                    )
+                });
+                let part = part.unwrap_or_default();
+                match part.last().filter(|_| part.len() >= room) {
+                    Some(last) => after = Some(Arc::clone(&last.group)),
+                    None => drop(shards.pop()),
+                }
+                page.extend(part);
+            }
+            (!page.is_empty()).then_some(page)
+        })
+    }
+}
+
+/// Copies whole groups until there are at least `enough` offsets. Neighbours share their names.
+fn copy<'a>(
+    offsets: impl Iterator<Item = (&'a Str, (&'a Str, Uuid), PartitionIndex, Offset)>,
+    enough: usize,
+) -> Vec<Committed> {
+    let mut copied: Vec<Committed> = Vec::new();
+    for (group, (topic, topic_id), partition, offset) in offsets {
+        let same = |last: &Arc<str>, name: &str| (**last == *name).then(|| Arc::clone(last));
+        let same_group = copied.last().and_then(|last| same(&last.group, group));
+        if same_group.is_none() && copied.len() >= enough {
+            break;
+        }
+        let topic = copied.last().and_then(|last| same(&last.topic, topic)).unwrap_or_else(|| topic.as_str().into());
+        let group = same_group.unwrap_or_else(|| group.as_str().into());
+        copied.push(Committed { group, topic, topic_id, partition, offset });
+    }
+    copied
+}
