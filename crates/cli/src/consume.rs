@@ -11,13 +11,12 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use clap_complete::ArgValueCandidates;
+use stream_admin::record::{offsets, records};
 use stream_client::{
-    Client, ClientError, Consumer, ConsumerOptions, FetchedBatch, GroupConsumer, GroupEvent, GroupOptions, OffsetSpec,
-    StartAt, Topic,
+    Client, Consumer, ConsumerOptions, FetchedBatch, GroupConsumer, GroupEvent, GroupOptions, OffsetSpec, StartAt,
+    Topic,
 };
-use stream_codec::batch::RecordView;
 use stream_schema::Where;
-use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::completions;
@@ -27,7 +26,6 @@ use crate::progress;
 use crate::topics::names::{self, Named};
 use filter::Filter;
 use record_format::{Style, write_record};
-pub(crate) use start::offsets;
 use start::{Partition, Start, parse_start, starts};
 
 const EXAMPLES: &str = "\
@@ -205,20 +203,6 @@ impl ConsumeArguments {
     fn end(&self) -> OffsetSpec {
         OffsetSpec::end(self.read_committed)
     }
-}
-
-/// The records of a batch; an error says which batch cannot be read.
-pub(crate) fn records(fetched: &FetchedBatch) -> Result<impl Iterator<Item = Result<RecordView, CliError>>, CliError> {
-    let unreadable = |error: stream_codec::batch::BatchError| {
-        let what = format!("partition {}-{}", fetched.topic, fetched.partition);
-        let reason = format!("batch at offset {}: {error}", fetched.batch.header().base_offset);
-        CliError::Cluster {
-            tried: format!("reading topic '{}'", fetched.topic),
-            error: Box::new(ClientError::Records { what, reason }),
-        }
-    };
-    let records = fetched.batch.records(DECOMPRESSED_BATCH_BYTES_MAX).map_err(unreadable)?;
-    Ok(records.map(move |record| record.map_err(unreadable)))
 }
 
 /// Says after a while why the screen is empty, to people only.

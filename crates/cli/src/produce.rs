@@ -25,7 +25,7 @@ use crate::consume::RecordFormat;
 use crate::error::{CliError, Tried};
 use crate::output::print_json;
 use crate::progress;
-use crate::properties::key_and_value;
+use crate::units::key_and_value;
 
 const EXAMPLES: &str = "\
 Examples:

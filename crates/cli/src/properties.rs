@@ -88,14 +88,6 @@ fn pairs(text: &str) -> Result<BTreeMap<String, String>, String> {
     Ok(properties.into_iter().map(|property| (property.key, property.value)).collect())
 }
 
-/// Reads `KEY=VALUE`.
-pub(crate) fn key_and_value(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.to_owned())),
-        _ => Err("write KEY=VALUE".to_owned()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

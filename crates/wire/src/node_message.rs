@@ -121,6 +121,8 @@ kinds! {
     67 AppendRecords: Broker, ClusterAction, Exempt;
     /// A long poll for the committed records of `_schemas`, for its leader.
     68 ReadSchemas: Broker, ClusterAction, Exempt;
+    /// The whole cluster's facts for the warnings of `cluster status`.
+    69 Symptoms: Broker, DescribeCluster, Apply;
     /// The backlogs at committed offsets, for a replica.
     70 Backlogs: Any, ClusterAction, Exempt;
     /// The records that were deleted before a group had read them. The request has the group's id.

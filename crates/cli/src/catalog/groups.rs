@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use stream_admin::dead_letters::REPLAY_GROUP;
 use stream_client::{Client, ConfigChange, ConfigResource, ListedGroup, ResourceType};
 
 use super::change::{Action, Change, Difference};
 use super::kind::{Comparison, Context, Kind, Work};
 use super::topics::{config_change, is_same};
-use crate::dead_letters::REPLAY_GROUP;
 use crate::error::{CliError, Tried};
 
 /// What is done to a group.

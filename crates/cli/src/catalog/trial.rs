@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use stream_admin::record::{offsets, records};
 use stream_client::{Client, ConfigResource, Consumer, ConsumerOptions, OffsetSpec, StartAt};
 use stream_codec::batch::RecordView;
 use stream_schema::{KeyField, Named, Schema, SchemaType, VALUE_SCHEMA_HEADER, Validator, unframe};
@@ -13,7 +14,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::change::{Action, Change};
 use super::kind::{Context, Kind, Work};
 use super::schemas::planned;
-use crate::consume::{offsets, records};
 use crate::error::{CliError, Tried};
 
 /// Newest records of a topic that are validated.

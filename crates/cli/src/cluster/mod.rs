@@ -1,28 +1,21 @@
 //! `cluster`: one file a command.
 
 mod brokers;
-mod causes;
-mod diagnosis;
 mod elect_leaders;
 mod log_dirs;
-mod problems;
 mod quorum;
 mod reassign;
 mod status;
 mod transactions;
-mod unread;
 mod upgrade;
 
 use clap::Subcommand;
+use stream_admin::text::partitions;
 
 use crate::error::CliError;
 
-pub use diagnosis::{ClusterFacts, Diagnosis};
-pub(crate) use problems::{Sizes, add_sizes};
 pub(crate) use reassign::set_replication;
 pub(crate) use transactions::shown as shown_transactional_id;
-pub use unread::Unread;
-pub(crate) use unread::{Committed, committed};
 
 /// Commands about the cluster.
 #[derive(Debug, Subcommand)]
@@ -57,8 +50,4 @@ pub(crate) async fn run(command: ClusterCommand) -> Result<(), CliError> {
         ClusterCommand::Upgrade(arguments) => upgrade::run(arguments).await,
         ClusterCommand::LogDirs(arguments) => log_dirs::run(arguments).await,
     }
-}
-
-fn partitions(count: usize) -> String {
-    if count == 1 { "1 partition".to_owned() } else { format!("{count} partitions") }
 }

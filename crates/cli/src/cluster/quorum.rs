@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value, json};
+use stream_admin::problems::{has_majority, responds, why_leaderless};
 use stream_client::{Client, ClientError, Quorum, QuorumReplica};
 use stream_types::{ErrorCode, Uuid};
 use tokio::time::{Instant, sleep};
 
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
-use crate::output::{Rows, cell, list, print, print_json};
+use crate::output::{Rows, cell, print, print_json};
 use crate::time::format_moment;
 
 const EXAMPLES: &str = "\
@@ -99,35 +100,6 @@ pub(super) async fn look(client: &Client, patience: Duration) -> Result<Quorum, 
     }
 }
 
-/// Whether a voter of a quorum without a leader answers.
-fn answers(voter: &QuorumReplica) -> bool {
-    voter.last_fetch_timestamp >= 0
-}
-
-/// Whether enough voters of a quorum without a leader answer to elect one.
-pub(super) fn has_majority(quorum: &Quorum) -> bool {
-    quorum.voters.iter().filter(|voter| answers(voter)).count() > quorum.voters.len() / 2
-}
-
-/// Why a quorum has no leader, and what to do.
-pub(super) fn why_leaderless(quorum: &Quorum) -> String {
-    let (there, away): (Vec<_>, Vec<_>) = quorum.voters.iter().partition(|voter| answers(voter));
-    if has_majority(quorum) {
-        return "no leader, although a majority responds: retry, and check the nodes' logs".to_owned();
-    }
-    let nodes = |voters: &[&QuorumReplica]| {
-        let ids: Vec<i32> = voters.iter().map(|voter| voter.id).collect();
-        format!("node{} {}", if ids.len() == 1 { "" } else { "s" }, list(&ids))
-    };
-    let answering = match there.len() {
-        0 => "no voter responds".to_owned(),
-        1 => format!("only {} responds", nodes(&there)),
-        _ => format!("only {} respond", nodes(&there)),
-    };
-    let (needed, voters) = (quorum.voters.len() / 2 + 1, quorum.voters.len());
-    format!("no majority: {answering}, and {needed} of {voters} voters are needed; start {}", nodes(&away))
-}
-
 /// Shows who votes and who of them answers, and fails.
 fn show_leaderless(quorum: &Quorum, is_json: bool) -> Result<(), CliError> {
     if is_json {
@@ -139,7 +111,7 @@ fn show_leaderless(quorum: &Quorum, is_json: bool) -> Result<(), CliError> {
             rows.push(vec![
                 voter.id.to_string(),
                 "voter".to_owned(),
-                if answers(voter) { "yes" } else { "no" }.to_owned(),
+                if responds(voter) { "yes" } else { "no" }.to_owned(),
                 cell(quorum.endpoints.get(&voter.id).map(|endpoints| endpoints.join(","))),
                 cell((!voter.directory_id.is_zero()).then_some(voter.directory_id)),
             ]);
@@ -191,7 +163,7 @@ fn as_json(quorum: &Quorum) -> Value {
             "directory_id": replica.directory_id.to_string(),
             "log_end_offset": replica.log_end_offset,
             "lag": lag(quorum, replica),
-            "answers": (quorum.leader_id < 0).then(|| answers(replica)),
+            "answers": (quorum.leader_id < 0).then(|| responds(replica)),
             "last_fetch_timestamp": replica.last_fetch_timestamp,
             "last_caught_up_timestamp": replica.last_caught_up_timestamp,
         })

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value, json};
+use stream_admin::problems::{
+    self, AtRisk, ClusterFacts, LogDirFacts, PartitionFacts, Problem, Sizes, Symptoms, describe_log_dirs, find_at_risk,
+};
 use stream_client::{Broker, Client, ClientError, DescribedCluster, Finding, Topic, wall_millis};
-use stream_types::ErrorCode;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::causes::{Reported, add_findings, add_partitions};
-use super::problems::{Problem, Sizes, of_log_dirs, of_nodes};
-use super::unread::about_to_be_deleted;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried, short_reason};
 use crate::moving::{Moving, is_under_replicated, moving};
@@ -61,7 +60,9 @@ struct Status {
     topics: Vec<Topic>,
     moving: Moving,
     problems: Vec<Problem>,
-    reported: Reported,
+    /// Warnings and findings that do not change the exit status.
+    notes: Vec<Problem>,
+    under_min_isr: usize,
     /// What could not be looked at, and why.
     unseen: Vec<String>,
 }
@@ -108,56 +109,89 @@ async fn look(client: &Client) -> Result<Status, CliError> {
         waited: within,
     };
     let (cluster, topics) = timeout_at(deadline, asked).await.unwrap_or_else(|_| Err(silent())).tried(tried)?;
-    let mut status = Status {
-        cluster,
-        quorum_leader: None,
-        topics,
-        moving: Moving::new(),
-        problems: Vec::new(),
-        reported: Reported::default(),
-        unseen: Vec::new(),
-    };
-    let (quorum, brokers, of_fenced) = tokio::join!(
+    let (quorum, mut brokers, of_fenced) = tokio::join!(
         timeout_at(deadline, super::quorum::look(client, patience)),
-        look_at_brokers(client, &status.cluster, patience),
-        problems_of_fenced(client, &status.cluster, patience / 2),
+        look_at_brokers(client, &cluster, patience),
+        problems_of_fenced(client, &cluster, patience / 2),
     );
     // Not every broker tells of its quorum; the rest is worth showing.
     let quorum = quorum.unwrap_or_else(|_| Err(silent()));
-    status.quorum_leader = quorum.as_ref().ok().map(|quorum| quorum.leader_id).filter(|leader| *leader >= 0);
-    status.problems = of_nodes(&status.cluster, &status.topics, &brokers.unreached, &quorum);
-    status.problems.extend(brokers.problems);
-    status.reported = add_findings(&mut status.problems, [brokers.findings, of_fenced].concat());
-    let findings = status.problems.iter_mut().chain(&mut status.reported.notes);
+    let quorum_leader = quorum.as_ref().ok().map(|quorum| quorum.leader_id).filter(|leader| *leader >= 0);
+    let mut not_seen = std::mem::take(&mut brokers.unseen);
+    not_seen.extend(
+        quorum.as_ref().err().filter(|error| error.is_unreachable()).map(|error| unseen("the metadata quorum", error)),
+    );
+    let ((at_risk, unchecked), symptoms) =
+        tokio::join!(at_risk(client, &topics, &brokers, deadline), symptoms(client, &cluster, &brokers, patience));
+    not_seen.extend(unchecked);
+    let moving = timeout_at(deadline, moving(client, &topics)).await.unwrap_or_default();
+    let facts = ClusterFacts {
+        brokers: cluster.brokers.len(),
+        fenced: cluster.fenced.clone(),
+        unreachable: brokers.unreached,
+        quorum,
+        partitions: PartitionFacts::of(&topics, &moving),
+        log_dirs: brokers.log_dirs,
+        findings: [brokers.findings, of_fenced].concat(),
+        at_risk,
+    };
+    let mut diagnosis = facts.diagnose();
+    let findings = diagnosis.causes.iter_mut().chain(&mut diagnosis.notes);
     let _ = timeout(patience, super::transactions::add_ids(client, findings)).await;
-    status.unseen = brokers.unseen;
-    if let Err(error) = quorum
-        && error.is_unreachable()
-    {
-        status.unseen.push(unseen("the metadata quorum", &error));
-    }
+    let symptoms = symptoms.unwrap_or_else(|reason| {
+        let message = format!("forecasts and warnings are missing: {reason}");
+        diagnosis.notes.push(Problem::new("missing-warnings", String::new(), message));
+        Symptoms::default()
+    });
+    let ranked = problems::rank(diagnosis.causes, &symptoms).into_iter();
+    let (mut notes, problems): (Vec<_>, Vec<_>) = ranked.partition(|problem| problem.is_warning);
+    notes.extend(diagnosis.notes.into_iter().chain(problems::notes(&symptoms)));
+    Ok(Status {
+        cluster,
+        quorum_leader,
+        topics,
+        moving,
+        problems,
+        notes,
+        under_min_isr: diagnosis.under_min_isr,
+        unseen: not_seen,
+    })
+}
+
+/// Unread records that retention will soon delete, and what could not be checked.
+async fn at_risk(client: &Client, topics: &[Topic], brokers: &Brokers, deadline: Instant) -> (AtRisk, Option<String>) {
+    let unchecked = |line| (AtRisk::default(), Some(line));
     if !brokers.unreached.is_empty() {
-        status.unseen.push(format!("{UNREAD}: not every broker is reachable"));
-    } else {
-        let about_to_be_deleted = about_to_be_deleted(client, &status.topics, &brokers.sizes, wall_millis());
-        match timeout_at(deadline, about_to_be_deleted).await {
-            Ok(Ok((problems, unchecked))) => {
-                status.problems.extend(problems);
-                status.unseen.extend(unchecked);
-            }
-            Ok(Err(error)) => status.unseen.push(unseen(UNREAD, &error)),
-            Err(_) => status.unseen.push(format!("{UNREAD}: it took longer than --timeout")),
-        }
+        return unchecked(format!("{UNREAD}: not every broker is reachable"));
     }
-    status.moving = timeout_at(deadline, moving(client, &status.topics)).await.unwrap_or_default();
-    add_partitions(&mut status.problems, &status.topics, &status.moving, &status.reported.under_min_isr);
-    Ok(status)
+    match timeout_at(deadline, find_at_risk(client, topics, &brokers.sizes, wall_millis())).await {
+        Ok(Ok(found)) => found,
+        Ok(Err(error)) => unchecked(unseen(UNREAD, &error)),
+        Err(_) => unchecked(format!("{UNREAD}: it took longer than --timeout")),
+    }
+}
+
+/// What the console's warnings are made from. Collecting it would wait for an unreachable broker, which is the more urgent news.
+async fn symptoms(
+    client: &Client,
+    cluster: &DescribedCluster,
+    brokers: &Brokers,
+    patience: Duration,
+) -> Result<Symptoms, String> {
+    let broker = cluster.brokers.iter().find(|broker| Some(broker.id) == brokers.hanzo && brokers.unreached.is_empty());
+    let Some(broker) = broker else { return Ok(Symptoms::default()) };
+    match timeout(patience, Symptoms::request(client, broker)).await {
+        Ok(symptoms) => symptoms.map_err(|error| short_reason(&error)),
+        Err(_) => Err(format!("broker {} did not collect them in time", broker.id)),
+    }
 }
 
 /// What brokers report of their disks and their health.
 #[derive(Debug, Default)]
 struct Brokers {
-    problems: Vec<Problem>,
+    log_dirs: Vec<LogDirFacts>,
+    /// The first that responded and may be Hanzo Stream.
+    hanzo: Option<i32>,
     sizes: Sizes,
     /// With the broker that reports each.
     findings: Vec<(i32, Finding)>,
@@ -175,7 +209,7 @@ async fn look_at_brokers(client: &Client, cluster: &DescribedCluster, patience: 
         let client = client.within(patience);
         questions.spawn(async move {
             // Each of its two requests may take so long.
-            let dirs = timeout(patience.mul_f32(1.5), of_log_dirs(&client, id)).await;
+            let dirs = timeout(patience.mul_f32(1.5), describe_log_dirs(&client, id)).await;
             let findings = match &dirs {
                 Ok(Ok(dirs)) if dirs.is_hanzo != Some(false) => findings(&client, &broker, patience).await,
                 _ => Ok(Vec::new()),
@@ -193,7 +227,8 @@ async fn look_at_brokers(client: &Client, cluster: &DescribedCluster, patience: 
         }
         match answer {
             Ok(Ok(dirs)) => {
-                brokers.problems.extend(dirs.problems);
+                brokers.log_dirs.extend(dirs.dirs);
+                brokers.hanzo = brokers.hanzo.or((dirs.is_hanzo != Some(false)).then_some(id));
                 for (partition, size) in dirs.sizes {
                     let largest = brokers.sizes.entry(partition).or_default();
                     *largest = size.max(*largest);
@@ -227,11 +262,8 @@ async fn problems_of_fenced(client: &Client, cluster: &DescribedCluster, wait: D
 
 /// The findings of a broker that has just described its log directories, which needs the same permission. An older release has none.
 async fn findings(client: &Client, broker: &Broker, patience: Duration) -> Result<Vec<Finding>, ClientError> {
-    client.findings(broker, patience * 2 / 3).await.or_else(|error| {
-        let is_unsupported = matches!(error, ClientError::Disconnected { .. })
-            || matches!(error.code(), Some(ErrorCode::InvalidRequest | ErrorCode::ClusterAuthorizationFailed));
-        if is_unsupported { Ok(Vec::new()) } else { Err(error) }
-    })
+    let findings = client.findings(broker, patience * 2 / 3).await;
+    findings.or_else(|error| if error.is_unknown_node_message() { Ok(Vec::new()) } else { Err(error) })
 }
 
 impl Status {
@@ -276,7 +308,10 @@ impl Status {
         if self.problems.len() > SHOWN_MAX {
             lines.push(format!("            and {} more; --output json has all", self.problems.len() - SHOWN_MAX));
         }
-        lines.extend(self.reported.notes.iter().map(|note| format!("note        {}", note.message)));
+        for note in &self.notes {
+            lines.push(format!("note        {}", note.message));
+            lines.extend(note.effects.iter().map(|effect| format!("            {effect}")));
+        }
         lines.extend(self.unseen.iter().map(|unseen| format!("unchecked   {unseen}")));
         lines.iter().map(|line| escaped(line) + "\n").collect()
     }
@@ -291,11 +326,11 @@ impl Status {
             "partitions": self.partition_count(),
             "under_replicated_partitions": partitions().filter(|(topic, one)| is_under_replicated(topic, one, &self.moving)).count(),
             "offline_partitions": partitions().filter(|(_, one)| one.leader < 0).count(),
-            "under_min_isr_partitions": self.reported.under_min_isr.len(),
+            "under_min_isr_partitions": self.under_min_isr,
             "fenced_brokers": self.cluster.fenced,
             "healthy": self.problems.is_empty(),
             "problems": self.problems.iter().map(Problem::as_json).collect::<Vec<_>>(),
-            "notes": self.reported.notes.iter().map(Problem::as_json).collect::<Vec<_>>(),
+            "notes": self.notes.iter().map(Problem::as_json).collect::<Vec<_>>(),
             "not_seen": self.unseen,
         })
     }

@@ -12,8 +12,7 @@ use crate::confirm::can_ask;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::output::{print, print_json};
-use crate::properties::key_and_value;
-use crate::units::setting;
+use crate::units::{key_and_value, setting};
 
 const EXAMPLES: &str = "\
 Examples:

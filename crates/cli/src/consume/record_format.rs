@@ -1,8 +1,6 @@
 //! A record as a line of text or of JSON.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use serde_json::{Map, Value, json};
+use stream_admin::record::as_json;
 use stream_client::FetchedBatch;
 use stream_codec::batch::RecordView;
 use stream_schema::indented;
@@ -73,33 +71,6 @@ fn show(out: &mut Vec<u8>, fetched: &FetchedBatch, record: &RecordView, fields: 
         }
         out.push(b'\t');
     }
-}
-
-/// A record as an object; what is not UTF-8 stands in a field of its own, in base64.
-pub fn as_json(topic: &str, partition: i32, offset: i64, timestamp: i64, record: &RecordView) -> Value {
-    let mut object = Map::new();
-    object.insert("topic".into(), json!(topic));
-    object.insert("partition".into(), json!(partition));
-    object.insert("offset".into(), json!(offset));
-    object.insert("timestamp".into(), json!(timestamp));
-    put(&mut object, "key", record.key.as_deref());
-    put(&mut object, "value", record.value.as_deref());
-    let header = |header: &stream_codec::batch::RecordHeader| {
-        let mut object = Map::new();
-        put(&mut object, "key", Some(&header.key));
-        put(&mut object, "value", header.value.as_deref());
-        Value::Object(object)
-    };
-    object.insert("headers".into(), record.headers.iter().map(header).collect());
-    Value::Object(object)
-}
-
-pub(crate) fn put(object: &mut Map<String, Value>, name: &str, bytes: Option<&[u8]>) {
-    match bytes.map(std::str::from_utf8) {
-        None => object.insert(name.into(), Value::Null),
-        Some(Ok(text)) => object.insert(name.into(), json!(text)),
-        Some(Err(_)) => object.insert(format!("{name}_base64"), json!(STANDARD.encode(bytes.unwrap_or_default()))),
-    };
 }
 
 #[cfg(test)]

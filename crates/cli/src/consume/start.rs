@@ -1,11 +1,10 @@
 //! Where reading begins.
 
-use std::collections::BTreeMap;
-
+use stream_admin::record::offsets;
 use stream_client::{Client, OffsetSpec, StartAt, wall_millis};
 
 use super::ConsumeArguments;
-use crate::error::{CliError, Tried};
+use crate::error::CliError;
 use crate::time::parse_moment;
 
 /// A topic's name and the number of one of its partitions.
@@ -72,23 +71,6 @@ pub(super) async fn before_end(
         (partition.0.clone(), partition.1, StartAt::Offset(end.saturating_sub(count).max(first)))
     };
     Ok(partitions.iter().map(start).collect())
-}
-
-/// Looks in these partitions only: others may be offline.
-pub(crate) async fn offsets(
-    client: &Client,
-    partitions: &[Partition],
-    spec: OffsetSpec,
-) -> Result<BTreeMap<Partition, i64>, CliError> {
-    let mut offsets = BTreeMap::new();
-    for some in partitions.chunk_by(|left, right| left.0 == right.0) {
-        let Some((topic, _)) = some.first() else { continue };
-        let wanted: Vec<_> = some.iter().map(|(_, index)| (*index, spec)).collect();
-        let found = client.list_offsets(topic, &wanted).await;
-        let found = found.tried(|| format!("looking up offsets of topic '{topic}'"))?;
-        offsets.extend(found.into_iter().map(|(index, found)| ((topic.clone(), index), found.offset)));
-    }
-    Ok(offsets)
 }
 
 #[cfg(test)]

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use stream_admin::record::offsets;
 use stream_client::{Client, Consumer, OffsetSpec, StartAt};
 
 use super::record_format::write_record;
-use super::start::{Partition, before_end, offsets};
+use super::start::{Partition, before_end};
 use super::{Printer, records};
 use crate::error::{CliError, Tried};
 

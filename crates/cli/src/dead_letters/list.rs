@@ -1,9 +1,9 @@
 //! `dead-letters list`.
 
 use clap::Args;
+use stream_admin::dead_letters::{Counts, Reader};
 
-use super::count::Counts;
-use super::read::{Chosen, Reader, none_such, none_yet};
+use super::selection::{SelectionArguments, as_rows, none_such, none_yet};
 use crate::connection::ConnectionArguments;
 use crate::error::CliError;
 use crate::output::{print, print_json};
@@ -20,36 +20,37 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct ListArguments {
     #[command(flatten)]
-    chosen: Chosen,
+    selection: SelectionArguments,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
 
-pub(crate) async fn run(mut arguments: ListArguments) -> Result<(), CliError> {
+pub(crate) async fn run(arguments: ListArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
-    arguments.chosen.look_up(&client).await?;
-    let chosen = &arguments.chosen;
-    let range = chosen.range(&client).await?;
+    let selection = &arguments.selection.resolve(&client).await?;
+    let range = selection.range(&client).await?;
     let mut counts = Counts::default();
-    let mut strangers = 0;
+    let mut skipped_records = 0;
     if let Some(range) = &range {
         let bar = progress::records(Some(range.len()));
-        let mut reader = Reader::new(&client, chosen, range, bar.clone()).await?;
+        let mut reader = Reader::new(&client, selection, range, bar.clone()).await?;
         while let Some(letters) = reader.next().await? {
             letters.iter().for_each(|letter| counts.add(letter));
         }
-        strangers = reader.strangers;
+        skipped_records = reader.skipped_records;
         bar.finish_and_clear();
     }
-    if strangers > 0 {
-        let topic = chosen.topic();
-        eprintln!("note: {strangers} records of topic '{topic}' are skipped: they have no header dead_letter.topic");
+    if skipped_records > 0 {
+        let topic = selection.topic();
+        eprintln!(
+            "note: {skipped_records} records of topic '{topic}' are skipped: they have no header dead_letter.topic"
+        );
     }
     if arguments.connection.is_json() {
         return print_json(&counts.as_json());
     }
     if range.is_none() {
-        return print(&format!("{}\n", none_yet(chosen)));
+        return print(&format!("{}\n", none_yet(selection)));
     }
-    counts.as_rows().print_or(&none_such(chosen))
+    as_rows(&counts).print_or(&none_such(selection))
 }

@@ -1,24 +1,13 @@
-//! `dead-letters`: one file a command. Letters are read a batch at a time; what is remembered of them has a limit.
+//! `dead-letters`: one file a command.
 
-mod count;
-mod duplicates;
-mod letter;
 mod list;
-mod memory;
-mod plan;
-mod quiet;
-mod read;
-mod reason;
 mod replay;
-mod resend;
-mod send;
+mod selection;
 mod show;
 
 use clap::Subcommand;
-pub use quiet::{LetterCount, LettersToReplay, Replayed, count_letters, replay_letters};
 
 use crate::error::CliError;
-pub use memory::DEFAULT_GROUP as REPLAY_GROUP;
 
 /// Commands about records that did not fit their schema and were moved away.
 #[derive(Debug, Subcommand)]

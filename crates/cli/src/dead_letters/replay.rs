@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use clap::{ArgGroup, Args};
+use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
+use stream_admin::dead_letters::{Destination, Outcome, Plan, REPLAY_GROUP, Replay, ReplayOptions, Selection, letters};
 
-use super::count::letters;
-use super::plan::{Destination, Plan};
-use super::read::{Chosen, none_such, none_yet};
-use super::resend::{Outcome, Replay, Wish};
+use super::selection::{SelectionArguments, as_rows, none_such, none_yet};
+use crate::completions;
 use crate::confirm::confirm;
 use crate::connection::ConnectionArguments;
 use crate::error::CliError;
@@ -28,7 +28,16 @@ Examples:
 #[command(group(ArgGroup::new("which").required(true).multiple(true).args(["topics"])))]
 pub struct ReplayArguments {
     #[command(flatten)]
-    wish: Wish,
+    selection: SelectionArguments,
+    /// The consumer group that tracks replayed dead letters, so that later replays skip them
+    #[arg(long, value_name = "ID", default_value = REPLAY_GROUP, add = ArgValueCandidates::new(completions::groups))]
+    group: String,
+    /// Also replay dead letters that were replayed before
+    #[arg(long)]
+    again: bool,
+    /// Also replay records that were already replayed three times
+    #[arg(long)]
+    force: bool,
     /// Only show what would be sent
     #[arg(long)]
     dry_run: bool,
@@ -39,19 +48,24 @@ pub struct ReplayArguments {
     connection: ConnectionArguments,
 }
 
-pub(crate) async fn run(mut arguments: ReplayArguments) -> Result<(), CliError> {
+pub(crate) async fn run(arguments: ReplayArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
-    arguments.wish.chosen.look_up(&client).await?;
-    let (wish, is_json) = (&arguments.wish, arguments.connection.is_json());
-    let Some(mut replay) = Replay::prepare(&client, wish).await? else {
-        return if is_json { report(&Plan::default(), None) } else { print(&format!("{}\n", none_yet(&wish.chosen))) };
+    let ReplayArguments { group, again, force, .. } = arguments;
+    let options = ReplayOptions { selection: arguments.selection.resolve(&client).await?, group, again, force };
+    let (options, is_json) = (&options, arguments.connection.is_json());
+    let Some(mut replay) = Replay::prepare(&client, options).await? else {
+        return if is_json {
+            report(&Plan::default(), None)
+        } else {
+            print(&format!("{}\n", none_yet(&options.selection)))
+        };
     };
     let plan = &replay.plan;
     if let Some(error) = &replay.due.forgotten {
         eprintln!("hanzo-stream: warning: the progress of this replay will not be saved: {error}");
     }
     if !is_json {
-        show(&wish.chosen, plan, &replay.destinations)?;
+        show(&options.selection, plan, &replay.destinations)?;
     }
     if arguments.dry_run || plan.counts.total() == 0 {
         return match is_json {
@@ -59,23 +73,23 @@ pub(crate) async fn run(mut arguments: ReplayArguments) -> Result<(), CliError> 
             false if plan.counts.total() == 0 => Ok(()),
             false => print(&format!(
                 "this was a preview; without --dry-run they are replayed, and group '{}' tracks the progress\n",
-                wish.group
+                options.group
             )),
         };
     }
     if !arguments.yes {
         confirm(&format!("replay {} to {}", letters(plan.counts.total()), plan.targets()))?;
     }
-    let outcome = replay.run(&client, wish).await?;
-    if is_json { report(&replay.plan, Some(&outcome)) } else { tell(wish, &replay, &outcome) }?;
+    let outcome = replay.run(&client, options).await?;
+    if is_json { report(&replay.plan, Some(&outcome)) } else { tell(options, &replay, &outcome) }?;
     outcome.refusal.map_or(Ok(()), |refusal| Err(CliError::refused("replaying dead letters", refusal)))
 }
 
-fn show(chosen: &Chosen, plan: &Plan, destinations: &BTreeMap<String, Destination>) -> Result<(), CliError> {
+fn show(selection: &Selection, plan: &Plan, destinations: &BTreeMap<String, Destination>) -> Result<(), CliError> {
     match plan.notes(true) {
         notes if plan.counts.total() == 0 && !notes.is_empty() => print(&notes)?,
         notes => {
-            plan.counts.as_rows().print_or(&none_such(chosen))?;
+            as_rows(&plan.counts).print_or(&none_such(selection))?;
             print(&notes)?;
         }
     }
@@ -92,7 +106,7 @@ fn show(chosen: &Chosen, plan: &Plan, destinations: &BTreeMap<String, Destinatio
     Ok(())
 }
 
-fn tell(wish: &Wish, replay: &Replay, outcome: &Outcome) -> Result<(), CliError> {
+fn tell(options: &ReplayOptions, replay: &Replay, outcome: &Outcome) -> Result<(), CliError> {
     if replay.plan.topics.is_empty() {
         return print("nothing was sent: another replay has sent these dead letters meanwhile\n");
     }
@@ -101,18 +115,18 @@ fn tell(wish: &Wish, replay: &Replay, outcome: &Outcome) -> Result<(), CliError>
     if again > 0 {
         let was = if again == 1 { "was" } else { "were" };
         print(&format!("{again} failed validation again and {was} dead-lettered:\n"))?;
-        print(&outcome.again.as_rows().render())?;
+        print(&as_rows(&outcome.again).render())?;
     }
     if outcome.sent == 0 {
         return Ok(());
     }
-    let group = &wish.group;
+    let group = &options.group;
     let memory = if replay.due.forgotten.is_none() {
         format!("; group '{group}' tracks which were replayed")
     } else {
         String::new()
     };
-    print(&format!("the dead letters stay in topic '{}'{memory}\n", wish.chosen.topic()))
+    print(&format!("the dead letters stay in topic '{}'{memory}\n", options.selection.topic()))
 }
 
 /// For scripts; without an outcome nothing was sent.

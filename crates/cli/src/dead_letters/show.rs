@@ -5,10 +5,10 @@ use std::io::IsTerminal;
 
 use clap::Args;
 use serde_json::Value;
+use stream_admin::dead_letters::{Letter, Range, Reader, Selection};
 use stream_client::Client;
 
-use super::letter::Letter;
-use super::read::{Chosen, Range, Reader, none_such, none_yet};
+use super::selection::{SelectionArguments, none_such, none_yet};
 use crate::connection::ConnectionArguments;
 use crate::error::CliError;
 use crate::output::{print, print_json, printable};
@@ -32,7 +32,7 @@ const KEPT_BYTES_MAX: usize = 32 << 20;
 #[command(after_help = EXAMPLES)]
 pub struct ShowArguments {
     #[command(flatten)]
-    chosen: Chosen,
+    selection: SelectionArguments,
     /// Maximum number of dead letters to show, newest first
     #[arg(short = 'n', long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     max_letters: u32,
@@ -62,13 +62,13 @@ impl Last {
     }
 }
 
-pub(crate) async fn run(mut arguments: ShowArguments) -> Result<(), CliError> {
+pub(crate) async fn run(arguments: ShowArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
-    arguments.chosen.look_up(&client).await?;
-    let chosen = &arguments.chosen;
-    let range = chosen.range(&client).await?;
+    let selection = arguments.selection.resolve(&client).await?;
+    let selection = &selection;
+    let range = selection.range(&client).await?;
     let last = match &range {
-        Some(range) => find(&client, chosen, range, arguments.max_letters as usize).await?,
+        Some(range) => find(&client, selection, range, arguments.max_letters as usize).await?,
         None => Last::default(),
     };
     if last.is_cut {
@@ -82,26 +82,26 @@ pub(crate) async fn run(mut arguments: ShowArguments) -> Result<(), CliError> {
         return print_json(&newest_first.map(Letter::as_json).collect::<Value>());
     }
     if range.is_none() {
-        return print(&format!("{}\n", none_yet(chosen)));
+        return print(&format!("{}\n", none_yet(selection)));
     }
     if last.letters.is_empty() {
-        return print(&format!("{}\n", none_such(chosen)));
+        return print(&format!("{}\n", none_such(selection)));
     }
     let chars_max = if std::io::stdout().is_terminal() { VALUE_MAX } else { usize::MAX };
-    let texts: Vec<String> = newest_first.map(|letter| as_text(letter, chosen.topic(), chars_max)).collect();
+    let texts: Vec<String> = newest_first.map(|letter| as_text(letter, selection.topic(), chars_max)).collect();
     print(&texts.join("\n"))
 }
 
 /// Looks at the end first, and four times as far back each time until there are enough.
-async fn find(client: &Client, chosen: &Chosen, range: &Range, count: usize) -> Result<Last, CliError> {
+async fn find(client: &Client, selection: &Selection, range: &Range, count: usize) -> Result<Last, CliError> {
     // Letters of a kind may be old in one partition and new in another.
-    let is_everywhere = range.ends.len() > 1 && chosen.is_filtered();
+    let is_everywhere = range.ends.len() > 1 && selection.is_filtered();
     let mut back = if is_everywhere { i64::MAX } else { count as i64 };
     loop {
         let part = range.last(back);
         let mut last = Last::default();
         let bar = progress::records(Some(part.len()));
-        let mut reader = Reader::new(client, chosen, &part, bar.clone()).await?;
+        let mut reader = Reader::new(client, selection, &part, bar.clone()).await?;
         while let Some(letters) = reader.next().await? {
             letters.iter().for_each(|letter| last.add(letter, count));
         }

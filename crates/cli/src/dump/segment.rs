@@ -6,12 +6,12 @@ use std::path::Path;
 
 use bytes::Bytes;
 use serde_json::{Value, json};
+use stream_admin::record::as_json;
 use stream_codec::batch::{BATCH_OVERHEAD_BYTES, Batch, BatchHeader, HEADER_BYTES, TimestampType, check_checksum};
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 
 use super::meaning::{Kind, meaning};
 use super::{DumpError, Sink};
-use crate::consume::record_format::as_json;
 use crate::output::escaped;
 use crate::time::format_moment;
 

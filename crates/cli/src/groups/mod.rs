@@ -4,9 +4,7 @@ mod blocked;
 mod delete;
 mod describe;
 mod list;
-pub(crate) mod plan;
 pub(crate) mod progress;
-pub(crate) mod reset;
 mod reset_offsets;
 mod speed;
 

@@ -7,10 +7,9 @@ use std::time::Duration;
 use clap::{ArgGroup, Args};
 use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
+use stream_admin::offset_reset::{Destination, IfOffline, OffsetReset, Planned, check_inactive};
 use stream_client::{Client, CommittedOffset, wall_millis};
 
-use super::plan::{Destination, Planned};
-use super::reset::{IfOffline, OffsetReset, check_inactive};
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
+use stream_admin::problems::{Sizes, add_sizes};
 use stream_client::{Client, ClientError, OffsetSpec, Topic};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::names::Named;
-use crate::cluster::{Sizes, add_sizes};
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried, warn_offline};

@@ -4,7 +4,6 @@ mod alter;
 mod create;
 mod delete;
 mod describe;
-pub(crate) mod internal;
 mod list;
 pub(crate) mod names;
 mod offsets;

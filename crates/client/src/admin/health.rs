@@ -95,6 +95,23 @@ impl Client {
             message: Some("its health report is malformed".to_owned()),
         })
     }
+
+    /// The JSON from which `cluster status` makes its warnings.
+    ///
+    /// # Errors
+    /// As [`Client::findings`].
+    pub async fn symptoms(&self, broker: &Broker) -> Result<Bytes, ClientError> {
+        let connection = self.connection_to(&broker.address(), self.config().timeout).await?;
+        connection.node_message(MessageKind::Symptoms, Bytes::new(), self.config().request_timeout).await
+    }
+}
+
+impl ClientError {
+    /// Whether this is how an older release, or Apache Kafka, responds to a NodeMessage that it does not know.
+    pub fn is_unknown_node_message(&self) -> bool {
+        matches!(self, ClientError::Disconnected { .. })
+            || matches!(self.code(), Some(ErrorCode::InvalidRequest | ErrorCode::ClusterAuthorizationFailed))
+    }
 }
 
 impl Connection {

@@ -8,6 +8,7 @@ use axum::response::Response;
 use maud::{Markup, html};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stream_admin::problems::RefusalKind;
 
 use super::Asked;
 use super::address::Address;
@@ -95,28 +96,6 @@ pub struct TurnedAway {
     pub kind: RefusalKind,
     /// The reason.
     pub why: String,
-}
-
-/// What was refused.
-#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum RefusalKind {
-    /// A connection.
-    #[default]
-    Connection,
-    /// A login.
-    Login,
-    /// An operation that ACLs deny.
-    Right {
-        /// The client's principal.
-        principal: String,
-        /// The operation.
-        operation: String,
-        /// The resource type.
-        resource: String,
-        /// Its name.
-        name: String,
-    },
 }
 
 impl Client {

@@ -59,14 +59,14 @@ pub use access::{Access, Acl, Question, Quota, Rights, User, Verdict};
 pub use actions::{Action, Permissions};
 pub use auth::{Authenticator, Later, Mode, Refusal, Settings, Visit, Visitor};
 pub use change::{Change, Effect, Failure, Moved, Refused, ResetTarget};
-pub use clients::{ApiUse, Client, ClientList, Clients, RefusalKind, TurnedAway};
+pub use clients::{ApiUse, Client, ClientList, Clients, TurnedAway};
 pub use dead_letters::{DeadLetters, LetterTopic, Letters, Reason};
 pub use history::{History, Past, PastOf, Track};
 pub use messages::{Cursor, CursorPosition};
 pub use model::{
-    Address as ClientAddress, BrokerRow, Cause, Certificate, Cluster, DirState, Group, GroupRow, InvalidRecord,
-    InvalidTopic, Log, LogDir, Member, OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember,
-    Reader, Setting, Symptoms, TieredLog, Topic, TopicRow, Transaction,
+    Address as ClientAddress, BrokerRow, Cluster, DirState, Group, GroupRow, InvalidRecord, Log, LogDir, Member,
+    OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember, Reader, Setting, TieredLog, Topic,
+    TopicRow, Transaction,
 };
 pub use new_record::{Content, NewRecord, StoredPayload, StoredRecord};
 pub use parts::missing::{Missing, Partial};

@@ -2,8 +2,8 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stream_admin::problems::Symptoms;
 
-use super::clients::TurnedAway;
 use super::parts::missing::Missing;
 
 /// How clients reach the broker.
@@ -64,69 +64,12 @@ pub struct Overview {
     pub notes: Vec<String>,
     /// What this result lacks; empty if it is complete.
     pub missing: Vec<Missing>,
-    /// What the problems are made from.
+    /// The causes that `cluster status` finds too; `problems` is made from these and `symptoms`.
+    #[serde(skip)]
+    pub causes: Vec<stream_admin::problems::Problem>,
+    /// What the warnings are made from.
     #[serde(skip)]
     pub symptoms: Symptoms,
-}
-
-/// The facts from which the problems are made.
-#[derive(Clone, PartialEq, Debug, Default)]
-pub struct Symptoms {
-    /// When they were collected (milliseconds since 1970).
-    pub now: i64,
-    /// What `cluster status` reports about brokers, the quorum, log directories, partitions and groups.
-    pub causes: Vec<Cause>,
-    /// Groups that have a lag or have lost records.
-    pub lagging: Vec<GroupRow>,
-    /// Groups that rebalance too often, with the number of rebalances in the last five minutes.
-    pub frequent_rebalances: Vec<(String, u32)>,
-    /// Topics with records that failed schema validation, the most first.
-    pub invalid: Vec<InvalidTopic>,
-    /// Broker and path of log directories whose free space shrinks, with the seconds until they are full.
-    pub filling: Vec<(i32, String, f64)>,
-    /// The certificates of all listeners.
-    pub certificates: Vec<Certificate>,
-    /// Clients rejected in the last ten minutes, each with its broker, the newest first.
-    pub refusals: Vec<(i32, TurnedAway)>,
-}
-
-/// A problem of `cluster status`.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Cause {
-    /// Such as `broker-down`.
-    pub kind: String,
-    /// The broker, directory, group or first partition.
-    pub name: String,
-    /// One line, in lower case.
-    pub message: String,
-    /// A line for each unhealthy state that its partitions are in.
-    pub effects: Vec<String>,
-    /// Whether one of its partitions is offline or under min ISR.
-    pub stops_partitions: bool,
-}
-
-/// How many records for a topic failed schema validation.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct InvalidTopic {
-    /// The topic.
-    pub topic: String,
-    /// Since the brokers started.
-    pub total: u64,
-    /// In the last five minutes, at least.
-    pub recent: usize,
-}
-
-/// A listener's certificate.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Certificate {
-    /// The broker.
-    pub broker: i32,
-    /// The listener's name.
-    pub listener: String,
-    /// The listener's `HOST:PORT`.
-    pub address: String,
-    /// When it expires (milliseconds since 1970).
-    pub ends: i64,
 }
 
 /// Something that needs an operator.

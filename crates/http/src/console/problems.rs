@@ -1,65 +1,46 @@
-//! The overview's problems, the most severe first, each with its next step. A pure function of what the brokers report.
+//! The overview's problems in the order of `stream_admin::problems::rank`, each with its next step.
 
-mod clients;
-mod groups;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use stream_admin::problems::{self, NAMED_MAX, RefusalKind, kind};
 
 use super::address::path;
-use super::model::{Cause, Certificate, DirState, InvalidTopic, Overview, Problem};
+use super::model::{Overview, Problem};
 use super::parts::command::{command, quoted};
-use super::parts::figure::{count, duration, size};
-use super::parts::time::minute;
 
-/// Problems of one kind that are listed; the pages have all.
-const NAMED_MAX: usize = 5;
-/// A disk is nearly full with less than one part in this many free.
-const NEARLY_FULL: u64 = 10;
-/// A disk is reported if it will be full within this time (seconds).
-const FILLING_SECONDS: f64 = 86_400.0;
-/// A certificate is reported if it expires within this time (milliseconds).
-const CERTIFICATE_MILLIS: i64 = 30 * 86_400_000;
-/// Invalid records of one topic in five minutes that make a problem. Fewer are a note.
-const INVALID_RECENT_MIN: usize = 10;
-
-/// Outages, then data loss, then the rest.
 pub(crate) fn problems(overview: &Overview) -> Vec<Problem> {
-    let causes = overview.symptoms.causes.iter().filter(|cause| cause.kind != groups::ABOUT_TO_LOSE);
-    let causes = causes.map(|cause| of_cause(overview, cause));
-    let (mut problems, degraded): (Vec<_>, Vec<_>) = causes.partition(|problem| problem.is_outage);
-    problems.extend(certificates(overview, true));
-    problems.extend(groups::losing(overview));
-    problems.extend(degraded);
-    problems.extend(disks(overview));
-    problems.extend(groups::falling_behind(overview));
-    problems.extend(groups::frequent_rebalances(overview));
-    problems.extend(invalid_records(overview));
-    problems.extend(clients::rejected(overview));
-    problems.extend(certificates(overview, false));
-    problems
+    let mut about_to_lose = 0;
+    // There may be thousands of these; the page of groups has all.
+    let is_listed = |problem: &problems::Problem| {
+        about_to_lose += usize::from(problem.kind == kind::GROUP_ABOUT_TO_LOSE_RECORDS);
+        problem.kind != kind::GROUP_ABOUT_TO_LOSE_RECORDS || about_to_lose <= NAMED_MAX
+    };
+    let ranked = problems::rank(overview.causes.clone(), &overview.symptoms).into_iter().filter(is_listed);
+    let with_step = |problem: problems::Problem| {
+        let lines: Vec<String> =
+            [&problem.message].into_iter().chain(&problem.effects).map(|line| sentence(line)).collect();
+        let (next, command, page) = next_step(overview, &problem);
+        Problem { is_outage: problem.is_outage, what: lines.join(" "), next: next.to_owned(), command, page }
+    };
+    ranked.map(with_step).collect()
 }
 
 /// What is worth knowing, and does not make the cluster unhealthy.
 pub(crate) fn notes(overview: &Overview) -> Vec<String> {
-    let rare = overview.symptoms.invalid.iter().filter(|topic| topic.recent < INVALID_RECENT_MIN);
-    let invalid = rare.take(NAMED_MAX).map(|topic| format!("{} since the brokers started.", failed_validation(topic)));
-    overview.notes.iter().map(|note| sentence(note)).chain(invalid).collect()
+    let more = problems::notes(&overview.symptoms).map(|note| sentence(&note.message));
+    overview.notes.iter().map(|note| sentence(note)).chain(more).collect()
 }
 
 /// This broker is starting or stopping.
 pub(crate) fn not_ready(overview: &Overview, reason: &str) -> Problem {
-    let what = format!("Broker {} is not ready: {reason}.", overview.node_id);
-    let next = "The broker's log shows its progress. To wait for it:";
     Problem {
         is_outage: true,
-        ..warning(what, next, command(&overview.address, "cluster status --wait", None), &["cluster"])
+        what: format!("Broker {} is not ready: {reason}.", overview.node_id),
+        next: "The broker's log shows its progress. To wait for it:".to_owned(),
+        command: command(&overview.address, "cluster status --wait", None),
+        page: path(&["cluster"]),
     }
-}
-
-fn warning(what: String, next: &str, command: String, page: &[&str]) -> Problem {
-    Problem { is_outage: false, what, next: next.to_owned(), command, page: path(page) }
 }
 
 /// A line of `cluster status` as a sentence. It may end with a command, which gets no period.
@@ -70,110 +51,82 @@ fn sentence(line: &str) -> String {
     first.into_iter().chain(characters).chain(end).collect()
 }
 
-fn of_cause(overview: &Overview, cause: &Cause) -> Problem {
-    let run = |what, name| command(&overview.address, what, name);
-    let lines: Vec<String> = [&cause.message].into_iter().chain(&cause.effects).map(|line| sentence(line)).collect();
-    let what = lines.join(" ");
-    let log_dirs = || run("cluster log-dirs --partitions", None);
-    let (is_outage, problem) = match cause.kind.as_str() {
-        "offline-partition" | "under-min-isr" | "under-replicated-partition" | "offline-replica" => {
-            let topic = cause.name.rsplit_once('-').map_or(cause.name.as_str(), |(topic, _)| topic);
-            let next = "The leader and ISR of each partition:";
-            (false, warning(what, next, run("topics describe", Some(topic)), &["topics", topic]))
+/// What to do, a command, and the page that has more.
+fn next_step(overview: &Overview, problem: &problems::Problem) -> (&'static str, String, String) {
+    let name = problem.name.as_str();
+    let run = |what: &str, name| command(&overview.address, what, name);
+    let on_cluster = |next, what| (next, run(what, None), path(&["cluster"]));
+    let on_disks = |next| on_cluster(next, "cluster log-dirs --partitions");
+    let on_group = |next, what| (next, run(what, Some(name)), path(&["groups", name]));
+    let on_topic = |next, what, topic| (next, run(what, Some(topic)), path(&["topics", topic]));
+    let on_clients = |next, what: &str| (next, run(what, None), path(&["clients"]));
+    match problem.kind.as_str() {
+        kind::OFFLINE_PARTITION | "under-min-isr" | "under-replicated-partition" | "offline-replica" => {
+            let topic = name.rsplit_once('-').map_or(name, |(topic, _)| topic);
+            on_topic("The leader and ISR of each partition:", "topics describe", topic)
         }
-        "full-log-directory" => {
-            let next = "Free disk space, or shorten the retention of the largest topics. Disk usage by partition:";
-            (true, warning(what, next, log_dirs(), &["cluster"]))
+        kind::FULL_LOG_DIRECTORY => {
+            on_disks("Free disk space, or shorten the retention of the largest topics. Disk usage by partition:")
         }
-        "failed-log-directory" | "hung-log-directory" => {
-            (true, warning(what, "Repair the disk, then restart the broker. Its partitions:", log_dirs(), &["cluster"]))
+        kind::FILLING_LOG_DIRECTORY | kind::NEARLY_FULL_LOG_DIRECTORY => on_disks(
+            "A full disk rejects records. Free disk space, or shorten the retention of the largest topics. Disk usage by partition:",
+        ),
+        kind::FAILED_LOG_DIRECTORY | kind::HUNG_LOG_DIRECTORY => {
+            on_disks("Repair the disk, then restart the broker. Its partitions:")
         }
-        "broker-down" | "broker-not-reached" => {
-            let next = "Start the broker, or check its network. Every affected partition:";
-            // Until it is fenced, it remains the leader of its partitions.
-            (
-                cause.kind == "broker-not-reached",
-                warning(what, next, run("cluster status --output json", None), &["cluster"]),
-            )
+        kind::BROKER_DOWN | kind::BROKER_UNREACHABLE => on_cluster(
+            "Start the broker, or check its network. Every affected partition:",
+            "cluster status --output json",
+        ),
+        kind::GROUP_LOST_RECORDS | kind::GROUP_ABOUT_TO_LOSE_RECORDS | kind::GROUP_FALLING_BEHIND => {
+            let next = match overview.symptoms.lagging.iter().any(|group| group.group == name && group.is_empty) {
+                true => "It has no members. Start its consumers, or delete the group if it is unused. Its offsets:",
+                false => "Add consumers, or increase the topic's retention. Its offsets:",
+            };
+            on_group(next, "groups describe")
         }
-        kind if kind.starts_with("store-") => {
-            let next = "The broker retries by itself. Records that wait for an upload stay on its disks:";
-            (false, warning(what, next, log_dirs(), &["cluster"]))
+        kind::GROUP_REBALANCING => on_group(
+            "Usually a consumer exceeds max.poll.interval.ms, or keeps restarting. The group's members:",
+            "groups describe --members",
+        ),
+        kind::INVALID_RECORDS => on_topic("The producers and the validation errors:", "topics problems", name),
+        kind::EXPIRED_CERTIFICATE | kind::EXPIRING_CERTIFICATE => {
+            let address = quoted(name);
+            let command = format!(
+                "openssl s_client -connect {address} </dev/null 2>/dev/null | openssl x509 -noout -subject -dates"
+            );
+            ("Replace its file; the broker reloads it. The certificate in use:", command, path(&["cluster"]))
+        }
+        kind::CONNECTION_REJECTED => on_clients(
+            "Compare the client's settings with the listener's. The broker's listeners and limits:",
+            &format!("configs describe --broker {name} --all"),
+        ),
+        kind::AUTHENTICATION_FAILED => {
+            on_clients("Check the client's user name, password and SASL mechanism. The cluster's users:", "users list")
+        }
+        kind::AUTHORIZATION_DENIED => {
+            let next = "If it needs this permission, add an ACL. Without --dry-run this command adds it:";
+            let newest = overview.symptoms.rejections.iter().find_map(|rejection| add_acl(&rejection.kind));
+            on_clients(next, &newest.unwrap_or_default())
         }
         "late-transaction" => {
-            (false, warning(what, "All open transactions:", run("cluster transactions list", None), &["transactions"]))
+            ("All open transactions:", run("cluster transactions list", None), path(&["transactions"]))
         }
-        kind => {
-            let is_outage = matches!(kind, "no-quorum-leader" | "no-broker" | "stuck-coordinator");
-            (is_outage, warning(what, "The full status:", run("cluster status", None), &["cluster"]))
+        kind if kind.starts_with("store-") => {
+            on_disks("The broker retries by itself. Records that wait for an upload stay on its disks:")
         }
+        _ => on_cluster("The full status:", "cluster status"),
+    }
+}
+
+fn add_acl(refusal: &RefusalKind) -> Option<String> {
+    let RefusalKind::Right { principal, operation, resource, name } = refusal else { return None };
+    let principal = quoted(principal);
+    let operation = operation.to_lowercase();
+    let resource = match resource.as_str() {
+        "CLUSTER" => "--cluster".to_owned(),
+        // As one word: a name could begin as an option does.
+        kind => format!("--{}={}", kind.to_lowercase().replace('_', "-"), quoted(name)),
     };
-    Problem { is_outage: is_outage || cause.stops_partitions, ..problem }
-}
-
-/// When that will be: `2026-12-24 14:05 UTC, in 3 h`.
-fn at(now: i64, seconds: f64) -> String {
-    format!("{}, in {}", minute(now.saturating_add((seconds * 1000.0) as i64)), duration(seconds))
-}
-
-/// Disks that will be full soon, or nearly are.
-fn disks(overview: &Overview) -> Vec<Problem> {
-    let soon = overview.symptoms.filling.iter().filter(|(.., seconds)| *seconds < FILLING_SECONDS);
-    let filling = soon.map(|(broker, path, seconds)| {
-        let at = at(overview.symptoms.now, *seconds);
-        format!("At the last hour's rate, log directory {path} of broker {broker} will be full at {at}.")
-    });
-    let online = overview.log_dirs.iter().filter(|dir| dir.state == DirState::Online);
-    let nearly_full = online.filter(|dir| dir.free_bytes < dir.total_bytes / NEARLY_FULL).map(|dir| {
-        let (free, total) = (size(dir.free_bytes), size(dir.total_bytes));
-        format!("Log directory {} of broker {} is nearly full: {free} of {total} free.", dir.path, dir.broker)
-    });
-    let next = "A full disk rejects records. Free disk space, or shorten the retention of the largest topics. Disk usage by partition:";
-    let command = command(&overview.address, "cluster log-dirs --partitions", None);
-    filling.chain(nearly_full).map(|what| warning(what, next, command.clone(), &["cluster"])).collect()
-}
-
-fn failed_validation(InvalidTopic { topic, total, .. }: &InvalidTopic) -> String {
-    format!("{} {} for {topic} failed schema validation", count(*total), if *total == 1 { "record" } else { "records" })
-}
-
-fn invalid_records(overview: &Overview) -> Vec<Problem> {
-    let frequent = overview.symptoms.invalid.iter().filter(|topic| topic.recent >= INVALID_RECENT_MIN);
-    let problems = frequent.take(NAMED_MAX).map(|invalid| {
-        let what =
-            format!("{}, at least {} of them in the last 5 minutes.", failed_validation(invalid), invalid.recent);
-        let command = command(&overview.address, "topics problems", Some(&invalid.topic));
-        warning(what, "The producers and the validation errors:", command, &["topics", &invalid.topic])
-    });
-    problems.collect()
-}
-
-/// Certificates that have expired, or those that will soon.
-fn certificates(overview: &Overview, has_expired: bool) -> Vec<Problem> {
-    let symptoms = &overview.symptoms;
-    // One certificate often serves every listener of every broker.
-    let mut by_expiry = BTreeMap::<i64, (&Certificate, usize)>::new();
-    for certificate in &symptoms.certificates {
-        by_expiry.entry(certificate.ends).and_modify(|(_, others)| *others += 1).or_insert((certificate, 0));
-    }
-    let mut problems = Vec::new();
-    for (certificate, others) in by_expiry.into_values() {
-        let left = certificate.ends.saturating_sub(symptoms.now);
-        if left >= CERTIFICATE_MILLIS || has_expired != (left <= 0) {
-            continue;
-        }
-        let others = if others > 0 { format!(" (and {others} more)") } else { String::new() };
-        let subject =
-            format!("The certificate of listener {} on broker {}{others}", certificate.listener, certificate.broker);
-        let what = match has_expired {
-            true => format!("{subject} has expired: clients refuse to connect."),
-            false => format!("{subject} expires at {}.", at(symptoms.now, left as f64 / 1e3)),
-        };
-        let next = "Replace its file; the broker reloads it. The certificate in use:";
-        let address = quoted(&certificate.address);
-        let command =
-            format!("openssl s_client -connect {address} </dev/null 2>/dev/null | openssl x509 -noout -subject -dates");
-        problems.push(Problem { is_outage: has_expired, ..warning(what, next, command, &["cluster"]) });
-    }
-    problems
+    Some(format!("acls add --dry-run --principal={principal} --operation={operation} {resource}"))
 }

@@ -5,7 +5,7 @@ use stream_metadata::TopicImage;
 use stream_security::acl::{Operation, ResourceType};
 
 use super::Pages;
-use super::gather::Reports;
+use crate::reports::gather::Reports;
 
 /// `None` if the topic is not archived. `logs` has the start and end of each partition, if its leader has responded.
 pub(super) fn of(

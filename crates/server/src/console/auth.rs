@@ -18,6 +18,7 @@ use crate::clock;
 use crate::config::{ConsoleMode, HTTP_LISTENER, ServerConfig};
 use crate::http::access::{self, HttpAccess};
 use crate::net::{ListenerTls, Session};
+use crate::reports::Viewer;
 
 /// A session expires this long after its login, however much it is used.
 const SESSION_MAX_MS: i64 = 12 * 60 * 60 * 1000;
@@ -93,7 +94,7 @@ impl ConsoleAuthenticator {
     fn visit(&self, session: Session, host: Option<&str>, is_user: bool) -> Visit {
         let user = is_user.then(|| session.principal.to_string());
         let address = client_address(&self.broker.config, self.registry.as_deref(), host, is_user);
-        let pages = Arc::new(Pages { broker: Arc::clone(&self.broker), address, session });
+        let pages = Arc::new(Pages { viewer: Viewer { broker: Arc::clone(&self.broker), session }, address });
         Visit {
             console: Arc::clone(&pages) as Arc<dyn Console>,
             permissions: pages,

@@ -3,8 +3,8 @@
 use stream_http::console::{ClientList, Clients, Missing};
 
 use super::Pages;
-use super::gather::gather;
 use crate::reports::Query;
+use crate::reports::gather::gather;
 
 impl Clients for Pages {
     fn clients(&self) -> (Vec<ClientList>, Vec<Missing>) {

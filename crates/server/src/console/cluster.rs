@@ -12,9 +12,9 @@ use tokio::runtime::Handle;
 use tokio::time::timeout;
 
 use super::Pages;
-use super::gather::{Reports, gather};
 use crate::broker::Broker;
 use crate::reports::Query;
+use crate::reports::gather::{Reports, gather};
 
 const QUORUM_WAIT_MAX: Duration = Duration::from_secs(3);
 

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use stream_cli::{LetterCount, LettersToReplay, Replayed};
+use stream_admin::dead_letters::{LetterCount, LettersToReplay, Replayed};
 use stream_http::console::{DeadLetters, Effect, LetterTopic, Letters, Partial, Reason, Refused};
 use stream_metadata::ConfigResource;
 
-use super::change::cli_refusal;
+use super::change::admin_refusal;
 use super::remote::block_on;
 use super::{Pages, topics};
 
@@ -47,7 +47,7 @@ impl DeadLetters for Pages {
             return Ok(None);
         };
         let (records, looked_at, reasons) =
-            block_on(WAIT_MAX, stream_cli::count_letters(&self.client(), topic, COUNTED_MAX, skipped))?;
+            block_on(WAIT_MAX, stream_admin::dead_letters::count_letters(&self.client(), topic, COUNTED_MAX, skipped))?;
         let reasons = reasons.into_iter().map(|counted| {
             let LetterCount { topic, reason, letters, first, last } = counted;
             Reason { topic, reason, letters, first, last }
@@ -67,13 +67,13 @@ pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool)
         return Err(Refused::unavailable(first.what));
     }
     let (client, wait) = (pages.client_within(WAIT_MAX), if executes { REPLAY_WAIT_MAX } else { WAIT_MAX });
-    let replay = async { Ok::<_, String>(stream_cli::replay_letters(&client, wanted, executes).await) };
+    let replay = async { Ok::<_, String>(stream_admin::dead_letters::replay_letters(&client, wanted, executes).await) };
     let late = |why: String| match executes {
         true => format!("{why} Some dead letters may have been replayed; a new preview shows what is left."),
         false => why,
     };
     let replayed = block_on(wait, replay).map_err(|why| Refused::unavailable(late(why)))?;
-    let Replayed { due, notes, sent, refusal, again } = replayed.map_err(cli_refusal)?;
+    let Replayed { due, notes, sent, refusal, again } = replayed.map_err(admin_refusal)?;
     if due.is_empty() {
         let why = if notes.is_empty() {
             "There are no such dead letters.".to_owned()

@@ -3,9 +3,9 @@
 use stream_http::console::{History, Missing, Past, PastOf, Track};
 
 use super::Pages;
-use super::gather::{Gaps, gather, gather_from};
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::history::Range;
+use crate::reports::gather::{Gaps, gather, gather_from};
 use crate::reports::{HistoryOf, Query};
 
 impl History for Pages {

@@ -1,5 +1,5 @@
 //! What the web console shows and changes, for the whole cluster and with the user's permissions. Pages merge the reports of all brokers
-//! (`gather`); records and changes go through a Kafka client in the user's name (`remote`).
+//! (`reports`); records and changes go through a Kafka client in the user's name (`remote`).
 
 mod access;
 mod archive;
@@ -10,7 +10,6 @@ mod clients;
 mod cluster;
 mod dead_letters;
 mod decoder;
-mod gather;
 mod groups;
 mod history;
 mod messages;
@@ -22,27 +21,30 @@ mod sessions;
 mod topics;
 mod transactions;
 
-use std::sync::Arc;
-
 use stream_http::console::{
     Access, Change, ClientAddress, Cluster, Console, Effect, Group, GroupRow, MessageQuery, Messages, Overview,
     Partial, Question, Refused, Right, Rights, Schema, StoredRecord, Subject, Topic, TopicRow, Transaction,
 };
 use stream_security::acl::{Operation, ResourceType};
 
-use crate::broker::Broker;
-use crate::net::Session;
+use crate::reports::{SharedWork, Viewer};
 
 pub(crate) use auth::ConsoleAuthenticator;
 
 /// The broker as somebody sees it.
 #[derive(Debug)]
 pub(crate) struct Pages {
-    broker: Arc<Broker>,
+    viewer: Viewer,
     /// How clients connect.
     address: ClientAddress,
-    /// Who looks.
-    session: Session,
+}
+
+impl std::ops::Deref for Pages {
+    type Target = Viewer;
+
+    fn deref(&self) -> &Viewer {
+        &self.viewer
+    }
 }
 
 impl Pages {
@@ -90,7 +92,8 @@ impl Console for Pages {
     }
 
     fn overview(&self) -> Overview {
-        overview::overview(self)
+        static WORK: SharedWork<Overview> = SharedWork::new();
+        Overview { address: self.address(), ..WORK.get(&self.session, "", || overview::overview(self)) }
     }
 
     fn topics(&self, with_internal: bool) -> Partial<TopicRow> {
@@ -103,7 +106,8 @@ impl Console for Pages {
     }
 
     fn topic(&self, name: &str) -> Option<Topic> {
-        topics::one(self, name)
+        static WORK: SharedWork<Option<Topic>> = SharedWork::new();
+        WORK.get(&self.session, name, || topics::one(self, name))
     }
 
     fn messages(&self, topic: &str, query: &MessageQuery) -> Option<Messages> {
@@ -111,7 +115,8 @@ impl Console for Pages {
     }
 
     fn groups(&self) -> Partial<GroupRow> {
-        groups::rows(self)
+        static WORK: SharedWork<Partial<GroupRow>> = SharedWork::new();
+        WORK.get(&self.session, "", || groups::rows(self))
     }
 
     fn group_names(&self) -> Partial<String> {

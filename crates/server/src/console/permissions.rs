@@ -1,6 +1,6 @@
 //! The ACL operations behind each action that pages offer.
 
-use stream_cli::holds_cluster_state;
+use stream_admin::purge::holds_cluster_state;
 use stream_http::console::{Action, Permissions};
 use stream_metadata::image::is_internal_topic;
 use stream_schema::registry::Subject;

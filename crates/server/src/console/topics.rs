@@ -8,10 +8,10 @@ use stream_metadata::{PartitionImage, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{NodeId, PartitionIndex};
 
-use super::gather::{Gaps, Reports, gather};
-use super::{Pages, archive, groups};
+use super::{Pages, archive};
 use crate::health::min_isr::is_under_min_isr;
-use crate::reports::{GroupScope, LedPartition, Query, Report, TopicScope};
+use crate::reports::gather::{Gaps, Reports, gather};
+use crate::reports::{GroupScope, LedPartition, Query, Report, TopicScope, group_rows};
 
 /// The source of a key that is set on the topic.
 pub(super) const OWN: &str = "for this topic";
@@ -79,7 +79,7 @@ pub(super) fn one(pages: &Pages, name: &str) -> Option<Topic> {
         readers: readers(pages, &reports),
         invalid_records: invalid().map(|invalid| invalid.count).sum(),
         last_invalid_records: last_invalid,
-        missing: [missing_logs(gaps, &reports), groups::missing_coordinators(&reports)].concat(),
+        missing: [missing_logs(gaps, &reports), group_rows::missing_coordinators(&reports)].concat(),
     })
 }
 
@@ -176,7 +176,7 @@ fn setting(entry: ConfigEntry) -> Setting {
 /// The reported groups, the largest lag first.
 fn readers(pages: &Pages, reports: &Reports) -> Vec<Reader> {
     let mut readers = Vec::new();
-    for lags in groups::lags(pages, reports) {
+    for lags in group_rows::lags(pages, reports) {
         readers.extend(lags.chunk_by(|one, next| one.group == next.group).map(|lags| Reader {
             group: lags[0].group.to_string(),
             partitions: lags.len(),

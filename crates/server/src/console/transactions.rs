@@ -5,9 +5,9 @@ use std::collections::HashSet;
 use stream_http::console::{Missing, Partial, Transaction};
 
 use super::Pages;
-use super::gather::gather;
 use crate::coordinator::TRANSACTIONS_TOPIC;
 use crate::reports::Query;
+use crate::reports::gather::gather;
 
 /// The oldest first. One that holds back a partition is listed also if no coordinator reports it to this user.
 pub(super) fn open(pages: &Pages) -> Partial<Transaction> {

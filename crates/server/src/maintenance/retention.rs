@@ -104,7 +104,7 @@ fn explain(partition: &Partition, hold: RetentionHold) -> Option<String> {
         RetentionHold::Timestamp { timestamp, end } => format!(
             "a record before offset {end} has the timestamp {}; fix that producer's clock, and set retention.bytes or delete the \
              records if the disk cannot wait",
-            stream_cli::format_moment(timestamp)
+            stream_admin::time::format_moment(timestamp)
         ),
     })
 }

@@ -1,16 +1,21 @@
 //! What one broker contributes to a console page: the partitions that it leads, the groups and transactions that it coordinates, and
-//! its own health.
+//! its own health. `gather` collects the reports of all brokers.
 //!
 //! - A report has only what the user may see: the reporting broker authorizes the user's principal and address.
 //! - Queries and reports travel between brokers as JSON, so every new field needs a default.
 
 mod clients;
+pub(crate) mod gather;
+pub(crate) mod group_rows;
 mod groups;
+mod shared_work;
 mod status;
+pub(crate) mod symptoms;
 mod topics;
 mod transactions;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -25,11 +30,19 @@ use crate::history::Range;
 use crate::net::Session;
 
 pub(crate) use groups::GroupReport;
+pub(crate) use shared_work::SharedWork;
 pub(crate) use status::Status;
 pub(crate) use topics::{InvalidRecords, LedPartition, Rates};
 
 /// How long one report waits for this broker's coordinators in all.
 const COORDINATOR_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// The user for whom the reports of all brokers are gathered.
+#[derive(Debug)]
+pub(crate) struct Viewer {
+    pub(crate) broker: Arc<Broker>,
+    pub(crate) session: Session,
+}
 
 /// The sections that a page needs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
+use stream_admin::problems::{Certificate, RefusalKind};
 use stream_client::Finding;
-use stream_http::console::{Certificate, DirState, LogDir, RefusalKind, TurnedAway};
+use stream_http::console::{DirState, LogDir, TurnedAway};
 
 use crate::audit::{Refused, Why};
 use crate::broker::Broker;

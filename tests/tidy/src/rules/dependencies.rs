@@ -20,8 +20,9 @@ pub const TABLE: &[(&str, &[&str])] = &[
     ("catalog", &["types", "metadata", "schema"]),
     ("client", &["types", "codec", "wire", "security"]),
     ("rpc", &["types", "wire", "metadata", "client"]),
-    ("http", &["types", "metadata", "security", "schema", "catalog"]),
-    ("cli", &["types", "codec", "wire", "client", "catalog", "schema", "security", "log"]),
+    ("admin", &["types", "codec", "client", "catalog"]),
+    ("http", &["types", "admin", "metadata", "security", "schema", "catalog"]),
+    ("cli", &["types", "codec", "wire", "client", "admin", "catalog", "schema", "security", "log"]),
     ("capture", &["types", "codec", "schema", "client", "http"]),
     ("remote", &["types", "codec", "log"]),
     ("store", &["types", "codec", "log", "remote"]),
@@ -43,6 +44,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
             "catalog",
             "client",
             "rpc",
+            "admin",
             "http",
             "cli",
             "capture",
@@ -75,7 +77,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
 
 /// Libraries that only these crates may use, tests included.
 const RESERVED: &[(&str, &[&str])] = &[
-    ("tokio", &["server", "http", "client", "rpc", "cli", "capture", "store"]),
+    ("tokio", &["server", "http", "client", "rpc", "admin", "cli", "capture", "store"]),
     ("axum", &["http"]),
     ("object_store", &["store"]),
     ("raft", &["quorum"]),

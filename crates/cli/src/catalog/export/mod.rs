@@ -8,6 +8,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::{Map, Value, json};
+use stream_admin::dead_letters::REPLAY_GROUP;
+use stream_admin::problems::committed;
 use stream_catalog::{ArchiveDeclaration, Catalog, RETENTION_KEY, format_millis, is_group_setting, is_topic_setting};
 use stream_client::{AclFilter, Client, ClientQuotas, Topic};
 use stream_types::ErrorCode;
@@ -16,9 +18,7 @@ use stream_types::limits::CATALOG_BYTES_MAX;
 use super::groups::resource;
 use super::kind::Kind;
 use super::topics::{Existing, describe, existing};
-use crate::cluster::committed;
 use crate::connection::ConnectionArguments;
-use crate::dead_letters::REPLAY_GROUP;
 use crate::error::{CliError, Tried};
 use crate::output::{escaped, print, print_json};
 

@@ -6,9 +6,9 @@ mod list;
 
 use clap::Subcommand;
 use serde_json::{Value, json};
+use stream_admin::problems::Problem;
 use stream_client::{Client, DescribedTransaction, TransactionFilter};
 
-use super::problems::Problem;
 use crate::error::CliError;
 use crate::output::printable;
 

@@ -11,7 +11,7 @@ use super::server::ServerArguments;
 use super::topic_filter::TopicFilter;
 use super::{Complaint, KafkaTool};
 use crate::output::print_raw;
-use crate::properties::key_and_value;
+use crate::units::key_and_value;
 
 /// Arguments of `kafka-topics`.
 #[derive(Debug, Args)]

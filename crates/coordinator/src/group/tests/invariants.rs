@@ -9,8 +9,8 @@ pub(super) fn check_durable(live: &Groups<Token>, rebuilt: &Groups<Token>) {
     assert_eq!(live.stored, rebuilt.stored);
     assert_eq!(live.foreign, rebuilt.foreign);
     consumer::invariants::check_durable(live, rebuilt);
-    let live: Vec<_> = live.offsets.replayed().collect();
-    let rebuilt: Vec<_> = rebuilt.offsets.replayed().collect();
+    let live: Vec<_> = live.offsets.replayed(std::ops::Bound::Unbounded).collect();
+    let rebuilt: Vec<_> = rebuilt.offsets.replayed(std::ops::Bound::Unbounded).collect();
     assert_eq!(live, rebuilt);
 }
 

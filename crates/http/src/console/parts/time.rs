@@ -9,12 +9,6 @@ pub(crate) fn time(millis: i64) -> Markup {
     html! { time datetime=(text) { (text) } }
 }
 
-/// Within a sentence: `2026-12-24 14:05 UTC`; empty where there is no such time.
-pub(crate) fn minute(millis: i64) -> String {
-    let text = iso(millis).unwrap_or_default();
-    text.get(..16).map(|text| format!("{} UTC", text.replace('T', " "))).unwrap_or_default()
-}
-
 /// None before 1970 and after 9999.
 pub(crate) fn iso(millis: i64) -> Option<String> {
     let moment = UtcDateTime::from_unix_timestamp(millis / 1000).ok().filter(|_| millis >= 0)?;
@@ -25,6 +19,8 @@ pub(crate) fn iso(millis: i64) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use stream_admin::figure::minute;
+
     use super::*;
 
     #[test]

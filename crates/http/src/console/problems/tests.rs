@@ -1,13 +1,13 @@
+use stream_admin::problems::{Certificate, Disk, InvalidTopic, LaggingGroup, Rejection, Symptoms};
+
 use super::*;
-use crate::console::clients::{RefusalKind, TurnedAway};
-use crate::console::model::{GroupRow, LogDir, Symptoms};
 
 const NOW: i64 = 1_795_260_223_178;
 const DAY: f64 = 86_400.0;
 
 fn with(symptoms: Symptoms) -> Overview {
-    let dir = LogDir { broker: 1, path: "/data".into(), total_bytes: 1000, free_bytes: 500, ..LogDir::default() };
-    Overview { log_dirs: vec![dir], symptoms: Symptoms { now: NOW, ..symptoms }, ..Overview::default() }
+    let disks = vec![Disk { broker: 1, path: "/data".into(), total_bytes: 1000, free_bytes: 500 }];
+    Overview { symptoms: Symptoms { now: NOW, disks, ..symptoms }, ..Overview::default() }
 }
 
 fn sentences(symptoms: Symptoms) -> Vec<String> {
@@ -18,9 +18,9 @@ fn with_commands(overview: &Overview) -> Vec<String> {
     problems(overview).into_iter().map(|problem| format!("{} | {}", problem.what, problem.command)).collect()
 }
 
-fn group(name: &str, age: f64, kept: Option<f64>, growth: f64) -> GroupRow {
+fn group(name: &str, age: f64, kept: Option<f64>, growth: f64) -> LaggingGroup {
     let (age_seconds, growth) = (Some(age), Some(growth));
-    GroupRow { group: name.into(), lag: 12_400, age_seconds, kept_seconds: kept, growth, ..GroupRow::default() }
+    LaggingGroup { group: name.into(), lag: 12_400, age_seconds, kept_seconds: kept, growth, ..LaggingGroup::default() }
 }
 
 #[test]
@@ -30,23 +30,19 @@ fn a_healthy_cluster_has_no_problem() {
 
 #[test]
 fn outages_come_first_then_data_loss_and_each_has_a_command() {
-    let cause = |kind: &str, name: &str, message: &str, stops_partitions| Cause {
-        kind: kind.into(),
-        name: name.into(),
-        message: message.into(),
-        effects: vec!["1 partition affected".into()],
-        stops_partitions,
+    let cause = |kind: &str, name: &str, message: &str, stops_partitions| {
+        let mut cause = problems::Problem::new(kind, name.into(), message.into());
+        (cause.effects, cause.is_outage) = (vec!["1 partition affected".into()], stops_partitions);
+        cause
     };
     let mut overview = with(Symptoms {
-        causes: vec![
-            cause("broker-down", "3", "broker 3 is down", false),
-            cause("under-min-isr", "a-b-0", "too few", true),
-        ],
-        lagging: vec![GroupRow { group: "it's".into(), lost: 1200, ..GroupRow::default() }],
+        lagging: vec![LaggingGroup { group: "it's".into(), lost: 1200, ..LaggingGroup::default() }],
         invalid: vec![InvalidTopic { topic: "orders".into(), total: 30, recent: 20 }],
         ..Symptoms::default()
     });
-    overview.log_dirs[0].free_bytes = 99;
+    overview.causes =
+        vec![cause("broker-down", "3", "broker 3 is down", false), cause("under-min-isr", "a-b-0", "too few", true)];
+    overview.symptoms.disks[0].free_bytes = 99;
     assert_eq!(
         with_commands(&overview),
         [
@@ -77,19 +73,23 @@ fn groups_that_lose_records_come_before_those_that_fall_behind() {
         group("bursts", 60.0, Some(6.0 * DAY), 5.0),
         group("dead", 6.0 * DAY, Some(DAY), 0.0),
         group("late", 6.0 * DAY, Some(-60.0), 1.0),
-        GroupRow { age_seconds: None, ..group("cold", 0.0, None, 1.0) },
+        LaggingGroup { age_seconds: None, ..group("cold", 0.0, None, 1.0) },
         group("quick", DAY, Some(6.0 * DAY), -1.0),
         group("kept", 60.0 * DAY, None, 0.0),
     ];
-    let cause = |name: &str| Cause {
-        kind: groups::ABOUT_TO_LOSE.into(),
-        name: name.into(),
-        message: format!("group {name} is about to lose records"),
-        effects: Vec::new(),
-        stops_partitions: false,
+    let cause = |name: &str| {
+        problems::Problem::new(
+            kind::GROUP_ABOUT_TO_LOSE_RECORDS,
+            name.into(),
+            format!("group {name} is about to lose records"),
+        )
+    };
+    let overview = Overview {
+        causes: ["dead", "late", "unlisted"].map(cause).into(),
+        ..with(Symptoms { lagging, ..Symptoms::default() })
     };
     assert_eq!(
-        sentences(Symptoms { lagging, causes: ["dead", "late", "unlisted"].map(cause).into(), ..Symptoms::default() }),
+        problems(&overview).into_iter().map(|problem| problem.what).collect::<Vec<_>>(),
         [
             "Group late is about to lose records. Retention may delete unread records at any minute.",
             "Group dead is about to lose records. Retention deletes the oldest unread record at 2026-11-22 11:23 UTC, in 24 h.",
@@ -131,13 +131,16 @@ fn each_kind_of_rejection_is_listed_once() {
         resource: "TRANSACTIONAL_ID".into(),
         name: "-x".into(),
     };
-    let refusal = |kind: &RefusalKind, why: &str| {
-        (2, TurnedAway { kind: kind.clone(), why: why.into(), address: "10.0.0.7".into(), ..TurnedAway::default() })
+    let refusal = |kind: &RefusalKind, why: &str| Rejection {
+        broker: 2,
+        kind: kind.clone(),
+        reason: why.into(),
+        address: "10.0.0.7".into(),
     };
-    let refusals =
+    let rejections =
         vec![refusal(&denied, "no"), refusal(&RefusalKind::Login, "wrong"), refusal(&RefusalKind::Login, "old")];
     assert_eq!(
-        with_commands(&with(Symptoms { refusals, ..Symptoms::default() })),
+        with_commands(&with(Symptoms { rejections, ..Symptoms::default() })),
         [
             "Authorization denied for a client at 10.0.0.7 on broker 2: no. | hanzo-stream acls add --dry-run --principal='User:it'\\''s' --operation=read --transactional-id=-x",
             "Authentication failed for a client at 10.0.0.7 on broker 2: wrong (and 1 more). | hanzo-stream users list",

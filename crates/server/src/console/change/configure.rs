@@ -1,6 +1,7 @@
 //! Changing a topic's configuration. The preview compares effective values: a cleared key falls back to the broker's.
 
-use stream_cli::{ConfigLevel, LossCounter, Retention, effective_value};
+use stream_admin::loss::LossCounter;
+use stream_admin::retention::{ConfigLevel, Retention, effective_value};
 use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource};
 use stream_http::console::{Effect, Refused};
 use stream_security::acl::{Operation, ResourceType};

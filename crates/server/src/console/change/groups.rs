@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stream_cli::{Destination, IfOffline, OffsetReset, Planned, ResetPlan};
+use stream_admin::offset_reset::{Destination, IfOffline, OffsetReset, Planned, ResetPlan};
 use stream_client::Client;
 use stream_http::console::{Effect, Missing, Moved, Refused, ResetTarget};
 use stream_security::acl::{Operation, ResourceType};
@@ -61,7 +61,7 @@ pub(super) fn reset_offsets(
 }
 
 fn check_inactive(client: &Client, group: &str) -> Result<(), Refused> {
-    match try_run(stream_cli::check_inactive(client, group))? {
+    match try_run(stream_admin::offset_reset::check_inactive(client, group))? {
         Ok(true) => Ok(()),
         Ok(false) => Err(format!("Group {group} does not exist.").into()),
         Err(error) if error.code() == Some(ErrorCode::NonEmptyGroup) => {
@@ -83,7 +83,9 @@ fn destination(pages: &Pages, to: &ResetTarget) -> ResetScope {
     let destination = match to {
         ResetTarget::Earliest => Destination::Earliest,
         ResetTarget::Latest => Destination::Latest,
-        ResetTarget::Time(text) => Destination::Time(stream_cli::parse_moment(text, pages.broker.clock.wall().0)?),
+        ResetTarget::Time(text) => {
+            Destination::Time(stream_admin::time::parse_moment(text, pages.broker.clock.wall().0)?)
+        }
         ResetTarget::Shift(records) => Destination::Shift(*records),
         ResetTarget::Offset(offset) => Destination::Offset(*offset),
         ResetTarget::Each(offsets) => return Ok((Destination::Wanted, offsets.clone())),

@@ -12,7 +12,8 @@ mod topics;
 
 use std::time::Duration;
 
-use stream_cli::{CliError, LettersToReplay};
+use stream_admin::AdminError;
+use stream_admin::dead_letters::LettersToReplay;
 use stream_client::{ClientError, Target};
 use stream_codec::Str;
 use stream_http::console::{Change, Effect, Failure, Refused};
@@ -105,9 +106,9 @@ fn refusal(error: ClientError) -> Refused {
 }
 
 /// Without the advice about commands that the command line adds.
-pub(super) fn cli_refusal(error: CliError) -> Refused {
+pub(super) fn admin_refusal(error: AdminError) -> Refused {
     match error {
-        CliError::Cluster { error, .. } => refusal(*error),
+        AdminError::Cluster { error, .. } => refusal(*error),
         other => Refused::from(sentence(&other.to_string())),
     }
 }
@@ -131,9 +132,9 @@ fn no_topic(topic: &str) -> Refused {
 
 /// `KEY=VALUE` lines, with durations and sizes as numbers.
 fn settings(lines: &[String]) -> Result<Vec<(String, String)>, Refused> {
-    lines.iter().map(|line| stream_cli::setting(line)).collect::<Result<_, _>>().map_err(Refused::from)
+    lines.iter().map(|line| stream_admin::units::setting(line)).collect::<Result<_, _>>().map_err(Refused::from)
 }
 
 fn shown(key: &str, value: &str) -> String {
-    format!("{value}{}", stream_cli::meaning(key, Some(value)))
+    format!("{value}{}", stream_admin::units::meaning(key, Some(value)))
 }

@@ -1,6 +1,7 @@
 //! Creating, growing, purging and deleting topics.
 
-use stream_cli::{LossCounter, LossEstimate, Retention};
+use stream_admin::loss::{LossCounter, LossEstimate};
+use stream_admin::retention::Retention;
 use stream_client::{Client, ConfigResource, OffsetSpec, Topic};
 use stream_http::console::{Effect, Missing, Refused};
 use stream_security::acl::{Operation, ResourceType};
@@ -9,7 +10,7 @@ use stream_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTop
 use stream_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
 use super::{
-    CHANGE_WAIT_MAX, Pages, TIMEOUT_MS, authorize, call, check, cli_refusal, no_topic, run, settings, shown, try_run,
+    CHANGE_WAIT_MAX, Pages, TIMEOUT_MS, admin_refusal, authorize, call, check, no_topic, run, settings, shown, try_run,
 };
 
 /// A topic with a record that is newer than this still has producers (ms).
@@ -67,7 +68,7 @@ pub(super) fn purge(pages: &Pages, name: &str, partition: Option<i32>, executes:
     authorize(pages, Operation::Delete, ResourceType::Topic, name)?;
     pages.broker.image().topic(name).ok_or_else(|| no_topic(name))?;
     let client = pages.client();
-    let topic = run(stream_cli::partitions_to_purge(&client, name, partition))?;
+    let topic = run(stream_admin::purge::partitions_to_purge(&client, name, partition))?;
     let what = partition.map_or_else(|| format!("topic {name}"), |index| format!("partition {name}-{index}"));
     if pages.broker.would_let(&pages.session, Operation::DescribeConfigs, ResourceType::Topic, name) {
         let entries = run(client.describe_configs(&ConfigResource::topic(name), false))?;
@@ -78,7 +79,8 @@ pub(super) fn purge(pages: &Pages, name: &str, partition: Option<i32>, executes:
     }
     let is_offline = topic.partitions.iter().any(|partition| partition.leader < 0);
     if executes {
-        let purged = try_run(stream_cli::purge(&pages.client_within(CHANGE_WAIT_MAX), &topic))?.map_err(cli_refusal);
+        let purged =
+            try_run(stream_admin::purge::purge(&pages.client_within(CHANGE_WAIT_MAX), &topic))?.map_err(admin_refusal);
         purged.map_err(|refused| if is_offline { Refused::unavailable(refused.why) } else { refused })?;
         return Ok(Effect { says: vec![format!("Purged {what}.")], ..Effect::default() });
     }
@@ -100,7 +102,7 @@ pub(super) fn delete(pages: &Pages, name: &str, executes: bool) -> Result<Effect
         authorize(pages, Operation::Delete, ResourceType::Topic, name)?;
     }
     pages.broker.image().topic(name).ok_or_else(|| no_topic(name))?;
-    if stream_cli::holds_cluster_state(name) {
+    if stream_admin::purge::holds_cluster_state(name) {
         return Err(format!("Topic {name} is internal, and cannot be deleted in the console.").into());
     }
     if !executes {

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use memchr::memmem::Finder;
 use serde_json::Value;
-use stream_cli::parse_moment;
+use stream_admin::time::parse_moment;
 use stream_codec::batch::{Batch, RecordView};
 use stream_codec::compression::Compression;
 use stream_http::console::{Fault, MessageQuery};

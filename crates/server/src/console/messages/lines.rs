@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use serde_json::Value;
-use stream_cli::{format_moment, record_as_json};
+use stream_admin::record;
+use stream_admin::time::format_moment;
 use stream_codec::batch::RecordView;
 use stream_http::console::FileFormat;
 
@@ -33,9 +34,9 @@ pub(super) fn line(
     let object = match json {
         Some(json) => {
             let value = Some(Bytes::from(json));
-            record_as_json(topic, partition, offset, timestamp, &RecordView { value, ..record.clone() })
+            record::as_json(topic, partition, offset, timestamp, &RecordView { value, ..record.clone() })
         }
-        None => record_as_json(topic, partition, offset, timestamp, record),
+        None => record::as_json(topic, partition, offset, timestamp, record),
     };
     match format {
         FileFormat::JsonLines => format!("{object}\n").into(),

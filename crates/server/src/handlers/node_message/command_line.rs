@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use stream_client::Finding;
 use stream_rpc::to_json;
 use stream_security::acl::{Operation, ResourceType};
@@ -14,9 +15,11 @@ use super::{Request, respond_blocking, response};
 use crate::broker::Broker;
 use crate::health;
 use crate::net::Pending;
+use crate::reports::{SharedWork, Viewer, symptoms};
 
-/// Separate from the permits for backlogs, because this request waits for those of other brokers.
+/// Separate from the permits for backlogs, because these requests wait for those of other brokers.
 static LOST_RECORDS_PERMITS: Semaphore = Semaphore::const_new(2);
+static SYMPTOMS_PERMITS: Semaphore = Semaphore::const_new(4);
 
 /// The group id in a request for lost records.
 pub(super) fn group_id(content: &[u8]) -> Result<&str, ErrorCode> {
@@ -37,6 +40,14 @@ pub(super) fn lost_records(broker: &Arc<Broker>, request: &Request, content: &[u
         let rows: Vec<_> =
             lags.filter_map(|lag| Some((lag.topic.to_string(), lag.partition?, lag.backlog?.lost?))).collect();
         Ok(to_json(&rows))
+    })
+}
+
+pub(super) fn symptoms(broker: Arc<Broker>, request: &Request) -> Pending {
+    static WORK: SharedWork<Bytes> = SharedWork::new();
+    let viewer = Viewer { broker, session: request.session.clone() };
+    respond_blocking(request, &SYMPTOMS_PERMITS, move || {
+        Ok(WORK.get(&viewer.session, "", || to_json(&symptoms::collect(&viewer))))
     })
 }
 

@@ -1,6 +1,6 @@
 //! NodeMessage (key 10000), version 0.
 //!
-//! - Requests between nodes, and two of the command line. Not advertised.
+//! - Requests between nodes, and three of the command line. Not advertised.
 //! - The table in `stream_wire::node_message` has each kind's listeners and ACL. The ACL is checked first; an unknown kind needs
 //!   ClusterAction.
 //! - A kind that is unknown, or not served on the listener, gets INVALID_REQUEST: senders recognize an older release by that.
@@ -89,6 +89,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::Voters => ready(controller::voters(&broker, &content)),
         MessageKind::Clock => ready(Ok(broker.clock.wall().0.to_be_bytes().to_vec().into())),
         MessageKind::Findings => command_line::findings(&broker, request, &content),
+        MessageKind::Symptoms => command_line::symptoms(broker, request),
         MessageKind::KnownNode => ready(Ok(known_nodes::respond(&broker, sender).encode())),
         MessageKind::AuditEvents => {
             let listener = Arc::clone(&request.session.listener);

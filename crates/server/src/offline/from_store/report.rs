@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use stream_cli::format_moment;
+use stream_admin::time::format_moment;
 use stream_metadata::config_def::StaticConfig;
 use stream_remote::backup::Contents;
 use stream_types::WallMillis;

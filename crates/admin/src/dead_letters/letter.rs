@@ -1,0 +1,213 @@
+//! A dead letter, as brokers write it (docs/validation.md): the invalid record, with its origin in headers.
+
+use bytes::Bytes;
+use serde_json::{Map, Value, json};
+use stream_client::{FetchedBatch, ProducerRecord};
+use stream_codec::batch::{RecordHeader, RecordView};
+
+use super::reason::kind;
+use crate::record::put;
+
+/// The prefix of the headers that the broker adds.
+const PREFIX: &str = "dead_letter.";
+/// How often the record was replayed. The broker copies it into the next dead letter, like every header of a record.
+const REPLAYS: &str = "dead_letter.replays";
+
+/// A dead letter.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Letter {
+    /// Its position in the dead-letter topic.
+    pub partition: i32,
+    pub offset: i64,
+    /// When it was written.
+    pub timestamp: i64,
+    /// The source topic and partition.
+    pub topic: String,
+    pub topic_partition: Option<i32>,
+    /// The validation error, and its path in the value.
+    pub error: String,
+    pub path: String,
+    pub schema_id: Option<i32>,
+    pub user: String,
+    pub client_id: String,
+    pub replays: u32,
+    /// Set for idempotent producers.
+    pub producer_id: Option<i64>,
+    pub producer_epoch: Option<i16>,
+    pub sequence: Option<i32>,
+    /// The original record.
+    pub record_timestamp: Option<i64>,
+    pub key: Option<Bytes>,
+    pub value: Option<Bytes>,
+    pub headers: Vec<RecordHeader>,
+}
+
+impl Letter {
+    /// None if the record is no dead letter. Of duplicate headers the last one counts, because the broker appends its own.
+    pub fn read(fetched: &FetchedBatch, record: RecordView) -> Option<Letter> {
+        let mut letter = Letter {
+            partition: fetched.partition,
+            offset: fetched.batch.offset_of(&record).0,
+            timestamp: fetched.batch.timestamp_of(&record),
+            value: record.value,
+            ..Letter::default()
+        };
+        let mut is_letter = false;
+        for header in record.headers {
+            let Some(name) = header.key.strip_prefix(PREFIX.as_bytes()) else {
+                letter.headers.push(header);
+                continue;
+            };
+            let text = || String::from_utf8_lossy(header.value.as_deref().unwrap_or_default()).into_owned();
+            match name {
+                b"topic" => {
+                    letter.topic = text();
+                    is_letter = true;
+                }
+                b"partition" => letter.topic_partition = text().parse().ok(),
+                b"key" => letter.key = header.value,
+                b"timestamp" => letter.record_timestamp = text().parse().ok(),
+                b"error" => letter.error = text(),
+                b"path" => letter.path = text(),
+                b"schema_id" => letter.schema_id = text().parse().ok(),
+                b"user" => letter.user = text(),
+                b"client_id" => letter.client_id = text(),
+                b"producer_id" => letter.producer_id = text().parse().ok(),
+                b"producer_epoch" => letter.producer_epoch = text().parse().ok(),
+                b"sequence" => letter.sequence = text().parse().ok(),
+                b"replays" => letter.replays = text().parse().unwrap_or(0),
+                _ => {}
+            }
+        }
+        is_letter.then_some(letter)
+    }
+
+    /// The validation error, without this record's values.
+    pub fn reason(&self) -> String {
+        kind(&self.path, &self.error)
+    }
+
+    /// Whether this text is in its reason, as `show` or as `list` prints it.
+    pub fn has_reason(&self, text: &str) -> bool {
+        let text = text.to_lowercase();
+        let whole = format!("{}: {}", self.path, self.error);
+        whole.to_lowercase().contains(&text) || self.reason().to_lowercase().contains(&text)
+    }
+
+    /// A copy that does not keep its whole batch in memory.
+    pub fn detached(&self) -> Letter {
+        let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
+        let own = |header: &RecordHeader| RecordHeader {
+            key: Bytes::copy_from_slice(&header.key),
+            value: copy(&header.value),
+        };
+        Letter {
+            key: copy(&self.key),
+            value: copy(&self.value),
+            headers: self.headers.iter().map(own).collect(),
+            ..self.clone()
+        }
+    }
+
+    /// Its approximate size in memory (bytes).
+    pub fn size(&self) -> usize {
+        let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+        let headers: usize = self.headers.iter().map(|header| 64 + header.key.len() + length(&header.value)).sum();
+        size_of::<Letter>() + length(&self.key) + length(&self.value) + headers + self.error.len() + self.path.len()
+    }
+
+    /// The record for its topic, with one more replay in its headers.
+    pub fn record(&self) -> ProducerRecord {
+        let mut headers = self.headers.clone();
+        let replays = self.replays.saturating_add(1).to_string();
+        headers.push(RecordHeader { key: Bytes::from_static(REPLAYS.as_bytes()), value: Some(Bytes::from(replays)) });
+        ProducerRecord {
+            partition: self.topic_partition,
+            key: self.key.clone(),
+            value: self.value.clone(),
+            headers,
+            timestamp: self.record_timestamp.filter(|time| *time >= 0),
+        }
+    }
+
+    /// The record, its validation error, and the position of the dead letter.
+    pub fn as_json(&self) -> Value {
+        let mut object = Map::new();
+        object.insert("topic".into(), json!(self.topic));
+        object.insert("partition".into(), json!(self.topic_partition));
+        object.insert("timestamp".into(), json!(self.record_timestamp));
+        object.insert("error".into(), json!(self.error));
+        object.insert("path".into(), json!(self.path));
+        object.insert("schema_id".into(), json!(self.schema_id));
+        object.insert("user".into(), json!(self.user));
+        object.insert("client_id".into(), json!(self.client_id));
+        object.insert("replays".into(), json!(self.replays));
+        object.insert("letter_partition".into(), json!(self.partition));
+        object.insert("letter_offset".into(), json!(self.offset));
+        object.insert("letter_timestamp".into(), json!(self.timestamp));
+        put(&mut object, "key", self.key.as_deref());
+        put(&mut object, "value", self.value.as_deref());
+        let header = |header: &RecordHeader| {
+            let mut object = Map::new();
+            put(&mut object, "key", Some(&header.key));
+            put(&mut object, "value", header.value.as_deref());
+            Value::Object(object)
+        };
+        object.insert("headers".into(), self.headers.iter().map(header).collect());
+        Value::Object(object)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use stream_codec::batch::{Batch, BatchBuilder};
+
+    use super::*;
+
+    fn header(key: &str, value: &str) -> RecordHeader {
+        RecordHeader {
+            key: Bytes::copy_from_slice(key.as_bytes()),
+            value: Some(Bytes::copy_from_slice(value.as_bytes())),
+        }
+    }
+
+    fn read(headers: &[RecordHeader]) -> Option<Letter> {
+        let mut builder = BatchBuilder::new();
+        builder.push(5000, Some(b"usage"), Some(b"{}"), headers);
+        let batch = Batch::parse(&builder.build().expect("builds")).expect("parses");
+        let fetched = FetchedBatch { topic: "dead_letter".into(), partition: 0, from_offset: 0, batch };
+        let record = fetched.batch.records(1000).expect("opens").next().expect("one").expect("valid");
+        Letter::read(&fetched, record)
+    }
+
+    #[test]
+    fn the_record_is_sent_back_as_it_was() {
+        let letter = read(&[
+            header("trace", "7"),
+            header("dead_letter.topic", "somebody else's"),
+            header("dead_letter.replays", "1"),
+            header("dead_letter.topic", "usage"),
+            header("dead_letter.partition", "3"),
+            RecordHeader { key: Bytes::from_static(b"dead_letter.key"), value: None },
+            header("dead_letter.timestamp", "1000"),
+            header("dead_letter.error", "\"ten\" is not of type \"integer\""),
+            header("dead_letter.path", "/tokens"),
+        ])
+        .expect("a letter");
+        assert_eq!((letter.topic.as_str(), letter.timestamp, letter.replays), ("usage", 5000, 1));
+        assert_eq!(letter.reason(), "/tokens: it is not of type \"integer\"");
+        let record = ProducerRecord {
+            partition: Some(3),
+            key: None,
+            value: Some("{}".into()),
+            headers: vec![header("trace", "7"), header("dead_letter.replays", "2")],
+            timestamp: Some(1000),
+        };
+        assert_eq!(letter.record(), record);
+    }
+
+    #[test]
+    fn other_records_are_no_letters() {
+        assert_eq!(read(&[header("trace", "7"), header("dead_letter.replays", "1")]), None);
+    }
+}

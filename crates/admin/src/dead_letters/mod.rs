@@ -1,0 +1,20 @@
+//! Counting and replaying dead letters. They are read a batch at a time, in bounded memory.
+
+mod count;
+mod duplicates;
+mod letter;
+mod plan;
+mod progress;
+mod read;
+mod reason;
+mod replay;
+mod send;
+mod unattended;
+
+pub use count::{Counts, LetterCount, letters};
+pub use letter::Letter;
+pub use plan::{Destination, Plan};
+pub use progress::REPLAY_GROUP;
+pub use read::{Range, Reader, Selection, Terminal};
+pub use replay::{Outcome, Replay, ReplayOptions};
+pub use unattended::{LettersToReplay, Replayed, count_letters, replay_letters};

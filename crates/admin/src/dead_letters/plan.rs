@@ -1,0 +1,243 @@
+//! What a replay will send, and whether its target topics validate.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+use stream_client::{Client, ConfigResource, OffsetSpec};
+use stream_types::ErrorCode;
+
+use super::count::{Counts, letters};
+use super::duplicates::Duplicates;
+use super::letter::Letter;
+use super::progress::{Filter, Progress, REPLAYS_MAX};
+use super::read::{Range, Reader, Selection};
+use crate::error::{AdminError, Tried};
+use crate::purge::holds_cluster_state;
+
+/// What will be sent.
+#[derive(Debug, Default)]
+pub struct Plan {
+    pub counts: Counts,
+    pub topics: BTreeSet<String>,
+    /// Of those in `counts`: how many were replayed before, and failed validation again.
+    returned: u64,
+    /// Left out, because they were replayed too often.
+    worn: u64,
+    /// Left out, because an earlier replay has sent them.
+    pub(super) sent_before: u64,
+    /// Left out as second copies.
+    duplicates: u64,
+    /// Left out, because they name an internal topic.
+    internal: u64,
+}
+
+/// Which letters are due.
+#[derive(Debug, Default)]
+pub struct Due {
+    pub(super) choice: Filter,
+    /// What was sent before.
+    pub(super) memory: Progress,
+    /// Why the progress of this replay cannot be saved, if it cannot.
+    pub forgotten: Option<String>,
+    /// Whether that is sent again.
+    pub(super) is_again: bool,
+    /// The dead letters before the range.
+    pub(super) earlier: Duplicates,
+}
+
+impl Due {
+    /// Whether a letter is sent.
+    pub(super) fn has(&self, letter: &Letter) -> bool {
+        !holds_cluster_state(&letter.topic) && !self.choice.is_exhausted(letter) && !self.was_sent(letter)
+    }
+
+    fn was_sent(&self, letter: &Letter) -> bool {
+        !self.is_again && self.memory.was_sent(letter)
+    }
+}
+
+impl Plan {
+    pub(super) async fn make(
+        client: &Client,
+        selection: &Selection,
+        range: &Range,
+        due: &Due,
+    ) -> Result<Plan, AdminError> {
+        let mut plan = Plan::default();
+        let mut duplicates = due.earlier.clone();
+        let bar = selection.bar(range.len());
+        let mut reader = Reader::new(client, selection, range, bar.clone()).await?;
+        while let Some(letters) = reader.next().await? {
+            for letter in &letters {
+                if duplicates.insert(letter) {
+                    plan.add(letter, due);
+                } else {
+                    plan.duplicates += 1;
+                }
+            }
+        }
+        bar.finish_and_clear();
+        Ok(plan)
+    }
+
+    fn add(&mut self, letter: &Letter, due: &Due) {
+        // Any writer of the dead-letter topic can name one in a header.
+        if holds_cluster_state(&letter.topic) {
+            self.internal += 1;
+            return;
+        }
+        if due.was_sent(letter) {
+            self.sent_before += 1;
+            return;
+        }
+        if due.choice.is_exhausted(letter) {
+            self.worn += 1;
+            return;
+        }
+        self.returned += u64::from(letter.replays > 0);
+        self.counts.add(letter);
+        self.topics.insert(letter.topic.clone());
+    }
+
+    /// Remarks below the table.
+    pub fn notes(&self, has_flags: bool) -> String {
+        let flag = |text: &'static str| if has_flags { text } else { "" };
+        let mut notes = String::new();
+        if self.returned > 0 {
+            notes += &format!("{} of them came back from an earlier replay\n", self.returned);
+        }
+        if self.sent_before > 0 {
+            let sent = letters(self.sent_before);
+            notes += &format!("{sent} skipped: already replayed{}\n", flag("; --again sends them again"));
+        }
+        if self.worn > 0 {
+            let worn = letters(self.worn);
+            let flag = flag("; --force sends them again");
+            notes += &format!("{worn} skipped: already replayed {REPLAYS_MAX} times{flag}\n");
+        }
+        if self.duplicates > 0 {
+            notes += &format!("{} skipped: duplicates\n", letters(self.duplicates));
+        }
+        if self.internal > 0 {
+            notes += &format!("{} skipped: replay never writes to internal topics\n", letters(self.internal));
+        }
+        notes
+    }
+
+    /// Every topic that the replay writes to. `counts` may omit some, because its rows are limited.
+    pub fn targets(&self) -> String {
+        let names: Vec<&str> = self.topics.iter().map(String::as_str).collect();
+        names.join(", ")
+    }
+
+    pub fn as_json(&self) -> Value {
+        json!({
+            "letters": self.counts.as_json(),
+            "returned": self.returned,
+            "left_out": self.worn,
+            "sent_before": self.sent_before,
+            "duplicates": self.duplicates,
+            "internal": self.internal,
+            "targets": self.topics,
+        })
+    }
+}
+
+/// A target topic.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Destination {
+    pub(super) partitions: i32,
+    /// Whether it validates records; `None` if the user may not read its configuration.
+    pub validates: Option<bool>,
+    /// Its dead-letter topic.
+    letters: Option<String>,
+}
+
+/// The topics of a plan. Each has to exist.
+pub(super) async fn destinations(
+    client: &Client,
+    topics: &BTreeSet<String>,
+) -> Result<BTreeMap<String, Destination>, AdminError> {
+    let mut destinations = BTreeMap::new();
+    for name in topics {
+        let topic = client.topic(name).await.tried(|| format!("replaying dead letters to topic '{name}'"))?;
+        let configs = client.describe_configs(&ConfigResource::topic(name), false).await.unwrap_or_default();
+        let value =
+            |key: &str| configs.iter().find(|config| config.name == key).and_then(|config| config.value.clone());
+        let destination = Destination {
+            partitions: topic.partitions.len() as i32,
+            validates: value("hanzo.validation").map(|value| value != "off"),
+            letters: value("hanzo.dead.letter.topic").map(|letters| letters.replace("{topic}", name)),
+        };
+        destinations.insert(name.clone(), destination);
+    }
+    Ok(destinations)
+}
+
+/// Finds the records of a replay that were dead-lettered again: new dead letters that have been replayed.
+#[derive(Debug)]
+pub(super) struct Watch {
+    sources: Vec<String>,
+    /// Where each dead-letter topic ended before the replay.
+    ends: BTreeMap<String, BTreeMap<i32, i64>>,
+}
+
+impl Watch {
+    pub(super) async fn begin(
+        client: &Client,
+        letters: &str,
+        destinations: &BTreeMap<String, Destination>,
+    ) -> Result<Watch, AdminError> {
+        let mut ends = BTreeMap::new();
+        for destination in destinations.values() {
+            let letters = destination.letters.as_deref().unwrap_or(letters);
+            if !ends.contains_key(letters) {
+                ends.insert(letters.to_owned(), end(client, letters).await?);
+            }
+        }
+        Ok(Watch { sources: destinations.keys().cloned().collect(), ends })
+    }
+
+    /// The broker stores dead letters before it responds to the producer, so all are there by now.
+    pub(super) async fn finish(self, client: &Client) -> Result<Counts, AdminError> {
+        let mut again = Counts::default();
+        for (letters, starts) in self.ends {
+            let selection = Selection::of(&letters, &self.sources);
+            let range = Range::between(starts, end(client, &letters).await?);
+            let mut reader = Reader::new(client, &selection, &range, indicatif::ProgressBar::hidden()).await?;
+            while let Some(letters) = reader.next().await? {
+                letters.iter().filter(|letter| letter.replays > 0).for_each(|letter| again.add(letter));
+            }
+        }
+        Ok(again)
+    }
+}
+
+/// The end of each partition; none where the topic does not exist yet.
+async fn end(client: &Client, topic: &str) -> Result<BTreeMap<i32, i64>, AdminError> {
+    match client.list_all_offsets(topic, OffsetSpec::Latest).await {
+        Ok(found) => Ok(found.into_iter().map(|(partition, found)| (partition, found.offset)).collect()),
+        Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => Ok(BTreeMap::new()),
+        Err(error) => Err(error).tried(|| format!("looking for new dead letters in topic '{topic}'")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_came_back_too_often_is_left_out() {
+        let letter =
+            |replays| Letter { topic: "usage".into(), error: "null is wrong".into(), replays, ..Letter::default() };
+        let notes = |is_forced| {
+            let mut plan = Plan::default();
+            let due = Due { choice: Filter { forced: is_forced, ..Filter::default() }, ..Due::default() };
+            (0..=REPLAYS_MAX).for_each(|replays| plan.add(&letter(replays), &due));
+            (plan.counts.total(), plan.notes(true))
+        };
+        let left_out = "1 dead letter skipped: already replayed 3 times; --force sends them again\n";
+        assert_eq!(notes(false), (3, format!("2 of them came back from an earlier replay\n{left_out}")));
+        assert_eq!(notes(true), (4, "3 of them came back from an earlier replay\n".to_owned()));
+    }
+}

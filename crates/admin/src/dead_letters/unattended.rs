@@ -1,0 +1,91 @@
+//! Counts and replays in one call each, for the console.
+
+use stream_client::Client;
+
+use super::count::{Counts, LetterCount};
+use super::progress::REPLAY_GROUP;
+use super::read::{Reader, Selection};
+use super::replay::{Replay, ReplayOptions};
+use crate::error::AdminError;
+
+/// Counts the newest letters of a topic, at most so many of each partition; how many offsets there were, and how many were looked at.
+///
+/// # Errors
+/// Why they cannot be read.
+pub async fn count_letters(
+    client: &Client,
+    letters: &str,
+    newest: i64,
+    skipped_partitions: Vec<i32>,
+) -> Result<(u64, u64, Vec<LetterCount>), AdminError> {
+    let mut selection = Selection::of(letters, &[]);
+    selection.skipped = skipped_partitions;
+    let Some(range) = selection.range(client).await? else { return Ok((0, 0, Vec::new())) };
+    let last = range.last(newest);
+    let mut counts = Counts::default();
+    let mut reader = Reader::new(client, &selection, &last, indicatif::ProgressBar::hidden()).await?;
+    while let Some(letters) = reader.next().await? {
+        letters.iter().for_each(|letter| counts.add(letter));
+    }
+    Ok((range.len(), last.len(), counts.listed()))
+}
+
+/// Which dead letters to replay.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LettersToReplay<'a> {
+    /// The topic that holds them.
+    pub letters: &'a str,
+    /// Only those of this topic.
+    pub topic: Option<&'a str>,
+    /// Only those with this in their reason.
+    pub reason: Option<&'a str>,
+    /// Also those that were replayed before.
+    pub again: bool,
+}
+
+/// What a replay does, or did.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Replayed {
+    /// What is due.
+    pub due: Vec<LetterCount>,
+    /// Remarks, one per line.
+    pub notes: Vec<String>,
+    /// How many were sent.
+    pub sent: u64,
+    /// Why some were rejected, if they were.
+    pub refusal: Option<String>,
+    /// What failed validation again.
+    pub again: Vec<LetterCount>,
+}
+
+/// Replays dead letters, or only plans that.
+///
+/// # Errors
+/// Why it cannot be done.
+pub async fn replay_letters(
+    client: &Client,
+    wanted: LettersToReplay<'_>,
+    executes: bool,
+) -> Result<Replayed, AdminError> {
+    let sources: Vec<String> = wanted.topic.map(str::to_owned).into_iter().collect();
+    let mut selection = Selection::of(wanted.letters, &sources);
+    selection.reason = wanted.reason.map(str::to_owned);
+    let options = ReplayOptions { selection, group: REPLAY_GROUP.to_owned(), again: wanted.again, force: false };
+    let Some(mut replay) = Replay::prepare(client, &options).await? else { return Ok(Replayed::default()) };
+    let notes = replay.plan.notes(false);
+    let mut replayed = Replayed {
+        due: replay.plan.counts.listed(),
+        notes: notes.lines().map(str::to_owned).collect(),
+        ..Replayed::default()
+    };
+    if !replayed.due.is_empty() {
+        replayed.notes.push(format!("Target topics: {}", replay.plan.targets()));
+    }
+    if executes && !replayed.due.is_empty() {
+        let outcome = replay.run(client, &options).await?;
+        replayed.sent = outcome.sent;
+        replayed.refusal = outcome.refusal;
+        replayed.again = outcome.again.listed();
+    }
+    Ok(replayed)
+}

@@ -1,0 +1,17 @@
+//! Administration that the command line and the console share. It works through `stream_client`, parses no arguments and prints nothing.
+
+pub mod dead_letters;
+pub mod error;
+pub mod figure;
+pub mod loss;
+pub mod moving;
+pub mod offset_reset;
+pub mod problems;
+pub mod purge;
+pub mod record;
+pub mod retention;
+pub mod text;
+pub mod time;
+pub mod units;
+
+pub use error::AdminError;

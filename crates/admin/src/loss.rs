@@ -1,0 +1,258 @@
+//! What a change deletes: records, bytes, and how many of the records each group has not read.
+//!
+//! Retention deletes whole segments, once their newest record is old enough, and offsets may have no record. So every count is an upper
+//! bound. What cannot be counted is named, never taken for zero.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use stream_client::{Client, ClientError, OffsetSpec, Topic, wall_millis};
+use tokio::time::timeout;
+
+use crate::error::short_reason;
+use crate::problems::{Committed, Sizes, add_sizes, committed};
+use crate::retention::Retention;
+use crate::text::{bytes, escaped};
+
+/// How long sizes and committed offsets are waited for: a broker that has just died is still listed.
+const DETAILS_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Records that a change deletes.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Loss {
+    /// How many, at most.
+    pub records: i64,
+    /// About how many bytes they take; none if the cluster does not report sizes.
+    pub bytes: Option<i64>,
+    /// Groups, and how many of these records each has not read.
+    pub unread: Vec<(String, i64)>,
+}
+
+/// A loss, as far as it could be counted.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct LossEstimate {
+    /// Of the partitions that responded.
+    pub loss: Loss,
+    /// The other partitions, by the reason why they did not.
+    pub uncounted: BTreeMap<String, Vec<i32>>,
+    /// Whether `retention.bytes` applies to partitions of unknown size; all of their records are counted then.
+    pub lacks_sizes: bool,
+    /// Whether the committed offsets of groups could not be read.
+    pub lacks_groups: bool,
+    /// Groups with committed offsets in the topic.
+    pub groups: BTreeSet<String>,
+}
+
+/// Counts losses. What is the same for all topics is requested once.
+#[derive(Debug)]
+pub struct LossCounter<'a> {
+    client: &'a Client,
+    /// By broker; empty if it does not report them.
+    sizes: BTreeMap<i32, Sizes>,
+    committed: Option<Result<Committed, ()>>,
+}
+
+/// A partition's log.
+#[derive(Clone, Copy, Debug)]
+struct Log {
+    start: i64,
+    end: i64,
+    /// The first record that is new enough to stay; the end if there is none.
+    young: Option<i64>,
+    size_bytes: Option<i64>,
+}
+
+impl Loss {
+    /// `up to 1,200 records (41 MB); group billing has not read 12 of them`
+    pub fn text(&self) -> String {
+        let size = self.bytes.map(|size| format!(" ({})", bytes(size))).unwrap_or_default();
+        let plural = if self.records == 1 { "" } else { "s" };
+        let mut text = format!("up to {} record{plural}{size}", grouped(self.records));
+        for (group, records) in &self.unread {
+            text.push_str(&format!("; group {} has not read {} of them", escaped(group), grouped(*records)));
+        }
+        text
+    }
+}
+
+impl LossEstimate {
+    /// Whether records are, or may be, lost.
+    pub fn is_loss(&self) -> bool {
+        self.loss.records > 0 || !self.uncounted.is_empty()
+    }
+
+    /// Why the count may be wrong, a clause each.
+    pub fn caveats(&self) -> Vec<String> {
+        let uncounted = self.uncounted.iter().map(|(reason, partitions)| {
+            let (plural, list) = (if partitions.len() == 1 { "" } else { "s" }, crate::text::list(partitions));
+            format!("the records of partition{plural} {list} could not be counted: {reason}")
+        });
+        let sizes = self.lacks_sizes.then(|| "partition sizes are unknown, so every record is counted".to_owned());
+        uncounted.chain(sizes).collect()
+    }
+}
+
+impl LossCounter<'_> {
+    /// A counter that has requested nothing yet.
+    pub fn new(client: &Client) -> LossCounter<'_> {
+        LossCounter { client, sizes: BTreeMap::new(), committed: None }
+    }
+
+    /// What these partitions lose when their retention changes. [`Retention::NOTHING`] stands for deleting all records.
+    ///
+    /// # Errors
+    /// What is wrong with the topic as a whole; offline partitions are in the estimate.
+    pub async fn of(
+        &mut self,
+        topic: &Topic,
+        before: Retention,
+        after: Retention,
+    ) -> Result<LossEstimate, ClientError> {
+        let mut estimate = LossEstimate::default();
+        if after != Retention::NOTHING && !after.keeps_less_than(before) {
+            return Ok(estimate);
+        }
+        // Compaction can delete any record that has a newer one with the same key.
+        let after = if after.compacts && !before.compacts { Retention::NOTHING } else { after };
+        let logs = self.logs(topic, after, &mut estimate).await?;
+        let is_unsized = |log: &Log| log.size_bytes.is_none() && log.end > log.start;
+        estimate.lacks_sizes = after.bytes.is_some_and(|limit| limit > 0) && logs.values().any(is_unsized);
+        let committed = self.committed().await;
+        estimate.lacks_groups = committed.is_none();
+        let committed = committed.and_then(|all| all.get(&topic.name)).map(Vec::as_slice).unwrap_or_default();
+        estimate.groups = committed.iter().map(|(group, ..)| group.clone()).collect();
+        estimate.loss = count(&logs, after, committed);
+        Ok(estimate)
+    }
+
+    async fn logs(
+        &mut self,
+        topic: &Topic,
+        retention: Retention,
+        estimate: &mut LossEstimate,
+    ) -> Result<BTreeMap<i32, Log>, ClientError> {
+        let mut online: Vec<i32> = topic.partitions.iter().map(|partition| partition.index).collect();
+        let oldest = retention.millis.map(|millis| OffsetSpec::At(wall_millis().saturating_sub(millis)));
+        let mut found = [BTreeMap::new(), BTreeMap::new(), BTreeMap::new()];
+        for (found, spec) in found.iter_mut().zip([OffsetSpec::Earliest, OffsetSpec::Latest].into_iter().chain(oldest))
+        {
+            let offsets = self.client.list_offsets_online(&topic.name, &online, spec).await?;
+            online.retain(|partition| offsets.found.contains_key(partition));
+            for (partition, error) in &offsets.offline {
+                estimate.uncounted.entry(short_reason(error)).or_default().push(*partition);
+            }
+            *found = offsets.found;
+        }
+        let [starts, ends, young] = found;
+        let mut logs = BTreeMap::new();
+        for index in online {
+            let (Some(start), Some(end)) = (starts.get(&index), ends.get(&index)) else { continue };
+            let young = young.get(&index).map(|found| if found.offset < 0 { end.offset } else { found.offset });
+            let size_bytes = self.size(topic, index).await;
+            logs.insert(index, Log { start: start.offset, end: end.offset, young, size_bytes });
+        }
+        Ok(logs)
+    }
+
+    /// As the leader reports it, which needs Describe on the cluster.
+    async fn size(&mut self, topic: &Topic, partition: i32) -> Option<i64> {
+        let leader = topic.partition(partition).map(|found| found.leader).filter(|leader| *leader >= 0)?;
+        if !self.sizes.contains_key(&leader) {
+            let dirs = timeout(DETAILS_WAIT_MAX, self.client.describe_log_dirs(leader)).await;
+            let sizes = self.sizes.entry(leader).or_default();
+            if let Ok(Ok(dirs)) = dirs {
+                add_sizes(&dirs, sizes);
+            }
+        }
+        self.sizes.get(&leader)?.get(&(topic.name.clone(), partition)).copied()
+    }
+
+    async fn committed(&mut self) -> Option<&Committed> {
+        if self.committed.is_none() {
+            let found = timeout(DETAILS_WAIT_MAX, committed(self.client)).await;
+            self.committed = Some(found.ok().and_then(Result::ok).ok_or(()));
+        }
+        self.committed.as_ref()?.as_ref().ok()
+    }
+}
+
+impl Log {
+    /// The first record that stays.
+    fn floor(self, retention: Retention) -> i64 {
+        let by_age = self.young.unwrap_or(self.start);
+        let by_size = match (retention.bytes, self.size_bytes) {
+            (None, _) => self.start,
+            (Some(0), _) | (Some(_), None) => self.end,
+            (Some(limit), Some(size)) => self.start + share(self.end - self.start, (size - limit).max(0), size),
+        };
+        by_age.max(by_size).min(self.end).max(self.start)
+    }
+}
+
+/// `whole * part / of`, without overflow.
+fn share(whole: i64, part: i64, of: i64) -> i64 {
+    if of <= 0 { 0 } else { (i128::from(whole) * i128::from(part) / i128::from(of)) as i64 }
+}
+
+fn count(logs: &BTreeMap<i32, Log>, retention: Retention, committed: &[(String, i32, i64)]) -> Loss {
+    let mut loss = Loss::default();
+    let mut size = Some(0);
+    for log in logs.values() {
+        let records = log.floor(retention) - log.start;
+        loss.records += records;
+        size = size.zip(log.size_bytes).map(|(sum, bytes)| sum + share(bytes, records, log.end - log.start));
+    }
+    let mut unread: BTreeMap<&str, i64> = BTreeMap::new();
+    for (group, partition, offset) in committed {
+        let Some(log) = logs.get(partition) else { continue };
+        *unread.entry(group).or_default() += (log.floor(retention) - log.start.max(*offset)).max(0);
+    }
+    loss.bytes = size.filter(|size| *size > 0);
+    loss.unread =
+        unread.into_iter().filter(|(_, count)| *count > 0).map(|(group, count)| (group.to_owned(), count)).collect();
+    loss
+}
+
+/// A number with commas between thousands.
+fn grouped(number: i64) -> String {
+    let digits = number.to_string();
+    let mut text = String::new();
+    for (place, digit) in digits.chars().enumerate() {
+        if place > 0 && (digits.len() - place).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Records, bytes, and records that a group at offset 130 has not read.
+    fn lost(young: Option<i64>, limit: Option<i64>, size_bytes: Option<i64>) -> (i64, i64, i64) {
+        let log = Log { start: 100, end: 200, young, size_bytes };
+        let retention = Retention { bytes: limit, ..Retention::default() };
+        let loss = count(&BTreeMap::from([(0, log)]), retention, &[("billing".to_owned(), 0, 130)]);
+        (loss.records, loss.bytes.unwrap_or(0), loss.unread.first().map_or(0, |one| one.1))
+    }
+
+    #[test]
+    fn what_is_too_old_or_too_much_goes() {
+        let size = Some(1000);
+        assert_eq!(lost(Some(100), None, size), (0, 0, 0));
+        assert_eq!(lost(Some(120), None, size), (20, 200, 0));
+        assert_eq!(lost(Some(200), None, size), (100, 1000, 70));
+        assert_eq!(lost(None, Some(1000), size), (0, 0, 0));
+        assert_eq!(lost(None, Some(400), size), (60, 600, 30));
+        assert_eq!(lost(Some(120), Some(400), size), (60, 600, 30));
+        assert_eq!(lost(None, Some(0), size), (100, 1000, 70));
+    }
+
+    #[test]
+    fn an_unknown_size_is_not_taken_for_zero() {
+        assert_eq!(lost(None, Some(400), None), (100, 0, 70));
+        assert_eq!(lost(Some(120), None, None), (20, 0, 0));
+    }
+}

@@ -1,0 +1,69 @@
+//! The facts behind the warnings of the console and of `cluster status`, from the reports of all brokers.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use stream_admin::dead_letters::REPLAY_GROUP;
+use stream_admin::problems::{Disk, InvalidTopic, LaggingGroup, Rejection, Symptoms};
+use stream_http::console::{DirState, GroupRow};
+
+use super::gather::{Reports, gather};
+use super::group_rows::{reported, rows_of};
+use super::{GroupScope, Query, TopicScope, Viewer};
+
+/// What [`of`] needs.
+pub(crate) fn query() -> Query {
+    Query { topics: Some(TopicScope::All), groups: Some(GroupScope::All), status: true, ..Query::default() }
+}
+
+/// For `cluster status`. Blocks: not for tasks.
+pub(crate) fn collect(viewer: &Viewer) -> Symptoms {
+    let reports = gather(viewer, &query());
+    of(viewer, &reports, rows_of(viewer, &reports, |_| {}).rows)
+}
+
+pub(crate) fn of(viewer: &Viewer, reports: &Reports, mut groups: Vec<GroupRow>) -> Symptoms {
+    groups.retain(|group| group.lost > 0 || (group.lag > 0 && group.group != REPLAY_GROUP));
+    let rebalancing = reported(reports).into_iter();
+    let mut symptoms = Symptoms {
+        now: viewer.broker.clock.wall().0,
+        lagging: groups.into_iter().map(lagging).collect(),
+        frequent_rebalances: rebalancing.filter_map(|(id, group)| Some((id.to_owned(), group.rebalances?))).collect(),
+        ..Symptoms::default()
+    };
+    let (mut invalid, mut refusals) = (BTreeMap::<&str, InvalidTopic>::new(), Vec::new());
+    for (node, report) in &reports.reports {
+        let (broker, status) = (node.get(), &report.status);
+        for (topic, records) in &report.invalid_records {
+            let sum =
+                invalid.entry(topic).or_insert_with(|| InvalidTopic { topic: topic.clone(), total: 0, recent: 0 });
+            sum.total += records.count;
+            sum.recent += records.recent;
+        }
+        let online = status.log_dirs.iter().filter(|dir| dir.state == DirState::Online);
+        symptoms.disks.extend(online.map(|dir| Disk {
+            broker,
+            path: dir.path.clone(),
+            total_bytes: dir.total_bytes,
+            free_bytes: dir.free_bytes,
+        }));
+        symptoms.filling.extend(status.filling.iter().map(|(path, seconds)| (broker, path.clone(), *seconds)));
+        symptoms.certificates.extend(status.certificates.iter().cloned());
+        refusals.extend(status.refusals.iter().map(|refusal| (broker, refusal.clone())));
+    }
+    symptoms.invalid = invalid.into_values().collect();
+    symptoms.invalid.sort_by_key(|topic| Reverse((topic.recent, topic.total)));
+    refusals.sort_by_key(|(_, refusal)| Reverse(refusal.at));
+    let rejections = refusals.into_iter().map(|(broker, it)| Rejection {
+        broker,
+        address: it.address,
+        kind: it.kind,
+        reason: it.why,
+    });
+    Symptoms { rejections: rejections.collect(), ..symptoms }
+}
+
+fn lagging(row: GroupRow) -> LaggingGroup {
+    let GroupRow { group, state, lag, unknown_partitions, lost, age_seconds, kept_seconds, growth, .. } = row;
+    LaggingGroup { group, is_empty: state == "Empty", lag, unknown_partitions, lost, age_seconds, kept_seconds, growth }
+}
