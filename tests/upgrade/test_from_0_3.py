@@ -20,6 +20,8 @@ from lib.transactional import TransactionalProducer
 OLD, NEW = released.binary("7c5f953"), None
 SETTINGS = {**plain.SETTINGS, **backups.SETTINGS, **transactions.SETTINGS, "log.retention.check.interval.ms": "200"}
 SETTINGS["hanzo.backup.interval.ms"] = "1000"
+# A node that is rolled back must read the snapshots that this release has written.
+SETTINGS["metadata.log.max.snapshot.interval.ms"] = "500"
 AUDIT_LOG = Partition("audit_log", 0)
 
 

@@ -90,6 +90,8 @@ fn pairs(text: &str) -> Result<BTreeMap<String, String>, String> {
 
 #[cfg(test)]
 mod tests {
+    use stream_admin::units::key_and_value;
+
     use super::*;
 
     fn parse(text: &str) -> Result<ClientProperties, String> {

@@ -44,6 +44,7 @@ mod history;
 mod http;
 mod internal_topics;
 mod lag;
+mod large_work;
 mod maintenance;
 mod monitoring;
 mod net;

@@ -32,7 +32,7 @@ use crate::reports::{SharedWork, Viewer};
 pub(crate) use auth::ConsoleAuthenticator;
 
 /// The broker as somebody sees it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Pages {
     viewer: Viewer,
     /// How clients connect.
@@ -93,7 +93,8 @@ impl Console for Pages {
 
     fn overview(&self) -> Overview {
         static WORK: SharedWork<Overview> = SharedWork::new();
-        Overview { address: self.address(), ..WORK.get(&self.session, "", || overview::overview(self)) }
+        let pages = self.clone();
+        Overview { address: self.address(), ..WORK.get(&self.session, "", move || overview::overview(&pages)) }
     }
 
     fn topics(&self, with_internal: bool) -> Partial<TopicRow> {
@@ -107,7 +108,8 @@ impl Console for Pages {
 
     fn topic(&self, name: &str) -> Option<Topic> {
         static WORK: SharedWork<Option<Topic>> = SharedWork::new();
-        WORK.get(&self.session, name, || topics::one(self, name))
+        let (pages, topic) = (self.clone(), name.to_owned());
+        WORK.get(&self.session, name, move || topics::one(&pages, &topic))
     }
 
     fn messages(&self, topic: &str, query: &MessageQuery) -> Option<Messages> {
@@ -116,7 +118,8 @@ impl Console for Pages {
 
     fn groups(&self) -> Partial<GroupRow> {
         static WORK: SharedWork<Partial<GroupRow>> = SharedWork::new();
-        WORK.get(&self.session, "", || groups::rows(self))
+        let pages = self.clone();
+        WORK.get(&self.session, "", move || groups::rows(&pages))
     }
 
     fn group_names(&self) -> Partial<String> {

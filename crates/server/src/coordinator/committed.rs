@@ -35,6 +35,13 @@ impl GroupCoordinator {
         offsets.unwrap_or_default()
     }
 
+    /// Whether there is more than one page. Blocks: not for tasks.
+    pub(crate) fn has_many_offsets(&self) -> bool {
+        let counts =
+            self.inspect(|shards| shards.machines().flat_map(|it| it.committed_offsets()).take(PAGE_OFFSETS).count());
+        counts.into_iter().sum::<usize>() >= PAGE_OFFSETS
+    }
+
     /// Every offset, in pages of whole groups. A page is copied when it is requested. Blocks: not for tasks.
     pub(crate) fn offset_pages(&self) -> impl Iterator<Item = Vec<Committed>> {
         let mut shards: Vec<i32> = self.led.lock().keys().copied().collect();

@@ -23,8 +23,9 @@ use super::request::{Request, Responder};
 use super::{answer_and_charge, long};
 use crate::broker::Broker;
 use crate::forwarding::{self, Envelope};
+use crate::large_work::REPORTING;
 use crate::net::{Answer, ListenerInfo, OutputSegment, Pending, Session};
-use crate::reports::{self, Query};
+use crate::reports::{self, GroupScope, Query};
 
 /// What one side may have written before the other one reads it (bytes).
 const BUFFER_BYTES: usize = 64 * 1024;
@@ -146,7 +147,9 @@ async fn serve_query(broker: Arc<Broker>, envelope: Envelope) -> io::Result<Byte
     let permit = REPORT_PERMITS.acquire().await;
     let report = spawn_blocking(isolated_fn(move || {
         let _permit = permit;
-        serde_json::to_vec(&reports::report(&broker, &envelope.session, &query))
+        let is_large =
+            matches!(query.groups, Some(GroupScope::All | GroupScope::Reading(_))) && broker.groups.has_many_offsets();
+        REPORTING.run_if(is_large, move || serde_json::to_vec(&reports::report(&broker, &envelope.session, &query)))
     }));
     Ok(report.await.map_err(io::Error::other)??.into())
 }

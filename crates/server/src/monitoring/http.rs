@@ -18,6 +18,7 @@ use crate::config::{HTTP_LISTENER, HttpListener, ServerConfig};
 use crate::console::ConsoleAuthenticator;
 use crate::health::readiness::StartProgress;
 use crate::http::access::HttpAccess;
+use crate::large_work::GATHERING;
 use crate::net::{HttpBodies, ListenerTls};
 use crate::tasks;
 
@@ -115,9 +116,12 @@ impl Backend for Health {
 
     fn metrics(&self) -> String {
         planted::panic_at("panic-in-a-request");
-        let mut families = Families::default();
-        scrape::write(&mut families, &self.broker.metrics, &state::take(&self.broker), self.broker.config.metrics);
-        families.into_text()
+        let broker = Arc::clone(&self.broker);
+        GATHERING.run_if(broker.groups.has_many_offsets(), move || {
+            let mut families = Families::default();
+            scrape::write(&mut families, &broker.metrics, &state::take(&broker), broker.config.metrics);
+            families.into_text()
+        })
     }
 
     fn body_charge(&self) -> Box<dyn BodyCharge> {

@@ -9,6 +9,7 @@ use tokio::time::MissedTickBehavior;
 use crate::broker::Broker;
 use crate::history::{STEP, Sample};
 use crate::lag::{self, Backlog};
+use crate::large_work::GATHERING;
 use crate::partitions::Space;
 use crate::telemetry::metrics::{LATENCY_BOUNDS, TrafficCount};
 
@@ -45,9 +46,11 @@ pub(super) async fn keep_history(broker: &Arc<Broker>) {
         let broker = Arc::clone(broker);
         // File systems and the owners of groups may take their time.
         let taken = tokio::task::spawn_blocking(move || {
-            let sample = sampler.take(&broker);
-            broker.history.note(broker.clock.now(), &sample);
-            sampler
+            GATHERING.run_if(broker.groups.has_many_offsets(), move || {
+                let sample = sampler.take(&broker);
+                broker.history.note(broker.clock.now(), &sample);
+                sampler
+            })
         });
         match taken.await {
             Ok(after) => sampler = after,

@@ -7,9 +7,10 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use stream_http::console::Missing;
 use stream_metadata::{MetadataImage, TopicImage};
-use stream_types::panics::{isolated, isolated_fn};
+use stream_types::panics::isolated;
 use stream_types::{NodeId, PartitionIndex};
 use stream_wire::node_message::MessageKind;
 use tokio::runtime::Handle;
@@ -70,7 +71,7 @@ pub(crate) fn gather_from(viewer: &Viewer, query: &Query, is_wanted: impl Fn(Nod
             Ok(joined) => joined.unwrap_or_else(|error| Err(io::Error::other(error))),
             Err(_) => Err(forwarding::timed_out()),
         };
-        match (result, is_fenced) {
+        match (result.and_then(|response| Ok(serde_json::from_slice(&response)?)), is_fenced) {
             (Ok(report), false) => drop(gathered.reports.insert(node, report)),
             (Ok(report), true) => drop(gathered.fenced.insert(node, report)),
             (Err(error), false) => drop(gathered.failures.insert(node, error)),
@@ -80,7 +81,7 @@ pub(crate) fn gather_from(viewer: &Viewer, query: &Query, is_wanted: impl Fn(Nod
     gathered
 }
 
-async fn request(broker: Arc<Broker>, session: Session, node: NodeId, query: Query) -> io::Result<Report> {
+async fn request(broker: Arc<Broker>, session: Session, node: NodeId, query: Query) -> io::Result<Bytes> {
     let query = serde_json::to_vec(&query)?;
     let response =
         broker.forwarding.forward(node, &session, MessageKind::ForwardedQuery, &query, REPORT_WAIT_MAX).await;
@@ -89,11 +90,7 @@ async fn request(broker: Arc<Broker>, session: Session, node: NodeId, query: Que
     } else {
         broker.forwarding.timed_out.lock().remove(&node);
     }
-    let response = response?;
-    // The report of a large cluster takes milliseconds to decode.
-    Ok(tokio::task::spawn_blocking(isolated_fn(move || serde_json::from_slice(&response)))
-        .await
-        .map_err(io::Error::other)??)
+    response
 }
 
 impl Reports {

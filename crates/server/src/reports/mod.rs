@@ -38,7 +38,7 @@ pub(crate) use topics::{InvalidRecords, LedPartition, Rates};
 const COORDINATOR_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The user for whom the reports of all brokers are gathered.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Viewer {
     pub(crate) broker: Arc<Broker>,
     pub(crate) session: Session,

@@ -47,7 +47,7 @@ pub(super) fn symptoms(broker: Arc<Broker>, request: &Request) -> Pending {
     static WORK: SharedWork<Bytes> = SharedWork::new();
     let viewer = Viewer { broker, session: request.session.clone() };
     respond_blocking(request, &SYMPTOMS_PERMITS, move || {
-        Ok(WORK.get(&viewer.session, "", || to_json(&symptoms::collect(&viewer))))
+        Ok(WORK.get(&viewer.session.clone(), "", move || to_json(&symptoms::collect(&viewer))))
     })
 }
 
