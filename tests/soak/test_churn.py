@@ -19,7 +19,7 @@ from lib.transactional import TransactionalProducer
 
 pytestmark = pytest.mark.timeout(7200)
 
-ROUNDS = int(os.environ.get("SOAK_ROUNDS", "1000"))
+ROUNDS = int(os.environ.get("SOAK_ROUNDS", "2000"))
 # What the allocator and bounded caches add over a run without a leak.
 MEMORY_SLACK = 2 * 1024 * 1024
 MEMORY_PER_ROUND_MAX = 1024
@@ -110,7 +110,7 @@ def use_security(deployment: Deployment, name: str, number: int) -> None:
 
 def churn(deployment: Deployment, router: Router, number: int) -> None:
     name, broker = f"round-{number:06}", router.nodes[number % len(router.nodes)]
-    rest = deployment.rest(broker=broker)
+    rest = deployment.rest()
     rest.register(f"{name}-value", {"type": "object", "title": name})
     config = {"hanzo.validation": "dead_letter", "remote.storage.enable": "true"}
     topic = {"name": name, "num_partitions": 2, "replication_factor": deployment.replication_factor, "assignments": []}
@@ -140,20 +140,22 @@ def test_churn_leaves_nothing_behind(own_deployment, tmp_path):
     deployment = own_deployment(COMPRESSED_TIME | store.settings())
     deployment.start()
     nodes = list(deployment.brokers)
+    rounds = ROUNDS // len(nodes)
+    deployment.create_topic("dead_letter")
     with Router(deployment.connect, nodes) as router:
         router.create_internal_topics()
         # Caches, pools and the allocator fill during the first half.
-        for number in range(2 * ROUNDS):
-            if number == ROUNDS:
+        for number in range(2 * rounds):
+            if number == rounds:
                 before = {node: usage(deployment, node) for node in nodes}
             churn(deployment, router, number)
-            if number % 100 == 0:
+            if number % (rounds // 10 + 1) == 0:
                 print(number, [usage(deployment, node) for node in nodes])
 
     def growth() -> list[str]:
         grown = []
         for node, old in before.items():
-            memory = old.memory + MEMORY_SLACK + MEMORY_PER_ROUND_MAX * ROUNDS
+            memory = old.memory + MEMORY_SLACK + MEMORY_PER_ROUND_MAX * rounds
             limit, new = Usage(memory, old.descriptors + 20, old.series + 50, old.files + 50, old.disk + 100_000), usage(deployment, node)
             grown += [f"{kind} of node {node}: {old} became {new}" for kind, value in vars(new).items() if value > vars(limit)[kind]]
         return grown + [f"{path} is in the store" for path in store.path.rglob("*") if "round-" in path.name][:3]

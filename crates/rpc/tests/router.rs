@@ -1,5 +1,7 @@
 //! The router, against brokers that are tasks on in-process connections. The clock is paused: it moves only when every task waits.
 
+#![allow(clippy::unwrap_used)]
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;

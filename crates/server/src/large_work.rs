@@ -13,6 +13,10 @@ use tokio::runtime::Handle;
 /// After this wait a computation runs on its caller's thread: the one before it is probably waiting for a broker that is down.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(2);
 
+/// The first capacity of a buffer that may grow large. A smaller one may reuse a block of another thread, and then grows in that thread's
+/// memory.
+pub(crate) const START_BYTES: usize = 4096;
+
 /// For pages, scrapes and samples. They may wait for other brokers.
 pub(crate) static GATHERING: LargeWork = LargeWork::new("gathering");
 /// For the reports that other brokers wait for.

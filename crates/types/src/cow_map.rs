@@ -297,7 +297,9 @@ mod tests {
     fn a_change_and_finding_it_cost_one_chunk() {
         let count = Cell::new(0);
         let mut map = CowMap::default();
-        (0..50_000).for_each(|key| drop(map.insert(key * 2, Counted(&count))));
+        for key in 0..50_000 {
+            map.insert(key * 2, Counted(&count));
+        }
         let before = map.clone();
         map.insert(30_001, Counted(&count));
         assert!(matches!(map.changes_since(&before)[..], [Change::Added(30_001, _)]));

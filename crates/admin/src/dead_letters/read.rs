@@ -70,6 +70,11 @@ impl Range {
         self.ends.iter().map(left).sum::<i64>().unsigned_abs()
     }
 
+    /// Whether there is no offset.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
     /// Only the last `count` offsets of each partition.
     pub fn last(&self, count: i64) -> Range {
         let mut range = self.clone();

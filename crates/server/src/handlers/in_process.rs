@@ -23,7 +23,7 @@ use super::request::{Request, Responder};
 use super::{answer_and_charge, long};
 use crate::broker::Broker;
 use crate::forwarding::{self, Envelope};
-use crate::large_work::REPORTING;
+use crate::large_work::{REPORTING, START_BYTES};
 use crate::net::{Answer, ListenerInfo, OutputSegment, Pending, Session};
 use crate::reports::{self, GroupScope, Query};
 
@@ -149,7 +149,10 @@ async fn serve_query(broker: Arc<Broker>, envelope: Envelope) -> io::Result<Byte
         let _permit = permit;
         let is_large =
             matches!(query.groups, Some(GroupScope::All | GroupScope::Reading(_))) && broker.groups.has_many_offsets();
-        REPORTING.run_if(is_large, move || serde_json::to_vec(&reports::report(&broker, &envelope.session, &query)))
+        REPORTING.run_if(is_large, move || {
+            let mut json = Vec::with_capacity(START_BYTES);
+            serde_json::to_writer(&mut json, &reports::report(&broker, &envelope.session, &query)).map(|()| json)
+        })
     }));
     Ok(report.await.map_err(io::Error::other)??.into())
 }

@@ -6,6 +6,8 @@ use std::fmt::Write;
 use prometheus::TextEncoder;
 use prometheus::proto::{Bucket, Counter, Gauge, Histogram, LabelPair, Metric, MetricFamily, MetricType};
 
+use crate::large_work::START_BYTES;
+
 /// What a family's values mean.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
@@ -21,11 +23,17 @@ pub(super) enum Kind {
 const BATCH_SAMPLES: usize = 256;
 
 /// The text of a scrape, in Prometheus' format (version 0.0.4).
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Families {
     text: String,
     /// The last family, with the samples that are not in the text yet.
     batch: MetricFamily,
+}
+
+impl Default for Families {
+    fn default() -> Families {
+        Families { text: String::with_capacity(START_BYTES), batch: MetricFamily::default() }
+    }
 }
 
 impl Families {

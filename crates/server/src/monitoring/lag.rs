@@ -8,6 +8,7 @@ use super::families::{Family, Kind};
 use super::series::Series;
 use crate::config::MetricsSettings;
 use crate::lag::{self, Backlog, GroupLag};
+use crate::large_work::START_BYTES;
 
 /// A family's name and help, and its value for a row.
 type LagFamily = (&'static str, &'static str, fn(Backlog) -> Option<f64>);
@@ -51,7 +52,8 @@ pub(crate) struct LagMetrics {
 impl LagMetrics {
     /// From pages of whole groups.
     pub(super) fn of(pages: impl Iterator<Item = Vec<GroupLag>>, settings: MetricsSettings) -> LagMetrics {
-        let (mut metrics, mut kept) = (LagMetrics::default(), settings.series_max);
+        let rows = Vec::with_capacity(START_BYTES / size_of::<GroupLag>());
+        let (mut metrics, mut kept) = (LagMetrics { rows, ..LagMetrics::default() }, settings.series_max);
         for page in pages {
             metrics.add(page, settings.partition_labels);
             if metrics.rows.len().saturating_sub(kept) > kept / 4 {
@@ -137,6 +139,6 @@ mod tests {
         let metrics = LagMetrics::of((0..10_000).map(page), MetricsSettings { partition_labels: true, series_max: 2 });
         let groups: Vec<&str> = metrics.rows.iter().map(|row| &*row.group).collect();
         assert_eq!((groups, metrics.counts), (vec!["9999", "9998", "2", "1"], [10_000, 0, 0, 0, 3]));
-        assert!(metrics.rows.capacity() <= 16 && metrics.totals.len() == 10_000);
+        assert!(metrics.rows.capacity() <= 100 && metrics.totals.len() == 10_000);
     }
 }
