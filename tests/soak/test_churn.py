@@ -112,7 +112,8 @@ def churn(deployment: Deployment, router: Router, number: int) -> None:
     name, broker = f"round-{number:06}", router.nodes[number % len(router.nodes)]
     rest = deployment.rest()
     rest.register(f"{name}-value", {"type": "object", "title": name})
-    config = {"hanzo.validation": "dead_letter", "remote.storage.enable": "true"}
+    # The objects of a tiered topic are deleted by a task that lasts a minute.
+    config = {"hanzo.validation": "dead_letter", "remote.storage.enable": str(number % 20 == 0).lower()}
     topic = {"name": name, "num_partitions": 2, "replication_factor": deployment.replication_factor, "assignments": []}
     topic["configs"] = [{"name": key, "value": value} for key, value in config.items()]
     assert router.ask(broker, "CreateTopics", 7, topics=[topic], timeout_ms=60_000).topics[0].error_code == 0

@@ -69,7 +69,14 @@ impl MemoryBudget {
 
     /// Adds a log that has something in its tail cache. Nobody may have its view locked.
     pub(crate) fn add_keeper(&self, reader: &Arc<LogReader>) {
-        self.keepers.lock().push_back(Arc::downgrade(reader));
+        let mut keepers = self.keepers.lock();
+        // Only a full budget removes the entries of deleted logs otherwise.
+        if keepers.len() == keepers.capacity() {
+            keepers.retain(|keeper| keeper.strong_count() > 0);
+            let len = keepers.len();
+            keepers.reserve(len);
+        }
+        keepers.push_back(Arc::downgrade(reader));
     }
 
     /// Lets caches go until no more is used than there is. Nobody may have the view of a log locked.

@@ -257,7 +257,7 @@ impl OpenFiles {
         if count > share {
             // A quarter at once, so that not every file that is opened looks for the one to close.
             self.close_oldest(count - share * 3 / 4);
-        } else if length > 2 * count + share / 4 + 64 {
+        } else if length > 2 * count + (share / 4).min(1024) + 64 {
             self.close_oldest(0);
         }
     }

@@ -79,6 +79,9 @@ impl Registry {
         let versions = self.versions(subject).into_iter().flatten();
         let gone = versions.filter(|(number, _)| numbers.binary_search(number).is_ok());
         let tombstones = gone.map(|(_, version)| record::tombstone(&version.key));
-        std::iter::once(record::highest_ids(ids)).chain(tombstones).collect()
+        // The record of the subject's soft deletion would outlive every compaction.
+        let is_last = self.versions(subject).is_some_and(|versions| versions.len() == numbers.len());
+        let soft_deletion = is_last.then(|| record::tombstone(&record::delete_subject(subject, 0).key));
+        std::iter::once(record::highest_ids(ids)).chain(tombstones).chain(soft_deletion).collect()
     }
 }

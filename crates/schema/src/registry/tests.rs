@@ -129,6 +129,20 @@ fn a_tombstone_has_the_bytes_of_the_key_that_it_deletes() {
 }
 
 #[test]
+fn nothing_remains_of_a_permanently_deleted_subject() {
+    let (mut book, mut cache) = (Book::default(), ValidatorCache::default());
+    book.register("gone", &event(&json!({}))).unwrap();
+    let key = book.registry.schema_key(&subject("gone"), 1).unwrap();
+    cache.insert(key.clone(), 0, ());
+    for permanent in [false, true] {
+        book.ask(delete("gone", permanent)).unwrap();
+        cache.retain_known(&book.registry);
+        assert_eq!(cache.get(&key).is_none(), permanent);
+    }
+    assert!(book.compacted().log.iter().all(|record| !String::from_utf8_lossy(&record.key).contains("gone")));
+}
+
+#[test]
 fn what_others_use_is_not_deleted() {
     let mut book = Book::default();
     book.register("part", &json!({"type": "string", "maxLength": 3})).unwrap();

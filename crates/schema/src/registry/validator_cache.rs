@@ -63,6 +63,17 @@ impl<V> ValidatorCache<V> {
         self.entries.get(key)
     }
 
+    /// Removes the entries of schemas that were permanently deleted.
+    pub fn retain_known(&mut self, registry: &Registry) {
+        let is_known = |key: &SchemaKey| {
+            registry.stored(&key.context, key.id).is_some_and(|stored| stored.guid.bytes() == key.guid)
+        };
+        for (key, size) in self.sizes.extract_if(.., |(key, _)| !is_known(key)) {
+            self.entries.remove(&key);
+            self.bytes -= size;
+        }
+    }
+
     /// Adds an entry, and evicts as many as its size needs.
     pub fn insert(&mut self, key: SchemaKey, text_bytes: usize, value: V) {
         if self.entries.insert(key.clone(), value).is_some() {

@@ -52,6 +52,7 @@ impl Schemas {
 
     /// Replaces the state with a newer one.
     pub(super) fn publish(&self, registry: Registry, replayed: Replayed) {
+        self.validators.lock().retain_known(&registry);
         self.registry.store(Arc::new(registry));
         self.replayed.send_replace(replayed);
     }
