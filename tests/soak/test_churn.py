@@ -5,6 +5,7 @@ Retention, expiry and snapshots are set to seconds, so that minutes stand for we
 
 import os
 import struct
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -24,7 +25,7 @@ ROUNDS = int(os.environ.get("SOAK_ROUNDS", "2000"))
 MEMORY_SLACK = 2 * 1024 * 1024
 MEMORY_PER_ROUND_MAX = 1024
 # The metadata log is deleted in segments of 16 MiB, and the journal is preallocated.
-FIXED_SIZE = ("__cluster_metadata", "journal")
+METADATA_LOG, JOURNAL = "hanzo-metadata", "hanzo-journal"
 COMPRESSED_TIME = {
     "log.roll.ms": "1000",
     "log.retention.ms": "2000",
@@ -60,8 +61,9 @@ def usage(deployment: Deployment, number: int) -> Usage:
     files = disk = 0
     for parent, directories, names in os.walk(broker.data):
         files += len(directories) + len(names)
-        for path in (Path(parent, name) for name in names if name.endswith(".log") and not any(part in Path(parent).name for part in FIXED_SIZE)):
-            disk += path.stat().st_size if path.exists() else 0
+        for name in names:
+            with suppress(FileNotFoundError):
+                disk += 0 if name == JOURNAL or parent.endswith(METADATA_LOG) else os.stat(Path(parent, name)).st_size
     return Usage(int(status["RssAnon"].split()[0]) * 1024, len(os.listdir(f"/proc/{broker.pid}/fd")), series, files, disk)
 
 
@@ -98,7 +100,8 @@ def use_security(deployment: Deployment, name: str, number: int) -> None:
     with deployment.connect(number) as connection:
         connection.ask("CreateAcls", 2, creations=[acl | {"resource_name": name, "resource_pattern_type": 3, "principal": "User:a"}])
         everything = {"resource_type_filter": 1, "pattern_type_filter": 1, "operation": 1, "permission_type": 1}
-        connection.ask("DeleteAcls", 2, filters=[everything | {"resource_name_filter": name, "principal_filter": None, "host_filter": None}])
+        named = {"resource_name_filter": name, "principal_filter": None, "host_filter": None}
+        assert len(connection.ask("DeleteAcls", 2, filters=[everything | named]).filter_results[0].matching_acls) == 1
         credential = user | {"iterations": 4096, "salt": b"s" * 16, "salted_password": b"p" * 32}
         for change in ({"upsertions": [credential], "deletions": []}, {"upsertions": [], "deletions": [user]}):
             assert connection.ask("AlterUserScramCredentials", 0, **change).results[0].error_code == 0

@@ -90,6 +90,8 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "max.connections.per.ip",
     "max.connections.per.ip.overrides",
     "max.incremental.fetch.session.cache.slots",
+    "metadata.log.max.record.bytes.between.snapshots",
+    "metadata.log.max.snapshot.interval.ms",
     "node.id",
     "num.partitions",
     "offset.metadata.max.bytes",
