@@ -159,6 +159,7 @@ impl Fetcher {
             let request = asked.next(self.clock.monotonic(), self.leader, &self.settings, &partitions);
             if asked.is_empty() {
                 // Everything rests, or is about to follow.
+                asked.not_sent(&request, &partitions);
                 tokio::time::sleep(Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0).clamp(1, 50)))
                     .await;
                 if self.must_begin_anew() {

@@ -69,6 +69,17 @@ impl Asked {
         self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
     }
 
+    /// A request was not sent. If the session was to forget partitions, the next request replaces it.
+    pub(super) fn not_sent(&mut self, request: &FetchRequest, partitions: &BTreeMap<Key, Arc<Partition>>) {
+        if !request.forgotten_topics_data.is_empty() {
+            *self = Asked {
+                session_id: self.session_id,
+                resting: std::mem::take(&mut self.resting),
+                ..Asked::begin(partitions)
+            };
+        }
+    }
+
     /// The next request.
     pub(super) fn next(
         &mut self,
@@ -85,7 +96,10 @@ impl Asked {
             let partition = partitions.get(&key);
             let rest = match partition.and_then(|partition| settings.must_wait(partition, now)) {
                 Some(pause) => Some(now.plus(pause)),
-                None => self.resting.get(&key).copied().filter(|moment| *moment > now),
+                // The session must forget a partition whose response was dropped, or the leader would not repeat its high watermark.
+                None => {
+                    self.resting.get(&key).copied().filter(|moment| *moment > now || self.positions.contains_key(&key))
+                }
             };
             let position = partition.filter(|_| rest.is_none()).and_then(|partition| partition.next_fetch());
             let position = position.filter(|position| position.leader == leader);
@@ -140,5 +154,22 @@ impl Asked {
     /// Whether the leader is asked for anything at all.
     pub(super) fn is_empty(&self) -> bool {
         self.positions.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_session_that_was_not_told_to_forget_is_replaced() {
+        let mut asked = Asked::default();
+        asked.answered(7, &BTreeMap::new());
+        asked.not_sent(&FetchRequest::default(), &BTreeMap::new());
+        assert_eq!((asked.session_id, asked.epoch), (7, 1));
+        let forgetting =
+            FetchRequest { forgotten_topics_data: vec![ForgottenTopic::default()], ..FetchRequest::default() };
+        asked.not_sent(&forgetting, &BTreeMap::new());
+        assert_eq!((asked.session_id, asked.epoch), (7, 0));
     }
 }
