@@ -77,3 +77,17 @@ pub(crate) fn decode(reader: &mut Reader) -> Result<Entry, Malformed> {
     let payload = Bytes::copy_from_slice(&reader.bytes()?);
     build(index, term, kind, payload)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_decoded_entry_does_not_keep_its_message() {
+        let mut message = BytesMut::new();
+        encode(&mut message, &Entry { index: 1, term: 1, data: Bytes::from_static(b"small"), ..Entry::default() });
+        let message = message.freeze();
+        let entry = decode(&mut Reader::new(message.clone())).unwrap();
+        assert_eq!((entry.data.as_ref(), message.is_unique()), (b"small".as_ref(), true));
+    }
+}

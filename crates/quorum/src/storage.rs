@@ -201,3 +201,22 @@ impl Storage for EntryStorage {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use stream_log::disk::file::FileDisk;
+
+    use super::*;
+
+    #[test]
+    fn entries_before_a_snapshot_are_kept_by_number_and_by_size() {
+        let kept = |bytes: usize| {
+            let mut storage = EntryStorage::new(Arc::new(StateFiles::new(Arc::new(FileDisk), "unused".as_ref())));
+            let data = bytes::Bytes::from(vec![0; bytes]);
+            let entry = |index| Entry { index, term: 1, data: data.clone(), ..Entry::default() };
+            storage.append(&(1..=1000).map(entry).collect::<Vec<_>>());
+            1000 - storage.compaction_point(1000)
+        };
+        assert_eq!([10, BYTES_KEPT / 4, BYTES_KEPT + 1].map(kept), [ENTRIES_KEPT, 4, 0]);
+    }
+}

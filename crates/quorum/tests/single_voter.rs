@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_log::disk::file::FileDisk;
+use stream_log::disk::memory::MemoryDisk;
 use stream_quorum::{Effects, Leadership, Node, NodeConfig, ProposeError, QuorumError};
 use stream_types::{LeaderEpoch, NodeId, Now, Offset, Uuid};
 
@@ -109,6 +110,23 @@ fn a_snapshot_replaces_the_entries_before_it() {
     assert_eq!(effects.committed.first().unwrap().index, last - 2);
     assert_eq!(effects.committed.last().unwrap().data.as_ref(), b"after");
     assert!(matches!(effects.leadership, Some(Leadership::Leading { .. })));
+}
+
+#[test]
+fn a_snapshot_without_space_does_not_stop_the_node() {
+    let disk = MemoryDisk::new(1);
+    let mut node = Node::open(Arc::new(disk.clone()), Path::new("/hanzo-metadata"), config(), 7).unwrap();
+    advance(&mut node);
+    let index = node.propose(Bytes::from_static(b"a")).unwrap();
+    advance(&mut node);
+    let state = Bytes::from(vec![0; 32 << 20]);
+    disk.set_capacity(Some(state.len() as u64));
+    assert!(matches!(node.snapshot(index, state.clone()), Err(QuorumError::NoSpaceForSnapshot { .. })));
+    node.propose(Bytes::from_static(b"b")).unwrap();
+    assert_eq!(data(&advance(&mut node)), [b"b"]);
+    disk.set_capacity(None);
+    node.snapshot(index, state).unwrap();
+    assert_eq!(node.snapshot_index(), index);
 }
 
 #[test]
