@@ -136,7 +136,9 @@ def test_followers_get_a_fetch_session_from_a_cache_full_of_consumers(own_produc
 
 def test_nothing_remains_of_a_deleted_topic(own_production, tmp_path):
     store = Directory(tmp_path / "store")
-    cluster = own_production(store.settings() | {"remote.log.storage.system.enable": "true", "remote.log.manager.task.interval.ms": "100"})
+    # Objects are kept for as long as a backup may need them.
+    tiering = {"remote.log.storage.system.enable": "true", "remote.log.manager.task.interval.ms": "100", "hanzo.backup.interval.ms": "0"}
+    cluster = own_production(store.settings() | tiering)
     cluster.start()
     cluster.rest().register("short-lived-value", {"type": "object"})
     config = {"hanzo.validation": "dead_letter", "remote.storage.enable": "true", "segment.ms": "1"}

@@ -40,6 +40,7 @@ COMPRESSED_TIME = {
     "offsets.topic.num.partitions": "4",
     "group.initial.rebalance.delay.ms": "0",
     "remote.log.storage.system.enable": "true",
+    "hanzo.backup.interval.ms": "1000",
     "remote.log.manager.task.interval.ms": "200",
     "metadata.log.max.snapshot.interval.ms": "2000",
 }
@@ -162,7 +163,7 @@ def test_churn_leaves_nothing_behind(own_deployment, tmp_path):
             memory = old.memory + MEMORY_SLACK + MEMORY_PER_ROUND_MAX * rounds
             limit, new = Usage(memory, old.descriptors + 20, old.series + 50, old.files + 50, old.disk + 100_000), usage(deployment, node)
             grown += [f"{kind} of node {node}: {old} became {new}" for kind, value in vars(new).items() if value > vars(limit)[kind]]
-        return grown + [f"{path} is in the store" for path in store.path.rglob("*") if "round-" in path.name][:3]
+        return grown + [f"{path} is in the store" for path in store.path.glob("tier/*")][:3]
 
     wait_for(lambda: not growth(), 120, growth, every=1)
     assert deployment.complaints_since_start() == []

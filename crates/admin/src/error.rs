@@ -35,7 +35,7 @@ pub enum AdminError {
         tried: String,
         /// The operating system's message.
         reason: String,
-        /// Whether somebody closed the pipe that was written to.
+        /// Whether the reader has closed the pipe.
         closed_pipe: bool,
     },
     /// The cluster differs from what is declared, which was said already: exit status 5.

@@ -195,7 +195,7 @@ impl FetchSessions {
             };
             return Ok((context, asked));
         }
-        let session = self.find(now, id)?;
+        let session = self.find(now, id, follower)?;
         let all = session.lock().update(version, epoch, request)?;
         self.resize(now, id, all.len())?;
         Ok((SessionContext::Incremental(session), all))
@@ -223,10 +223,11 @@ impl FetchSessions {
         Ok(())
     }
 
-    fn find(&self, now: Monotonic, id: i32) -> Result<SharedSession, ErrorCode> {
+    fn find(&self, now: Monotonic, id: i32, follower: Option<NodeId>) -> Result<SharedSession, ErrorCode> {
         let mut slots = self.slots.lock();
         let slot = slots.by_id.get_mut(&id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
-        slot.last_used = now;
+        // A broker may have got its registration or its ACL since it opened the session.
+        (slot.last_used, slot.follower) = (now, follower);
         Ok(Arc::clone(&slot.session))
     }
 
@@ -239,8 +240,8 @@ impl FetchSessions {
         asked: &[Asked],
     ) -> Option<SharedSession> {
         let mut slots = self.slots.lock();
-        let replaced = follower.and_then(|_| slots.by_id.iter().find(|(_, slot)| slot.follower == follower));
-        if let Some((&id, _)) = replaced {
+        while let Some((&id, _)) = follower.and_then(|_| slots.by_id.iter().find(|(_, slot)| slot.follower == follower))
+        {
             slots.remove(id);
         }
         while slots.by_id.len() >= self.slots_max || slots.partitions + asked.len() > self.partitions_max {
@@ -510,6 +511,14 @@ mod tests {
         assert!(matches!(follow(9, 21), SessionContext::Sessionless), "no follower evicts another");
         assert!(matches!(begin(&sessions, NOW, 3), SessionContext::Sessionless));
         assert_eq!(sessions.stats().rejections, 2);
+    }
+
+    #[test]
+    fn a_session_becomes_a_followers_with_its_acl() {
+        let sessions = FetchSessions::new(2);
+        begin(&sessions, NOW, 1);
+        sessions.open(NOW, 12, Some(NodeId(7)), || 0, request(1, 1, &[])).unwrap();
+        assert_eq!((sessions.stats().consumers, sessions.stats().followers), (0, 1));
     }
 
     #[test]

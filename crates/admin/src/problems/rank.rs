@@ -1,6 +1,6 @@
 //! The order of problems, and the warnings about disks, certificates, invalid records and rejected clients.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::groups;
 use super::problem::{Problem, kind};
@@ -31,6 +31,12 @@ const OUTAGES: [&str; 7] = [
 /// Causes and warnings in one order: outages, then data loss, then the rest.
 pub fn rank(mut causes: Vec<Problem>, symptoms: &Symptoms) -> Vec<Problem> {
     causes.iter_mut().for_each(|cause| cause.is_outage |= OUTAGES.contains(&cause.kind.as_str()));
+    // A damaged log is the cause of an outage of its partition. Its name is `BROKER:PARTITION`.
+    let stopped: BTreeSet<String> =
+        causes.iter().filter(|cause| cause.is_outage).flat_map(|cause| cause.partitions.clone()).collect();
+    for damaged in causes.iter_mut().filter(|cause| cause.kind == "damaged-log") {
+        damaged.is_outage |= damaged.name.split_once(':').is_some_and(|(_, partition)| stopped.contains(partition));
+    }
     let about_to_lose: Vec<Problem> =
         causes.extract_if(.., |cause| cause.kind == kind::GROUP_ABOUT_TO_LOSE_RECORDS).collect();
     let falling_behind = groups::falling_behind(symptoms, &about_to_lose);

@@ -16,6 +16,8 @@ use tokio::task::JoinSet;
 
 use crate::broker::Broker;
 
+const LACKS_ACL: &str = "the inter-broker user lacks ClusterAction";
+
 /// The longest wait for another broker.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
@@ -78,9 +80,7 @@ impl Call for Check {
             Ok(_) | Err(CallError::Rejected(ErrorCode::NotLeaderOrFollower, _)) => {
                 Ok(Some("that is its controller listener"))
             }
-            Err(CallError::Rejected(ErrorCode::ClusterAuthorizationFailed, _)) => {
-                Ok(Some("the inter-broker user lacks ClusterAction"))
-            }
+            Err(CallError::Rejected(ErrorCode::ClusterAuthorizationFailed, _)) => Ok(Some(LACKS_ACL)),
             Err(error) => Err(error),
         }
     }
@@ -90,10 +90,15 @@ fn finding(broker: &Broker, image: &MetadataImage, other: NodeId, reason: &str) 
     let (own, listener) = (broker.node_id(), &broker.config.inter_broker_listener_name);
     let at =
         address(broker, image, other).map_or_else(|| listener.clone(), |address| format!("{listener}://{address}"));
-    let message = format!(
-        "broker {own} cannot replicate from broker {other} at {at}: {reason}; check advertised.listeners of broker {other}, and the \
-         listener's TLS, SASL and connection limits"
-    );
+    let advice = match reason {
+        LACKS_ACL => {
+            "grant it with: hanzo-stream acls add --principal User:NAME --cluster --operation ClusterAction".to_owned()
+        }
+        _ => {
+            format!("check advertised.listeners of broker {other}, and the listener's TLS, SASL and connection limits")
+        }
+    };
+    let message = format!("broker {own} cannot replicate from broker {other} at {at}: {reason}; {advice}");
     let mut followed = Vec::new();
     for topic in image.topics().iter() {
         for (index, partition) in &topic.partitions {
