@@ -66,7 +66,8 @@ def test_pages_and_scrapes_of_many_offsets_keep_to_the_memory_budget(own_node):
     with ThreadPoolExecutor(4) as tabs:
         for path in ("/", "/groups", "/topics/events", "/metrics") * 2:
             assert [status for status, _, _ in tabs.map(console.request, [path] * 4)] == [200] * 4
-    vitals.check_growth(64)
+    # The budget, the texts of two scrapes, and the cache of 100,000 different positions. One copy of all lags for each tab takes over 300.
+    vitals.check_growth(100)
 
     overview, lags = console.api().get("/overview"), [(GROUPS - number) * PARTITIONS for number in range(GROUPS)]
     assert (overview["groups"], overview["lag"]) == (GROUPS, sum(lags))
