@@ -5,6 +5,7 @@ import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from pathlib import Path
 
 import pytest
 
@@ -24,7 +25,7 @@ def with_bug(binary, tmp_path, monkeypatch):
         monkeypatch.setenv("HANZO_STREAM_PLANTED", bug)
         cluster = Cluster(tmp_path, count, settings)
         for broker in cluster.brokers.values():
-            broker.binary = binary
+            broker.binary = Path(binary)
         try:
             cluster.start()
             yield cluster
@@ -90,7 +91,7 @@ def test_a_request_ends_only_itself(with_bug):
                 urllib.request.urlopen(f"http://{broker.host}:{broker.http_port}/{path}", timeout=30)
             if isinstance(failure.value, urllib.error.HTTPError):
                 failure.value.close()
-        wait_for(lambda: sum("planted: panic-in-a-request" in line for line in broker.log_lines()) == 4, 30, "four panics")
+        wait_for(lambda: sum("panicked at" in line for line in broker.log_lines()) == 4, 30, "four panics")
         create_topic(cluster, [1])
         with Connection(broker.bootstrap) as connection:
             assert produce(connection, "events", Batch([b"one"]).encode()).error_code == 0

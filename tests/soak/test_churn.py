@@ -121,6 +121,7 @@ def churn(deployment: Deployment, router: Router, number: int) -> None:
     topic = {"name": name, "num_partitions": 2, "replication_factor": deployment.replication_factor, "assignments": []}
     topic["configs"] = [{"name": key, "value": value} for key, value in config.items()]
     assert router.ask(broker, "CreateTopics", 7, topics=[topic], timeout_ms=60_000).topics[0].error_code == 0
+    deployment.sync()
     partition, producer = Partition(name, number % 2), TransactionalProducer(router, name)
     producer.must(producer.init)
     producer.must(producer.produce, partition, b"{}")
@@ -140,7 +141,9 @@ def churn(deployment: Deployment, router: Router, number: int) -> None:
         assert rest.ask("DELETE", f"/subjects/{name}-value{query}")[0] == 200
 
 
-def test_churn_leaves_nothing_behind(own_deployment, tmp_path):
+def test_churn_leaves_nothing_behind(own_deployment, tmp_path, monkeypatch):
+    # With an arena for each thread, resident memory is the sum of their peaks, which keeps creeping without a leak.
+    monkeypatch.setenv("MALLOC_ARENA_MAX", "1")
     store = Directory(tmp_path / "store")
     deployment = own_deployment(COMPRESSED_TIME | store.settings())
     deployment.start()
