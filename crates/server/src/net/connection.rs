@@ -1,7 +1,7 @@
 //! One client's connection: frames in, answers out, in one task and one loop.
 //!
-//! Stage 1 of a request runs as soon as its frame is whole, in the order of arrival; its answer
-//! may come later and leaves in that same order. The loop stops reading while too many requests
+//! Stage 1 of a request runs when its frame is whole and `request_order` allows it; its answer
+//! may come later and leaves in the order of arrival. The loop stops reading while too many requests
 //! or bytes are unanswered, so that a client feels back pressure instead of the broker memory.
 
 use std::future::Future;
@@ -434,6 +434,12 @@ impl<S: Service> Connection<S> {
         if self.authentication.is_overdue(now) {
             return Err(Some("the client did not authenticate in time".into()));
         }
+        // Nothing is read while a request waits for its turn, and a Fetch before it can wait for days.
+        if self.blocker().is_some_and(|earlier| now.since(earlier.at) >= CHECK_INTERVAL)
+            && self.transport.is_closed_by_peer()
+        {
+            return Err(None);
+        }
         let idle_max = self.service.idle_max();
         let is_over = |last: Monotonic| idle_max.is_some_and(|limit| now.since(last) >= limit);
         if self.queue.is_empty() && !self.has_unsent() {
@@ -470,7 +476,12 @@ impl<S: Service> Connection<S> {
 
     /// Whether another request may be started: one after another.
     fn may_dispatch(&self) -> bool {
-        self.may_receive() && !self.queue.is_beginning()
+        self.may_receive() && !self.queue.is_beginning() && self.blocker().is_none()
+    }
+
+    /// The request in progress for which the next one waits.
+    fn blocker(&self) -> Option<&Received> {
+        self.queue.blocker_of(self.input.peek_frame()?)
     }
 
     /// Whether another request may come: not while answers wait for a slow reader, because each may keep a piece of a log in

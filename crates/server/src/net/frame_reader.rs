@@ -67,6 +67,11 @@ impl FrameReader {
         self.buffer.len() - SIZE_PREFIX_BYTES >= size
     }
 
+    /// The buffer from the next frame's header on, once that frame is whole.
+    pub(crate) fn peek_frame(&self) -> Option<&[u8]> {
+        self.buffer.get(SIZE_PREFIX_BYTES..).filter(|_| self.has_frame())
+    }
+
     /// Bytes that have arrived and were not taken yet.
     pub(crate) fn buffered(&self) -> usize {
         self.buffer.len()

@@ -12,6 +12,7 @@ mod muter;
 mod newcomers;
 mod output;
 mod request_log;
+mod request_order;
 mod response_queue;
 mod service;
 mod tls;

@@ -13,6 +13,7 @@ use stream_wire::frame;
 
 use super::memory::Room;
 use super::output::Response;
+use super::request_order::Pipeline;
 
 /// How one request ends.
 #[derive(Debug)]
@@ -212,6 +213,14 @@ impl ResponseQueue {
     /// Whether the newest request is still beginning, so that no other may.
     pub(crate) fn is_beginning(&self) -> bool {
         matches!(self.entries.back(), Some(Entry { pending: Pending::Beginning(_), .. }))
+    }
+
+    /// The request in progress that the one in `frame` has to wait for.
+    pub(crate) fn blocker_of(&self, frame: &[u8]) -> Option<&Received> {
+        // All requests in progress are of one pipeline.
+        let earlier = &self.entries.iter().rfind(|entry| !matches!(entry.pending, Pending::Ready(_)))?.received;
+        let pipeline = Pipeline::of(earlier.api, earlier.version);
+        (pipeline.is_none() || pipeline != Pipeline::of_frame(frame)).then_some(earlier)
     }
 
     /// Lets the newest request begin; ready once it has.

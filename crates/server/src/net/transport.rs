@@ -4,6 +4,7 @@
 use std::io;
 
 use bytes::BytesMut;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -45,6 +46,12 @@ impl Transport {
     /// Whether the client has sent something that was not read yet.
     pub(crate) fn has_unread(&self) -> bool {
         rustix::io::ioctl_fionread(self.read.as_ref()).is_ok_and(|bytes| bytes > 0)
+    }
+
+    /// Whether the client has closed the connection, even if bytes before that are unread.
+    pub(crate) fn is_closed_by_peer(&self) -> bool {
+        let mut socket = [PollFd::new(self.read.as_ref(), PollFlags::RDHUP)];
+        poll(&mut socket, Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
     }
 
     /// Writes what the socket takes now; returns the bytes that went.

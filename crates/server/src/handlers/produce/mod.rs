@@ -1,7 +1,7 @@
 //! Produce (key 0), versions 3–13.
 //!
 //! - Stage 1, in request order: batches are checked and handed to their partitions' workers; then the connection may begin its
-//!   next request. Every record is looked at. That happens on the connection's thread; what opens to much, or has to be put in
+//!   next Produce. Every record is looked at. That happens on the connection's thread; what opens to much, or has to be put in
 //!   another codec, is checked by threads of which there are a few, while what came before it is written and synced.
 //! - Stage 2: the answer leaves when every partition is appended (acks=1) or committed (acks=all), or when other in-sync replicas took longer
 //!   than `timeout_ms`.
@@ -175,7 +175,11 @@ impl Answering {
         let Answering { broker, responder, listener, asker, places, done } = self;
         if is_silent {
             asker.pause(&broker);
-            return Pending::Ready(Answer::Silence);
+            // A later request of another API must find the batches appended.
+            return Pending::later(async move {
+                let _ = done.await;
+                Answer::Silence
+            });
         }
         if slot_count == 0 {
             return Pending::Ready(answer(&broker, responder, &listener, &asker, places, Vec::new()));
