@@ -81,4 +81,4 @@ pub use sync::{LOGS_WORTH_A_VOLUME_SYNC, SyncWork};
 pub use tiered::{LocalRetention, LogState, RemoteRange, SegmentInfo};
 pub use transaction::{AbortedTransaction, OpenTransaction};
 pub use unread::{FirstRecord, Kept};
-pub use verify::RangeError;
+pub use verify::{EmptyControlBatches, RangeError};

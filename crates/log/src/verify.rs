@@ -51,6 +51,9 @@ pub enum RangeError {
     Unreadable(io::Error),
 }
 
+/// The empty control batches of a range, each with its position in the file. Consumers get placeholders for them.
+pub type EmptyControlBatches = Vec<(u64, BatchHeader)>;
+
 /// The segment that a range is in, as it was at one moment.
 struct Bounds {
     segment: Arc<Segment>,
@@ -60,7 +63,7 @@ struct Bounds {
 
 impl LogReader {
     /// Verifies a file range that a read at `offset` has returned. It begins with a batch, and may end inside one. What is intact becomes
-    /// trusted. An I/O error that is no damage is left to the next read.
+    /// trusted, up to the first empty control batch. An I/O error that is no damage is left to the next read.
     ///
     /// # Errors
     /// What is wrong with the first batch that is damaged.
@@ -70,22 +73,24 @@ impl LogReader {
         file: &Arc<dyn DiskFile>,
         position: u64,
         len: usize,
-    ) -> Result<(), RangeError> {
+    ) -> Result<EmptyControlBatches, RangeError> {
         let (bounds, end) = (self.bounds_of(offset, file), position + len as u64);
         let mut scanner = Scanner::new(Arc::clone(file), position, end, WALK_CHUNK_BYTES.min(len));
         scanner.swap_buffer(BUFFER.take());
-        let verified = self.verify_batches(&mut scanner, file, bounds.as_ref());
+        let mut empty = EmptyControlBatches::new();
+        let verified = self.verify_batches(&mut scanner, file, bounds.as_ref(), &mut empty);
+        let trusted_end = empty.first().map_or(scanner.position(), |(position, _)| *position);
         BUFFER.set(
             Some(scanner.swap_buffer(Vec::new())).filter(|buffer| buffer.len() <= WALK_CHUNK_BYTES).unwrap_or_default(),
         );
         match verified {
-            Ok(()) => file.trusted().into_iter().for_each(|trusted| trusted.add_verified(position..scanner.position())),
+            Ok(()) => file.trusted().into_iter().for_each(|trusted| trusted.add_verified(position..trusted_end)),
             // It was truncated or replaced meanwhile.
             Err(RangeError::WrongEpoch { .. } | RangeError::WrongOffset { .. })
                 if bounds.as_ref().is_none_or(|bounds| bounds.segment.is_retired()) => {}
             Err(error) => return Err(error),
         }
-        Ok(())
+        Ok(empty)
     }
 
     fn bounds_of(&self, offset: Offset, file: &Arc<dyn DiskFile>) -> Option<Bounds> {
@@ -104,6 +109,7 @@ impl LogReader {
         scanner: &mut Scanner,
         file: &Arc<dyn DiskFile>,
         bounds: Option<&Bounds>,
+        empty: &mut EmptyControlBatches,
     ) -> Result<(), RangeError> {
         let mut next_offset = bounds.map_or(Offset::ZERO, |bounds| bounds.segment.base_offset);
         let end = bounds.map_or(crate::name::OFFSET_MAX, |bounds| bounds.end);
@@ -123,6 +129,7 @@ impl LogReader {
                 known = self.view.read().epochs.span_of(header.last_offset());
             }
             check_epoch(&header, known.0)?;
+            empty.extend(header.is_empty_control().then(|| (scanner.position(), header)));
             next_offset = header.next_offset();
             scanner.skip(&header);
         }

@@ -60,14 +60,16 @@ impl Log {
         }
         assert!(first >= self.log_end(), "a batch is placed at or after the log's end");
         if let Some(records) = &group.as_it_came {
-            self.write(&[Piece { head: records.clone(), body: Bytes::new() }])?;
+            // A read finds empty control batches only where it verifies.
+            let is_trusted = !group.batches.iter().any(|placed| placed.header.is_empty_control());
+            self.write(&[Piece { head: records.clone(), body: Bytes::new() }], is_trusted)?;
             self.publish(group, Vec::new());
         } else {
             // A replica that was elected before it had caught up reuses offsets below its tombstone horizon.
             let lowered = self.reader.tombstone_horizon.lower_to(&**self.disk(), self.dir(), first);
             lowered.map_err(|error| self.write_failed(error))?;
             let pieces = self.pieces(&group.batches);
-            self.write(&pieces)?;
+            self.write(&pieces, true)?;
             self.publish(group, pieces);
         }
         Ok(())
@@ -134,7 +136,7 @@ impl Log {
         pieces
     }
 
-    fn write(&mut self, pieces: &[Piece]) -> Result<(), AppendError> {
+    fn write(&mut self, pieces: &[Piece], is_trusted: bool) -> Result<(), AppendError> {
         let position = self.active.segment.size();
         let path = self.active.segment.log_path();
         let file = self.activate().map_err(|error| self.write_failed(error))?;
@@ -151,7 +153,7 @@ impl Log {
             }
         }
         let Err(error) = file.write_vectored_at(&slices, position) else {
-            if let Some(trusted) = file.trusted() {
+            if let Some(trusted) = file.trusted().filter(|_| is_trusted) {
                 trusted.add_appended(position..position + slices.iter().map(|slice| slice.len() as u64).sum::<u64>());
             }
             return Ok(());

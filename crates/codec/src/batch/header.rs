@@ -219,6 +219,28 @@ impl BatchHeader {
         self.producer_id.0 >= 0
     }
 
+    /// Whether this is a control batch without its record. The compaction of release 0.3.0 left them, and Python's clients fail on them.
+    pub fn is_empty_control(&self) -> bool {
+        self.attributes.is_control() && self.body_size() == 0
+    }
+
+    /// A whole batch with these offsets and this leader epoch, and neither records nor a producer.
+    pub fn to_placeholder(&self) -> [u8; HEADER_BYTES] {
+        let mut header = BatchHeader {
+            batch_length: (HEADER_BYTES - BATCH_OVERHEAD_BYTES) as i32,
+            attributes: Attributes::default(),
+            base_timestamp: -1,
+            max_timestamp: -1,
+            producer_id: ProducerId::NONE,
+            producer_epoch: ProducerEpoch::NONE,
+            base_sequence: Sequence::NONE,
+            record_count: 0,
+            ..*self
+        };
+        header.seal(&[]);
+        header.to_bytes()
+    }
+
     /// Sets the stored checksum to that of this header's checksummed fields and `body`.
     pub fn seal(&mut self, body: &[u8]) {
         let own = crc32c::crc32c(&self.to_bytes()[CHECKSUMMED_AT..]);

@@ -133,6 +133,9 @@ pub(crate) fn with_delete_horizon(marker: &Batch, horizon: i64) -> Result<Bytes,
 
 /// `batch` without its records: what stays so that the last offset or sequence number is not forgotten.
 pub(crate) fn emptied(batch: &Batch) -> Result<Bytes, BatchError> {
+    if batch.header().attributes.is_control() {
+        return Ok(Bytes::copy_from_slice(&batch.header().to_placeholder()));
+    }
     builder_like(batch)?.compression(Default::default()).build()
 }
 

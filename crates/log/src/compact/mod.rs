@@ -12,7 +12,7 @@
 //! - A tombstone stays until `delete.retention.ms` after it was first seen here; the batch remembers when
 //!   that is (KIP-534). Removing it raises the log's tombstone horizon.
 //! - Records without a key go. Records of committed transactions are like all others; those of aborted ones go and supersede nothing.
-//!   Markers go last (`transactions.rs`).
+//!   Markers go last (`transactions.rs`). One that has to stay empty becomes a plain batch: a control batch always has its record.
 //! - Only what is synced and below the last stable offset takes part.
 //!
 //! Files of a new segment are `.cleaned` while they are written, then synced and renamed to `.swap`. From the

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_log::disk::DiskFile;
-use stream_log::{RangeError, ReadError};
+use stream_log::{EmptyControlBatches, RangeError, ReadError};
 use stream_partition::FollowError;
 use stream_types::{Monotonic, Offset};
 
@@ -27,19 +27,25 @@ pub(super) struct Doubts {
 }
 
 impl Partition {
-    /// Verifies a file range that a read at `offset` has returned; whether it may be sent. May wait for the disk.
-    pub(crate) fn verify(&self, offset: Offset, file: &Arc<dyn DiskFile>, position: u64, len: usize) -> bool {
+    /// Verifies a file range that a read at `offset` has returned; `None` if it must not be sent. May wait for the disk.
+    pub(crate) fn verify(
+        &self,
+        offset: Offset,
+        file: &Arc<dyn DiskFile>,
+        position: u64,
+        len: usize,
+    ) -> Option<EmptyControlBatches> {
         // Only a leader's log never gets shorter by itself.
         let is_cut = self.is_leading() && file.len().is_ok_and(|size| size < position + len as u64);
-        let checked = self.reader().map_or(Ok(()), |reader| reader.verify(offset, file, position, len));
+        let checked = self.reader().map_or(Ok(Vec::new()), |reader| reader.verify(offset, file, position, len));
         match &checked {
-            Ok(()) if !is_cut => return true,
-            Ok(()) => self.found_damaged("a log file has become shorter"),
+            Ok(_) if !is_cut => return checked.ok(),
+            Ok(_) => self.found_damaged("a log file has become shorter"),
             Err(error) => self.found_damaged(&error.to_string()),
         }
         // Where no other broker has the records, the client gets the batches before the damage, and finds that by its checksum.
-        !self.has_others_in_sync()
-            && !matches!(checked, Err(RangeError::Unreadable(_) | RangeError::WrongOffset { .. }))
+        let is_visible = !matches!(checked, Err(RangeError::Unreadable(_) | RangeError::WrongOffset { .. }));
+        (is_visible && !self.has_others_in_sync()).then(Vec::new)
     }
 
     /// Says why the partition's leader cannot be followed.

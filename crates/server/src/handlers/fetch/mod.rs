@@ -22,6 +22,7 @@ mod closest;
 mod following;
 mod readable;
 mod remote;
+mod verify;
 mod wait;
 
 use std::sync::Arc;
@@ -45,6 +46,7 @@ use self::closest::{CLOSEST_VERSION, closest};
 use self::following::Follower;
 use self::readable::Readable;
 use self::remote::RemoteWait;
+use self::verify::is_trusted;
 use super::leaders::{LeaderEndpoint, Leaders};
 use super::request::{FileRange, Request, Responder};
 use crate::broker::Broker;
@@ -285,21 +287,6 @@ impl Plan {
         read.await.unwrap_or_else(|_| self.pass(broker))
     }
 
-    /// Verifies the untrusted file ranges. Where another broker has the records that the disk has changed here, the client goes there.
-    fn verify_files(&self, pass: &mut Pass) {
-        let Pass { results, files, failed, .. } = pass;
-        for (wanted, data) in self.wanted.iter().zip(results) {
-            let Ok(partition) = &wanted.partition else { continue };
-            let offset = Offset(wanted.asked.partition.fetch_offset);
-            let may_be_sent = ranges(files, data)
-                .all(|range| is_trusted(range) || partition.verify(offset, &range.file, range.position, range.len));
-            if !may_be_sent {
-                *failed = true;
-                *data = failed_data(wanted, ErrorCode::KafkaStorageError, Some(partition));
-            }
-        }
-    }
-
     /// Reads every partition once.
     fn pass(&self, broker: &Broker) -> Pass {
         let mut pass = Pass {
@@ -474,20 +461,6 @@ impl Plan {
     }
 }
 
-/// The parts of files that are sent for one partition.
-fn ranges<'a>(files: &'a [FileRange], data: &'a PartitionData) -> impl Iterator<Item = &'a FileRange> {
-    data.records.iter().flat_map(|records| &records.parts).filter_map(|part| match part {
-        RecordPart::External { id, .. } => files.get(*id as usize),
-        RecordPart::Bytes(_) => None,
-    })
-}
-
-/// Whether a range can be sent without reading it first.
-fn is_trusted(FileRange { file, position, len }: &FileRange) -> bool {
-    file.is_resident(*position, *len)
-        && file.trusted().is_some_and(|trusted| trusted.contains(*position..position + *len as u64))
-}
-
 fn partition_data(
     wanted: &Wanted,
     slice: LogSlice,
@@ -499,10 +472,7 @@ fn partition_data(
     for part in slice.parts {
         records.parts.push(match part {
             SlicePart::Bytes(bytes) => RecordPart::Bytes(bytes),
-            SlicePart::File { file, position, len } => {
-                files.push(FileRange { file, position, len });
-                RecordPart::External { id: files.len() as u32 - 1, len }
-            }
+            SlicePart::File { file, position, len } => file_part(files, FileRange { file, position, len }),
         });
     }
     let mut data = offsets(wanted, Some(partition));
@@ -511,6 +481,12 @@ fn partition_data(
         data.tombstone_horizon = partition.reader().map_or(0, |reader| reader.tombstone_horizon().get());
     }
     data
+}
+
+fn file_part(files: &mut Vec<FileRange>, range: FileRange) -> RecordPart {
+    let part = RecordPart::External { id: files.len() as u32, len: range.len };
+    files.push(range);
+    part
 }
 
 fn to_wire(aborted: stream_log::AbortedTransaction) -> AbortedTransaction {

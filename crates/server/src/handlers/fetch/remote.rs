@@ -8,6 +8,7 @@ use stream_store::read::{ReadRequest, RemoteRead, RemoteRecords, Unavailable};
 use stream_types::{ErrorCode, Offset};
 use tokio::time::Instant;
 
+use super::verify::with_placeholders;
 use super::{Pass, Plan, Read, ReadFailure, to_wire};
 use crate::broker::Broker;
 use crate::partitions::Partition;
@@ -82,7 +83,7 @@ impl Plan {
         match reader.read(&source, ReadRequest { offset, bound, bytes_max, min_one }) {
             Ok(RemoteRead::Records(RemoteRecords { parts, len, aborted })) => {
                 let mut slice = LogSlice::default();
-                slice.parts = parts.into_iter().map(SlicePart::Bytes).collect();
+                slice.parts = parts.into_iter().map(with_placeholders).map(SlicePart::Bytes).collect();
                 (slice.len, slice.has_more) = (len, offset < bound);
                 Ok(Read { slice, aborted: is_committed.then(|| aborted.into_iter().map(to_wire).collect()) })
             }
