@@ -1,4 +1,4 @@
-//! Which deleted offsets had no record: dead letters, compacted records, transaction markers. A group that had not passed them has
+//! Which deleted offsets had no record: dead letters, compacted or aborted records, markers. A group that had not passed them has
 //! lost nothing.
 //!
 //! Before segments are deleted, their last [`SCAN_BYTES`] are scanned, and at least back to the last record. The newest
@@ -167,7 +167,7 @@ impl LogReader {
         let found = loop {
             let from = offset_before(&segments, to, bytes)?.max(lowest);
             let (mut found, mut next) = (State::default(), from);
-            visit_records(&segments, from..to, |_, records, _| {
+            visit_records(self, &segments, from..to, |_, _, records, _| {
                 found.push(next..records.start);
                 next = records.end;
                 ControlFlow::Continue(())

@@ -7,8 +7,8 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchHeader, TimestampType};
-use stream_types::Offset;
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
+use stream_types::{Offset, ProducerId};
 
 use crate::error::{Context, ReadError};
 use crate::reader::LogReader;
@@ -23,12 +23,20 @@ pub struct FirstRecord {
     /// Its timestamp (milliseconds), or that of the first record in its batch. `None` if it has none.
     pub timestamp: Option<i64>,
     segment: Weak<Segment>,
+    /// The producer, if the record is transactional.
+    transaction: Option<ProducerId>,
 }
 
 impl FirstRecord {
-    /// False once its segment was compacted or deleted.
-    pub fn is_current(&self) -> bool {
+    /// False once its segment was compacted or deleted, or its transaction aborted.
+    pub fn is_current(&self, reader: &LogReader) -> bool {
         self.segment.upgrade().is_some_and(|segment| !segment.is_retired())
+            && !self.transaction.is_some_and(|producer_id| reader.is_aborted(producer_id, self.offset))
+    }
+
+    fn new(segment: &Arc<Segment>, header: &BatchHeader, offset: Offset, timestamp: Option<i64>) -> FirstRecord {
+        let transaction = header.attributes.is_transactional().then_some(header.producer_id);
+        FirstRecord { offset, timestamp, segment: Arc::downgrade(segment), transaction }
     }
 }
 
@@ -42,8 +50,8 @@ pub struct Kept {
 }
 
 impl LogReader {
-    /// The first record that a consumer gets from these offsets. Dead letters, compaction and transaction markers leave offsets
-    /// without one.
+    /// The first record that a consumer gets from these offsets. Dead letters, compaction, transaction markers and aborted
+    /// transactions leave offsets without one.
     ///
     /// # Errors
     /// When the disk refuses, or would have to be waited for.
@@ -55,16 +63,13 @@ impl LogReader {
         if let Some((header, segment)) = recent.zip(segments.first())
             && is_dense(&header)
             && (header.base_offset..offsets.end).contains(&offset)
+            && !is_aborted(self, &header)
         {
-            return Ok(Some(FirstRecord {
-                offset,
-                timestamp: timestamp_of(&header),
-                segment: Arc::downgrade(segment),
-            }));
+            return Ok(Some(FirstRecord::new(segment, &header, offset, timestamp_of(&header))));
         }
         let mut first = None;
-        visit_records(&segments, offsets, |segment, records, timestamp| {
-            first = Some(FirstRecord { offset: records.start, timestamp, segment: Arc::downgrade(segment) });
+        visit_records(self, &segments, offsets, |segment, header, records, timestamp| {
+            first = Some(FirstRecord::new(segment, header, records.start, timestamp));
             ControlFlow::Break(())
         })?;
         Ok(first)
@@ -99,16 +104,17 @@ impl LogReader {
 
 /// Visits the runs of records within `offsets` in order, each with a timestamp. Decompresses only batches that have gaps.
 pub(crate) fn visit_records(
+    reader: &LogReader,
     segments: &[Arc<Segment>],
     offsets: Range<Offset>,
-    visit: impl FnMut(&Arc<Segment>, Range<Offset>, Option<i64>) -> ControlFlow<()>,
+    visit: impl FnMut(&Arc<Segment>, &BatchHeader, Range<Offset>, Option<i64>) -> ControlFlow<()>,
 ) -> Result<(), ReadError> {
     let visit = RefCell::new(visit);
     let first = segments.partition_point(|segment| segment.base_offset <= offsets.start).saturating_sub(1);
     for segment in segments.iter().skip(first) {
-        let stops = |start: Offset, end: Offset, timestamp: Option<i64>| {
+        let stops = |header: &BatchHeader, start: Offset, end: Offset, timestamp: Option<i64>| {
             let records = start.max(offsets.start)..end.min(offsets.end);
-            !records.is_empty() && (*visit.borrow_mut())(segment, records, timestamp).is_break()
+            !records.is_empty() && (*visit.borrow_mut())(segment, header, records, timestamp).is_break()
         };
         let (path, size) = (segment.log_path(), segment.size());
         let located =
@@ -124,14 +130,16 @@ pub(crate) fn visit_records(
                 Step::Batch(_) | Step::End => break,
                 Step::Bad(source) => return Err(corrupt(source)),
             };
-            let is_done = if is_dense(&header) {
-                stops(header.base_offset, header.next_offset(), timestamp_of(&header))
-            } else if header.record_count > 0 && !header.attributes.is_control() {
+            let is_done = if header.attributes.is_control() || is_aborted(reader, &header) {
+                false
+            } else if is_dense(&header) {
+                stops(&header, header.base_offset, header.next_offset(), timestamp_of(&header))
+            } else if header.record_count > 0 {
                 let bytes = Bytes::copy_from_slice(scanner.batch(&header).context("read", &path)?);
                 let found =
                     Batch::parse_checked(&bytes).map_err(corrupt)?.find(DECOMPRESSED_BATCH_BYTES_MAX, |record| {
                         let timestamp = (record.timestamp >= 0).then_some(record.timestamp);
-                        stops(record.offset, Offset(record.offset.get().saturating_add(1)), timestamp)
+                        stops(&header, record.offset, Offset(record.offset.get().saturating_add(1)), timestamp)
                     });
                 found.map_err(corrupt)?.is_some()
             } else {
@@ -144,6 +152,10 @@ pub(crate) fn visit_records(
         }
     }
     Ok(())
+}
+
+fn is_aborted(reader: &LogReader, header: &BatchHeader) -> bool {
+    header.attributes.is_transactional() && reader.is_aborted(header.producer_id, header.base_offset)
 }
 
 /// Whether a consumer gets a record at every offset of the batch.

@@ -136,10 +136,10 @@ pub async fn find_at_risk(
                 retention_bytes: retention.bytes,
                 is_old: is_old(position),
             };
-            // Only transaction markers may be left. Without permission to read, every offset counts as a record.
+            // Only markers and aborted records may be left. Without permission to read, every offset counts as a record.
             if unread.is_about_to_be_lost()
                 && let Some(next) =
-                    client.next_record(&topic.name, partition, position, false).await.unwrap_or(Some(position))
+                    client.next_unaborted(&topic.name, partition, position).await.unwrap_or(Some(position))
             {
                 found.add(Unread { is_old: is_old(next), ..unread });
             }

@@ -81,7 +81,7 @@ async fn find(client: &Client, rows: &[PartitionRow], now: i64) -> Result<Vec<Op
         // A group beyond the transaction's start does not use `read_committed`.
         if transaction.age_ms(now) >= OPEN_TRANSACTION_REPORT_MILLIS
             && position <= transaction.start_offset.max(log_start)
-            && client.next_record(topic, *partition, position, true).await?.is_none()
+            && client.next_record(topic, *partition, position).await?.is_none()
         {
             blockers.push(transaction);
         }

@@ -7,21 +7,34 @@ use crate::client::{Client, Target};
 use crate::consumer::{Aborted, BY_ID};
 use crate::error::ClientError;
 
+const READ_COMMITTED: i8 = 1;
 const FETCH_BYTES: i32 = 64 * 1024;
 /// After so many fetches without a record, the search reports where it stands.
 const FETCHES_MAX: usize = 16;
 
 impl Client {
-    /// The offset at which a consumer at `from` gets its next batch of records; `None` if it has to wait.
+    /// The offset at which a `read_committed` consumer at `from` gets its next batch of records; `None` if it has to wait.
     ///
     /// # Errors
     /// Kafka's error for the partition, or when its leader does not respond in time.
-    pub async fn next_record(
+    pub async fn next_record(&self, topic: &str, partition: i32, from: i64) -> Result<Option<i64>, ClientError> {
+        self.search_record(topic, partition, from, false).await
+    }
+
+    /// As [`Client::next_record`], but an open transaction counts as a record: it may still commit.
+    ///
+    /// # Errors
+    /// As [`Client::next_record`].
+    pub async fn next_unaborted(&self, topic: &str, partition: i32, from: i64) -> Result<Option<i64>, ClientError> {
+        self.search_record(topic, partition, from, true).await
+    }
+
+    async fn search_record(
         &self,
         topic: &str,
         partition: i32,
         mut from: i64,
-        read_committed: bool,
+        counts_open: bool,
     ) -> Result<Option<i64>, ClientError> {
         for _ in 0..FETCHES_MAX {
             let fetch = FetchPartition {
@@ -32,7 +45,7 @@ impl Client {
             };
             let request = FetchRequest {
                 max_bytes: FETCH_BYTES,
-                isolation_level: read_committed.into(),
+                isolation_level: READ_COMMITTED,
                 topics: vec![FetchTopic { topic: topic.into(), partitions: vec![fetch], ..FetchTopic::default() }],
                 ..FetchRequest::default()
             };
@@ -48,7 +61,8 @@ impl Client {
                 from = header.next_offset().get();
             }
             if from == started {
-                return Ok(None);
+                let is_open = from.max(data.last_stable_offset) < data.high_watermark;
+                return Ok((counts_open && is_open).then_some(from));
             }
         }
         Ok(Some(from))

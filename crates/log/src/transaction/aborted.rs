@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use stream_codec::batch::BatchHeader;
 use stream_types::{Offset, ProducerId};
 
 /// A transaction that was aborted.
@@ -13,6 +14,15 @@ pub struct AbortedTransaction {
     pub first_offset: Offset,
     /// The marker that ended it.
     pub last_offset: Offset,
+}
+
+impl AbortedTransaction {
+    /// Whether the batch belongs to it.
+    pub fn contains(&self, header: &BatchHeader) -> bool {
+        header.attributes.is_transactional()
+            && header.producer_id == self.producer_id
+            && (self.first_offset..=self.last_offset).contains(&header.base_offset)
+    }
 }
 
 /// An entry of a `.txnindex` file.

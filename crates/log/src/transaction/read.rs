@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stream_types::Offset;
+use stream_types::{Offset, ProducerId};
 
 use super::{AbortedTransaction, OpenTransaction};
 use crate::error::{Context, ReadError};
@@ -38,6 +38,11 @@ impl LogReader {
     /// The aborted transactions that overlap the offsets `from..end`, by first offset.
     pub fn aborted_between(&self, from: Offset, end: Offset) -> Vec<AbortedTransaction> {
         self.view.read().transactions.aborted_in(from..end)
+    }
+
+    /// Whether the transactional record that this producer has at `offset` is aborted.
+    pub(crate) fn is_aborted(&self, producer_id: ProducerId, offset: Offset) -> bool {
+        self.aborted_between(offset, offset.plus(1)).iter().any(|aborted| aborted.producer_id == producer_id)
     }
 
     /// The open transaction that holds back the last stable offset.

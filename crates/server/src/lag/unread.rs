@@ -81,7 +81,7 @@ impl UnreadRecords {
         let key = (reader.topic_id(), *partition, reader.generation(), left.start);
         let cached = self.cache.lock().get(key);
         let from = match cached {
-            Some(Entry::Record(record)) if record.is_current() => return Some(Ok(Some(record))),
+            Some(Entry::Record(record)) if record.is_current(reader) => return Some(Ok(Some(record))),
             Some(Entry::EmptyUntil(offset)) => offset,
             _ => left.start,
         };

@@ -32,7 +32,7 @@ pub enum RemoteBacklog {
         /// The size of the tiered segments after its own.
         bytes_after: u64,
     },
-    /// At most transaction markers, up to this offset.
+    /// At most transaction markers and aborted records, up to this offset.
     EmptyUntil(Offset),
 }
 
@@ -112,9 +112,13 @@ impl RemoteReader {
         let offsets = from..source.range.end;
         let manifest = self.attempt(source, from, self.manifest(source)).await?;
         for segment in manifest.segments().filter(|segment| overlaps(segment, &offsets)) {
+            let index = self.attempt(source, from, self.index(source, segment)).await?;
+            let is_aborted = |header: &BatchHeader| index.aborted.iter().any(|aborted| aborted.contains(header));
             let mut scan = Scan::new(self, source, segment, &offsets);
             while let Some(chunk) = scan.next().await? {
-                let has_records = |header: &BatchHeader| !header.attributes.is_control() && header.record_count > 0;
+                let has_records = |header: &BatchHeader| {
+                    !header.attributes.is_control() && header.record_count > 0 && !is_aborted(header)
+                };
                 let Some(header) = chunk.batches().map(|batch| *batch.header()).find(has_records) else { continue };
                 let timestamp = match header.attributes.timestamp_type() {
                     TimestampType::CreateTime => header.base_timestamp,
