@@ -29,6 +29,8 @@ pub struct Assignment {
     pub isr: Vec<NodeId>,
     /// Those of them that a reassignment is adding.
     pub adding: Vec<NodeId>,
+    /// How many of those do not count for `min.insync.replicas` yet.
+    pub unproven: usize,
     /// The ELR and the last known ELR (KIP-966). Nothing more is committed while there are any.
     pub eligible: Vec<NodeId>,
     /// The last election by log comparison.
@@ -46,6 +48,7 @@ impl Assignment {
             replicas: vec![node],
             isr: vec![node],
             adding: Vec::new(),
+            unproven: 0,
             eligible: Vec::new(),
             election: None,
         }
@@ -163,6 +166,7 @@ impl<Token> Standing<Token> {
                     leading.begin_epoch(epoch);
                 }
                 leading.set_eligible(!eligible.is_empty());
+                leading.set_unproven(self.assignment.unproven);
                 committed = leading.assigned(now, replicas, isr, partition_epoch);
                 if !leading.has_enough_replicas() {
                     // It may take long until there are. Whoever sends it again then is told of the first time.
@@ -177,6 +181,7 @@ impl<Token> Standing<Token> {
                 let mut leading = leading.with_flush_messages(flush_messages);
                 leading.set_replicas_min(self.replicas_min);
                 leading.set_eligible(!eligible.is_empty());
+                leading.set_unproven(self.assignment.unproven);
                 // Nobody waits yet.
                 leading.assigned(now, replicas, isr, partition_epoch);
                 *role = Role::Leading(leading);

@@ -146,7 +146,8 @@ impl<Token> Leader<Token> {
     /// produce with acks=all is refused, with NOT_ENOUGH_REPLICAS before the append and NOT_ENOUGH_REPLICAS_AFTER_APPEND after it.
     pub fn has_enough_replicas(&self) -> bool {
         // Where this broker is configured otherwise than the controller, the stricter of both counts.
-        self.isr.len() >= self.replicas_min.min(self.followers.len() + 1) && !self.has_eligible
+        let counted = self.followers.len().saturating_sub(self.unproven) + 1;
+        self.isr.len() >= self.replicas_min.min(counted) && !self.has_eligible
     }
 
     /// Whether other brokers hold the partition too.

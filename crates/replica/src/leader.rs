@@ -55,6 +55,8 @@ pub struct Leader<Token> {
     pub(crate) flush_messages: i64,
     /// `min.insync.replicas`.
     pub(crate) replicas_min: usize,
+    /// Followers that do not count for it yet.
+    pub(crate) unproven: usize,
     /// Whether the controller counts on replicas outside `isr` to have everything that is committed.
     pub(crate) has_eligible: bool,
     /// A follower needs this log start to join the ISR.
@@ -91,6 +93,7 @@ impl<Token> Leader<Token> {
             flush_policy,
             flush_messages: i64::MAX,
             replicas_min: 1,
+            unproven: 0,
             has_eligible: false,
             log_start: Offset::ZERO,
             log_end,
@@ -124,6 +127,11 @@ impl<Token> Leader<Token> {
     /// Changes `min.insync.replicas`.
     pub fn set_replicas_min(&mut self, replicas_min: usize) {
         self.replicas_min = replicas_min;
+    }
+
+    /// So many followers do not count for `min.insync.replicas` before they have been in sync.
+    pub fn set_unproven(&mut self, unproven: usize) {
+        self.unproven = unproven;
     }
 
     /// Whether the controller counts on others to have everything that is committed (KIP-966).

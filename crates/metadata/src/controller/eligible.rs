@@ -33,7 +33,7 @@ impl Controller {
         if eligible != partition.eligible_leader_replicas {
             record.eligible_leader_replicas = Some(eligible.iter().map(|replica| replica.get()).collect());
         }
-        let mut last_known = self.outside_stalled_isr(topic, &replicas, &isr);
+        let mut last_known = self.outside_stalled_isr(topic, partition, &replicas, &isr);
         last_known.retain(|replica| partition.last_known_elr.contains(replica) || Some(*replica) == demoted);
         if last_known != partition.last_known_elr {
             record.last_known_elr = Some(last_known.iter().map(|replica| replica.get()).collect());
@@ -48,15 +48,23 @@ impl Controller {
         replicas: &[NodeId],
         isr: &[NodeId],
     ) -> Vec<NodeId> {
-        let mut eligible = self.outside_stalled_isr(topic, replicas, isr);
+        let mut eligible = self.outside_stalled_isr(topic, partition, replicas, isr);
         eligible.retain(|replica| partition.has_all(*replica));
         eligible
     }
 
     /// The replicas outside `isr`, if that is too small to commit records.
-    fn outside_stalled_isr(&self, topic: &TopicImage, replicas: &[NodeId], isr: &[NodeId]) -> Vec<NodeId> {
-        let needed = min_insync_replicas(&self.image, &self.config, &topic.name).min(replicas.len());
-        replicas.iter().copied().filter(|replica| isr.len() < needed && !isr.contains(replica)).collect()
+    fn outside_stalled_isr(
+        &self,
+        topic: &TopicImage,
+        partition: &PartitionImage,
+        replicas: &[NodeId],
+        isr: &[NodeId],
+    ) -> Vec<NodeId> {
+        let outside: Vec<NodeId> = replicas.iter().copied().filter(|replica| !isr.contains(replica)).collect();
+        let counted = replicas.len() - topic.unproven_replicas(partition, &outside);
+        let needed = min_insync_replicas(&self.image, &self.config, &topic.name).min(counted);
+        if isr.len() < needed { outside } else { Vec::new() }
     }
 
     /// Another `min.insync.replicas` is in force for these topics: leaders may commit without those that were eligible.

@@ -12,7 +12,7 @@ use super::alter_partition_reassignments::PartitionReassignment;
 use super::drained_brokers::undrained_brokers;
 use super::{Controller, Decision};
 use crate::features::is_recovery_enabled;
-use crate::image::{BrokerRegistration, MetadataImage, PartitionImage, SCHEMAS_TOPIC, TopicImage};
+use crate::image::{BrokerRegistration, MetadataImage, PartitionImage, SCHEMAS_TOPIC, TopicImage, grows_with_cluster};
 
 /// How many replicas `_schemas` has where there are enough brokers.
 pub const SCHEMAS_REPLICATION_FACTOR: usize = 3;
@@ -124,7 +124,7 @@ impl Load {
 
 fn own_topics(image: &MetadataImage) -> impl Iterator<Item = &TopicImage> {
     let candidates = image.topics().iter_from("_").take_while(|topic| topic.name.starts_with('_'));
-    candidates.map(|topic| &**topic).filter(|topic| topic.is_internal() || &*topic.name == SCHEMAS_TOPIC)
+    candidates.map(|topic| &**topic).filter(|topic| grows_with_cluster(&topic.name))
 }
 
 impl Controller {

@@ -35,7 +35,9 @@ pub use recovery::{DiskState, PartitionRecovery, RecordLoss, ReplicaEvidence};
 pub use security::{QuotaEntity, SecurityImage};
 pub(crate) use snapshot::{partition_record, register_broker, register_controller};
 pub(crate) use tiered::manifest_record;
-pub use topics::{LeaderRecoveryState, PartitionImage, SCHEMAS_TOPIC, TopicImage, TopicsImage, is_internal_topic};
+pub use topics::{
+    LeaderRecoveryState, PartitionImage, SCHEMAS_TOPIC, TopicImage, TopicsImage, grows_with_cluster, is_internal_topic,
+};
 
 /// One moment of the cluster's metadata. Clones share everything that later records leave alone.
 #[derive(Clone, Debug, PartialEq, Default)]

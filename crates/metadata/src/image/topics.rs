@@ -141,11 +141,25 @@ impl TopicImage {
     pub fn is_internal(&self) -> bool {
         is_internal_topic(&self.name)
     }
+
+    /// How many of `replicas` do not count for `min.insync.replicas`: the cluster is adding them to a topic of its own, and they have
+    /// not been in sync. A broker that cannot replicate must not stop the topic by joining.
+    pub fn unproven_replicas(&self, partition: &PartitionImage, replicas: &[NodeId]) -> usize {
+        let is_unproven = |replica: &&NodeId| {
+            replicas.contains(replica) && !partition.has_all(**replica) && !partition.last_known_elr.contains(replica)
+        };
+        if grows_with_cluster(&self.name) { partition.adding_replicas.iter().filter(is_unproven).count() } else { 0 }
+    }
 }
 
 /// Whether Kafka keeps its own state in the topic of this name.
 pub fn is_internal_topic(name: &str) -> bool {
     matches!(name, "__consumer_offsets" | "__transaction_state" | "__share_group_state")
+}
+
+/// Whether the topic of this name gets more replicas when brokers join.
+pub fn grows_with_cluster(name: &str) -> bool {
+    is_internal_topic(name) || name == SCHEMAS_TOPIC
 }
 
 /// The topic of the schema registry. Clients may write to it: a registry moves in by being copied.

@@ -180,7 +180,7 @@ impl Publisher {
         let elsewhere = topic.partitions.iter().filter(|(_, image)| !image.replicas.contains(&self.broker.node_id()));
         let held = elsewhere.filter_map(|(index, image)| {
             let partition = self.broker.partitions.get(topic.id, *index)?;
-            partition.assign(self.broker.clock.monotonic(), assignment(&self.broker, image));
+            partition.assign(self.broker.clock.monotonic(), assignment(&self.broker, topic, image));
             Some(partition)
         });
         held.collect()
@@ -218,7 +218,7 @@ impl Publisher {
     fn assign(&self, topic: &TopicImage) {
         for (index, assigned) in &topic.partitions {
             if let Some(partition) = self.broker.partitions.get(topic.id, *index) {
-                let assignment = assignment(&self.broker, assigned);
+                let assignment = assignment(&self.broker, topic, assigned);
                 if !partition.is_assigned(&assignment) {
                     partition.assign(self.broker.clock.monotonic(), assignment);
                 }
@@ -256,7 +256,7 @@ impl Publisher {
                 worker,
                 &settings,
                 Arc::clone(&traffic),
-                assignment(&self.broker, assigned),
+                assignment(&self.broker, topic, assigned),
             ));
             remote_ranges::set(&self.broker, image, &partition);
             opening.extend(self.open(image, topic, Arc::clone(&partition), are_many));
@@ -321,7 +321,7 @@ impl Publisher {
     }
 }
 
-fn assignment(broker: &Broker, image: &PartitionImage) -> Assignment {
+fn assignment(broker: &Broker, topic: &TopicImage, image: &PartitionImage) -> Assignment {
     // A single node is elected by its registration, before it knows its epoch.
     let is_registered = broker.broker_epoch() >= 0 || broker.controller.started_alone();
     Assignment {
@@ -331,6 +331,7 @@ fn assignment(broker: &Broker, image: &PartitionImage) -> Assignment {
         replicas: image.replicas.clone(),
         isr: image.isr.clone(),
         adding: image.adding_replicas.clone(),
+        unproven: topic.unproven_replicas(image, &image.replicas),
         eligible: image.eligible_or_last_known(),
         election: image.recovery.election,
     }

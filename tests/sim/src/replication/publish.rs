@@ -32,6 +32,9 @@ impl Replication<'_> {
                 replicas: state.replicas.clone(),
                 isr: state.isr.clone(),
                 adding: state.adding_replicas.clone(),
+                unproven: image
+                    .topic(partition.topic())
+                    .map_or(0, |topic| topic.unproven_replicas(state, &state.replicas)),
                 eligible: state.eligible_or_last_known(),
                 election: state.recovery.election,
             };

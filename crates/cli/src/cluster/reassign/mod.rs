@@ -206,7 +206,7 @@ async fn planned(client: &Client, arguments: &ReassignArguments) -> Result<Vec<M
     }
     let tried = || "planning a reassignment".to_owned();
     let brokers = client.describe_cluster().await.tried(tried)?.brokers;
-    let (topics, mut moving) = target_state(client).await.tried(tried)?;
+    let (mut topics, mut moving) = target_state(client).await.tried(tried)?;
     if let Some(missing) = arguments.topic.iter().find(|name| topics.iter().all(|topic| topic.name != **name)) {
         return Err(CliError::usage(format!("there is no topic '{missing}'")));
     }
@@ -229,9 +229,15 @@ async fn planned(client: &Client, arguments: &ReassignArguments) -> Result<Vec<M
         removed: &arguments.remove_broker,
         drained: &drain::drained_brokers(client).await,
     };
-    let mut moves = plan::plan(&topics, &brokers, &wanted).map_err(CliError::usage)?;
-    // What is asked for is not reached before the reassignments that already lead there complete.
     moving.retain(|moving| wanted.topics.is_empty() || wanted.topics.contains(&moving.topic));
+    let mut cancelled = Vec::new();
+    let planned = plan::plan(&topics, &brokers, &wanted).or_else(|_| {
+        cancelled = plan::cancel_growth(&mut topics, &moving, wanted.removed);
+        plan::plan(&topics, &brokers, &wanted)
+    });
+    let mut moves = planned.map_err(CliError::usage)?;
+    add_missing(&mut moves, cancelled.into_iter());
+    // What is asked for is not reached before the reassignments that already lead there complete.
     moving.retain(|moving| {
         wanted.factor.is_some() || moving.removing.iter().any(|broker| wanted.removed.contains(broker))
     });

@@ -79,6 +79,27 @@ pub(super) fn assume_completed(topics: &mut [Topic], reassignments: &[Reassignme
     }
 }
 
+/// Takes `removed` out of the replicas that the cluster is adding to its own topics. For when no broker can replace them:
+/// the topics grow again when one joins.
+pub(super) fn cancel_growth(topics: &mut [Topic], reassignments: &[Reassignment], removed: &[i32]) -> Vec<Move> {
+    let mut moves = Vec::new();
+    for moving in reassignments.iter().filter(|moving| moving.removing.is_empty()) {
+        let is_cancelled = |id: &i32| removed.contains(id) && moving.adding.contains(id);
+        if let Some(topic) = topics.iter_mut().find(|topic| topic.name == moving.topic && grows_with_cluster(topic))
+            && let Some(partition) = topic.partitions.iter_mut().find(|partition| partition.index == moving.partition)
+            && partition.replicas.iter().any(is_cancelled)
+        {
+            partition.replicas.retain(|id| !is_cancelled(id));
+            moves.push(Move { to: partition.replicas.clone(), ..Move::continued(moving) });
+        }
+    }
+    moves
+}
+
+fn grows_with_cluster(topic: &Topic) -> bool {
+    topic.is_internal || topic.name == "_schemas"
+}
+
 fn target(moving: &Reassignment) -> Vec<i32> {
     moving.replicas.iter().copied().filter(|replica| !moving.removing.contains(replica)).collect()
 }
