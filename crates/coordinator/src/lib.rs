@@ -5,6 +5,7 @@
 //! records get, which replies wait for them, and when a partition has to be read again.
 
 pub mod group;
+pub mod re2;
 pub mod transaction;
 
 mod assignor;

@@ -67,6 +67,7 @@ fn compile(pattern: &str) -> Result<Regex, ErrorCode> {
     if pattern.len() > limits::TRANSACTIONAL_ID_PATTERN_BYTES_MAX {
         return Err(ErrorCode::InvalidRegularExpression);
     }
+    let pattern = &stream_coordinator::re2::translate(pattern);
     let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(COMPILED_PATTERN_BYTES_MAX).build();
     // Alone first: `a)(b` is valid once it is enclosed.
     build(pattern).and_then(|_| build(&format!("^(?:{pattern})$"))).map_err(|_| ErrorCode::InvalidRegularExpression)

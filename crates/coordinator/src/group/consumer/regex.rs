@@ -17,7 +17,7 @@ impl TopicRegex {
     /// # Errors
     /// INVALID_REGULAR_EXPRESSION if it is malformed or too complex.
     pub fn new(expression: &str) -> Result<TopicRegex, Rejection> {
-        let expression = without_quoting(expression);
+        let expression = crate::re2::translate(expression);
         // Compiled alone first: inside the group, `a)(b` would be well-formed.
         let compiled = compile(&expression).and_then(|_| compile(&format!("^(?:{expression})$")));
         compiled.map(TopicRegex).map_err(|error| {
@@ -42,25 +42,6 @@ fn compile(expression: &str) -> Result<Regex, regex::Error> {
     build(false).or_else(|_| build(true))
 }
 
-/// Replaces RE2's `\Q...\E`, which Java's `Pattern.quote` makes, with escaped characters.
-fn without_quoting(expression: &str) -> String {
-    let mut result = String::with_capacity(expression.len());
-    let mut characters = expression.chars();
-    while let Some(character) = characters.next() {
-        if character != '\\' {
-            result.push(character);
-        } else if let Some(quoted) = characters.as_str().strip_prefix('Q') {
-            let (literal, rest) = quoted.split_once("\\E").unwrap_or((quoted, ""));
-            result.push_str(&regex::escape(literal));
-            characters = rest.chars();
-        } else {
-            result.push(character);
-            result.extend(characters.next());
-        }
-    }
-    result
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -77,6 +58,18 @@ mod tests {
             (r"\\Q|a", "a", true),
             (r"(?i)\w{1,249}", "Orders", true),
             ("[aä]", "a", true),
+            (r"orders\.[\w-.]+", "orders.eu-1.x", true),
+            (r"[\d-z]", "a", false),
+            ("[a[b]+", "ab", true),
+            ("[a&&b]+[c~~c]", "abc", true),
+            ("[+--][--.][]a][^]a][a-]", "-.ab-", true),
+            ("[[:alpha:]-][^[:^digit:]]", "-1", true),
+            (r"\101[\060-\071]\x42[\x{43}-\x45]\0?", "A5BD", true),
+            (r"a\>", "a", false),
+            (r"a\_b\ä?", "a_b", true),
+            ("a{,2}|b{|{x}|c{2}d{1,}", "ccd", true),
+            ("a{,2}", "aa", false),
+            (r"\pL\p{^Greek}[\P{^Lu}-]", "abC", true),
         ] {
             assert_eq!(TopicRegex::new(expression).map(|regex| regex.matches(topic)), Ok(expected), "{expression}");
         }
@@ -84,7 +77,22 @@ mod tests {
 
     #[test]
     fn malformed_and_huge_expressions_are_rejected() {
-        for expression in ["[", "a)(b", "(?=a)", r"(a)\1", "a\\", "((a{1000}){1000}){1000}", &"(".repeat(5000)] {
+        for expression in [
+            "[",
+            "[]",
+            "[a-",
+            "[z-a]",
+            r"[a-\d]",
+            r"\p{",
+            r"\x",
+            r"\8",
+            "a)(b",
+            "(?=a)",
+            r"(a)\1",
+            "a\\",
+            "((a{1000}){1000}){1000}",
+            &"(".repeat(5000),
+        ] {
             let error = TopicRegex::new(expression).err().map(|rejection| rejection.error);
             assert_eq!(error, Some(ErrorCode::InvalidRegularExpression), "{expression}");
         }
