@@ -90,6 +90,8 @@ pub struct EndTxn {
     pub spare_id: Option<ProducerId>,
     /// Where the request came from.
     pub connection: ClientConnection,
+    /// Whether the client never repeats an EndTxn, whatever the error.
+    pub is_sent_once: bool,
 }
 
 /// The filters of ListTransactions. An empty set allows everything.

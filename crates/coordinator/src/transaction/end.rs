@@ -77,7 +77,7 @@ impl<Token> Transactions<Token> {
                 }
                 if prepared.bumps_epoch {
                     (entry.bumped_from, entry.end_guard) = (Some(current.producer), EndGuard::default());
-                } else if !end.bumps_epoch && !entry.end_guard.admit(end.connection) {
+                } else if !end.bumps_epoch && !entry.end_guard.admit(end) {
                     return Err(ErrorCode::ConcurrentTransactions);
                 }
                 self.prepare(now, id, &prepared, step);

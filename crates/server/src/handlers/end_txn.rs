@@ -35,6 +35,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         bumps_epoch: request.version() >= 5,
         spare_id: None,
         connection: transactional::connection(&request.session),
+        is_sent_once: may_be_kafkajs(request),
     };
     if !end.bumps_epoch || end.producer.epoch != LAST_CLIENT_EPOCH {
         return submit(broker, responder, end);
@@ -44,6 +45,11 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         let spare_id = broker.producer_ids.next(&broker).await.ok();
         submit(&broker, responder, EndTxn { spare_id, ..end })
     })
+}
+
+/// KafkaJS sends version 1 and no software name. librdkafka, which also sends that version, names itself.
+fn may_be_kafkajs(request: &Request) -> bool {
+    request.version() == 1 && request.session.visit.software().is_none()
 }
 
 fn submit(broker: &Broker, responder: Responder, end: EndTxn) -> Pending {

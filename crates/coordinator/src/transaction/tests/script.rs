@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `init ID [PRODUCER] [timeout=MS] [no-spare]` | InitProducerId; spare ids count from 100 |
 //! | `add`, `verify ID PRODUCER PARTITION... [on=N]` | from a client on connection N, else from a broker |
-//! | `commit`, `abort ID PRODUCER [old] [on=N] [no-spare]` | EndTxn v5, or v3 with `old` |
+//! | `commit`, `abort ID PRODUCER [old] [on=N] [no-spare] [once]` | EndTxn v5, or v3 with `old`; `once`: the client never repeats it |
 //! | `written ID [PARTITION=ERROR]...` | the response to the id's markers; the others succeed |
 //! | `describe ID`, `list [state=NAME] [producer=ID] [older=MS]` | |
 //! | `connect N` | connection N is accepted now; all others at the start |
@@ -147,6 +147,7 @@ impl Bench {
                 bumps_epoch: !words.contains(&"old"),
                 spare_id,
                 connection: connection(number("on").unwrap_or(1)),
+                is_sent_once: words.contains(&"once"),
             }),
             "written" => {
                 let named =

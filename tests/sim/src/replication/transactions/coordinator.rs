@@ -76,7 +76,15 @@ impl Replication<'_> {
             }
             Step::End { is_commit } => {
                 let bumps_epoch = request.is_version_2();
-                TxnCommand::End(EndTxn { transactional_id, producer, is_commit, bumps_epoch, spare_id, connection })
+                TxnCommand::End(EndTxn {
+                    transactional_id,
+                    producer,
+                    is_commit,
+                    bumps_epoch,
+                    spare_id,
+                    connection,
+                    is_sent_once: false,
+                })
             }
             Step::Produce(_) | Step::CommitOffset => unreachable!("the leaders of other partitions serve these"),
         };
