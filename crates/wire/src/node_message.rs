@@ -137,4 +137,6 @@ kinds! {
     75 DuplicateBroker: Any, ClusterAction, Exempt;
     /// A request for the coordinator of an archive's group.
     80 ArchiveGroup: Any, ClusterAction, Exempt;
+    /// A transactional batch that a validated topic has rejected, for the transaction's coordinator.
+    90 RejectedBatch: Broker, ClusterAction, Exempt;
 }

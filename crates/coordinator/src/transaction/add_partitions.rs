@@ -1,8 +1,10 @@
 //! AddPartitionsToTxn and AddOffsetsToTxn, and the verification that a partition's leader asks for (KIP-890).
 
+use stream_codec::Str;
 use stream_types::{ErrorCode, Now, limits};
 
 use super::{AddPartitions, LAST_CLIENT_EPOCH, Transaction, Transactions, TxnState, TxnStep};
+use crate::TxnProducer;
 
 /// What the prepare record can take more than the record that added the last partition (bytes).
 const PREPARE_EXTRA_BYTES: usize = 32;
@@ -15,16 +17,10 @@ impl<Token> Transactions<Token> {
         step: &mut TxnStep<Token>,
     ) -> Result<(), ErrorCode> {
         let id = &add.transactional_id;
-        let current = self.writable(add)?;
+        let current = self.writable(id, add.producer)?;
         let begins = current.state != TxnState::Ongoing;
         if begins || !add.partitions.iter().all(|partition| current.partitions.contains(partition)) {
-            let mut transaction = Transaction {
-                state: TxnState::Ongoing,
-                bumps_epoch: add.connection.is_none(),
-                started: if begins { now.wall } else { current.started },
-                updated: now.wall,
-                ..current.clone()
-            };
+            let mut transaction = current.opened(now, add.connection.is_none());
             transaction.partitions.extend(add.partitions.iter().cloned());
             let record = transaction.to_record(id);
             // Open transactions have room of their own, so that a shard that is full of ids still serves them.
@@ -47,26 +43,34 @@ impl<Token> Transactions<Token> {
     }
 
     pub(super) fn verify(&self, verify: &AddPartitions) -> Result<Vec<bool>, ErrorCode> {
-        let transaction = self.writable(verify)?;
+        let transaction = self.writable(&verify.transactional_id, verify.producer)?;
         let is_added = |partition| transaction.state == TxnState::Ongoing && transaction.partitions.contains(partition);
         Ok(verify.partitions.iter().map(is_added).collect())
     }
 
     /// The state of the id, if this producer may write now.
-    fn writable(&self, add: &AddPartitions) -> Result<&Transaction, ErrorCode> {
-        if add.transactional_id.is_empty() {
+    pub(super) fn writable(&self, id: &Str, producer: TxnProducer) -> Result<&Transaction, ErrorCode> {
+        if id.is_empty() {
             return Err(ErrorCode::InvalidRequest);
         }
-        let transaction = &self.ids.get(&add.transactional_id).ok_or(ErrorCode::InvalidProducerIdMapping)?.transaction;
+        let transaction = &self.ids.get(id).ok_or(ErrorCode::InvalidProducerIdMapping)?.transaction;
         let successor = transaction.successor();
-        if add.producer.id != successor.id && add.producer.id != transaction.producer.id {
+        if producer.id != successor.id && producer.id != transaction.producer.id {
             Err(ErrorCode::InvalidProducerIdMapping)
-        } else if add.producer != successor || successor.epoch > LAST_CLIENT_EPOCH {
+        } else if producer != successor || successor.epoch > LAST_CLIENT_EPOCH {
             Err(ErrorCode::ProducerFenced)
         } else if transaction.state.is_prepared() {
             Err(ErrorCode::ConcurrentTransactions)
         } else {
             Ok(transaction)
         }
+    }
+}
+
+impl Transaction {
+    /// With a transaction open, which begins now unless there is one.
+    pub(super) fn opened(&self, now: Now, bumps_epoch: bool) -> Transaction {
+        let started = if self.state == TxnState::Ongoing { self.started } else { now.wall };
+        Transaction { state: TxnState::Ongoing, bumps_epoch, started, updated: now.wall, ..self.clone() }
     }
 }

@@ -18,6 +18,8 @@ pub enum TxnCommand {
     AddPartitions(AddPartitions),
     /// Check that partitions are part of the open transaction.
     Verify(AddPartitions),
+    /// Keep the open transaction from committing.
+    RejectBatch(RejectBatch),
     /// Commit or abort.
     End(EndTxn),
     /// The response to a [`WriteMarkers`](super::WriteMarkers).
@@ -32,7 +34,9 @@ impl TxnCommand {
     /// About how many things it names or looks at.
     pub fn weight(&self) -> usize {
         match self {
-            TxnCommand::InitProducer(_) | TxnCommand::End(_) | TxnCommand::Describe(_) => 1,
+            TxnCommand::InitProducer(_) | TxnCommand::RejectBatch(_) | TxnCommand::End(_) | TxnCommand::Describe(_) => {
+                1
+            }
             TxnCommand::AddPartitions(add) | TxnCommand::Verify(add) => add.partitions.len(),
             TxnCommand::MarkersWritten(written) => written.results.len(),
             TxnCommand::List(_) => usize::MAX,
@@ -73,6 +77,28 @@ pub struct AddPartitions {
     pub partitions: Vec<TopicPartition>,
     /// `None` if a partition's leader asks for the client (KIP-890).
     pub connection: Option<ClientConnection>,
+}
+
+/// The leader of a validated topic has rejected a transactional batch.
+#[derive(Clone, PartialEq, Debug)]
+pub struct RejectBatch {
+    /// The transactional id.
+    pub transactional_id: Str,
+    /// The batch's producer.
+    pub producer: TxnProducer,
+    /// Why.
+    pub cause: RejectCause,
+    /// Whether a batch begins a transaction: transaction version 2.
+    pub may_begin: bool,
+}
+
+/// Why a batch was rejected.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RejectCause {
+    /// INVALID_RECORD.
+    Validation,
+    /// OUT_OF_ORDER_SEQUENCE_NUMBER.
+    Sequence,
 }
 
 /// EndTxn.

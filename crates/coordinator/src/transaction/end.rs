@@ -3,7 +3,7 @@
 use stream_codec::Str;
 use stream_types::{ErrorCode, Now, ProducerEpoch, planted};
 
-use super::{EndGuard, EndTxn, LAST_CLIENT_EPOCH, TimerKey, Transaction, Transactions, TxnState, TxnStep};
+use super::{EndGuard, EndTxn, LAST_CLIENT_EPOCH, Rejection, TimerKey, Transaction, Transactions, TxnState, TxnStep};
 use crate::TxnProducer;
 
 /// How a request's producer relates to the stored one.
@@ -70,6 +70,10 @@ impl<Token> Transactions<Token> {
                 step.records.push(rotated.to_record(id));
                 Ok(rotated.producer)
             }
+            Action::Prepare if end.is_commit && current.rejection == Rejection::InOpenTransaction => {
+                self.abort(now, id, true, step);
+                Err(if end.bumps_epoch { ErrorCode::TransactionAbortable } else { ErrorCode::InvalidTxnState })
+            }
             Action::Prepare => {
                 let mut prepared = current.prepared(now, end.is_commit, end.bumps_epoch);
                 if prepared.producer.epoch > LAST_CLIENT_EPOCH {
@@ -131,6 +135,7 @@ impl Transaction {
             producer: TxnProducer { epoch: bumped.map_or(self.producer.epoch, ProducerEpoch), ..self.producer },
             state: if is_commit { TxnState::PrepareCommit } else { TxnState::PrepareAbort },
             bumps_epoch: bumped.is_some(),
+            rejection: self.rejection.ended(bumped.is_some()),
             started: if self.state == TxnState::Ongoing { self.started } else { now.wall },
             updated: now.wall,
             ..self.clone()

@@ -38,6 +38,7 @@ impl<Token> Transactions<Token> {
             TxnCommand::InitProducer(init) => self.init_producer(now, init, step).map(TxnReply::Initialized),
             TxnCommand::AddPartitions(add) => self.add_partitions(now, add, step).map(|()| TxnReply::Done),
             TxnCommand::Verify(verify) => self.verify(verify).map(TxnReply::Verified),
+            TxnCommand::RejectBatch(reject) => self.reject_batch(now, reject, step).map(|()| TxnReply::Done),
             TxnCommand::End(end) => self.end(now, end, step).map(TxnReply::Ended),
             TxnCommand::MarkersWritten(written) => {
                 self.markers_written(now, written, step);

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use stream_types::{ErrorCode, Now, ProducerEpoch, WallMillis, limits};
 
-use super::{EndGuard, InitProducer, LAST_CLIENT_EPOCH, Transaction, Transactions, TxnState, TxnStep, first_epoch};
+use super::{
+    EndGuard, InitProducer, LAST_CLIENT_EPOCH, Rejection, Transaction, Transactions, TxnState, TxnStep, first_epoch,
+};
 use crate::TxnProducer;
 
 impl<Token> Transactions<Token> {
@@ -69,6 +71,7 @@ fn empty(now: Now, init: &InitProducer, producer: TxnProducer) -> Transaction {
         state: TxnState::Empty,
         partitions: BTreeSet::new(),
         bumps_epoch: false,
+        rejection: Rejection::None,
         started: WallMillis(-1),
         updated: now.wall,
     }

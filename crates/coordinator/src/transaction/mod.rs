@@ -23,6 +23,7 @@ mod handle;
 mod init_producer;
 mod markers;
 mod record;
+mod reject_batch;
 mod reply;
 #[cfg(test)]
 mod tests;
@@ -38,9 +39,12 @@ use crate::timers::Timers;
 use crate::{Step, TxnProducer};
 use delayed_end::EndGuard;
 use markers::Completion;
+use reject_batch::Rejection;
 use wait::Waiter;
 
-pub use command::{AddPartitions, ClientConnection, EndTxn, InitProducer, ListTransactions, TxnCommand};
+pub use command::{
+    AddPartitions, ClientConnection, EndTxn, InitProducer, ListTransactions, RejectBatch, RejectCause, TxnCommand,
+};
 pub use config::TransactionConfig;
 pub use markers::{MarkersWritten, WriteMarkers};
 pub use reply::{DescribedTransaction, ListedTransaction, TxnReply};
@@ -87,6 +91,7 @@ struct Transaction {
     partitions: BTreeSet<TopicPartition>,
     /// Whether the end of the transaction bumps the epoch: transaction version 2.
     bumps_epoch: bool,
+    rejection: Rejection,
     /// -1 before the first transaction of an epoch.
     started: WallMillis,
     updated: WallMillis,

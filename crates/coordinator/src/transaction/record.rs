@@ -6,7 +6,7 @@ use stream_codec::stored::{CoordinatorKey, decode_key, decode_versioned, encode_
 use stream_codec::{DecodeError, Str};
 use stream_types::{PartitionIndex, ProducerId, TopicPartition, WallMillis};
 
-use super::{EndGuard, Entry, Transaction, Transactions, TxnState};
+use super::{EndGuard, Entry, Rejection, Transaction, Transactions, TxnState};
 use crate::{CoordinatorRecord, TxnProducer};
 
 /// The first version with tagged fields. Kafka reads it since 3.5.
@@ -69,6 +69,7 @@ impl Transaction {
             previous_producer_id: self.previous_id.map_or(-1, ProducerId::get),
             next_producer_id: self.next_id.map_or(-1, ProducerId::get),
             client_transaction_version: if self.bumps_epoch { BUMPING_VERSION } else { 0 },
+            rejection: self.rejection as i8,
             ..TransactionLogValue::default()
         };
         let value = encode_versioned(&value, VALUE_VERSION).expect("the names of topics are short");
@@ -94,6 +95,7 @@ impl Transaction {
             state,
             partitions: partitions.collect(),
             bumps_epoch: value.client_transaction_version >= BUMPING_VERSION,
+            rejection: Rejection::from_stored(value.rejection),
             started: WallMillis(value.transaction_start_timestamp_ms),
             updated: WallMillis(value.transaction_last_update_timestamp_ms),
         })

@@ -21,6 +21,7 @@ impl<Token> Transactions<Token> {
         let id = match command {
             TxnCommand::InitProducer(init) => &init.transactional_id,
             TxnCommand::AddPartitions(add) => &add.transactional_id,
+            TxnCommand::RejectBatch(reject) => &reject.transactional_id,
             TxnCommand::End(end) => &end.transactional_id,
             // A verification that waited could admit a late batch into the next transaction.
             TxnCommand::Verify(_) | TxnCommand::MarkersWritten(_) | TxnCommand::Describe(_) | TxnCommand::List(_) => {

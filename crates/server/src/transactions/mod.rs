@@ -2,6 +2,7 @@
 //! leaders append markers. Both are local calls where one broker has both roles.
 
 mod append_markers;
+mod rejected_batch;
 mod send_markers;
 mod verify;
 
@@ -12,6 +13,7 @@ use stream_types::TopicPartition;
 use crate::context::Context;
 use crate::coordinator::{GroupCoordinator, TransactionCoordinator};
 
+pub(crate) use rejected_batch::RejectedBatch;
 pub(crate) use verify::Verification;
 
 /// This broker's part in transactions, as a coordinator and as a leader.

@@ -49,8 +49,10 @@ impl Transactions {
             return vec![ErrorCode::None; count];
         }
         let add = AddPartitions { transactional_id: transactional_id.clone(), producer, partitions, connection: None };
-        let errors = self.call_coordinator(VerifyCall { add, mode }).await;
-        let errors = errors.unwrap_or_else(|| vec![ErrorCode::CoordinatorNotAvailable; count]);
+        let call = VerifyCall { add, mode };
+        let local = || async { Ok(self.add_or_verify(call.add.clone(), mode).await) };
+        let errors = self.call_coordinator(transactional_id, &call, local).await;
+        let errors = errors.unwrap_or_else(|_| vec![ErrorCode::CoordinatorNotAvailable; count]);
         let for_producer = |error| match error {
             ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
             // The coordinator's broker has not seen the new topic yet.
@@ -79,15 +81,19 @@ impl Transactions {
         }
     }
 
-    /// `None` if it is unavailable, or the broker stops.
-    async fn call_coordinator(&self, call: VerifyCall) -> Option<Vec<ErrorCode>> {
-        let partition =
-            TopicPartition::new(TRANSACTIONS_TOPIC, self.coordinator.partition_of(&call.add.transactional_id)?);
-        let local = || async { Ok(self.add_or_verify(call.add.clone(), call.mode).await) };
-        let response = self.context.router.call_leader(&partition, ROUTE, None, &call, local);
+    /// Calls the coordinator of a transactional id once; `local` if that is this broker.
+    pub(super) async fn call_coordinator<C: Call, F: Future<Output = Result<C::Response, ErrorCode>>>(
+        &self,
+        transactional_id: &str,
+        call: &C,
+        local: impl Fn() -> F,
+    ) -> Result<C::Response, CallError> {
+        let index = self.coordinator.partition_of(transactional_id).ok_or(CallError::NoLeader)?;
+        let partition = TopicPartition::new(TRANSACTIONS_TOPIC, index);
+        let response = self.context.router.call_leader(&partition, ROUTE, None, call, local);
         tokio::select! {
-            response = tokio::time::timeout(ROUTE.timeout, response) => response.ok()?.ok(),
-            () = self.context.stopping.requested() => None,
+            response = tokio::time::timeout(ROUTE.timeout, response) => response.unwrap_or(Err(CallError::TimedOut)),
+            () = self.context.stopping.requested() => Err(CallError::TimedOut),
         }
     }
 

@@ -49,3 +49,8 @@ fn exhausted_epochs_rotate_the_producer_id() {
 fn transactions_time_out_and_ids_expire() {
     check("expire");
 }
+
+#[test]
+fn a_transaction_with_a_rejected_batch_cannot_commit() {
+    check("reject_batch");
+}

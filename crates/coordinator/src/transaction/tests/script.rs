@@ -5,6 +5,7 @@
 //! | `init ID [PRODUCER] [timeout=MS] [no-spare]` | InitProducerId; spare ids count from 100 |
 //! | `add`, `verify ID PRODUCER PARTITION... [on=N]` | from a client on connection N, else from a broker |
 //! | `commit`, `abort ID PRODUCER [old] [on=N] [no-spare] [once]` | EndTxn v5, or v3 with `old`; `once`: the client never repeats it |
+//! | `reject ID PRODUCER [old] [sequence]` | a leader has rejected a batch: by validation, or for its sequence |
 //! | `written ID [PARTITION=ERROR]...` | the response to the id's markers; the others succeed |
 //! | `describe ID`, `list [state=NAME] [producer=ID] [older=MS]` | |
 //! | `connect N` | connection N is accepted now; all others at the start |
@@ -148,6 +149,12 @@ impl Bench {
                 spare_id,
                 connection: connection(number("on").unwrap_or(1)),
                 is_sent_once: words.contains(&"once"),
+            }),
+            "reject" => TxnCommand::RejectBatch(RejectBatch {
+                transactional_id,
+                producer: producer.unwrap(),
+                cause: if words.contains(&"sequence") { RejectCause::Sequence } else { RejectCause::Validation },
+                may_begin: !words.contains(&"old"),
             }),
             "written" => {
                 let named =

@@ -31,6 +31,7 @@ use crate::net::{Pending, Session};
 use crate::registry::{ForwardedRequest, ReadRequest};
 use crate::replication::leader_logs::{self, LeaderLogsRequest};
 use crate::store::ArchiveGroupRequest;
+use crate::transactions::RejectedBatch;
 
 pub(crate) use poll_quorum::probe_overdue_brokers;
 
@@ -120,6 +121,9 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::ArchiveGroup => serve(request, content, |offsets: ArchiveGroupRequest| async move {
             broker.store.serve_archive_group(&offsets).await
         }),
+        MessageKind::RejectedBatch => {
+            serve(request, content, |batch: RejectedBatch| broker.transactions.serve_rejected(&batch))
+        }
     }
 }
 

@@ -8,7 +8,7 @@
 //! - Needs Write on each topic, and on the transactional id of transactional records.
 //! - The first batch of a transaction in a partition waits for its coordinator, which verifies the partition, or from v12 adds it
 //!   (KIP-890). Transactional batches are acknowledged once committed, also with acks=1.
-//! - Where the topic asks for it, records have to fit their schema (`validation`).
+//! - Where the topic asks for it, records have to fit their schema (`validation`). A transaction with a rejected batch cannot commit.
 //! - Every rejection is reported to the partition, so that no later batch of the producer overtakes one that will be retried.
 //! - acks=0: no answer; an error closes the connection.
 //! - Who is above `producer_byte_rate` is told so, and nothing is read from it for that time (KIP-219).
@@ -17,6 +17,7 @@
 //! - Versions 0–2 are advertised for old librdkafka (KAFKA-18659) and refused.
 
 mod peek;
+mod rejected;
 mod verify;
 
 use std::sync::{Arc, LazyLock};
@@ -40,6 +41,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinError;
 
 use self::peek::{idempotent_header, is_intact, is_transactional, is_zstd};
+use self::rejected::ValidatedInTransaction;
 use self::verify::Unverified;
 use super::leaders::{LeaderEndpoint, Leaders};
 use super::request::{Request, Responder};
@@ -122,11 +124,20 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         invalid: Vec::new(),
         letters: Vec::new(),
         unverified: Vec::new(),
+        validated: ValidatedInTransaction { transactional_id: body.transactional_id.clone(), batches: Vec::new() },
     };
     let places = submission.fill(request, body);
     let listener = Arc::clone(&request.session.listener);
-    let answering =
-        Answering { broker: Arc::clone(broker), responder: request.responder, listener, asker, places, done };
+    let validated = std::mem::take(&mut submission.validated);
+    let answering = Answering {
+        broker: Arc::clone(broker),
+        responder: request.responder,
+        listener,
+        asker,
+        places,
+        done,
+        validated,
+    };
     if submission.large.is_empty() && submission.unverified.is_empty() {
         let is_silent = submission.is_silent();
         let others = submission.append();
@@ -167,28 +178,27 @@ struct Answering {
     asker: Asker,
     places: Vec<Place>,
     done: oneshot::Receiver<Vec<AppendOutcome>>,
+    validated: ValidatedInTransaction,
 }
 
 impl Answering {
     /// The answer to batches that have been given to their logs.
     fn answer(self, slot_count: usize, is_silent: bool, others: OtherReplicas) -> Pending {
-        let Answering { broker, responder, listener, asker, places, done } = self;
+        let Answering { broker, responder, listener, asker, places, done, validated } = self;
         if is_silent {
             asker.pause(&broker);
-            // A later request of another API must find the batches appended.
-            return Pending::later(async move {
-                let _ = done.await;
-                Answer::Silence
-            });
-        }
-        if slot_count == 0 {
+        } else if slot_count == 0 {
             return Pending::Ready(answer(&broker, responder, &listener, &asker, places, Vec::new()));
         }
         Pending::later(async move {
             // A log's writer that ends leaves its batches unanswered.
             let unknown = || vec![AppendOutcome::refused(ErrorCode::RequestTimedOut, None); slot_count];
-            let outcomes = others.outcomes(done).await.unwrap_or_else(unknown);
-            answer(&broker, responder, &listener, &asker, places, outcomes)
+            // Also with acks=0: a later request of another API must find the batches appended.
+            let mut outcomes = others.outcomes(done).await.unwrap_or_else(unknown);
+            if !validated.batches.is_empty() {
+                Box::pin(validated.report(&broker, responder.version, &mut outcomes)).await;
+            }
+            if is_silent { Answer::Silence } else { answer(&broker, responder, &listener, &asker, places, outcomes) }
         })
     }
 }
@@ -227,6 +237,7 @@ struct Submission {
     letters: Vec<(usize, Arc<Partition>, Vec<BatchBuilder>)>,
     /// Transactional batches that wait for their coordinator.
     unverified: Vec<Unverified>,
+    validated: ValidatedInTransaction,
 }
 
 /// A batch that has not been checked, and its place among the request's.
@@ -315,6 +326,9 @@ impl Submission {
         let header = records.as_ref().and_then(idempotent_header);
         if let Some(header) = &header {
             self.broker.partitions.early_rejections.transfer(now, &partition, header);
+            if header.attributes.is_transactional() && partition.validation().is_some() {
+                self.validated.batches.push((slot, *header));
+            }
         }
         if let Err(refusal) = partition.admit(now, header.as_ref()) {
             return self.fail_slot(slot, format_args!("{}", partition.id), partition.outcome_of(&refusal));
