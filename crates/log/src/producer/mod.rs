@@ -119,16 +119,18 @@ impl Producers {
 
     /// The open transactions that are abandoned, or the others; oldest first.
     pub(crate) fn open_transactions(&self, are_abandoned: bool) -> impl Iterator<Item = OpenTransaction> {
-        self.open.values().filter_map(move |producer_id| {
-            let entry = self.get(*producer_id)?;
-            let transaction = entry.transaction.filter(|transaction| transaction.is_abandoned == are_abandoned)?;
-            Some(OpenTransaction {
-                producer_id: *producer_id,
-                producer_epoch: entry.epoch,
-                coordinator_epoch: entry.coordinator_epoch,
-                first_offset: transaction.first_offset,
-                started: transaction.started,
-            })
+        self.open.values().filter_map(move |producer_id| self.open_transaction(*producer_id, are_abandoned))
+    }
+
+    pub(crate) fn open_transaction(&self, producer_id: ProducerId, is_abandoned: bool) -> Option<OpenTransaction> {
+        let entry = self.get(producer_id)?;
+        let transaction = entry.transaction.filter(|transaction| transaction.is_abandoned == is_abandoned)?;
+        Some(OpenTransaction {
+            producer_id,
+            producer_epoch: entry.epoch,
+            coordinator_epoch: entry.coordinator_epoch,
+            first_offset: transaction.first_offset,
+            started: transaction.started,
         })
     }
 

@@ -50,6 +50,11 @@ impl LogReader {
         self.producers.lock().open_transactions(false).next()
     }
 
+    /// The producer's open transaction, unless it is abandoned.
+    pub fn open_transaction_of(&self, producer_id: ProducerId) -> Option<OpenTransaction> {
+        self.producers.lock().open_transaction(producer_id, false)
+    }
+
     /// The open transactions that have no coordinator and count as aborted.
     pub fn abandoned_transactions(&self) -> Vec<OpenTransaction> {
         if self.view.read().transactions.abandoned.is_empty() {

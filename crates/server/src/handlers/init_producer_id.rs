@@ -69,7 +69,13 @@ async fn init_transactional(broker: &Broker, id: &Str, body: &InitProducerIdRequ
             .filter(|known| *known != TxnProducer::NONE),
         spare_id: broker.producer_ids.next(broker).await.ok(),
     };
-    match broker.transactions.coordinator.request(id, TxnCommand::InitProducer(init)).await? {
+    let reply = broker.transactions.coordinator.request(id, TxnCommand::InitProducer(init)).await;
+    if reply == Err(ErrorCode::PolicyViolation)
+        && let Some(index) = broker.transactions.coordinator.partition_of(id)
+    {
+        broker.transactions.incidents.id_limit_reached(broker.clock.monotonic(), index);
+    }
+    match reply? {
         TxnReply::Initialized(producer) => Ok(producer),
         _ => Err(ErrorCode::UnknownServerError),
     }

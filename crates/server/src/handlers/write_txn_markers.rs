@@ -47,7 +47,12 @@ async fn write_all(broker: &Arc<Broker>, body: &WriteTxnMarkersRequest) -> Vec<E
             let name = if topic.name.len() > limits::TOPIC_NAME_CHARS_MAX { "" } else { &topic.name };
             for index in &topic.partition_indexes {
                 let partition = TopicPartition::new(name, PartitionIndex(*index));
-                writes.push(broker.transactions.append_marker(&partition, to_marker(marker)));
+                let marker = match marker.transaction_version {
+                    // Without it, a marker with the next epoch may be that of the open transaction.
+                    0 => to_marker(marker),
+                    _ => broker.transactions.excluding_hanging(&partition, to_marker(marker)),
+                };
+                writes.push(broker.transactions.append_marker(&partition, marker));
                 if writes.len() == limits::TXN_MARKERS_IN_FLIGHT_MAX {
                     for write in writes.drain(..) {
                         errors.push(write.await);

@@ -45,7 +45,7 @@ pub(crate) fn blockers(broker: &Broker, image: &MetadataImage) -> Vec<Blocker> {
     blockers
 }
 
-/// One for each producer: a note, or a problem once every coordinator would have aborted the transaction.
+/// One for each producer: a note, or a problem once every coordinator would have aborted the transaction. Then the recent incidents.
 pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
     let late_from = i64::from(broker.config.transactions.coordinator.timeout_max_ms) + OPEN_TRANSACTION_REPORT_MILLIS;
     let mut findings: BTreeMap<ProducerId, Finding> = BTreeMap::new();
@@ -55,7 +55,7 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
             finding.partitions.push(blocker.partition.to_string());
         }
     }
-    findings.into_values().collect()
+    findings.into_values().chain(broker.transactions.incidents.findings(broker.clock.monotonic())).collect()
 }
 
 impl Blocker {

@@ -2,6 +2,8 @@
 //! leaders append markers. Both are local calls where one broker has both roles.
 
 mod append_markers;
+mod hanging;
+mod incidents;
 mod rejected_batch;
 mod send_markers;
 mod verify;
@@ -12,6 +14,7 @@ use stream_types::TopicPartition;
 
 use crate::context::Context;
 use crate::coordinator::{GroupCoordinator, TransactionCoordinator};
+use incidents::Incidents;
 
 pub(crate) use rejected_batch::RejectedBatch;
 pub(crate) use verify::Verification;
@@ -23,13 +26,14 @@ pub(crate) struct Transactions {
     pub(crate) coordinator: TransactionCoordinator,
     /// It appends the markers of `__consumer_offsets`.
     groups: Arc<GroupCoordinator>,
+    pub(crate) incidents: Incidents,
 }
 
 impl Transactions {
     /// Starts the coordinator's owners, and sends their markers from now on.
     pub(crate) fn start(context: Arc<Context>, groups: Arc<GroupCoordinator>, owner_count: usize) -> Arc<Transactions> {
         let coordinator = TransactionCoordinator::start(context.clock, &context.config, owner_count);
-        let transactions = Arc::new(Transactions { context, coordinator, groups });
+        let transactions = Arc::new(Transactions { context, coordinator, groups, incidents: Incidents::default() });
         send_markers::start(&transactions);
         transactions
     }

@@ -72,7 +72,8 @@ async fn send(transactions: Arc<Transactions>, outgoing: Outgoing<TransactionKin
 
 async fn write_local(transactions: &Transactions, marker: TxnMarker, partitions: Vec<TopicPartition>) -> Results {
     // All are queued before the first is awaited, so that they share a sync.
-    let writes: Vec<_> = partitions.iter().map(|partition| transactions.append_marker(partition, marker)).collect();
+    let append = |partition| transactions.append_marker(partition, transactions.excluding_hanging(partition, marker));
+    let writes: Vec<_> = partitions.iter().map(append).collect();
     let mut results = Results::with_capacity(writes.len());
     for (partition, write) in partitions.into_iter().zip(writes) {
         results.push((partition, write.await));

@@ -37,7 +37,25 @@ struct VerifyCall {
 impl Transactions {
     /// Asks the transaction's coordinator, on whichever broker. Returns one code for each partition, in their order: that of
     /// AddPartitionsToTxn, with INVALID_PRODUCER_EPOCH for PRODUCER_FENCED, and COORDINATOR_NOT_AVAILABLE if it cannot be reached.
+    ///
+    /// A partition that passes has no hanging transaction of the producer any more.
     pub(crate) async fn verify(
+        &self,
+        transactional_id: &Str,
+        producer: TxnProducer,
+        partitions: Vec<TopicPartition>,
+        mode: Verification,
+    ) -> Vec<ErrorCode> {
+        let mut errors = self.verify_with_coordinator(transactional_id, producer, partitions.clone(), mode).await;
+        for (partition, error) in partitions.iter().zip(&mut errors) {
+            if error.is_none() && !self.abort_hanging(partition, producer).await {
+                *error = ErrorCode::CoordinatorNotAvailable;
+            }
+        }
+        errors
+    }
+
+    async fn verify_with_coordinator(
         &self,
         transactional_id: &Str,
         producer: TxnProducer,
