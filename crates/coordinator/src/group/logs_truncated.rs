@@ -10,7 +10,6 @@ use stream_types::{LeaderEpoch, Now, Offset, PartitionIndex, Uuid, WallMillis};
 
 use super::Groups;
 use super::offsets::CommittedOffset;
-use super::reply::GroupReply;
 use crate::Step;
 
 /// A partition whose leader was elected with a shorter log.
@@ -41,25 +40,9 @@ impl TruncatedLog {
 impl<Token> Groups<Token> {
     pub(super) fn logs_truncated(&mut self, now: Now, logs: &[TruncatedLog], token: Token, step: &mut Step<Token>) {
         let logs: BTreeMap<_, _> = logs.iter().map(|log| ((&*log.topic, log.partition), log)).collect();
-        let mut rewound = Vec::new();
-        for group_id in self.offsets.group_ids() {
-            for (topic, partition, committed) in self.offsets.of_group(group_id) {
-                let Some(log) = logs.get(&(&**topic, partition)).filter(|log| log.invalidates(committed)) else {
-                    continue;
-                };
-                let offset = CommittedOffset {
-                    offset: log.end_offset,
-                    leader_epoch: LeaderEpoch::NONE,
-                    metadata: Str::EMPTY,
-                    commit_timestamp: now.wall,
-                    ..committed.clone()
-                };
-                rewound.push((group_id.clone(), topic.clone(), partition, offset));
-            }
-        }
-        for (group_id, topic, partition, offset) in rewound {
-            step.records.push(self.offsets.propose(&group_id, &topic, partition, Some(offset)));
-        }
-        step.replies.push((token, GroupReply::PartitionsEmptied));
+        let target = |topic: &Str, partition, committed: &CommittedOffset| {
+            logs.get(&(&**topic, partition)).filter(|log| log.invalidates(committed)).map(|log| log.end_offset)
+        };
+        self.rewind(now, target, token, step);
     }
 }

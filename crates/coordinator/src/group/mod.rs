@@ -25,6 +25,7 @@ mod list;
 mod offsets;
 mod partitions_emptied;
 mod replay;
+mod rewind;
 mod timers;
 mod topics_deleted;
 mod write_marker;

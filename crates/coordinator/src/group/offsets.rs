@@ -50,6 +50,17 @@ impl CommittedOffset {
     }
 }
 
+/// An offset of an open transaction.
+#[derive(Debug)]
+pub(crate) struct PendingOffset<'a> {
+    pub(crate) topic: &'a Str,
+    pub(crate) partition: PartitionIndex,
+    pub(crate) producer_id: ProducerId,
+    pub(crate) value: &'a CommittedOffset,
+    /// A later commit wins, however the transaction ends.
+    pub(crate) is_superseded: bool,
+}
+
 /// One partition's offset. A slot is never empty.
 #[derive(Debug, Default)]
 struct Slot {
@@ -119,6 +130,22 @@ impl Offsets {
     pub(crate) fn has_pending(&self, group_id: &str) -> bool {
         let mut slots = self.groups.get(group_id).into_iter().flat_map(BTreeMap::values).flat_map(BTreeMap::values);
         slots.any(|slot| !slot.pending.is_empty())
+    }
+
+    /// A group's pending offsets, sorted by partition.
+    pub(crate) fn pending_of_group(&self, group_id: &str) -> impl Iterator<Item = PendingOffset<'_>> + use<'_> {
+        let topics = self.groups.get(group_id).into_iter().flatten();
+        let slots =
+            topics.flat_map(|(topic, partitions)| partitions.iter().map(move |(index, slot)| (topic, *index, slot)));
+        slots.flat_map(|(topic, index, slot)| {
+            slot.pending.iter().map(move |(producer_id, (record_offset, value))| PendingOffset {
+                topic,
+                partition: PartitionIndex(index),
+                producer_id: *producer_id,
+                value,
+                is_superseded: slot.replayed.is_some() && slot.record_offset > *record_offset,
+            })
+        })
     }
 
     /// The partitions for which a group has an offset, committed or pending, sorted.

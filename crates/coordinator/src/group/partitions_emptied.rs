@@ -6,11 +6,10 @@
 use std::collections::BTreeMap;
 
 use stream_codec::Str;
-use stream_types::{LeaderEpoch, Now, Offset, PartitionIndex, Uuid};
+use stream_types::{Now, Offset, PartitionIndex, Uuid};
 
 use super::Groups;
 use super::offsets::CommittedOffset;
-use super::reply::GroupReply;
 use crate::{PartitionsEmptied, Step};
 
 impl<Token> Groups<Token> {
@@ -27,22 +26,11 @@ impl<Token> Groups<Token> {
             let topic_id = emptied.get(&(&**topic, partition));
             found.offset != Offset::ZERO && topic_id.is_some_and(|id| found.topic_id.is_zero() || found.topic_id == *id)
         };
-        let group_ids: Vec<Str> = self.offsets.group_ids().cloned().collect();
-        for group_id in &group_ids {
-            let old =
-                self.offsets.of_group(group_id).filter(|(topic, partition, found)| is_old(topic, *partition, found));
-            let old: Vec<_> = old.map(|(topic, partition, found)| (topic.clone(), partition, found.clone())).collect();
-            for (topic, partition, found) in old {
-                let beginning = CommittedOffset {
-                    offset: Offset::ZERO,
-                    leader_epoch: LeaderEpoch::NONE,
-                    metadata: Str::EMPTY,
-                    commit_timestamp: now.wall,
-                    ..found
-                };
-                step.records.push(self.offsets.propose(group_id, &topic, partition, Some(beginning)));
-            }
-        }
-        step.replies.push((token, GroupReply::PartitionsEmptied));
+        self.rewind(
+            now,
+            |topic, partition, found| is_old(topic, partition, found).then_some(Offset::ZERO),
+            token,
+            step,
+        );
     }
 }

@@ -78,6 +78,11 @@ impl Producers {
         Ok(())
     }
 
+    /// The producer with its latest epoch.
+    pub(super) fn latest(&self, id: ProducerId) -> Option<TxnProducer> {
+        self.entries.get(&id).map(|entry| TxnProducer { id, epoch: entry.epoch })
+    }
+
     pub(super) fn replay_record(&mut self, producer: TxnProducer) {
         self.touch(producer).is_open = true;
     }

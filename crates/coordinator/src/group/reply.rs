@@ -40,7 +40,10 @@ pub enum GroupReply {
     /// To `TopicsDeleted`.
     TopicsDeleted,
     /// To `PartitionsEmptied` and `LogsTruncated`.
-    PartitionsEmptied,
+    OffsetsRewound {
+        /// Whether the command has to be repeated.
+        has_more: bool,
+    },
 }
 
 /// How a join ended.

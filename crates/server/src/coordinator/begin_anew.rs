@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::Str;
-use stream_coordinator::{GroupCommand, PartitionsEmptied};
+use stream_coordinator::{GroupCommand, GroupReply, PartitionsEmptied};
 use stream_types::ErrorCode;
 
 use super::{GroupCoordinator, OFFSETS_TOPIC};
@@ -43,6 +43,7 @@ impl GroupCoordinator {
     async fn ask_when_loaded(&self, shard: i32, command: &GroupCommand) -> Result<(), ErrorCode> {
         loop {
             match self.submit_to(shard, command.clone()).wait().await {
+                Ok(GroupReply::OffsetsRewound { has_more: true }) => {}
                 Ok(_) => return Ok(()),
                 Err(ErrorCode::CoordinatorLoadInProgress | ErrorCode::CoordinatorNotAvailable) => {
                     tokio::time::sleep(LOADING_PAUSE).await;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::Str;
-use stream_coordinator::{GroupCommand, TruncatedLog};
+use stream_coordinator::{GroupCommand, GroupReply, TruncatedLog};
 use stream_metadata::Command;
 use stream_metadata::recovery::LogReporter;
 use tokio::sync::watch;
@@ -93,11 +93,13 @@ async fn rewind_offsets(broker: Arc<Broker>, mut losses: watch::Receiver<Vec<Tru
         if logs.is_empty() {
             continue;
         }
-        let mut has_failed = false;
+        let (mut has_failed, mut has_more) = (false, false);
         for reply in broker.groups.submit_to_all(&GroupCommand::LogsTruncated(logs)) {
-            has_failed |= reply.wait().await.is_err();
+            let reply = reply.wait().await;
+            has_failed |= reply.is_err();
+            has_more |= matches!(reply, Ok(GroupReply::OffsetsRewound { has_more: true }));
         }
-        if has_failed && broker.stopping.sleep(COORDINATOR_BACKOFF).await {
+        if has_more || (has_failed && broker.stopping.sleep(COORDINATOR_BACKOFF).await) {
             losses.mark_changed();
         }
     }

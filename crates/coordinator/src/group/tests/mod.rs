@@ -122,3 +122,8 @@ fn a_log_is_loaded() {
 fn proposals_are_seen_before_they_are_replayed() {
     check("proposals");
 }
+
+#[test]
+fn pending_offsets_are_rewound() {
+    check("rewind");
+}

@@ -206,7 +206,8 @@ pub(super) fn reply(names: &Names, reply: &GroupReply) -> Vec<String> {
                 lines.push("nothing".to_owned());
             }
         }
-        GroupReply::TopicsDeleted | GroupReply::PartitionsEmptied => lines.push("done".to_owned()),
+        GroupReply::TopicsDeleted | GroupReply::OffsetsRewound { has_more: false } => lines.push("done".to_owned()),
+        GroupReply::OffsetsRewound { has_more: true } => lines.push("repeat".to_owned()),
     }
     lines
 }

@@ -326,6 +326,19 @@ impl Script {
                 let topics = words.plain[1..].iter().map(|topic| (Str::from(*topic), Uuid::ZERO));
                 GroupCommand::TopicsDeleted(TopicsDeleted { topics: topics.collect() })
             }
+            "logs-truncated" => {
+                let (topic, partition, _) = partition(words.plain[1]);
+                let (end_offset, timestamp) = (Offset(words.number("end").unwrap()), self.bench.now.wall);
+                let (topic_id, leader_epoch) = (Uuid::ZERO, LeaderEpoch(1));
+                GroupCommand::LogsTruncated(vec![TruncatedLog {
+                    topic,
+                    topic_id,
+                    partition,
+                    end_offset,
+                    leader_epoch,
+                    timestamp,
+                }])
+            }
             "partitions-emptied" => {
                 let partitions = words.plain[1..].iter().map(|word| {
                     let (topic, partition, _) = partition(word);
