@@ -47,6 +47,7 @@ pub use admin::list_offsets::{FoundOffset, FoundOffsets, OffsetSpec};
 pub use admin::list_partition_reassignments::Reassignment;
 pub use admin::lost_records::LostRecords;
 pub use admin::offset_fetch::CommittedOffset;
+pub use admin::pending_offsets::PendingOffsets;
 pub use admin::producers::ActiveProducer;
 pub use admin::scram_users::ScramUser;
 pub use admin::transactions::{DescribedTransaction, ListedTransaction, TransactionFilter};

@@ -62,11 +62,11 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
         let committed = client.committed_offsets(group).await.tried(tried)?;
         let mut rows = partitions(client, &described, &committed).await.tried(tried)?;
         confirm_losses(client, &described, &mut rows).await;
-        let blockers = Blockers::find(client, &rows).await;
+        let blockers = Blockers::find(client, &described, &rows).await;
         let pace = speeds.get_mut(place).map(|speed| speed.note(Instant::now(), &rows));
         if arguments.connection.is_json() {
             let mut object = as_json(&described, &rows);
-            object["blocked_by"] = blockers.as_json();
+            blockers.add_to(&mut object);
             if let Some(pace) = pace {
                 pace.add_to(&mut object);
             }

@@ -15,9 +15,19 @@ impl Client {
     /// # Errors
     /// As [`Client::findings`].
     pub async fn lost_records(&self, group: &str, coordinator: i32) -> Result<Vec<LostRecords>, ClientError> {
+        let content = self.group_report(MessageKind::LostRecords, group, coordinator).await?;
+        Ok(serde_json::from_slice(&content).unwrap_or_default())
+    }
+
+    /// Sends the coordinator a NodeMessage with the group's id.
+    pub(super) async fn group_report(
+        &self,
+        kind: MessageKind,
+        group: &str,
+        coordinator: i32,
+    ) -> Result<Bytes, ClientError> {
         let connection = self.connection(Target::Node(coordinator), self.config().timeout).await?;
         let (group, wait) = (Bytes::from(group.to_owned()), self.config().request_timeout);
-        let content = connection.node_message(MessageKind::LostRecords, group, wait).await?;
-        Ok(serde_json::from_slice(&content).unwrap_or_default())
+        connection.node_message(kind, group, wait).await
     }
 }

@@ -30,6 +30,7 @@ mod next_record;
 pub(crate) mod offset_commit;
 pub(crate) mod offset_delete;
 pub(crate) mod offset_fetch;
+pub(crate) mod pending_offsets;
 pub(crate) mod producers;
 pub(crate) mod scram_users;
 pub(crate) mod topic_problems;

@@ -5,7 +5,7 @@
 use std::ops::Bound;
 
 use stream_codec::Str;
-use stream_types::{Offset, PartitionIndex, Uuid};
+use stream_types::{Offset, PartitionIndex, ProducerId, Uuid};
 
 use super::reply::{GroupReply, ListedGroup};
 use super::{Group, GroupState, Groups, consumer};
@@ -75,5 +75,10 @@ impl<Token> Groups<Token> {
         self.offsets.replayed(first).map(|(group, topic, partition, committed)| {
             (group, (topic, committed.topic_id), partition, committed.offset)
         })
+    }
+
+    /// The partitions for which an open transaction holds an offset of the group, each with its producer.
+    pub fn pending_offsets(&self, group_id: &str) -> impl Iterator<Item = (ProducerId, &Str, PartitionIndex)> {
+        self.offsets.pending_of_group(group_id).map(|pending| (pending.producer_id, pending.topic, pending.partition))
     }
 }

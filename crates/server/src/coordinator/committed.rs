@@ -4,7 +4,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use stream_codec::Str;
-use stream_types::{Offset, PartitionIndex, Uuid};
+use stream_types::{Offset, PartitionIndex, ProducerId, TopicPartition, Uuid};
 
 use super::GroupCoordinator;
 
@@ -33,6 +33,18 @@ impl GroupCoordinator {
             })
         });
         offsets.unwrap_or_default()
+    }
+
+    /// The partitions whose offsets open transactions hold, each with the producer. Blocks: not for tasks.
+    pub(crate) fn pending_offsets_of(&self, shard: PartitionIndex, group: &str) -> Vec<(ProducerId, TopicPartition)> {
+        let group = group.to_owned();
+        let pending = self.inspect_shard(shard.get(), move |machine| {
+            let pending = machine.pending_offsets(&group);
+            pending
+                .map(|(producer_id, topic, index)| (producer_id, TopicPartition::new(topic.as_str(), index)))
+                .collect()
+        });
+        pending.unwrap_or_default()
     }
 
     /// Whether there is more than one page. Blocks: not for tasks.

@@ -1,27 +1,29 @@
 //! The requests of `cluster status` and `groups describe`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_client::Finding;
+use stream_client::{Finding, PendingOffsets};
 use stream_rpc::to_json;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 use stream_types::panics::isolated_fn;
 use tokio::sync::Semaphore;
 
-use super::{Request, respond_blocking, response};
+use super::{READ_PERMITS, Request, respond_blocking, response};
 use crate::broker::Broker;
+use crate::coordinator::OFFSETS_TOPIC;
 use crate::health;
-use crate::net::Pending;
+use crate::net::{Pending, Session};
 use crate::reports::{SharedWork, Viewer, symptoms};
 
 /// Separate from the permits for backlogs, because these requests wait for those of other brokers.
 static LOST_RECORDS_PERMITS: Semaphore = Semaphore::const_new(2);
 static SYMPTOMS_PERMITS: Semaphore = Semaphore::const_new(4);
 
-/// The group id in a request for lost records.
+/// The group id in a request for lost records or pending offsets.
 pub(super) fn group_id(content: &[u8]) -> Result<&str, ErrorCode> {
     std::str::from_utf8(content)
         .ok()
@@ -41,6 +43,36 @@ pub(super) fn lost_records(broker: &Arc<Broker>, request: &Request, content: &[u
             lags.filter_map(|lag| Some((lag.topic.to_string(), lag.partition?, lag.backlog?.lost?))).collect();
         Ok(to_json(&rows))
     })
+}
+
+pub(super) fn pending_offsets(broker: Arc<Broker>, request: &Request, content: &[u8]) -> Pending {
+    let (group, session) = (Box::<str>::from(group_id(content).unwrap_or_default()), request.session.clone());
+    respond_blocking(request, &READ_PERMITS, move || {
+        Ok(to_json(&visible_pending(&broker, &session, &group).unwrap_or_default()))
+    })
+}
+
+/// Of the topics that the client may describe; `None` if this broker does not hold the group.
+fn visible_pending(broker: &Broker, session: &Session, group: &str) -> Option<Vec<PendingOffsets>> {
+    let shard = broker.groups.partition_of(group)?;
+    let log = broker.partitions.get(broker.image().topic(OFFSETS_TOPIC)?.id, shard)?;
+    let mut by_producer = BTreeMap::<_, Vec<String>>::new();
+    for (producer_id, partition) in broker.groups.pending_offsets_of(shard, group) {
+        if broker.would_let(session, Operation::Describe, ResourceType::Topic, &partition.topic) {
+            by_producer.entry(producer_id).or_default().push(partition.to_string());
+        }
+    }
+    let transactions = by_producer.into_iter().filter_map(|(producer_id, partitions)| {
+        let open = log.reader()?.open_transaction_of(producer_id)?;
+        Some(PendingOffsets {
+            producer_id: producer_id.get(),
+            partitions,
+            offsets_partition: shard.get(),
+            start_offset: open.first_offset.get(),
+            since_ms: open.started.0,
+        })
+    });
+    Some(transactions.collect())
 }
 
 pub(super) fn symptoms(broker: Arc<Broker>, request: &Request) -> Pending {

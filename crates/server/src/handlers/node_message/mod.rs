@@ -1,6 +1,6 @@
 //! NodeMessage (key 10000), version 0.
 //!
-//! - Requests between nodes, and three of the command line. Not advertised.
+//! - Requests between nodes, and some of the command line. Not advertised.
 //! - The table in `stream_wire::node_message` has each kind's listeners and ACL. The ACL is checked first; an unknown kind needs
 //!   ClusterAction.
 //! - A kind that is unknown, or not served on the listener, gets INVALID_REQUEST: senders recognize an older release by that.
@@ -109,6 +109,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
             serve_blocking(request, content, move |backlogs: BacklogsRequest| broker.lag.serve(&backlogs))
         }
         MessageKind::LostRecords => command_line::lost_records(&broker, request, &content),
+        MessageKind::PendingOffsets => command_line::pending_offsets(broker, request, &content),
         MessageKind::ForwardedRequest | MessageKind::ForwardedQuery => {
             in_process::handle_forwarded(&broker, request, kind, &content)
         }
