@@ -25,6 +25,7 @@ class History:
         self.final = TransactionalFinal({FIRST: {}, SECOND: {}}, offsets={"copier": 3}, ends={FIRST: Ends(9, 9), SECOND: Ends(9, 9)})
         for visible in (self.committed, self.unknown_and_committed, self.last):
             self.store(*visible.records)
+        self.final.copies = {log: list(records.values()) for log, records in self.final.logs.items()}
 
     def store(self, *records: Record, offset: int | None = None) -> None:
         for record in records:
@@ -58,6 +59,8 @@ ANOMALIES = {
     "an offset without output": (lambda h: h.final.offsets.update(copier=4), "is at 4, and input 3 has 0 outputs"),
     "output without its offset": (lambda h: h.final.offsets.update(copier=2), "is at 2, and input 2 has 1 outputs"),
     "a last stable offset that stops": (lambda h: h.final.ends.update({SECOND: Ends(5, 9)}), "hanging transaction"),
+    "a copier that stops": (lambda h: h.final.copies[FIRST].pop(), "unfinished copy: 2 of the 3"),
+    "a record copied twice": (lambda h: h.final.copies[FIRST].append(h.last.records[0]), "wrong copy"),
     "an unknown server error": (lambda h: h.events.append(Failed("copier", "end", "UNKNOWN_SERVER_ERROR")), "unexpected error"),
 }
 

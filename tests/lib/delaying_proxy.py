@@ -25,6 +25,7 @@ class DelayingProxy:
         self._listener = socket.create_server(("127.0.0.1", port))
         self._wanted: list[int] = []
         self._held: list[tuple[socket.socket, bytes]] = []
+        self._diversions: dict[int, socket.socket] = {}
         threading.Thread(target=self._accept, daemon=True).start()
 
     def __enter__(self) -> Self:
@@ -37,6 +38,10 @@ class DelayingProxy:
     def hold_next(self, api_key: int) -> None:
         """The client sees its connection break, and the broker sees it stay idle."""
         self._wanted.append(api_key)
+
+    def divert_next(self, api_key: int, upstream: socket.socket) -> None:
+        """As a pool might, sends that request, and all later ones of its client's connection, over `upstream`."""
+        self._diversions[api_key] = upstream
 
     def release(self) -> bytes:
         """Delivers the held request on its own connection, and returns the response without its size."""
@@ -59,5 +64,6 @@ class DelayingProxy:
                     self._wanted.clear()
                     self._held.append((upstream.dup(), request))
                     return
+                upstream = self._diversions.pop(struct.unpack_from(">h", request, 4)[0], upstream)
                 upstream.sendall(request)
                 client.sendall(read_frame(upstream))

@@ -57,10 +57,14 @@ class Ends(NamedTuple):
 
 @dataclass
 class TransactionalFinal(Final):
-    """`logs` is what read_committed returns after every transaction has ended or timed out. `offsets` is by group."""
+    """`logs` is what read_committed returns after every transaction has ended or timed out. `offsets` is by group.
+
+    `copies` is the output of the exactly-once copiers for each of `logs`, once they have had time to finish after the last fault.
+    """
 
     offsets: dict[str, int] = field(default_factory=dict)
     ends: dict[Log, Ends] = field(default_factory=dict)
+    copies: dict[Log, list[Record]] = field(default_factory=dict)
 
 
 def aborted_records_are_never_read(events: list, final: TransactionalFinal) -> Iterator[str]:
@@ -120,6 +124,15 @@ def last_stable_offsets_reach_the_end(_: list, final: TransactionalFinal) -> Ite
             yield f"hanging transaction: the last stable offset of {log} stays at {ends.last_stable_offset} of {ends.high_watermark}"
 
 
+def copiers_finish(_: list, final: TransactionalFinal) -> Iterator[str]:
+    for log, copy in final.copies.items():
+        source = [record for _, record in sorted(final.logs[log].items())]
+        if copy != source[: len(copy)]:
+            yield f"wrong copy: the copy of {log} does not have each committed record once and in order"
+        elif copy != source:
+            yield f"unfinished copy: {len(copy)} of the {len(source)} records of {log} are copied"
+
+
 def errors_are_expected(events: list, _: TransactionalFinal) -> Iterator[str]:
     """No fault excuses UNKNOWN_SERVER_ERROR, a forgotten producer id or a gap in the sequences."""
     for event in events:
@@ -129,7 +142,7 @@ def errors_are_expected(events: list, _: TransactionalFinal) -> Iterator[str]:
 
 PROMISES: tuple[Rule, ...] = (
     aborted_records_are_never_read, transactions_are_atomic, committed_transactions_stay, consumers_skip_nothing,
-    offsets_agree_with_the_output, last_stable_offsets_reach_the_end, errors_are_expected,
+    offsets_agree_with_the_output, last_stable_offsets_reach_the_end, copiers_finish, errors_are_expected,
     history.nothing_is_there_twice, history.producers_keep_their_order, history.offsets_keep_their_records,
     history.records_are_where_they_were_sent, history.replicas_are_equal,
 )  # fmt: skip

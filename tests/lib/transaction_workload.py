@@ -1,17 +1,22 @@
 """Transactional clients at work while their cluster has faults. `transaction_history.py` checks what they saw."""
 
 import itertools
+import json
 import random
+import subprocess
+import sys
 import threading
 import time
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import CancelledError, Future, wait
 from contextlib import closing, suppress
+from pathlib import Path
 from typing import Self
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
 
+from lib import isolation
 from lib.broker import wait_for
 from lib.cluster import Cluster
 from lib.history import Log, Read, Record
@@ -35,8 +40,10 @@ ENDINGS = {"commit": 28, "abort": 10, "restart": 1, "zombie": 1}
 
 
 class TransactionWorkload:
-    """Producers of both protocols that commit, abort, restart and fence themselves; others that abandon their transactions; and a
-    read_committed consumer. The last letters of the producers' names spread them over all coordinator partitions."""
+    """Producers of both protocols that commit, abort, restart and fence themselves; others that abandon their transactions; a
+    read_committed consumer; and a group of two exactly-once copiers.
+
+    The last letters of the producers' names spread them over all coordinator partitions."""
 
     def __init__(self, cluster: Cluster, topic: str, seed: int):
         self.events: list = []
@@ -56,6 +63,9 @@ class TransactionWorkload:
         self._read: set[Record] = set()
         self._stop, self._cancelled = threading.Event(), threading.Event()
         self._threads: list[Future] = []
+        self._copy = f"{topic}-copy"
+        self._copiers: list[Future] = []
+        self._copied = threading.Event()
 
     def __enter__(self) -> Self:
         return self
@@ -64,7 +74,8 @@ class TransactionWorkload:
         """No client outlives the test: once the hosts are gone, their addresses lead to the machine's default route."""
         self._stop.set()
         self._cancelled.set()
-        wait(self._threads, SECONDS)
+        self._copied.set()
+        wait(self._threads + self._copiers, SECONDS)
 
     def _check_cancelled(self) -> None:
         if self._cancelled.is_set():
@@ -78,13 +89,15 @@ class TransactionWorkload:
         return Router(connect, list(self._cluster.brokers))
 
     def start(self) -> None:
-        self._cluster.create_topic(self.topic, PARTITIONS, self._replicas)
+        for topic in (self.topic, self._copy):
+            self._cluster.create_topic(topic, PARTITIONS, self._replicas)
         with self._router() as router:
             router.create_internal_topics()
         producers = [
             spawn(self._produce, name, PRODUCERS[index], random.Random(self._chance.random())) for index, name in enumerate(self._names)
         ]
         self._threads = [*producers, spawn(self._abandon, random.Random(self._chance.random())), spawn(self._with_consumer, self._consume)]
+        self._copiers = [spawn(self._supervise_copier, f"{self._copy}-{number}") for number in range(2)]
         self.wait_for_progress()
 
     def wait_for_progress(self, transactions: int = 5) -> None:
@@ -107,7 +120,7 @@ class TransactionWorkload:
         wait_for(holds, SECONDS, what)
 
     def wait_until_in_sync(self) -> None:
-        for topic in (self.topic, OFFSETS_TOPIC, "__transaction_state"):
+        for topic in (self.topic, self._copy, OFFSETS_TOPIC, "__transaction_state"):
             self._cluster.wait_until_in_sync(topic, self._replicas)
 
     def stop_clients(self) -> None:
@@ -120,9 +133,11 @@ class TransactionWorkload:
 
     def check(self) -> None:
         """With the clients stopped. Stops the brokers, to compare their files."""
-        with suppress(TimeoutError):  # the history's rule reports it
-            wait_for(lambda: all(stable == end for stable, end in self._ends().values()), SECONDS, "no transaction is open")
-        final = TransactionalFinal(ends=self._ends(), logs=self._with_consumer(self._read_all, **{"enable.partition.eof": True}))
+        self._wait_until_stable()
+        final = TransactionalFinal(logs=self._with_consumer(self._read_all, **{"enable.partition.eof": True}))
+        self._finish_copiers(final)
+        self._wait_until_stable()
+        final.ends = self._ends()
         with self._router() as router:
             final.offsets = {name: self._committed_offset(router, name) for name in self._names}
         self.wait_until_in_sync()
@@ -137,7 +152,32 @@ class TransactionWorkload:
         faults = check(self.events, final)
         assert not faults, "\n".join(faults)
 
+    def _wait_until_stable(self) -> None:
+        with suppress(TimeoutError):  # the history's rule reports it
+            wait_for(lambda: all(stable == end for stable, end in self._ends().values()), SECONDS, "no transaction is open")
+
+    def _finish_copiers(self, final: TransactionalFinal) -> None:
+        def have_finished() -> bool:
+            messages = isolation.read(self._client, self._copy)
+            final.copies = {log: [Record.of(one.value()) for one in messages if one.partition() == log.partition] for log in self._logs}
+            return all(len(final.copies[log]) >= len(final.logs[log]) for log in self._logs)
+
+        with suppress(TimeoutError):  # the history's rule reports it
+            wait_for(have_finished, SECONDS, "the copiers finish", every=0.3)
+        self._copied.set()
+        for copier in self._copiers:
+            copier.result(SECONDS)
+
     # Clients
+
+    def _supervise_copier(self, name: str) -> None:
+        """Starts it again whenever it exits, as Kubernetes would."""
+        script, settings = Path(__file__).with_name("copier.py"), json.dumps(self._producer_settings)
+        while not self._copied.is_set():
+            with subprocess.Popen([sys.executable, "-I", script, settings, self.topic, self._copy, name]) as copier:
+                while not self._copied.wait(0.2) and copier.poll() is None:
+                    pass
+                copier.kill()
 
     def _produce(self, name: str, kind: type, chance: random.Random) -> None:
         numbers = itertools.count()

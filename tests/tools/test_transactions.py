@@ -68,12 +68,17 @@ def test_the_transaction_that_blocks_a_group_is_named_with_the_command_that_abor
     end(begin(router, "committed", first), commit=True)
     end(begin(router, "aborted", first), commit=False)
     stuck = begin(router, "stuck", first, second)
+    holder = begin(router, "holder")
+    holder.must(holder.commit_offset, "pending", second, 1)
     # Offsets of the first partition: 0 committed, 1 marker, 2 aborted, 3 marker, 4 open.
     for group, offset in {"waiting": 1, "behind": 0, "uncommitted": 5}.items():
         commit(router, group, first, offset)
 
     def blocked_by(group: str) -> list[dict]:
         return as_json(deployment, "groups", "describe", group)[0]["blocked_by"]
+
+    def pending_in(group: str) -> list[dict]:
+        return as_json(deployment, "groups", "describe", group)[0]["offsets_pending_in"]
 
     def notes() -> list[dict]:
         status = as_json(deployment, "cluster", "status")
@@ -96,6 +101,12 @@ def test_the_transaction_that_blocks_a_group_is_named_with_the_command_that_abor
     command = f"hanzo-stream cluster transactions abort --topic {topic} --partition 0 --start-offset 4"
     assert (blocker["transactional_id"], blocker["abort_command"], blocker["age_ms"] >= 10_000) == ("stuck", command, True)
     assert re.search(rf"the transaction of 'stuck', open for .*: {command}$", deployment.command("groups", "describe", "waiting"))
+    (pending,) = wait_for(lambda: pending_in("pending"), SECONDS, "the offsets have been pending for long enough", every=0.5)
+    assert (pending["transactional_id"], pending["partitions"], pending_in("waiting")) == ("holder", [f"{topic}-1"], [])
+    assert re.search(rf"{topic}-1: .* pending in the transaction of 'holder'", deployment.command("groups", "describe", "pending"))
+    assert "fenced the producer of 'holder'" in deployment.command(*pending["abort_command"].split()[1:])
+    holder.describe()
+    assert router.committed_offset("pending", second) == ("NONE", -1)
     assert blocked_by("behind") == blocked_by("uncommitted") == []
     (note,) = wait_for(notes, SECONDS, "both leaders report the transaction", every=0.5)
     assert note["message"].startswith("transactional id 'stuck': ") and "hanzo-stream cluster transactions abort" in note["message"]
@@ -162,13 +173,14 @@ def test_a_hanging_transaction_is_a_problem_until_it_is_aborted(own_broker):
     broker.stop()
 
 
-def test_a_remainder_of_markers_is_not_about_to_be_lost(own_broker):
+def test_a_remainder_of_markers_and_aborted_records_is_not_about_to_be_lost(own_broker):
     broker = own_broker({"log.retention.bytes": "1"})
     broker.start()
     with Router.of_address(broker.bootstrap) as router:
         router.create_internal_topics()
         (partition,) = router.create_topic("orders", 1)
         end(begin(router, "writer", partition), commit=True)
+        end(begin(router, "writer", partition), commit=False)
         commit(router, "finished", partition, 1)
         commit(router, "behind", partition, 0)
     status = [release_binary(), "cluster", "status", "--output", "json", "--bootstrap-server", broker.bootstrap]
