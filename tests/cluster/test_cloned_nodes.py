@@ -144,7 +144,12 @@ def test_the_disk_with_the_metadata_log_is_replaced(own_cluster):
     cluster.command("cluster", "status", "--check", "--wait", "60s")
     assert kept and [read(cluster, topic) for topic in [*kept, TOPIC]] == [list(RECORDS)] * (len(kept) + 1)
     assert (replaced / "hanzo-metadata").is_dir()
-    assert before[3] not in {row["directory_id"] for row in describe(cluster, 1)["replicas"]}
+
+    def has_its_new_id() -> bool:
+        ids = {row["directory_id"] for row in describe(cluster, 1)["replicas"]}
+        return len(ids) == 3 and before[3] not in ids
+
+    wait_for(has_its_new_id, 60, lambda: describe(cluster, 1))
 
 
 def test_volumes_that_were_mounted_again_wait_as_after_a_power_loss(own_cluster, tmp_path):

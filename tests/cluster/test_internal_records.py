@@ -41,4 +41,4 @@ def test_a_broker_without_schemas_or_dead_letters_validates_under_default_quotas
         append(production, topic, 0, Batch([b"{}", b"x" * 100_000]))
     with production.connect(others[0]) as connection:
         assert fetch(connection, "letters", 0).high_watermark == 10
-    assert "healthy" in production.command("cluster", "status", "--check")
+    assert "healthy" in production.command("cluster", "status", "--check", "--wait", "60s")

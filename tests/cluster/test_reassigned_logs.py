@@ -1,11 +1,13 @@
 """A broker deletes the log of a reassigned partition only when the new leader holds its records."""
 
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from lib.broker import release_binary, wait_for
+from lib.health import http_get
 from lib.recovery import TOPIC, ask, back_up, create, findings, read, restore, start, start_cluster, states, wait_for_isr, write
 
 pytestmark = pytest.mark.timeout(300)
@@ -84,5 +86,10 @@ def test_the_last_copy_survives_backups_between_which_the_partition_moved(cluste
     cluster.stop()
     for number in (1, 2, 3):
         restore(cluster, number)
-    start(cluster, 3, 2, 1)
+    # Without node 3, the two older backups would form the quorum.
+    with ThreadPoolExecutor() as threads:
+        newest = threads.submit(cluster.brokers[3].start)
+        wait_for(lambda: http_get(cluster.brokers[3], "/healthz")[0] == 200, 60, "node 3 runs")
+        start(cluster, 2, 1)
+        newest.result()
     check_kept(cluster, 1, RECORDS)

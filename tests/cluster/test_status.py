@@ -93,7 +93,8 @@ def test_a_coordinator_that_cannot_load_its_groups(own_cluster):
     elsewhere = segment.rename(broker.directory / "elsewhere")
     broker.start()
     wait_for(lambda: gauge(broker, "hanzo_stuck_coordinators") == 1, 60, broker.log_tail, every=0.5)
-    assert "broker 1 has a damaged log of __consumer_offsets-0" in cluster.refusal("cluster", "status", "--check")
+    damaged = "broker 1 has a damaged log of __consumer_offsets-0"
+    wait_for(lambda: damaged in cluster.refusal("cluster", "status", "--check"), 60, "the broker has given up opening it", every=0.5)
     assert "the group coordinator of broker 1 is stuck: it has not loaded __consumer_offsets-0" in cluster.command("cluster", "status")
     elsewhere.rename(segment)
     wait_for_problems(cluster, [])

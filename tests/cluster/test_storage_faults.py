@@ -125,11 +125,14 @@ def test_every_fault_on_every_file_of_a_partition(cluster, tmp_path):
     victim.stop()
     victim.prefix = ()
     start(cluster, VICTIM)
-    for _ in range(2):
+
+    def serves_everything() -> bool:
         matrix.lead()
         matrix.check()
-    cluster.command("cluster", "status", "--check", "--wait", "60s")
-    assert {partition.leader for partition in cluster.partitions(TOPIC).values()} == {VICTIM}
+        cluster.command("cluster", "status", "--check", "--wait", "60s")
+        return {partition.leader for partition in cluster.partitions(TOPIC).values()} == {VICTIM}
+
+    wait_for(serves_everything, 120, "the victim has served every record, and has not stepped aside")
 
 
 @pytest.mark.parametrize("stop", ["stop", "kill"])

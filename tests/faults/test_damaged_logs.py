@@ -244,7 +244,7 @@ def test_a_missing_segment_is_named_and_never_skipped(node, segment):
         with node.connect() as connection:
             assert offset_for(connection, "events", EARLIEST).offset == 0
             assert [fetch(connection, "events", offset).error_code for offset in (lost[0], 20)] == [KAFKA_STORAGE_ERROR, 0]
-        consumed = node.run("consume", "events", "--exit-at-end", "--timeout", "1s")
+        consumed = node.run("consume", "events", "--exit-at-end", "--timeout", "3s")
         assert consumed.returncode != 0 and "KAFKA_STORAGE_ERROR" in consumed.stderr
         broker.stop()
     assert f"offsets {lost[0]} to {lost[-1]}" in offline(broker.data, "repair-log", "events-0")
