@@ -1,5 +1,6 @@
 """A broker deletes the log of a reassigned partition only when the new leader holds its records."""
 
+import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -7,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from lib.broker import release_binary, wait_for
-from lib.health import http_get
+from lib.health import http_get, split_roles
 from lib.recovery import TOPIC, ask, back_up, create, findings, read, restore, start, start_cluster, states, wait_for_isr, write
 
 pytestmark = pytest.mark.timeout(300)
@@ -93,3 +94,23 @@ def test_the_last_copy_survives_backups_between_which_the_partition_moved(cluste
         start(cluster, 2, 1)
         newest.result()
     check_kept(cluster, 1, RECORDS)
+
+
+def test_the_last_copy_survives_a_quorum_that_is_recovered_from_before_the_move(own_cluster):
+    """Broker 5 is away meanwhile. The recovered metadata places its partition on a node that has lost its disk."""
+    cluster = own_cluster(count=5, settings={"broker.session.timeout.ms": "60000"})
+    split_roles(cluster, 3)
+    start(cluster, 1, 2, 3, 5)
+    create(cluster, [2])
+    write(cluster, RECORDS)
+    cluster.brokers[1].stop()
+    cluster.sync()
+    move(cluster, [5])
+    cluster.brokers[5].stop()
+    cluster.kill(2, 3)
+    for number in (2, 3):
+        shutil.rmtree(cluster.brokers[number].data)
+    subprocess.run([release_binary(), "recover-quorum", "--yes", "--data-dir", cluster.brokers[1].data], check=True, capture_output=True)
+    for numbers in ([1], [2, 3], [5]):
+        start(cluster, *numbers)
+    check_kept(cluster, 5, RECORDS)

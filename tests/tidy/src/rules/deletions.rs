@@ -32,6 +32,25 @@ const EXEMPT: [(&str, &str); 10] = [
     ("crates/server/src/offline/from_store/target.rs", "what an unfinished restore has written"),
 ];
 
+/// Calls that overwrite a file, or empty one that exists.
+const WRITES: [&str; 5] = [".write_at(", ".write_vectored_at(", "disk.create(", "disk().create(", "dir.create("];
+
+/// Where these may stand too.
+const WRITERS: [(&str, &str); 12] = [
+    ("crates/log/src/write.rs", "appends at the end of the active segment"),
+    ("crates/log/src/segment.rs", "begins a segment"),
+    ("crates/log/src/compact/run.rs", "a .cleaned file"),
+    ("crates/log/src/compact/swap.rs", "its indexes"),
+    ("crates/log/src/repair.rs", "a temporary file"),
+    ("crates/log/src/held_dir.rs", "a temporary file"),
+    ("crates/log/src/set_aside/write.rs", "the copy"),
+    ("crates/log/src/index/", "indexes"),
+    ("crates/log/src/transaction/index_file.rs", "indexes"),
+    ("crates/log/src/roll.rs", "producer snapshots"),
+    ("crates/log/src/open/recover.rs", "producer snapshots"),
+    ("crates/log/src/partition_metadata.rs", "that file"),
+];
+
 /// Calls in production code that could delete records without a cause.
 pub fn check(repository: &Repository) -> Vec<Offence> {
     let mut offences = Vec::new();
@@ -41,7 +60,8 @@ pub fn check(repository: &Repository) -> Vec<Offence> {
         {
             continue;
         }
-        for (position, call) in CALLS.iter().flat_map(|call| rust.production.match_indices(call)) {
+        let writes = WRITES.iter().filter(|_| !WRITERS.iter().any(|(path, _)| is_in(path)));
+        for (position, call) in CALLS.iter().chain(writes).flat_map(|call| rust.production.match_indices(call)) {
             let message = format!("{call}..): use stream_log::delete, with the cause that permits it");
             offences.push(Offence::new(&file.path, line_of(&rust.production, position), message));
         }
@@ -54,10 +74,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_removal_fails_outside_the_module() {
-        let text = "fn f() {\n    self.disk.remove(&path);\n}";
+    fn a_removal_or_an_overwrite_fails_outside_the_module() {
+        let text = "fn f() {\n    self.disk.remove(&path);\n    file.write_at(b, 0);\n}";
         let files = [("crates/log/src/retain.rs", text), ("crates/log/src/delete/mod.rs", text)];
         let offences = check(&Repository::of(&files));
-        assert_eq!(offences.iter().map(|offence| offence.line).collect::<Vec<_>>(), [2]);
+        assert_eq!(offences.iter().map(|offence| offence.line).collect::<Vec<_>>(), [2, 3]);
     }
 }
