@@ -159,8 +159,10 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             return request.ready(&response);
         }
     };
+    // Before the pass: a sync may commit an acknowledged record just after the pass has missed it.
+    let has_no_time = plan.has_no_time();
     if let Some(pass) = plan.pass_now(broker)
-        && (plan.is_complete(&pass) || (plan.has_no_time() && !pass.awaits_download()))
+        && (plan.is_complete(&pass) || (has_no_time && !pass.awaits_download()))
     {
         return Pending::Ready(plan.answer(broker, pass));
     }

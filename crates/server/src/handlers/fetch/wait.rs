@@ -28,12 +28,13 @@ impl Plan {
             // After the deadline any commit may be the one that is owed.
             let counts_bytes = self.follower.is_none() && self.bytes_min > 1 && !broker.clock.has_passed(deadline);
             let registered = Registered::new(&self, &waiter, counts_bytes, &broker.metrics.waiting_fetches);
+            let is_owed = self.is_owed();
             // Read again after registering: news between the last pass and now wakes nobody.
             let pass = self.pass_in_time(broker).await;
             let (deadline, remote) = (pass.deadline(broker, began, deadline), pass.remote);
             let is_in_the_way = self.is_large && broker.memory.is_full();
             // What was acknowledged is worth a little more time: its sync wakes this.
-            let until = if self.is_owed() { deadline + SYNC_WAIT_MAX } else { deadline };
+            let until = if is_owed { deadline + SYNC_WAIT_MAX } else { deadline };
             let over = broker.clock.has_passed(until) || broker.stopping.is_requested() || is_in_the_way;
             if self.is_complete(&pass) || over || self.has_news_for_follower() {
                 return self.answer(broker, pass);
