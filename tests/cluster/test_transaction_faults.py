@@ -121,9 +121,9 @@ def test_one_of_three_nodes(faults, long_run):
     """With the default flush policy, by which replicas do not wait for their disks."""
     here = faults(3)
     chosen = [here.kill, here.one_loses_power]
-    # Each of these takes about a minute, until every producer commits again.
+    # Each of these takes about ten seconds, until every producer commits again.
     silences = [here.pause, here.cut_from_other_brokers, here.unplug]
-    here.suffer([*chosen, *silences, here.kill_and_restart, here.kill_all] if long_run else chosen, rounds=1)
+    here.suffer([*chosen, *silences, here.kill_and_restart, here.kill_all] if long_run else chosen, rounds=2 if long_run else 1)
 
 
 @needs_power

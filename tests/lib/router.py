@@ -1,6 +1,7 @@
 """Sends bare requests to the leader or coordinator that serves them, on one connection per broker."""
 
 import itertools
+import time
 from collections.abc import Callable
 from typing import NamedTuple, Self
 
@@ -11,6 +12,8 @@ from lib.wire import Connection
 
 SECONDS = 90
 GROUP, TRANSACTION = 0, 1
+# For so long after a timeout, lookups go to other brokers.
+AVOID_SECONDS = 20
 # After these a client looks up the broker again and repeats its request.
 RETRIABLE = {
     "CONCURRENT_TRANSACTIONS", "COORDINATOR_LOAD_IN_PROGRESS", "COORDINATOR_NOT_AVAILABLE", "NOT_COORDINATOR", "NOT_LEADER_OR_FOLLOWER",
@@ -50,6 +53,7 @@ class Router:
         self.broken_connections = self.retries = 0
         self._connections: dict[int, Connection] = {}
         self._owners: dict[Partition | Coordinator, int] = {}
+        self._avoided: tuple[int | None, float] = None, 0
 
     @classmethod
     def of_address(cls, bootstrap: str) -> Self:
@@ -70,7 +74,9 @@ class Router:
             if node not in self._connections:
                 self._connections[node] = self._connect(node)
             return self._connections[node].ask(api, version, **fields)
-        except OSError:
+        except OSError as failure:
+            if not isinstance(failure, ConnectionError):
+                self._avoided = node, time.monotonic() + AVOID_SECONDS
             if connection := self._connections.pop(node, None):
                 connection.socket.close()
                 self.broken_connections += 1
@@ -105,7 +111,9 @@ class Router:
         return self._owners[target]
 
     def _look_up(self, target: Partition | Coordinator) -> int:
-        node = next(self._next_node)
+        node, (avoided, until) = next(self._next_node), self._avoided
+        if node == avoided and time.monotonic() < until:
+            node = next(self._next_node)
         if isinstance(target, Coordinator):
             return self.ask(node, "FindCoordinator", 3, key=target.key, key_type=target.key_type).node_id
         (topic,) = self.ask(node, "Metadata", 12, topics=[{"name": target.topic}], allow_auto_topic_creation=False).topics
