@@ -41,6 +41,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "tier", seeds: 400, run: crate::tier::run },
     Scenario { name: "transactions", seeds: 200, run: run_transactions },
     Scenario { name: "consumers", seeds: 100, run: run_consumers },
+    Scenario { name: "damaged-metadata", seeds: 2_000, run: crate::storage::metadata_log::run },
     Scenario { name: "damaged-node", seeds: 2_000, run: crate::storage::single_node::run },
     Scenario { name: "damaged-replica", seeds: 200, run: run_damaged_replica },
 ];

@@ -91,6 +91,12 @@ fn transactions_keep_their_promises() {
 }
 
 #[test]
+fn damage_of_the_metadata_log_is_detected() {
+    let aims = storage::outcomes(storage::metadata_log::KINDS);
+    assert_reached(&run("damaged-metadata"), aims.iter().map(String::as_str).chain(["storage/set-aside"]));
+}
+
+#[test]
 fn damage_on_a_single_node_is_named_and_spares_intact_batches() {
     let aims = storage::outcomes(storage::single_node::KINDS);
     assert_reached(&run("damaged-node"), aims.iter().map(String::as_str).chain(["storage/repaired"]));

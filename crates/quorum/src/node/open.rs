@@ -186,6 +186,10 @@ fn load_entries(
     let commit = recovered.iter().map(|entry| entry.commit).max().unwrap_or(0);
     let corrupt = |reason: String| QuorumError::Corrupt { file: "the log".to_owned(), reason };
     let first = recovered.first().map_or(1, |entry| entry.index);
+    // No checksum covers an entry's term.
+    if let Some(pair) = recovered.windows(2).find(|pair| pair[1].term < pair[0].term) {
+        return Err(corrupt(format!("entry {} has a lower term than the one before it", pair[1].index)));
+    }
     let mut entries = Vec::new();
     for (position, entry) in recovered.into_iter().enumerate() {
         if entry.index != first + position as u64 {
@@ -208,6 +212,9 @@ fn load_entries(
         storage.install(checkpoint.id, checkpoint.members.clone());
         storage.append(&entries);
         return Ok(commit.max(index));
+    }
+    if !contains && commit >= index && entries.iter().any(|entry| entry.index == index) {
+        return Err(corrupt(format!("the committed entry {index} has another term than its snapshot")));
     }
     if !contains {
         // The log ends before the snapshot, or contradicts it: a crash came between the two.

@@ -1,5 +1,6 @@
-//! The storage fault model: what can happen to a file at rest. `single_node` and `replication/storage_faults.rs` apply it.
+//! The storage fault model: what can happen to a file at rest. `single_node`, `metadata_log` and `replication/storage_faults.rs` apply it.
 
+pub mod metadata_log;
 pub mod single_node;
 
 use std::collections::BTreeMap;
@@ -58,7 +59,7 @@ fn outcome(kind: &str, fault: Fault) -> String {
 /// A file's name without its offset.
 fn kind(path: &Path) -> &str {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    name.trim_start_matches(|letter: char| letter.is_ascii_digit()).trim_start_matches('.')
+    name.trim_start_matches(|letter: char| letter.is_ascii_digit() || letter == '-').trim_start_matches('.')
 }
 
 /// The files in and below `dir`.
