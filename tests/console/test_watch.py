@@ -168,7 +168,8 @@ def test_the_last_hours_are_drawn(browser, watched, api, began):
     coordinator, leader = watched.deployment.coordinator("slow"), watched.deployment.leader_of("orders")
     wait_for(lambda: tracks_of(coordinator)["lag_records"][-1:] == [1000], SECONDS, lambda: tracks_of(coordinator), every=0.5)
     tracks = tracks_of(leader)
-    assert sum(value or 0 for value in tracks["records_in_per_second"]) * 10 == pytest.approx(1200, rel=0.1), tracks
+    # The records fall into at most two steps. Every step also has those of the restless group, if this broker coordinates it.
+    assert sum(sorted(value or 0 for value in tracks["records_in_per_second"])[-2:]) * 10 == pytest.approx(1200, rel=0.1), tracks
     assert tracks["produce_p99_seconds"] and tracks["disk_free_bytes"][-1] > 0
     lag, age = api.get("/history?group=slow&hours=6")["tracks"]
     assert lag["values"][-1] > 0 and 3600 <= age["values"][-1] <= 3601 + time.time() - began, age

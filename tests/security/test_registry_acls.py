@@ -158,7 +158,8 @@ def test_consuming_in_ones_own_group(broker, principal, mechanism):
 
 def test_whoever_did_not_log_in_reaches_nothing(broker):
     configuration = registry.anonymous(broker.bootstrap)
-    assert set(registry.produce(configuration, NAMES).values()) == {"TOPIC_AUTHORIZATION_FAILED"}
+    # An idempotent producer may be denied its producer id first, which is fatal.
+    assert set(registry.produce({**configuration, "enable.idempotence": False}, NAMES).values()) == {"TOPIC_AUTHORIZATION_FAILED"}
     assert {registry.read(configuration, topic) for topic in NAMES} == {"TOPIC_AUTHORIZATION_FAILED"}
     assert {registry.offsets(configuration, group) for group in GROUPS} == {"GROUP_AUTHORIZATION_FAILED"}
     assert not AdminClient(configuration).list_topics(timeout=SECONDS).topics
