@@ -20,7 +20,7 @@ from lib.wire import Connection
 # Concurrent replays then meet during the first rebalance, as they do with the default.
 BROKER_SETTINGS = {"group.initial.rebalance.delay.ms": "200"}
 TARGET = "hanzo.dead.letter.topic"
-TOPIC_AUTHORIZATION_FAILED, INVALID_REQUEST = 29, 42
+TOPIC_AUTHORIZATION_FAILED, INVALID_REQUEST, INVALID_RECORD = 29, 42, 87
 JSON = {"Content-Type": "application/json"}
 NUMBERS = {"type": "object", "additionalProperties": {"type": "integer"}}
 
@@ -67,14 +67,19 @@ def test_a_reader_of_a_schema_may_read_what_it_refers_to(production):
 
 
 def set_target(cluster, user: str, api: str, topic: str, target: str) -> int:
-    config = {"name": TARGET, "value": target}
+    return configure(cluster, user, api, topic, {TARGET: target})
+
+
+def configure(cluster, user: str, api: str, topic: str, values: dict[str, str | None]) -> int:
+    """None removes a key."""
+    configs = [{"name": key, "value": value} for key, value in values.items() if value is not None]
     with cluster.connect(user=user) as connection:
         if api == "CreateTopics":
-            new = {"name": topic, "num_partitions": 1, "replication_factor": 3, "assignments": [], "configs": [config]}
+            new = {"name": topic, "num_partitions": 1, "replication_factor": 3, "assignments": [], "configs": configs}
             return connection.ask(api, 7, topics=[new], timeout_ms=60_000).topics[0].error_code
         if api == "IncrementalAlterConfigs":
-            config["config_operation"] = 0
-        resource = {"resource_type": 2, "resource_name": topic, "configs": [config]}
+            configs = [{"name": key, "value": value, "config_operation": int(value is None)} for key, value in values.items()]
+        resource = {"resource_type": 2, "resource_name": topic, "configs": configs}
         return connection.ask(api, 1, resources=[resource], validate_only=False).responses[0].error_code
 
 
@@ -91,6 +96,37 @@ def test_a_dead_letter_target_needs_write_and_create(production, topic_name, api
     assert set_target(production, user, api, first, missing) == TOPIC_AUTHORIZATION_FAILED
     assert set_target(production, user, api, first, ledger) == 0
     assert set_target(production, user, api, second, "{topic}.dlq") == 0
+
+
+@pytest.mark.parametrize("api", ["CreateTopics", "AlterConfigs", "IncrementalAlterConfigs"])
+def test_diverting_records_needs_read_on_their_topic(production, api):
+    user = production.new_user()
+    topic, mode = f"{user}_payments", "hanzo.validation"
+    production.allow(user, "--operation", "All", "--topic", f"{user}_", "--prefixed")
+    production.allow(user, "--deny", "--operation", "Read", "--topic", topic)
+    if api != "CreateTopics":
+        stored = {mode: "dead_letter", f"{mode}.subject": "s", f"{mode}.key": "k", TARGET: "guarded"}
+        production.create_topic(topic, config=stored)
+        for change in [{key: value} for key in stored if key != mode for value in (f"{user}_own", None)]:
+            values = stored | change if api == "AlterConfigs" else change
+            assert configure(production, user, api, topic, values) == TOPIC_AUTHORIZATION_FAILED, change
+        assert configure(production, user, api, topic, stored | {"retention.ms": "9000000"}) == 0
+        assert configure(production, user, api, topic, {mode: "off"}) == 0
+    for values in ({mode: "dead_letter"}, {TARGET: f"{user}_own"}):
+        assert configure(production, user, api, topic, values) == TOPIC_AUTHORIZATION_FAILED, values
+    assert configure(production, user, api, topic, {mode: "reject", f"{mode}.key": "id"}) == 0
+
+
+def test_dead_letters_are_validated_by_a_target_that_rejects(production, topic_name):
+    target = production.create_topic(topic_name("strict"), config={"hanzo.validation": "reject"})
+    config = {"hanzo.validation": "dead_letter", TARGET: target}
+    topic = production.create_topic(topic_name(), config=config, avoid=production.leader_of(target))
+    register(production, f"{target}-value", {"type": "object", "title": target})
+    register(production, f"{topic}-value", {**NUMBERS, "title": topic})
+    with production.connect(production.leader_of(topic)) as connection:
+        assert produce(connection, topic, Batch([b"{}", b"[]"]).encode()).error_code == INVALID_RECORD
+    append(production, topic, Batch([b'{"n": "an object"}']))
+    assert count(production, target) == 1
 
 
 @pytest.fixture

@@ -1,5 +1,5 @@
-//! Authorization of `hanzo.dead.letter.topic`. The broker writes dead letters, and creates their topic, with its own
-//! permissions, so the client that names the target has to have them.
+//! Authorization of the topic keys that divert records to a dead-letter topic. The broker moves the records, and creates their
+//! topic, with its own permissions, so the client that configures it has to have them.
 
 use stream_metadata::ConfigResource;
 use stream_security::acl::{Operation, ResourceType};
@@ -8,26 +8,48 @@ use super::Broker;
 use crate::net::Session;
 
 const KEY: &str = "hanzo.dead.letter.topic";
+const MODE_KEY: &str = "hanzo.validation";
+/// Together they decide which records are diverted, and where to.
+const DIVERTING_KEYS: [&str; 4] = [MODE_KEY, "hanzo.validation.subject", "hanzo.validation.key", KEY];
+
+/// What a request does to the keys that it does not name.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum OtherKeys {
+    Kept,
+    Removed,
+}
 
 impl Broker {
-    /// Checks the keys and values that a client sets on `topic`. The target that is already stored needs no permission.
+    /// Checks the keys that a client sets on `topic`, or removes with `None`. Values that are already stored need no permission.
     ///
     /// # Errors
     /// The message for TOPIC_AUTHORIZATION_FAILED.
-    pub(crate) fn authorize_dead_letter_target<'a>(
+    pub(crate) fn authorize_dead_letters<'a>(
         &self,
         session: &Session,
         topic: &str,
         configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+        other_keys: OtherKeys,
     ) -> Result<(), String> {
-        for value in configs.filter(|(key, _)| *key == KEY).filter_map(|(_, value)| value) {
-            let image = self.image();
-            if image.configs().value(&ConfigResource::topic(topic), KEY) == Some(value) {
-                continue;
+        let (image, resource, principal) = (self.image(), ConfigResource::topic(topic), &session.principal);
+        let stored = |key: &str| image.configs().value(&resource, key);
+        let mut configs: Vec<(&str, Option<&str>)> = configs.filter(|(key, _)| DIVERTING_KEYS.contains(key)).collect();
+        for key in DIVERTING_KEYS {
+            if configs.iter().all(|(named, _)| *named != key) {
+                configs.push((key, stored(key).filter(|_| other_keys == OtherKeys::Kept)));
             }
+        }
+        let diverts = |mode: Option<&str>| mode.is_some_and(|mode| mode.trim() == "dead_letter");
+        let will_divert = configs.iter().any(|(key, value)| *key == MODE_KEY && diverts(*value));
+        for (key, value) in configs.into_iter().filter(|(key, value)| stored(key) != *value) {
+            // Such a value takes effect when another request, which may be in flight, sets the mode.
+            let is_prepared = value.is_some() && (key == KEY || (key != MODE_KEY && diverts(stored(MODE_KEY))));
+            if (will_divert || is_prepared) && !self.may(session, Operation::Read, ResourceType::Topic, topic) {
+                return Err(format!("{key}: {principal} needs Read on topic '{topic}' to divert its records"));
+            }
+            let Some(value) = value.filter(|_| key == KEY) else { continue };
             let target = expand(value.trim(), topic);
             let may = |operation| self.may(session, operation, ResourceType::Topic, &target);
-            let principal = &session.principal;
             if !may(Operation::Write) {
                 return Err(format!("{KEY}: {principal} needs Write on topic '{target}'"));
             }

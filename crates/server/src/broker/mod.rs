@@ -36,6 +36,7 @@ use crate::telemetry::metrics::Metrics;
 use crate::transactions::Transactions;
 use crate::validation::Validation;
 
+pub(crate) use dead_letter_target::OtherKeys;
 pub(crate) use producer_ids::ProducerIds;
 
 /// What every connection and handler of this process shares. It dereferences to its [`Context`].

@@ -4,6 +4,7 @@
 //!   topic name says whose; an empty broker name means every broker. Kafka's own tools use
 //!   IncrementalAlterConfigs since 2.3.
 //! - Needs AlterConfigs on the topic or group, on the cluster for everything else.
+//! - Keys that divert records to a dead-letter topic need Read on their own topic.
 //! - A new `hanzo.dead.letter.topic` needs Write on that topic, and Create if it does not exist.
 //! - The archive keys need Read on the topic and on the archive's group.
 //! - Each resource has its own outcome; `validate_only` decides and changes nothing.
@@ -21,7 +22,7 @@ use stream_wire::alter_configs::{
 };
 
 use super::request::Request;
-use crate::broker::Broker;
+use crate::broker::{Broker, OtherKeys};
 use crate::net::{Pending, Session};
 
 /// Replaces configurations.
@@ -76,7 +77,7 @@ fn authorize_values(broker: &Broker, session: &Session, resource: &AlterConfigsR
         return Ok(());
     }
     let configs = resource.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
-    broker.authorize_dead_letter_target(session, &resource.resource_name, configs)
+    broker.authorize_dead_letters(session, &resource.resource_name, configs, OtherKeys::Removed)
 }
 
 fn wanted(resource: AlterConfigsResource) -> Option<(ConfigResource, Vec<ConfigValue>)> {

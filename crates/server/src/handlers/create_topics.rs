@@ -1,6 +1,7 @@
 //! CreateTopics (key 19), versions 2–7.
 //!
 //! - Needs Create on the cluster or on each topic; DescribeConfigs to be told its configuration.
+//! - Keys that divert records to a dead-letter topic need Read on their own topic.
 //! - A new `hanzo.dead.letter.topic` needs Write on that topic, and Create if it does not exist.
 //! - The archive keys need Read on the topic and on the archive's group.
 //! - Each topic has its own outcome; a bad one does not stop the others.
@@ -25,7 +26,7 @@ use stream_wire::create_topics::{
 
 use super::list_answer::ListAnswer;
 use super::request::Request;
-use crate::broker::Broker;
+use crate::broker::{Broker, OtherKeys};
 use crate::net::{Pending, Session};
 
 /// Creates topics.
@@ -118,7 +119,7 @@ fn check_topics(
         let configs = topic.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
         let (error, message) = if let Err(message) = broker.check_new_topic(&topic.name) {
             (ErrorCode::PolicyViolation, message)
-        } else if let Err(message) = broker.authorize_dead_letter_target(session, &topic.name, configs) {
+        } else if let Err(message) = broker.authorize_dead_letters(session, &topic.name, configs, OtherKeys::Removed) {
             (ErrorCode::TopicAuthorizationFailed, message)
         } else {
             return true;

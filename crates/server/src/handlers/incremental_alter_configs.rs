@@ -3,6 +3,7 @@
 //! - SET (0) and DELETE (1) single keys; APPEND (2) to and SUBTRACT (3) from lists, which start from the key's default
 //!   (KIP-339).
 //! - Needs AlterConfigs on the topic or group, on the cluster for everything else.
+//! - Keys that divert records to a dead-letter topic need Read on their own topic.
 //! - A new `hanzo.dead.letter.topic` needs Write on that topic, and Create if it does not exist.
 //! - The archive keys need Read on the topic and on the archive's group.
 //! - Each resource has its own outcome; `validate_only` decides and changes nothing.
@@ -25,7 +26,7 @@ use stream_wire::incremental_alter_configs::{
 };
 
 use super::request::Request;
-use crate::broker::Broker;
+use crate::broker::{Broker, OtherKeys};
 use crate::net::{Pending, Session};
 
 /// Set on a broker, it gives up the missing log directory that is its value.
@@ -133,12 +134,11 @@ fn authorize_values(broker: &Broker, session: &Session, resource: &AlterConfigsR
     if resource.resource_type != ConfigResourceType::Topic.code() {
         return Ok(());
     }
-    let configs = resource
-        .configs
-        .iter()
-        .filter(|config| ConfigOperation::from_code(config.config_operation) != Some(ConfigOperation::Delete))
-        .map(|config| (&*config.name, config.value.as_deref()));
-    broker.authorize_dead_letter_target(session, &resource.resource_name, configs)
+    let configs = resource.configs.iter().map(|config| {
+        let is_deleted = ConfigOperation::from_code(config.config_operation) == Some(ConfigOperation::Delete);
+        (&*config.name, config.value.as_deref().filter(|_| !is_deleted))
+    });
+    broker.authorize_dead_letters(session, &resource.resource_name, configs, OtherKeys::Kept)
 }
 
 fn wanted(resource: AlterConfigsResource) -> Result<(ConfigResource, Vec<ConfigChange>), String> {

@@ -48,7 +48,7 @@ pub(crate) struct TopicValidation {
 }
 
 impl TopicValidation {
-    fn read(topic: &str, value: impl Fn(&str) -> Option<String>) -> Option<TopicValidation> {
+    pub(crate) fn read(topic: &str, value: impl Fn(&str) -> Option<String>) -> Option<TopicValidation> {
         let moves_away = match value("hanzo.validation")?.as_str() {
             "reject" => false,
             "dead_letter" => true,

@@ -7,10 +7,11 @@ use stream_client::partition_for_key;
 use stream_codec::batch::{BatchBuilder, BatchError, RecordHeader};
 use stream_codec::compression::Compression;
 use stream_log::CheckedBatch;
+use stream_metadata::ConfigResource;
 use stream_rpc::{CallError, Lane, Route};
 use stream_types::{ErrorCode, PartitionIndex, TopicPartition, WallMillis};
 
-use super::validate::Fault;
+use super::validate::{Fault, Pace, validate};
 use super::{Sender, Validation};
 use crate::internal_topics::{InternalTopic, Writers, append_on_leader};
 use crate::partitions::{AppendOutcome, Partition, TopicValidation};
@@ -46,6 +47,24 @@ impl Validation {
             }
         }
         Ok(())
+    }
+
+    /// Whether the dead-letter topic has `hanzo.validation=reject`, and a dead letter is invalid there. Takes its time.
+    pub(super) fn is_rejected_by(
+        &self,
+        target: &str,
+        letters: impl FnOnce() -> Result<Vec<BatchBuilder>, BatchError>,
+    ) -> bool {
+        let (image, resource) = (self.context.image(), ConfigResource::topic(target));
+        let rules = TopicValidation::read(target, |key| image.configs().value(&resource, key).map(str::to_owned));
+        let Some(rules) = rules.filter(|rules| !rules.moves_away) else { return false };
+        let is_valid = |builder: BatchBuilder| {
+            let batch = builder.build().ok().and_then(|bytes| CheckedBatch::trusted(bytes).ok());
+            batch.is_some_and(|batch| {
+                validate(&self.schemas, &rules, &batch, Pace::InItsTime).is_ok_and(|faults| faults.is_empty())
+            })
+        };
+        !letters().is_ok_and(|letters| letters.into_iter().all(is_valid))
     }
 
     /// The dead letters of one source share a partition, and so keep their order.

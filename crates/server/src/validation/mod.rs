@@ -3,7 +3,7 @@
 //! A batch whose records all fit passes as it is. Otherwise it is refused, with each record at fault, or these records are taken out
 //! and become dead letters, which are committed before the rest is appended. What its producer sends again after a lost answer makes
 //! no further letters, unless the broker's answer was lost before the append: readers know such repeats by their headers.
-//! A transactional batch is never divided.
+//! A transactional batch is never divided, and neither is one whose dead letters their topic rejects.
 
 mod dead_letters;
 mod invalid_records;
@@ -127,14 +127,16 @@ impl Validation {
         let now = self.context.clock.wall();
         // What was stored before is answered as then. Nothing else can be told yet: batches before this one may still be on their way.
         let is_new = !partition.reader().is_some_and(|reader| reader.is_repeat(batch.header()));
+        let letters =
+            || if is_new { dead_letters::build(partition, &batch, &faults, sender, now) } else { Ok(Vec::new()) };
+        let moves_away = moves_away && !self.is_rejected_by(&rules.dead_letter_topic, letters);
         if is_new {
             self.note(partition, sender, &faults, moves_away, now);
         }
         if !moves_away {
             return Verdict::Refuse(refusal(&faults));
         }
-        let letters =
-            if is_new { dead_letters::build(partition, &batch, &faults, sender, now) } else { Ok(Vec::new()) };
+        let letters = letters();
         let places: BTreeSet<i32> = faults.iter().map(|fault| fault.place).collect();
         match letters.and_then(|letters| Ok((batch.without(&places)?, letters))) {
             Ok((batch, letters)) => Verdict::Append(batch, letters),
