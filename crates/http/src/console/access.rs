@@ -24,6 +24,8 @@ pub struct Access {
     pub users: Vec<User>,
     /// Client quotas.
     pub quotas: Vec<Quota>,
+    /// Whether `quotas` is empty because the user lacks DescribeConfigs on the cluster.
+    pub are_quotas_hidden: bool,
 }
 
 /// A principal.
@@ -230,7 +232,8 @@ fn page(address: &Address, clients: &model::Address, access: &Access) -> Page {
             }
         } @else { (table(address, "Users", USERS, &users)) }
         h2 { "Quotas" }
-        @if access.quotas.is_empty() { p.empty { "No quotas are set." } } @else { (plain("Quotas", QUOTAS, &access.quotas)) }
+        @if access.are_quotas_hidden { p.empty { "Quotas need DescribeConfigs on the cluster." } }
+        @else if access.quotas.is_empty() { p.empty { "No quotas are set." } } @else { (plain("Quotas", QUOTAS, &access.quotas)) }
     };
     Page { title: "Access".to_owned(), live, still: Markup::default() }
 }

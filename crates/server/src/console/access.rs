@@ -15,7 +15,8 @@ use crate::broker::Broker;
 const EVERYBODY: &str = "User:*";
 
 /// Everybody who is known.
-pub(super) fn describe(broker: &Broker) -> Access {
+pub(super) fn describe(pages: &Pages) -> Access {
+    let broker = &pages.broker;
     let image = broker.image();
     let security = image.security();
     let mut users = BTreeMap::<String, User>::new();
@@ -41,12 +42,14 @@ pub(super) fn describe(broker: &Broker) -> Access {
         user(principal.to_string(), None, 0);
     }
     let users = users.into_values().map(|user| User { is_super: is_super(broker, &user.principal), ..user });
-    let quotas = security.quotas.iter().map(|((entity, key), value)| Quota {
+    // As in DescribeClientQuotas.
+    let are_quotas_hidden = !broker.would_let_on_cluster(&pages.session, Operation::DescribeConfigs);
+    let quotas = security.quotas.iter().filter(|_| !are_quotas_hidden).map(|((entity, key), value)| Quota {
         entity: entity.iter().map(part).collect::<Vec<_>>().join(", "),
         key: key.clone(),
         value: *value,
     });
-    Access { is_on: broker.authorization.is_on(), users: users.collect(), quotas: quotas.collect() }
+    Access { is_on: broker.authorization.is_on(), users: users.collect(), quotas: quotas.collect(), are_quotas_hidden }
 }
 
 fn part((kind, name): &(String, Option<String>)) -> String {

@@ -147,7 +147,7 @@ impl Console for Pages {
     }
 
     fn access(&self) -> Access {
-        access::describe(&self.broker)
+        access::describe(self)
     }
 
     fn rights(&self, principal: &str, question: Option<&Question>) -> Result<Rights, String> {

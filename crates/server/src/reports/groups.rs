@@ -91,7 +91,9 @@ impl Reporter<'_> {
             None => return,
             Some(GroupReply::DescribeConsumer(Ok(described))) => {
                 let topics = |topics: Vec<AssignedTopic>| {
-                    topics.into_iter().map(|topic| (topic.name.into(), topic.partitions)).collect()
+                    // ConsumerGroupDescribe needs Describe on each. DescribeGroups, for a classic group, does not.
+                    let visible = topics.into_iter().filter(|topic| self.sees(ResourceType::Topic, &topic.name));
+                    visible.map(|topic| (topic.name.into(), topic.partitions)).collect()
                 };
                 let members = described.members.into_iter().map(|member| Member {
                     id: member.member_id.into(),
