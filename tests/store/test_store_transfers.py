@@ -5,6 +5,7 @@ import os
 from confluent_kafka import Consumer, TopicPartition
 
 from lib.archive import ARCHIVED, send, values, wait_for_archived
+from lib.backups import wait_for_backup
 from lib.broker import wait_for
 from lib.health import status
 
@@ -71,3 +72,25 @@ def test_the_archive_can_have_a_bucket_of_its_own(start_node, minio, bucket):
     other.create()
     assert values(wait_for_archived(other, topic, 2, prefix="")) == ["one", "two"]
     assert "check=create-if-absent" in other.keys() and bucket.keys("archive") == []
+
+
+def test_other_users_of_the_machine_can_read_only_the_archive(start_node, directory):
+    node = start_node(directory.settings() | TIERING | {"hanzo.backup.interval.ms": "200"})
+    topic = node.create_topic("modes", config=ARCHIVED | {"remote.storage.enable": "true", "segment.bytes": str(MIB)})
+    send(node, topic, [os.urandom(600_000) for _ in range(2)])
+    wait_for_archived(directory, topic, 2)
+    wait_for(lambda: remote_segments(directory), 90, node.brokers[1].log_tail)
+    wait_for_backup(node)
+
+    def for_others(*keys: str) -> list[int]:
+        return [(directory.path / key).stat().st_mode & 0o004 for key in keys]
+
+    assert for_others("backup", "tier") == [0, 0]
+    assert for_others("archive", directory.keys("archive/")[0]) == for_others(".", ".")
+    # As earlier releases left them.
+    node.stop()
+    for name in ("backup", "tier"):
+        (directory.path / name).chmod(0o755)
+    node.start()
+    wait_for_backup(node)
+    assert for_others("backup", "tier") == [0, 0]

@@ -8,6 +8,7 @@ pub mod tier;
 mod config;
 mod error;
 mod owner;
+mod permissions;
 mod retry;
 mod root;
 mod runtime;

@@ -191,10 +191,11 @@ impl Store {
         let (client, path) = (self.root.client().await?, self.path(key)?);
         let (bytes, is_create) = (payload.content_length() as u64, mode == PutMode::Create);
         self.root.check_directory().await?;
+        self.restrict_modes(key).await?;
         let written = self.root.run(bytes, async move { client.put_opts(&path, payload, mode.into()).await }).await?;
         self.root.check_directory().await?;
         match written {
-            Ok(_) => Ok(true),
+            Ok(_) => self.restrict_modes(key).await.map(|()| true),
             Err(object_store::Error::AlreadyExists { .. }) if is_create => Ok(false),
             Err(error) => Err(self.root.classify(&error, None)),
         }

@@ -72,7 +72,8 @@ impl Upload {
         let (root, mut multipart) = (&self.store.root, self.multipart.take().expect("a part was sent"));
         let completed = root.run(0, async move { multipart.complete().await }).await?;
         root.check_directory().await?;
-        completed.map_err(|error| root.classify(&error, None))
+        completed.map_err(|error| root.classify(&error, None))?;
+        self.store.restrict_modes(&self.key).await
     }
 
     fn take_part(&mut self) -> PutPayload {
@@ -110,6 +111,7 @@ impl Multipart {
     async fn start(store: &Store, key: &str) -> Result<Multipart, StoreError> {
         let (root, client, path) = (&store.root, store.root.client().await?, store.path(key)?);
         root.check_directory().await?;
+        store.restrict_modes(key).await?;
         let start = async move { client.put_multipart(&path).await };
         // For a directory, the library creates the file on the calling thread.
         let task = if root.is_directory() { Scoped::spawn_blocking(start) } else { Scoped::spawn(start) };
