@@ -96,6 +96,24 @@ def test_a_schema_from_its_file_to_its_end(schemas):
     assert "-value" not in schemas.says("list", "--deleted")
 
 
+def test_a_named_cluster_gives_its_own_registry(deployment, schemas):
+    del schemas.environment["HANZO_STREAM_REGISTRY"]
+    registries = [f"schema registry: {deployment.registry_url(number)}\n" for number in deployment.brokers]
+    assert schemas.run("register", "found", "order.json", "--bootstrap-server", deployment.bootstrap)[1] in registries
+    schemas.write("cluster.properties", f"{deployment.properties().read_text()}bootstrap.servers={deployment.bootstrap}\n")
+    assert schemas.run("delete", "found", "--command-config", "cluster.properties")[1] in registries
+    schemas.environment["HANZO_STREAM_BOOTSTRAP"] = deployment.bootstrap
+    assert schemas.json("delete", "found", "--permanent")["versions"] == [1]
+    if deployment.tls:
+        assert "needs DescribeConfigs" in schemas.refused("list", "--command-config", str(deployment.properties("alice")))
+
+
+def test_a_cluster_without_a_registry_does_not_get_the_default_one(own_broker, tmp_path):
+    broker = own_broker({"hanzo.registry.listener": ""})
+    broker.start()
+    assert "its brokers have none" in Schemas(None, tmp_path).refused("list", "--bootstrap-server", broker.bootstrap)
+
+
 def test_the_latest_version_is_never_a_deleted_one(schemas):
     schemas.write("wider.json", {**ORDER, "properties": {"id": {"type": "number"}}})
     for file in ("order.json", "wider.json"):

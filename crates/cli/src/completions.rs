@@ -62,16 +62,9 @@ pub(crate) fn groups() -> Vec<CompletionCandidate> {
 }
 
 pub(crate) fn subjects() -> Vec<CompletionCandidate> {
-    let words = typed();
-    let registry = RegistryArguments {
-        registry: option(&words, "--registry"),
-        command_config: option(&words, "--command-config").map(PathBuf::from),
-        profile: option(&words, "--profile"),
-        timeout: Some(PATIENCE),
-        output: Format::Json,
-    };
-    let Ok(registry) = registry.silent_registry() else { return Vec::new() };
-    candidates(block_on(async { tokio::time::timeout(PATIENCE, registry.subjects()).await.ok()?.ok() }))
+    let arguments = RegistryArguments { registry: option(&typed(), "--registry"), connection: typed_connection() };
+    let subjects = async { arguments.silent_registry().await.ok()?.subjects().await.ok() };
+    candidates(block_on(async { tokio::time::timeout(PATIENCE, subjects).await.ok()? }))
 }
 
 pub(crate) fn keys() -> Vec<CompletionCandidate> {
@@ -111,16 +104,19 @@ fn option(words: &[String], name: &str) -> Option<String> {
 
 /// Asks the cluster that the line names. Where it cannot be asked there is nothing to choose from.
 fn ask(what: impl AsyncFnOnce(Client) -> Result<Vec<String>, ClientError>) -> Vec<CompletionCandidate> {
+    let Ok(client) = typed_connection().silent_client() else { return Vec::new() };
+    candidates(block_on(async { tokio::time::timeout(PATIENCE, what(client)).await.ok()?.ok() }))
+}
+
+fn typed_connection() -> ConnectionArguments {
     let words = typed();
-    let connection = ConnectionArguments {
+    ConnectionArguments {
         bootstrap_server: option(&words, "--bootstrap-server"),
         command_config: option(&words, "--command-config").map(PathBuf::from),
         profile: option(&words, "--profile"),
         timeout: Some(PATIENCE),
         output: Format::Json,
-    };
-    let Ok(client) = connection.silent_client() else { return Vec::new() };
-    candidates(block_on(async { tokio::time::timeout(PATIENCE, what(client)).await.ok()?.ok() }))
+    }
 }
 
 fn candidates(names: Result<Option<Vec<String>>, CliError>) -> Vec<CompletionCandidate> {

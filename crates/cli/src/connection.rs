@@ -8,7 +8,7 @@ use stream_client::{Client, ClientConfig, parse_bootstrap};
 
 use crate::error::CliError;
 use crate::output::Format;
-use crate::properties::ClientProperties;
+use crate::properties::{ClientProperties, read_properties};
 use crate::{profile, time};
 
 /// Where the cluster is and how long to try.
@@ -75,6 +75,16 @@ impl ConnectionArguments {
         ];
         let first = given.into_iter().find_map(|(text, by)| Some((text.filter(|text| !text.trim().is_empty())?, by)));
         first.unwrap_or((DEFAULT_BOOTSTRAP, "the default"))
+    }
+
+    /// Whether a flag, a file or a variable names a cluster.
+    pub(crate) fn names_cluster(&self) -> Result<bool, CliError> {
+        // Not as `ClientProperties`: a file for a registry alone need not be valid for brokers.
+        let file = profile::properties_file(self.command_config.as_deref(), self.profile.as_deref())?;
+        let in_file =
+            file.as_deref().map(read_properties).transpose()?.and_then(|mut all| all.remove("bootstrap.servers"));
+        let given = [self.bootstrap_server.clone(), in_file, std::env::var(BOOTSTRAP_VARIABLE).ok()];
+        Ok(given.iter().flatten().any(|servers| !servers.trim().is_empty()))
     }
 
     /// Whether scripts read the output.

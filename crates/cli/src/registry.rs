@@ -1,17 +1,17 @@
 //! Where the schema registry is, and who asks it.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
 use stream_client::Registry;
 
+use crate::catalog::find_own_registry;
 use crate::connection::{ConnectionArguments, TIMEOUT};
 use crate::error::{CliError, Tried};
-use crate::output::Format;
+use crate::profile;
 use crate::properties::registry_properties;
-use crate::{profile, time};
 
 const VARIABLE: &str = "HANZO_STREAM_REGISTRY";
 const DEFAULT: &str = "http://localhost:8081";
@@ -23,31 +23,18 @@ const URL: &str = "schema.registry.url";
 #[command(next_help_heading = "Connection")]
 pub(crate) struct RegistryArguments {
     /// The schema registry [default: schema.registry.url of --command-config or --profile, then
-    /// $HANZO_STREAM_REGISTRY, then http://localhost:8081]
+    /// $HANZO_STREAM_REGISTRY, then the cluster's own, or http://localhost:8081 if no cluster is named]
     #[arg(long, value_name = "URL", value_hint = clap::ValueHint::Url)]
     pub(crate) registry: Option<String>,
 
-    /// Read credentials and TLS settings from a Kafka client properties file
-    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
-    pub(crate) command_config: Option<PathBuf>,
-
-    /// Named client properties: NAME.properties in ~/.config/hanzo-stream [default: $HANZO_STREAM_PROFILE]
-    #[arg(long, value_name = "NAME", conflicts_with = "command_config")]
-    pub(crate) profile: Option<String>,
-
-    /// Timeout for the command [default: 10s]
-    #[arg(long, value_name = "TIME", value_parser = time::parse_duration)]
-    pub(crate) timeout: Option<Duration>,
-
-    /// Output format
-    #[arg(long, value_enum, default_value_t = Format::Table)]
-    pub(crate) output: Format,
+    #[command(flatten)]
+    pub(crate) connection: ConnectionArguments,
 }
 
 impl RegistryArguments {
-    /// The registry; it is connected to when it is first asked.
-    pub(crate) fn registry(&self) -> Result<Registry, CliError> {
-        let registry = self.silent_registry()?;
+    /// The registry that is named, else that of the cluster that is named, else the default one.
+    pub(crate) async fn registry(&self) -> Result<Registry, CliError> {
+        let registry = self.silent_registry().await?;
         for warning in registry.warnings() {
             eprintln!("hanzo-stream: warning: {warning}");
         }
@@ -55,15 +42,23 @@ impl RegistryArguments {
     }
 
     /// As [`RegistryArguments::registry`], without a word about what is unsafe.
-    pub(crate) fn silent_registry(&self) -> Result<Registry, CliError> {
-        let file = profile::properties_file(self.command_config.as_deref(), self.profile.as_deref())?;
-        registry(self.registry.as_deref(), file.as_deref(), self.timeout)
+    pub(crate) async fn silent_registry(&self) -> Result<Registry, CliError> {
+        let (named, connection) = (self.registry.as_deref(), &self.connection);
+        if is_named(named, connection)? || !connection.names_cluster()? {
+            return of_connection(named, connection);
+        }
+        Box::pin(find_own_registry(&connection.silent_client()?, connection)).await
     }
 
     /// Whether scripts read the output.
     pub(crate) fn is_json(&self) -> bool {
-        self.output == Format::Json
+        self.connection.is_json()
     }
+}
+
+/// Names the registry that a command changes. On standard error, because scripts parse the output.
+pub(crate) fn print_address(registry: &Registry) {
+    eprintln!("schema registry: {}", registry.address());
 }
 
 /// The registry that an option names, or a file of client properties, or the environment.

@@ -16,6 +16,14 @@ const LISTENER_KEY: &str = "hanzo.registry.listener";
 /// Brokers whose registries are tried: behind a firewall each attempt lasts until the timeout.
 const BROKERS_MAX: usize = 3;
 
+enum Discovered {
+    Own(Box<Registry>),
+    /// The user may not read the brokers' configuration.
+    Denied,
+    /// No broker reports a registry.
+    Nothing,
+}
+
 /// The registry that the user names, else the cluster's own, else the default one. With `needs_own`, another cluster's is refused.
 pub(crate) async fn find(
     client: &Client,
@@ -28,8 +36,15 @@ pub(crate) async fn find(
         return Ok(configured);
     }
     let cluster = client.describe_cluster().await.tried(|| "finding the cluster's schema registry".to_owned())?;
-    if !is_named && let Some(own) = discover(client, &cluster, connection).await? {
-        return Ok(own);
+    if !is_named {
+        match discover(client, &cluster, connection).await? {
+            Discovered::Own(own) => return Ok(*own),
+            Discovered::Denied => eprintln!(
+                "hanzo-stream: warning: finding the cluster's schema registry needs DescribeConfigs on the cluster; \
+                 using the default address, --registry URL names another"
+            ),
+            Discovered::Nothing => {}
+        }
     }
     if needs_own && let Some(id) = cluster_id(&configured).await?.filter(|id| *id != cluster.cluster_id) {
         return Err(foreign(&configured, Some(id), &cluster));
@@ -37,26 +52,31 @@ pub(crate) async fn find(
     Ok(configured)
 }
 
-/// None if no broker reports a registry.
+/// The cluster's own registry, and never the default one.
+pub(crate) async fn find_own(client: &Client, connection: &ConnectionArguments) -> Result<Registry, CliError> {
+    let tried = || "finding the cluster's schema registry".to_owned();
+    let reason = match discover(client, &client.describe_cluster().await.tried(tried)?, connection).await? {
+        Discovered::Own(own) => return Ok(*own),
+        Discovered::Denied => "that needs DescribeConfigs on the cluster",
+        Discovered::Nothing => "its brokers have none",
+    };
+    let advice = "name one with --registry URL, or with schema.registry.url in the client properties";
+    Err(CliError::refused(tried(), format!("{reason}; {advice}")))
+}
+
 async fn discover(
     client: &Client,
     cluster: &DescribedCluster,
     connection: &ConnectionArguments,
-) -> Result<Option<Registry>, CliError> {
+) -> Result<Discovered, CliError> {
     let (mut tried, mut attempts, mut first_error) = (Vec::new(), 0, None);
     for broker in &cluster.brokers {
         let listener = match client.describe_configs(&ConfigResource::broker(broker.id), false).await {
             Ok(entries) => match entries.into_iter().find(|entry| entry.name == LISTENER_KEY) {
                 Some(entry) => entry.value.unwrap_or_default(),
-                None => return Ok(None),
+                None => return Ok(Discovered::Nothing),
             },
-            Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
-                eprintln!(
-                    "hanzo-stream: warning: finding the cluster's schema registry needs DescribeConfigs on the cluster; \
-                     using the default address, --registry URL names another"
-                );
-                return Ok(None);
-            }
+            Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => return Ok(Discovered::Denied),
             Err(error) => {
                 let tried = format!("finding the schema registry of broker {}", broker.id);
                 first_error.get_or_insert(CliError::Cluster { tried, error: Box::new(error) });
@@ -69,7 +89,7 @@ async fn discover(
             }
             let candidate = registry::of_connection(Some(&url), connection)?;
             let error = match cluster_id(&candidate).await {
-                Ok(Some(id)) if id == cluster.cluster_id => return Ok(Some(candidate)),
+                Ok(Some(id)) if id == cluster.cluster_id => return Ok(Discovered::Own(Box::new(candidate))),
                 Ok(id) => foreign(&candidate, id, cluster),
                 Err(error) => error,
             };
@@ -81,7 +101,7 @@ async fn discover(
             break;
         }
     }
-    first_error.map_or(Ok(None), Err)
+    first_error.map_or(Ok(Discovered::Nothing), Err)
 }
 
 /// Where a listener may be reached: at the broker's advertised host, or at its own. A wildcard may be port-forwarded to this machine.

@@ -30,7 +30,7 @@ pub struct CheckArguments {
 }
 
 pub(crate) async fn run(arguments: CheckArguments) -> Result<(), CliError> {
-    let registry = arguments.registry.registry()?;
+    let registry = arguments.registry.registry().await?;
     let schema = arguments.schema.read()?;
     let subject = &arguments.subject;
     let tried = || format!("checking {} for '{subject}'", arguments.schema.name());

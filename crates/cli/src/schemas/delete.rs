@@ -7,10 +7,10 @@ use serde_json::json;
 use stream_client::VersionChoice;
 
 use crate::completions;
-use crate::confirm::confirm;
+use crate::confirm::{can_ask, confirm};
 use crate::error::{CliError, Tried};
 use crate::output::{list, print, print_json};
-use crate::registry::RegistryArguments;
+use crate::registry::{RegistryArguments, print_address};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -38,7 +38,7 @@ pub struct DeleteArguments {
 }
 
 pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
-    let registry = arguments.registry.registry()?;
+    let registry = arguments.registry.registry().await?;
     let (subject, permanent) = (&arguments.subject, arguments.permanent);
     let what = match arguments.version {
         None => format!("subject '{subject}' with every version"),
@@ -46,10 +46,15 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
         Some(VersionChoice::Number(number)) => format!("version {number} of '{subject}'"),
     };
     let for_good = if permanent { " permanently" } else { "" };
-    if !arguments.yes {
+    let prompts = !arguments.yes && can_ask();
+    if prompts {
+        print_address(&registry);
         confirm(&format!("delete {what}{for_good}"))?;
     }
     let deleted = registry.delete(subject, arguments.version, permanent).await.tried(|| format!("deleting {what}"))?;
+    if !prompts {
+        print_address(&registry);
+    }
     if arguments.registry.is_json() {
         return print_json(&json!({"subject": subject, "versions": deleted, "permanent": permanent}));
     }

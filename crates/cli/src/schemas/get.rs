@@ -38,7 +38,7 @@ pub struct GetArguments {
 }
 
 pub(crate) async fn run(arguments: GetArguments) -> Result<(), CliError> {
-    let registry = arguments.registry.registry()?;
+    let registry = arguments.registry.registry().await?;
     let answer = match (arguments.id, &arguments.subject) {
         (None, Some(subject)) => {
             let found = registry.version(subject, arguments.version).await;

@@ -40,7 +40,7 @@ struct Listed {
 }
 
 pub(crate) async fn run(arguments: ListArguments) -> Result<(), CliError> {
-    let registry = arguments.registry.registry()?;
+    let registry = arguments.registry.registry().await?;
     let tried = || "listing schemas".to_owned();
     let live = registry.versions(false).await.tried(tried)?;
     let all = if arguments.deleted { registry.versions(true).await.tried(tried)? } else { Vec::new() };

@@ -10,7 +10,7 @@ use super::file::SchemaArguments;
 use crate::completions;
 use crate::error::{CliError, Tried};
 use crate::output::{print, print_json};
-use crate::registry::RegistryArguments;
+use crate::registry::{RegistryArguments, print_address};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -38,7 +38,7 @@ pub struct RegisterArguments {
 }
 
 pub(crate) async fn run(arguments: RegisterArguments) -> Result<(), CliError> {
-    let registry = arguments.registry.registry()?;
+    let registry = arguments.registry.registry().await?;
     let schema = arguments.schema.read()?;
     let (subject, normalize) = (&arguments.subject, arguments.schema.normalize);
     if arguments.lenient {
@@ -66,6 +66,7 @@ pub(crate) async fn run(arguments: RegisterArguments) -> Result<(), CliError> {
             (id, stored.map(|stored| stored.version))
         }
     };
+    print_address(&registry);
     if arguments.registry.is_json() {
         return print_json(&json!({"subject": subject, "version": version, "id": id, "registered": known.is_none()}));
     }
