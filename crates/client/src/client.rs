@@ -91,7 +91,7 @@ impl Client {
 
     /// The name that it logs in with; none if it shows who it is in another way, or not at all.
     pub fn username(&self) -> Option<String> {
-        self.config().security.sasl.as_ref()?.username()
+        self.config().security.username()
     }
 
     /// Its configuration.

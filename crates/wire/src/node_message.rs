@@ -141,4 +141,8 @@ kinds! {
     90 RejectedBatch: Broker, ClusterAction, Exempt;
     /// The open transactions that hold offsets of a group. The request has the group's id.
     91 PendingOffsets: Broker, DescribeGroup, Apply;
+    /// The names of the users whose passwords are in a broker's configuration.
+    100 DeclaredUsers: Broker, DescribeCluster, Apply;
+    /// Which stored SCRAM credentials equal the passwords in a broker's configuration.
+    101 RedundantCredentials: Any, ClusterAction, Exempt;
 }

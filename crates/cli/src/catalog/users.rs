@@ -1,4 +1,6 @@
 //! Users of `credentials` with a password: they log in by SCRAM. What a cluster keeps of a password tells nobody whether it is the same.
+//!
+//! A user that the brokers declare gets no credential, because that would override later changes of its password.
 
 use std::num::NonZeroU32;
 
@@ -41,7 +43,18 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
         })
     };
     let own_user = context.client.username();
-    Ok(differences(&context.catalog.credentials, &found, context.wishes.set_passwords, own_user.as_deref(), password))
+    let on_brokers =
+        context.client.declared_users().await.tried(|| "reading the brokers' declared users".to_owned())?;
+    let (mut credentials, mut skipped) = (context.catalog.credentials.clone(), Vec::new());
+    for credential in credentials.iter_mut().filter(|credential| on_brokers.contains(&credential.username)) {
+        skipped.extend(credential.password.take().map(|_| credential.username.clone()));
+    }
+    let mut comparison = differences(&credentials, &found, context.wishes.set_passwords, own_user.as_deref(), password);
+    if !skipped.is_empty() {
+        let users = skipped.join(", ");
+        comparison.notes.push(format!("no password is stored for users that the brokers declare themselves: {users}"));
+    }
+    Ok(comparison)
 }
 
 fn differences(

@@ -50,6 +50,11 @@ pub struct Security {
 }
 
 impl Security {
+    /// The user that it authenticates as, with PLAIN or SCRAM.
+    pub fn username(&self) -> Option<String> {
+        self.sasl.as_ref()?.username()
+    }
+
     /// Reads `security.protocol`, `ssl.*` and `sasl.*`, and the stores they name. Other keys are not looked at.
     ///
     /// # Errors

@@ -30,6 +30,9 @@ pub struct AlterUserScramCredentials {
     /// The client listeners of the node that received the request, if none of them authenticates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anonymous_listeners: Option<Vec<String>>,
+    /// If set, only credentials with these salts are deleted: not one that has been replaced since the sender read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_salts: Option<Vec<Bytes>>,
 }
 
 /// A credential that is to be there. Its keys are not shown.
@@ -75,7 +78,7 @@ impl Controller {
         let mut altered = HashSet::new();
         let deletions = command.deletions.iter().map(|(user, mechanism)| {
             let record = self
-                .check_deletion(user, *mechanism)
+                .check_deletion(user, *mechanism, command.expected_salts.as_deref())
                 .map(|()| RemoveUserScramCredentialRecord { name: Str::from(user), mechanism: *mechanism }.into());
             (user.as_str(), *mechanism, record)
         });
@@ -110,9 +113,10 @@ impl Controller {
         Decision { records, reply: AlterUserScramCredentialsReply { users } }
     }
 
-    fn check_deletion(&self, user: &str, mechanism: i8) -> Result<(), ApiError> {
+    fn check_deletion(&self, user: &str, mechanism: i8, salts: Option<&[Bytes]>) -> Result<(), ApiError> {
         check_user_and_mechanism(user, mechanism)?;
-        if self.image.security().scram.contains_key(&(user.to_owned(), mechanism)) {
+        let stored = self.image.security().scram.get(&(user.to_owned(), mechanism));
+        if stored.is_some_and(|stored| salts.is_none_or(|salts| salts.contains(&stored.salt))) {
             return Ok(());
         }
         let message = "Attempt to delete a user credential that does not exist";
@@ -178,7 +182,8 @@ mod tests {
     fn alter(image: &mut MetadataImage, deletions: &[(&str, i8)], upsertions: Vec<ScramUpsertion>) -> Vec<String> {
         let config = Arc::new(StaticConfig::new(NodeId(1), BTreeMap::new()));
         let deletions = deletions.iter().map(|(user, mechanism)| ((*user).to_owned(), *mechanism)).collect();
-        let command = AlterUserScramCredentials { deletions, upsertions, anonymous_listeners: None };
+        let command =
+            AlterUserScramCredentials { deletions, upsertions, anonymous_listeners: None, expected_salts: None };
         let decision = Controller::new(Arc::new(image.clone()), config).alter_user_scram_credentials(&command);
         image.replay_all(&decision.records).unwrap();
         let text = |(user, outcome): &(String, Result<(), ApiError>)| match outcome {

@@ -39,6 +39,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let command = AlterUserScramCredentials {
         deletions: body.deletions.iter().map(|deletion| (deletion.name.to_string(), deletion.mechanism)).collect(),
         upsertions: body.upsertions.into_iter().map(upsertion).collect(),
+        expected_salts: None,
         anonymous_listeners: (!broker.config.authenticates_clients())
             .then(|| broker.config.listeners.iter().map(|listener| listener.name.clone()).collect()),
     };

@@ -5,6 +5,7 @@ mod backup;
 mod capture;
 mod clock;
 pub(crate) mod coordinators;
+mod credentials;
 mod damage;
 pub(crate) mod duplicate_broker;
 mod feature_level;
@@ -50,6 +51,7 @@ const SOURCES: &[Source] = &[
     open_transactions::findings,
     archive::findings,
     capture::findings,
+    credentials::findings,
     feature_level::findings,
 ];
 

@@ -17,6 +17,7 @@ mod owned_store;
 mod patience;
 mod publish;
 mod reassigned;
+mod redundant_credentials;
 mod register;
 mod relocate;
 mod remote_ranges;

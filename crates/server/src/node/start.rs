@@ -25,7 +25,7 @@ use tokio::task::JoinHandle;
 use super::patience::Patience;
 use super::publish::Publisher;
 use super::stop::{self, StopSignals};
-use super::{expired_tokens, founding, others, owned_store, register};
+use super::{expired_tokens, founding, others, owned_store, redundant_credentials, register};
 use crate::adopt::{AdoptError, adopt_at_start};
 use crate::audit::{self, AuditTrail};
 use crate::authorization::Authorization;
@@ -449,6 +449,7 @@ async fn start_writing(broker: &Arc<Broker>) -> Result<(), StartError> {
     audit::start(&broker.context, &broker.audit);
     broker.schemas.start();
     expired_tokens::start(broker);
+    redundant_credentials::start(broker);
     broker.store.start(broker.replication.remote_starts());
     Ok(())
 }

@@ -21,7 +21,7 @@ pub fn check_password(user: &str, password: &[u8], users: &dyn Users, salt_key: 
     let mut has_stronger = false;
     for &mechanism in ScramMechanism::ALL.iter().rev() {
         let (stored, decoy) = (users.scram(mechanism, user), decoy(mechanism, user, users, salt_key));
-        let is_match = fits(mechanism, stored.as_ref().unwrap_or(&decoy), password);
+        let is_match = is_credential_of(mechanism, stored.as_ref().unwrap_or(&decoy), password);
         // Only the user's strongest credential counts.
         if is_match && stored.is_some() && !has_stronger && !password.is_empty() {
             return Ok(login);
@@ -31,7 +31,8 @@ pub fn check_password(user: &str, password: &[u8], users: &dyn Users, salt_key: 
     Err(Refusal::credentials(user, "wrong password, or no such user"))
 }
 
-fn fits(mechanism: ScramMechanism, credential: &ScramCredential, password: &[u8]) -> bool {
+/// Whether the credential was derived from this password. Takes milliseconds.
+pub fn is_credential_of(mechanism: ScramMechanism, credential: &ScramCredential, password: &[u8]) -> bool {
     let Some(iterations) = NonZeroU32::new(credential.iterations.min(ITERATIONS_MAX)) else { return false };
     let salted = mechanism.salted_password(password, &credential.salt, iterations);
     let stored_key = mechanism.stored_key(mechanism.client_key(&salted).as_bytes());

@@ -24,6 +24,7 @@ use super::in_process;
 use super::request::Request;
 use crate::audit;
 use crate::broker::Broker;
+use crate::credentials::RedundantCredentialsRequest;
 use crate::health::{duplicate_broker, known_nodes};
 use crate::internal_topics::{self, AppendRequest};
 use crate::lag::BacklogsRequest;
@@ -119,6 +120,10 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::DuplicateBroker => {
             ready(decode(content).map(|probe| duplicate_broker::serve(&broker, sender, &probe).encode()))
         }
+        MessageKind::DeclaredUsers => ready(Ok(broker.credentials.declared_users().encode())),
+        MessageKind::RedundantCredentials => serve_blocking(request, content, move |_: RedundantCredentialsRequest| {
+            Ok(broker.credentials.overrides(&broker.image()).redundant)
+        }),
         MessageKind::ArchiveGroup => serve(request, content, |offsets: ArchiveGroupRequest| async move {
             broker.store.serve_archive_group(&offsets).await
         }),

@@ -4,10 +4,14 @@
 //! SCRAM takes a declared user's password where the metadata has no credential of that user: its salt is made as those of
 //! users that do not exist are.
 
+mod overrides;
+
 use std::collections::{BTreeMap, HashMap};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+use stream_codec::stored::metadata::UserScramCredentialRecord;
 use stream_metadata::MetadataImage;
 use stream_security::Secret;
 use stream_security::sasl::scram::{ITERATIONS_MIN, ScramCredential, ScramMechanism};
@@ -20,12 +24,16 @@ use crate::config::{ListenerSasl, ServerConfig};
 use crate::delegation_tokens::DelegationTokens;
 use crate::stopping::Stopping;
 
+pub(crate) use overrides::{RedundantCredentialsRequest, StoredCredential};
+
 /// What the broker knows of its users.
 #[derive(Debug)]
 pub(crate) struct Credentials {
     declared: BTreeMap<String, Secret>,
     /// What SCRAM needs of declared users, for the mechanisms that are enabled.
     derived: HashMap<(ScramMechanism, String), ScramCredential>,
+    /// The stored credential that was last compared with each declared password, and whether they are equal.
+    compared: Mutex<HashMap<(ScramMechanism, String), (ScramCredential, bool)>>,
     salt_key: Secret,
     bearer_keys: BearerKeys,
     tokens: Arc<DelegationTokens>,
@@ -52,6 +60,7 @@ impl Credentials {
         Credentials {
             declared: declared.map(|user| (user.name.clone(), user.password.clone())).collect(),
             derived: derive(config, &salt_key),
+            compared: Mutex::default(),
             salt_key,
             bearer_keys,
             tokens: Arc::clone(tokens),
@@ -66,6 +75,11 @@ impl Credentials {
     /// What the salts of users that do not exist are made from.
     pub(crate) fn salt_key(&self) -> &Secret {
         &self.salt_key
+    }
+
+    /// The users whose passwords are in the configuration, sorted.
+    pub(crate) fn declared_users(&self) -> Vec<String> {
+        self.declared.keys().cloned().collect()
     }
 
     /// The users of a listener.
@@ -92,6 +106,15 @@ fn derive(config: &ServerConfig, salt_key: &Secret) -> HashMap<(ScramMechanism, 
     derived
 }
 
+fn stored(record: &UserScramCredentialRecord) -> ScramCredential {
+    ScramCredential {
+        salt: record.salt.to_vec(),
+        stored_key: Secret::new(record.stored_key.to_vec()),
+        server_key: Secret::new(record.server_key.to_vec()),
+        iterations: u32::try_from(record.iterations).unwrap_or(0),
+    }
+}
+
 impl Users for ListenerUsers<'_> {
     fn password(&self, user: &str) -> Option<Secret> {
         let of_listener = self.listener.mechanism(Mechanism::Plain).and_then(|plain| plain.users.get(user));
@@ -106,12 +129,7 @@ impl Users for ListenerUsers<'_> {
         let Some(record) = self.image.security().scram.get(&(user.to_owned(), mechanism.code())) else {
             return self.credentials.derived.get(&(mechanism, user.to_owned())).cloned();
         };
-        Some(ScramCredential {
-            salt: record.salt.to_vec(),
-            stored_key: Secret::new(record.stored_key.to_vec()),
-            server_key: Secret::new(record.server_key.to_vec()),
-            iterations: u32::try_from(record.iterations).unwrap_or(0),
-        })
+        Some(stored(record))
     }
 
     fn scram_shape(&self, mechanism: ScramMechanism, name: &str) -> ScramShape {

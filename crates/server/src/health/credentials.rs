@@ -1,0 +1,20 @@
+//! Declared users whose password is overridden by a stored SCRAM credential.
+
+use stream_client::Finding;
+use stream_metadata::MetadataImage;
+
+use crate::broker::Broker;
+
+pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
+    let mut users: Vec<String> =
+        broker.credentials.overrides(image).conflicting.into_iter().map(|it| it.user).collect();
+    users.dedup();
+    let finding = |user: String| {
+        let message = format!(
+            "user {user} has a stored SCRAM credential that overrides its declared password with another one; remove it \
+             with 'hanzo-stream users delete {user}'"
+        );
+        Finding::problem("overridden-password", user, message)
+    };
+    users.into_iter().map(finding).collect()
+}
