@@ -5,6 +5,7 @@ import itertools
 import re
 import shutil
 import ssl
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from urllib.parse import quote
@@ -13,7 +14,7 @@ from xml.etree import ElementTree
 from lib.broker import TOOLS
 from lib.ports import free_port
 from lib.process import Process
-from lib.s3_gateway import Gateway, exchange, signed_headers
+from lib.s3_gateway import Error, Gateway, Listings, Request, exchange, signed_headers
 from lib.secrets import STORE_ACCESS_KEY, STORE_ENVIRONMENT, STORE_SECRET_KEY
 
 ACCESS_KEY, SECRET_KEY, ENVIRONMENT = STORE_ACCESS_KEY, STORE_SECRET_KEY, STORE_ENVIRONMENT
@@ -177,6 +178,13 @@ class Bucket(ObjectStore):
     def ignore_if_none_match(self) -> None:
         """Lets every create replace the object."""
         self._gateway.ignores_if_none_match = True
+
+    def refuse(self, rule: Callable[[Request], Error | None]) -> None:
+        """Responds with the error that the rule returns for a request, if any."""
+        self._gateway.refusal = rule
+
+    def truncate_listings(self, listings: Listings) -> None:
+        self._gateway.listings = listings
 
     def fail_after_storing(self, count: int = 1, containing: str = "") -> None:
         """Stores the next PUTs whose path contains the text, and responds with 500."""

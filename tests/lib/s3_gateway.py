@@ -3,23 +3,71 @@
 import hashlib
 import hmac
 import http.client
+import os
+import random
+import re
 import socket
 import ssl
+import struct
 import threading
 import time
+from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from urllib.parse import parse_qsl, quote
+from urllib.parse import parse_qsl, quote, urlencode
 
 from lib.ports import free_port
 from lib.secrets import STORE_ACCESS_KEY, STORE_SECRET_KEY
 
+# The share of all requests that fail at random, for a run by hand (docs/testing.md).
+FAULT_RATE = float(os.environ.get("STORE_FAULT_RATE", "0"))
+# An error is a status and S3's code. The status 0 resets the connection.
+Error = tuple[int, str]
+TRANSIENT_ERRORS = [(500, "InternalError"), (503, "SlowDown"), (0, "")]
 
-def signed_headers(method: str, port: int, target: str) -> dict[str, str]:
+
+@dataclass
+class Request:
+    method: str
+    path: str
+    # The names are in lower case.
+    headers: dict[str, str]
+
+    @property
+    def has_checksum(self) -> bool:
+        return any(name == "content-md5" or name.startswith("x-amz-checksum-") for name in self.headers)
+
+
+@dataclass
+class Listings:
+    """A server whose listings stop after `page` keys without a token."""
+
+    page: int = 1000
+    ignored_parameters: tuple[str, ...] = ()
+    # Each page begins with this key below its prefix, which MinIO could not store.
+    foreign_key: str | None = None
+
+    def target(self, path: str) -> str:
+        path, _, query = path.partition("?")
+        kept = {name: text for name, text in parse_qsl(query) if name not in self.ignored_parameters}
+        return f"{path}?{urlencode(kept | {'max-keys': self.page}, quote_via=quote)}"
+
+    def body(self, content: bytes) -> bytes:
+        text = re.sub(r"<(NextContinuationToken|NextMarker)>.*?</\1>", "", content.decode())
+        if self.foreign_key:
+            key = re.search("<Prefix>(.*?)</Prefix>", text).group(1) + self.foreign_key
+            entry = f"<Contents><Key>{key}</Key><LastModified>2026-01-01T00:00:00Z</LastModified><Size>1</Size></Contents>"
+            text = text.replace("<Contents>", entry + "<Contents>", 1)
+        return text.encode()
+
+
+def signed_headers(method: str, port: int, target: str, more: dict[str, str] | None = None) -> dict[str, str]:
     """Signature Version 4 for a request to a loopback port. `target` is the encoded path and query."""
     path, _, query = target.partition("?")
     now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
     headers = {"host": f"127.0.0.1:{port}", "x-amz-content-sha256": "UNSIGNED-PAYLOAD", "x-amz-date": now}
+    headers = dict(sorted((headers | (more or {})).items()))
     names, scope = ";".join(headers), f"{now[:8]}/us-east-1/s3/aws4_request"
     query = "&".join(f"{name}={quote(text, safe='')}" for name, text in sorted(parse_qsl(query, keep_blank_values=True)))
     canonical = "\n".join([method, path, query, *(f"{name}:{text}" for name, text in headers.items()), "", names, "UNSIGNED-PAYLOAD"])
@@ -52,6 +100,9 @@ class Gateway:
         self.false_failures: list[str] = []
         # The first PUT whose path contains this is stored. It and all later requests hang.
         self.hangs_after: str | None = None
+        # A request for which this returns an error is not passed on. Calls are serialized.
+        self.refusal: Callable[[Request], Error | None] | None = None
+        self.listings: Listings | None = None
         self.lock = threading.Lock()
         self.connections: set[socket.socket] = set()
         self.hung: set[socket.socket] = set()
@@ -61,7 +112,7 @@ class Gateway:
         """Listens, and ends every earlier fault. The connections of hung requests are closed."""
         with self.lock:
             self.hangs, self.ignores_if_none_match, self.false_failures = False, False, []
-            self.hangs_after = hangs_after
+            self.hangs_after, self.refusal, self.listings = hangs_after, None, None
             _disconnect(self.hung)
         if self._server is None:
             self._server = _Server(self)
@@ -83,6 +134,12 @@ class Gateway:
                 self.hangs = True
                 self.hung.add(connection)
             return begins
+
+    def error_for(self, request: Request) -> Error | None:
+        if random.random() < FAULT_RATE:
+            return random.choice(TRANSIENT_ERRORS)
+        with self.lock:
+            return self.refusal(request) if self.refusal else None
 
     def takes_false_failure(self, path: str) -> bool:
         with self.lock:
@@ -137,10 +194,22 @@ class _Handler(BaseHTTPRequestHandler):
             self.rfile.read()
             self.close_connection = True
             return
-        headers = dict(self.headers)
-        if gateway.ignores_if_none_match and "if-none-match" in self.headers:
-            headers = signed_headers(self.command, gateway.upstream_port, self.path)
-        response, content = exchange(gateway.upstream_port, self.command, self.path, headers, body)
+        headers = {name.lower(): text for name, text in self.headers.items()}
+        if error := gateway.error_for(Request(self.command, self.path, headers)):
+            self.refuse(*error)
+            return
+        listings = gateway.listings if "prefix=" in self.path else None
+        target = listings.target(self.path) if listings else self.path
+        # MinIO has no key service here, so it gets no encryption headers.
+        if listings or "x-amz-server-side-encryption" in headers or (gateway.ignores_if_none_match and "if-none-match" in headers):
+            condition = {} if gateway.ignores_if_none_match or "if-none-match" not in headers else {"if-none-match": "*"}
+            checksums = {name: text for name, text in headers.items() if name.startswith("x-amz-checksum-")}
+            headers = signed_headers(self.command, gateway.upstream_port, target, condition | checksums)
+        response, content = exchange(gateway.upstream_port, self.command, target, headers, body)
+        if listings and response.status == 200:
+            content = listings.body(content)
+            self.respond(200, [("content-length", str(len(content)))], content)
+            return
         if self.command == "PUT" and response.status == 200 and gateway.takes_false_failure(self.path):
             self.respond(500, [("content-length", "0")], b"")
             return
@@ -150,6 +219,15 @@ class _Handler(BaseHTTPRequestHandler):
             return
         kept = [(name, text) for name, text in response.getheaders() if name.lower() not in ("connection", "transfer-encoding")]
         self.respond(response.status, kept + ([("content-length", str(len(content)))] if response.chunked else []), content)
+
+    def refuse(self, status: int, code: str) -> None:
+        if status:
+            content = b"" if self.command == "HEAD" else f"<Error><Code>{code}</Code></Error>".encode()
+            self.respond(status, [("content-length", str(len(content)))], content)
+            return
+        self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        self.connection.close()
+        self.close_connection = True
 
     def respond(self, status: int, headers: list[tuple[str, str]], content: bytes) -> None:
         self.send_response_only(status)

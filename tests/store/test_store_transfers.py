@@ -5,9 +5,10 @@ import os
 from confluent_kafka import Consumer, TopicPartition
 
 from lib.archive import ARCHIVED, send, values, wait_for_archived
-from lib.backups import wait_for_backup
+from lib.backups import run, wait_for_backup
 from lib.broker import wait_for
 from lib.health import status
+from lib.s3_gateway import TRANSIENT_ERRORS
 
 TIERING = {
     "remote.log.storage.system.enable": "true",
@@ -30,16 +31,47 @@ def wait_for_problem(node, message: str) -> None:
     wait_for(lambda: any(message in problem["message"] for problem in status(node)["problems"]), 60, lambda: status(node), every=0.2)
 
 
-def test_a_large_segment_is_uploaded_in_parts_and_a_failed_upload_is_aborted(start_node, bucket):
-    node = start_node(bucket.settings() | TIERING)
-    bucket.fail_after_storing(containing="partNumber=2")
+def upload_a_large_segment(node, bucket) -> None:
     topic = node.create_topic("large", config={"remote.storage.enable": "true", "segment.bytes": str(18 * MIB)})
     send(node, topic, [os.urandom(MIB // 2) for _ in range(40)])
     (key,) = wait_for(lambda: remote_segments(bucket), 90, node.brokers[1].log_tail)
     uploaded = bucket.read(key)
     assert len(uploaded) > 16 * MIB and uploaded == local_segments(node, topic)[0].read_bytes()
-    wait_for(lambda: any(method == "DELETE" and "uploadId=" in path for method, path in bucket.requests), 60, "the upload is aborted")
     assert any("partNumber=3" in path for _, path in bucket.requests)
+
+
+def test_a_failed_part_is_retried_in_the_same_upload(start_node, bucket):
+    errors = list(TRANSIENT_ERRORS)
+    bucket.refuse(lambda request: errors.pop() if errors and "partNumber=2" in request.path else None)
+    bucket.fail_after_storing(containing="partNumber=1")
+    upload_a_large_segment(start_node(bucket.settings() | TIERING), bucket)
+    assert not errors and len({path for _, path in bucket.requests if "partNumber=1" in path}) == 1
+
+
+def test_a_bucket_with_object_lock_and_a_policy_that_requires_encryption(start_node, bucket):
+    def rule(request):
+        encryption = [request.headers.get(f"x-amz-server-side-encryption{end}") for end in ("", "-aws-kms-key-id")]
+        if request.method in ("PUT", "POST") and "uploadId=" not in request.path and encryption != ["aws:kms", "alias/audit"]:
+            return 403, "AccessDenied"
+        return (400, "InvalidRequest") if request.method == "PUT" and not request.has_checksum else None
+
+    bucket.refuse(rule)
+    keys = {"hanzo.store.encryption": "aws:kms", "hanzo.store.encryption.kms.key.id": "alias/audit"}
+    node = start_node(bucket.settings() | TIERING | keys)
+    upload_a_large_segment(node, bucket)
+    for setting, problem in [("encryption=AES256", "needs hanzo.store.encryption=aws:kms"), ("url=file:///mnt/store", "needs an s3://")]:
+        assert problem in run(node.brokers[1], "server", "--check", "--set", f"hanzo.store.{setting}", status=2)
+
+
+def test_a_server_that_rejects_checksums(start_node, bucket):
+    bucket.refuse(lambda request: (501, "NotImplemented") if request.has_checksum else None)
+    upload_a_large_segment(start_node(bucket.settings() | TIERING), bucket)
+
+
+def test_an_upload_whose_checksums_are_rejected_is_aborted_and_repeated_without(start_node, bucket):
+    bucket.refuse(lambda request: (400, "InvalidArgument") if request.has_checksum and "partNumber" in request.path else None)
+    upload_a_large_segment(start_node(bucket.settings() | TIERING), bucket)
+    wait_for(lambda: any(method == "DELETE" and "uploadId=" in path for method, path in bucket.requests), 60, "the upload is aborted")
 
 
 def test_an_empty_mount_point_does_not_replace_the_store(start_node, directory):

@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use stream_codec::stored::metadata::{PartitionRecord, ProducerIdsRecord};
 use stream_types::{
-    LeaderEpoch, ManifestId, NodeId, Offset, PartitionIndex, TieredRange, TopicPartition, Uuid, WallMillis,
+    ArchiveProgress, LeaderEpoch, ManifestId, NodeId, Offset, PartitionIndex, TieredRange, TopicPartition, Uuid,
+    WallMillis,
 };
 
 use crate::config_def::StaticConfig;
 use crate::controller::{Controller, UnregisterBroker};
 use crate::error::MetadataError;
-use crate::image::{MetadataImage, manifest_record};
+use crate::image::{MetadataImage, archive_record, manifest_record};
 use crate::record::MetadataRecord;
 
 /// By how much leader and partition epochs are raised.
@@ -127,6 +128,20 @@ pub fn without_remote_segments(
     let mut image = image.clone();
     image.replay(&manifest_record(topic_id, index, &empty))?;
     Ok(image)
+}
+
+/// Lets the archive of a partition continue at `offset`, after objects that were written since the backup. The restored log may not
+/// give the same objects again: a transaction that they hold as committed is aborted in it.
+///
+/// # Errors
+/// When there is no such partition.
+pub fn advance_archive(
+    image: &mut MetadataImage,
+    topic_id: Uuid,
+    index: PartitionIndex,
+    offset: Offset,
+) -> Result<(), MetadataError> {
+    image.replay(&archive_record(topic_id, index, ArchiveProgress { offset, claimed_day: None }))
 }
 
 /// The partitions of which no remaining replica is known to have every committed record.

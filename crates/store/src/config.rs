@@ -18,6 +18,17 @@ pub struct StoreConfig {
     pub credentials: Credentials,
     /// `hanzo.store.request.timeout.ms`
     pub request_timeout: Duration,
+    /// None leaves it to the bucket's default.
+    pub encryption: Option<Encryption>,
+}
+
+/// The server-side encryption that each write requests.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Encryption {
+    /// `hanzo.store.encryption`, as in the header `x-amz-server-side-encryption`.
+    pub algorithm: String,
+    /// `hanzo.store.encryption.kms.key.id`
+    pub kms_key_id: Option<String>,
 }
 
 impl StoreConfig {
@@ -29,6 +40,7 @@ impl StoreConfig {
             region: String::new(),
             credentials: Credentials::None,
             request_timeout: Duration::from_secs(30),
+            encryption: None,
         }
     }
 }

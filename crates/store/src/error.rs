@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// The longest text that is taken from a library's error (characters).
 const REASON_CHARACTERS_MAX: usize = 200;
-const STATUS_PREFIX: &str = "status code: ";
+pub(crate) const STATUS_PREFIX: &str = "status code: ";
 
 /// A failed operation. The first three variants concern one object or task, the others the whole store.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -133,6 +133,25 @@ impl StoreError {
         }
     }
 
+    /// Whether the same request may succeed a moment later.
+    pub(crate) fn is_transient(&self) -> bool {
+        match self {
+            StoreError::Timeout { .. } => true,
+            StoreError::Unavailable { reason, .. } => {
+                let begins = |texts: &[&str]| texts.iter().any(|text| reason.starts_with(text));
+                !begins(&["HTTP 3", "HTTP 4", "HTTP 501"])
+                    || begins(&["HTTP 400 RequestTimeout", "HTTP 408", "HTTP 409", "HTTP 429"])
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether the server objects to the form of the request, as it does to a missing or an unknown header.
+    pub(crate) fn is_bad_request(&self) -> bool {
+        let StoreError::Unavailable { reason, .. } = self else { return false };
+        (reason.starts_with("HTTP 400") || reason.starts_with("HTTP 501")) && !self.is_transient()
+    }
+
     /// The store's URL, if the error concerns the whole store.
     pub(crate) fn url(&self) -> Option<&str> {
         match self {
@@ -178,6 +197,9 @@ impl StoreError {
             (_, Some("NoSuchBucket")) => StoreError::NoBucket { url },
             (_, Some("AuthorizationHeaderMalformed")) => {
                 StoreError::Unavailable { url, reason: format!("{reason}; check hanzo.store.region") }
+            }
+            (Some(key), Some("InvalidObjectState")) => {
+                StoreError::damaged(key, "it is in a storage class that cannot be read, such as Glacier")
             }
             _ if is_denied => StoreError::Denied { url, reason },
             (Some(key), _) if is_not_found => StoreError::NotFound { key: key.to_owned() },

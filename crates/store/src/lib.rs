@@ -5,8 +5,11 @@ pub mod backup;
 pub mod read;
 pub mod tier;
 
+mod client;
 mod config;
 mod error;
+mod list;
+mod multipart;
 mod owner;
 mod permissions;
 mod retry;
@@ -18,7 +21,7 @@ mod store;
 mod tests;
 mod upload;
 
-pub use config::{Credentials, StoreConfig, StoreUrl, check_endpoint};
+pub use config::{Credentials, Encryption, StoreConfig, StoreUrl, check_endpoint};
 pub use error::StoreError;
 pub use owner::{Claim, Owner};
 pub use retry::backoff;

@@ -1,20 +1,57 @@
-//! The endless retry around single attempts.
+//! Retries: endless ones around the steps of a task, and a few around one request.
 
 use std::time::Duration;
 
 use crate::error::StoreError;
+use crate::root::Root;
 use crate::status::Task;
 use crate::store::Store;
 
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// Attempts of one request. The pauses between them add up to 11 seconds.
+const ATTEMPTS_MAX: u32 = 8;
+/// How many of them may time out.
+const TIMEOUTS_MAX: u32 = 3;
 
 /// The pause after so many consecutive failures.
 pub fn backoff(failures: u32) -> Duration {
     BACKOFF_MIN.saturating_mul(2u32.saturating_pow(failures.saturating_sub(1))).min(BACKOFF_MAX)
 }
 
+impl Root {
+    /// Repeats a request to a bucket while it fails with a transient error, a few times.
+    pub(crate) async fn retry_transient<T, F: Future<Output = Result<T, StoreError>>>(
+        &self,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, StoreError> {
+        let (mut failures, mut timeouts) = (0, 0);
+        loop {
+            let error = match attempt().await {
+                Err(error) if error.is_transient() && !self.is_directory() => error,
+                result => return result,
+            };
+            failures += 1;
+            timeouts += u32::from(matches!(error, StoreError::Timeout { .. }));
+            if failures == ATTEMPTS_MAX || timeouts == TIMEOUTS_MAX {
+                return Err(error);
+            }
+            tracing::debug!("retrying a request: {error}");
+            tokio::time::sleep(backoff(failures)).await;
+        }
+    }
+}
+
 impl Store {
+    /// Makes one request, with retries if the store was opened with them.
+    pub(crate) async fn request<T, F: Future<Output = Result<T, StoreError>>>(
+        &self,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, StoreError> {
+        let attempt = || Box::pin(attempt());
+        if self.shared.has_retries { self.root.retry_transient(attempt).await } else { attempt().await }
+    }
+
     /// Repeats an attempt until it succeeds, whatever the error, and reports each outcome.
     pub async fn retry<T, F: Future<Output = Result<T, StoreError>>>(
         &self,

@@ -1,37 +1,20 @@
-//! One bucket or directory: the library's client, configured against its unsafe defaults, and the deadline of a request.
+//! One bucket or directory: its client, and the deadline of a request.
 
 use std::fmt;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-use object_store::local::LocalFileSystem;
-use object_store::{ClientOptions, ObjectStore, RetryConfig};
-
-use crate::config::{Credentials, StoreConfig, StoreUrl};
+use crate::client::Client;
+use crate::config::{StoreConfig, StoreUrl};
 use crate::error::StoreError;
 use crate::owner::OWNER_KEY;
 use crate::runtime::Scoped;
 use crate::store::PART_BYTES;
 
-/// Below the 20 seconds after which S3 closes an idle connection.
-const IDLE_CONNECTION_MAX: Duration = Duration::from_secs(15);
-/// The variables that `hanzo.store.credentials=platform` reads. `AmazonS3Builder::from_env` would also take the endpoint,
-/// and options such as disabling conditional writes.
-const PLATFORM_VARIABLES: [(&str, AmazonS3ConfigKey); 6] = [
-    ("AWS_WEB_IDENTITY_TOKEN_FILE", AmazonS3ConfigKey::WebIdentityTokenFile),
-    ("AWS_ROLE_ARN", AmazonS3ConfigKey::RoleArn),
-    ("AWS_ROLE_SESSION_NAME", AmazonS3ConfigKey::RoleSessionName),
-    ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", AmazonS3ConfigKey::ContainerCredentialsRelativeUri),
-    ("AWS_CONTAINER_CREDENTIALS_FULL_URI", AmazonS3ConfigKey::ContainerCredentialsFullUri),
-    ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", AmazonS3ConfigKey::ContainerAuthorizationTokenFile),
-];
-
 pub(crate) struct Root {
     pub(crate) config: StoreConfig,
-    client: OnceLock<Arc<dyn ObjectStore>>,
+    client: OnceLock<Client>,
     /// Whether the create-if-absent check has passed.
     pub(crate) honours_create: AtomicBool,
     /// An object that was seen here and is never deleted. A directory without it is an empty mount point, or was created
@@ -58,15 +41,15 @@ impl Root {
     }
 
     /// Builds the client on first use, which reads the CA certificates or resolves the directory.
-    pub(crate) async fn client(&self) -> Result<Arc<dyn ObjectStore>, StoreError> {
+    pub(crate) async fn client(&self) -> Result<Client, StoreError> {
         if let Some(client) = self.client.get() {
-            return Ok(Arc::clone(client));
+            return Ok(client.clone());
         }
         self.check_directory().await?;
         let config = self.config.clone();
-        let client = self.wait(0, Scoped::spawn_blocking(async move { build(&config) })).await?;
+        let client = self.wait(0, Scoped::spawn_blocking(async move { Client::new(&config) })).await?;
         let client = client.map_err(|error| self.classify(&error, None))?;
-        Ok(Arc::clone(self.client.get_or_init(|| client)))
+        Ok(self.client.get_or_init(|| client).clone())
     }
 
     /// Runs a request that transfers `bytes` on the store's runtime. The outer error is the deadline's.
@@ -115,51 +98,4 @@ fn check_directory(path: &Path, marker: Option<&str>, url: String) -> Result<(),
         Ok(false) => Err(StoreError::NoDirectory { url }),
         Err(error) => Err(StoreError::Unavailable { url, reason: error.to_string() }),
     }
-}
-
-fn build(config: &StoreConfig) -> object_store::Result<Arc<dyn ObjectStore>> {
-    let bucket = match &config.url {
-        StoreUrl::Directory(path) => {
-            // The cleanup removes a directory with its last object.
-            return Ok(Arc::new(LocalFileSystem::new_with_prefix(path)?.with_fsync(true).with_automatic_cleanup(true)));
-        }
-        StoreUrl::S3 { bucket, .. } => bucket,
-    };
-    // An error means that it is installed already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let is_plain = config.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
-    let options = ClientOptions::new()
-        .with_allow_http(is_plain)
-        .with_no_system_certificates(is_plain && config.credentials != Credentials::Platform)
-        .with_timeout_disabled()
-        .with_pool_idle_timeout(IDLE_CONNECTION_MAX);
-    let mut builder = AmazonS3Builder::new()
-        .with_bucket_name(bucket)
-        .with_region(&config.region)
-        .with_client_options(options)
-        .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
-        .with_disable_bulk_delete(true);
-    if let Some(endpoint) = &config.endpoint {
-        builder = builder.with_endpoint(endpoint);
-    }
-    match &config.credentials {
-        // Without keys the library would contact the instance metadata service.
-        Credentials::None => {
-            return Err(object_store::Error::Generic { store: "S3", source: "there are no credentials".into() });
-        }
-        Credentials::Keys { access_key_id, secret_access_key, session_token } => {
-            builder = builder.with_access_key_id(access_key_id).with_secret_access_key(secret_access_key);
-            if let Some(token) = session_token {
-                builder = builder.with_token(token);
-            }
-        }
-        Credentials::Platform => {
-            for (name, key) in PLATFORM_VARIABLES {
-                if let Ok(value) = std::env::var(name) {
-                    builder = builder.with_config(key, value);
-                }
-            }
-        }
-    }
-    Ok(Arc::new(builder.build()?))
 }

@@ -1,15 +1,16 @@
-//! Operations on objects. Each is one attempt with a deadline; a write that failed may still have taken effect.
+//! Operations on objects. Each attempt has a deadline; a write that failed may still have taken effect.
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use futures_util::StreamExt;
 use object_store::path::Path;
-use object_store::{GetOptions, ObjectMeta, ObjectStoreExt, PutMode, PutPayload};
+use object_store::{GetOptions, ObjectStore, ObjectStoreExt, PutMode, PutPayload};
 use stream_types::WallMillis;
 use tokio::task::JoinHandle;
 
+use crate::client::Client;
 use crate::config::{StoreConfig, StoreUrl, join};
 use crate::error::StoreError;
 use crate::owner::Ownership;
@@ -21,10 +22,6 @@ use crate::status::Status;
 pub const PART_BYTES: usize = 8 << 20;
 /// The most that one read returns.
 pub const OBJECT_BYTES_MAX: u64 = 256 << 20;
-/// The most objects in one listing.
-const LISTED_MAX: usize = 4_000_000;
-/// Objects of a listing that share one deadline: S3's page size.
-const LIST_PAGE: usize = 1000;
 
 /// A handle to the objects below one URL. Its methods may be awaited on any runtime.
 #[derive(Debug, Clone)]
@@ -33,7 +30,7 @@ pub struct Store {
     pub(crate) root: Arc<Root>,
     url: Arc<StoreUrl>,
     /// What comes before a key in the library's paths.
-    prefix: Arc<str>,
+    pub(crate) prefix: Arc<str>,
 }
 
 /// What all handles of a process share.
@@ -43,6 +40,7 @@ pub(crate) struct Shared {
     pub(crate) main: Arc<Root>,
     pub(crate) ownership: Ownership,
     pub(crate) status: Status,
+    pub(crate) has_retries: bool,
 }
 
 /// The outcome of [`Store::create`].
@@ -66,10 +64,20 @@ pub struct ObjectInfo {
 }
 
 impl Store {
-    /// Does no I/O and starts no thread.
+    /// A store that retries each request after transient errors, for some seconds. Does no I/O and starts no thread.
     pub fn open(config: StoreConfig) -> Store {
+        Store::with_main(config, true)
+    }
+
+    /// As [`Store::open`], for a broker: its tasks count and report each failure, and retry by themselves.
+    pub fn without_retries(config: StoreConfig) -> Store {
+        Store::with_main(config, false)
+    }
+
+    fn with_main(config: StoreConfig, has_retries: bool) -> Store {
         let main = Root::new(config);
-        let shared = Shared { main: Arc::clone(&main), ownership: Ownership::default(), status: Status::default() };
+        let shared =
+            Shared { main: Arc::clone(&main), ownership: Ownership::default(), status: Status::default(), has_retries };
         Store::new(Arc::new(shared), main, "")
     }
 
@@ -130,7 +138,7 @@ impl Store {
 
     /// Reads a whole object of at most [`OBJECT_BYTES_MAX`].
     pub async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
-        self.read(key, None).await
+        self.request(|| self.read(key, None)).await
     }
 
     /// Reads exactly these bytes of an object.
@@ -138,47 +146,34 @@ impl Store {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
-        let bytes = self.read(key, Some(range.clone())).await?;
+        let bytes = self.request(|| self.read(key, Some(range.clone()))).await?;
         if bytes.len() as u64 == range.end - range.start { Ok(bytes) } else { Err(StoreError::too_short(key)) }
     }
 
     /// The size of an object in bytes.
     pub async fn size(&self, key: &str) -> Result<u64, StoreError> {
+        self.request(|| self.size_once(key)).await
+    }
+
+    async fn size_once(&self, key: &str) -> Result<u64, StoreError> {
         let (client, path) = (self.root.client().await?, self.path(key)?);
-        let meta = self.root.run(0, async move { client.head(&path).await }).await?;
+        let meta = self.root.run(0, async move { client.objects().head(&path).await }).await?;
         Ok(self.found(key, meta).await?.size)
     }
 
     /// Deletes an object, if it exists.
     pub async fn delete(&self, key: &str) -> Result<(), StoreError> {
+        self.request(|| self.delete_once(key)).await
+    }
+
+    async fn delete_once(&self, key: &str) -> Result<(), StoreError> {
         let (client, path) = (self.root.client().await?, self.path(key)?);
         self.root.check_directory().await?;
-        let deleted = self.root.run(0, async move { client.delete(&path).await }).await?;
+        let deleted = self.root.run(0, async move { client.objects().delete(&path).await }).await?;
         match self.found(key, deleted).await {
             Err(StoreError::NotFound { .. }) => Ok(()),
             other => other,
         }
-    }
-
-    /// All objects below a directory, sorted by key. Some servers omit objects: never conclude that one does not exist.
-    pub async fn list(&self, directory: &str) -> Result<Vec<ObjectInfo>, StoreError> {
-        let (client, path) = (self.root.client().await?, self.path(directory)?);
-        let mut pages = client.list(Some(&path)).chunks(LIST_PAGE);
-        let mut objects = Vec::new();
-        loop {
-            let (page, rest) = self.root.run(0, async move { (pages.next().await, pages) }).await?;
-            let Some(page) = page else { break };
-            pages = rest;
-            for meta in page {
-                objects.extend(self.info(&meta.map_err(|error| self.root.classify(&error, None))?));
-            }
-            if objects.len() > LISTED_MAX {
-                return Err(StoreError::Other(format!("{}/{directory} has more than {LISTED_MAX} objects", self.url)));
-            }
-        }
-        self.root.check_directory().await?;
-        objects.sort_unstable_by(|one, other| one.key.cmp(&other.key));
-        Ok(objects)
     }
 
     pub(crate) fn path(&self, key: &str) -> Result<Path, StoreError> {
@@ -188,7 +183,33 @@ impl Store {
 
     /// Returns false if the mode is `Create` and the object exists.
     pub(crate) async fn write(&self, key: &str, payload: PutPayload, mode: PutMode) -> Result<bool, StoreError> {
-        let (client, path) = (self.root.client().await?, self.path(key)?);
+        let bucket = match self.root.client().await? {
+            Client::Directory(files) => return Box::pin(self.write_once(files, key, payload, mode)).await,
+            Client::Bucket(bucket) => bucket,
+        };
+        let attempt =
+            |has_checksum| self.write_once(Arc::new(bucket.s3(has_checksum)), key, payload.clone(), mode.clone());
+        let has_checksum = bucket.puts_have_checksum.load(Ordering::Relaxed);
+        match self.request(|| attempt(has_checksum)).await {
+            Err(error) if error.is_bad_request() => {}
+            written => return written,
+        }
+        let is_written = self.request(|| attempt(!has_checksum)).await?;
+        bucket.parts_have_checksum.store(!has_checksum, Ordering::Relaxed);
+        if bucket.puts_have_checksum.swap(!has_checksum, Ordering::Relaxed) && has_checksum {
+            tracing::info!("the object store {} rejects checksum headers, so writes have none", self.root.url());
+        }
+        Ok(is_written)
+    }
+
+    async fn write_once(
+        &self,
+        client: Arc<dyn ObjectStore>,
+        key: &str,
+        payload: PutPayload,
+        mode: PutMode,
+    ) -> Result<bool, StoreError> {
+        let path = self.path(key)?;
         let (bytes, is_create) = (payload.content_length() as u64, mode == PutMode::Create);
         self.root.check_directory().await?;
         self.restrict_modes(key).await?;
@@ -204,7 +225,7 @@ impl Store {
     async fn read(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {
         let (client, path) = (self.root.client().await?, self.path(key)?);
         let options = GetOptions::new().with_range(range);
-        let response = self.root.run(0, async move { client.get_opts(&path, options).await }).await?;
+        let response = self.root.run(0, async move { client.objects().get_opts(&path, options).await }).await?;
         let response = self.found(key, response).await?;
         let size = response.range.end.saturating_sub(response.range.start);
         if size > OBJECT_BYTES_MAX {
@@ -222,12 +243,5 @@ impl Store {
         };
         self.root.check_directory().await?;
         Err(error)
-    }
-
-    fn info(&self, meta: &ObjectMeta) -> Option<ObjectInfo> {
-        let path: &str = meta.location.as_ref();
-        let key = if self.prefix.is_empty() { path } else { path.strip_prefix(&*self.prefix)?.strip_prefix('/')? };
-        let modified = WallMillis(meta.last_modified.timestamp_millis());
-        Some(ObjectInfo { key: key.to_owned(), size: meta.size, modified })
     }
 }

@@ -121,6 +121,7 @@ fn a_server_that_never_responds_is_a_timeout() {
         region: "us-east-1".to_owned(),
         credentials: Credentials::Keys { access_key_id, secret_access_key, session_token: None },
         request_timeout: Duration::from_millis(200),
+        encryption: None,
     });
     assert!(matches!(store.block_on(store.get("key")), Err(StoreError::Timeout { .. })));
     assert!(!format!("{store:?}").contains("the-"));

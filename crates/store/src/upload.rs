@@ -1,13 +1,13 @@
 //! Writes an object of any size in parts of [`PART_BYTES`]. The object appears only when the upload is finished.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use object_store::{MultipartUpload, ObjectStoreExt, PutMode, PutPayload};
+use object_store::multipart::PartId;
+use object_store::{PutMode, PutPayload};
 
 use crate::error::StoreError;
-use crate::runtime::{RUNTIME, Scoped};
+use crate::multipart::{Multipart, Part};
 use crate::store::{PART_BYTES, Store};
 
 const PARTS_IN_FLIGHT_MAX: usize = 2;
@@ -21,15 +21,11 @@ pub struct Upload {
     buffered: Vec<Bytes>,
     buffered_bytes: usize,
     multipart: Option<Multipart>,
-    in_flight: VecDeque<Scoped<object_store::Result<()>>>,
+    in_flight: VecDeque<Part>,
+    /// Those that are stored, in order.
+    parts: Vec<PartId>,
     /// Set while a part is being sent. If it stays set, the part is lost.
     is_broken: bool,
-}
-
-/// Aborts the library's upload unless it was completed.
-struct Multipart {
-    upload: Option<Box<dyn MultipartUpload>>,
-    store: Store,
 }
 
 impl Store {
@@ -42,6 +38,7 @@ impl Store {
             buffered_bytes: 0,
             multipart: None,
             in_flight: VecDeque::new(),
+            parts: Vec::new(),
             is_broken: false,
         }
     }
@@ -69,10 +66,7 @@ impl Upload {
         }
         self.send_part().await?;
         self.wait_until_in_flight(0).await?;
-        let (root, mut multipart) = (&self.store.root, self.multipart.take().expect("a part was sent"));
-        let completed = root.run(0, async move { multipart.complete().await }).await?;
-        root.check_directory().await?;
-        completed.map_err(|error| root.classify(&error, None))?;
+        self.multipart.take().expect("a part was sent").complete(self.parts).await?;
         self.store.restrict_modes(&self.key).await
     }
 
@@ -90,55 +84,17 @@ impl Upload {
         }
         self.wait_until_in_flight(PARTS_IN_FLIGHT_MAX - 1).await?;
         let part = self.take_part();
-        let upload = self.multipart.as_mut().and_then(|multipart| multipart.upload.as_mut()).expect("it was started");
-        self.in_flight.push_back(Scoped::spawn(upload.put_part(part)));
+        self.in_flight.push_back(self.multipart.as_mut().expect("it was started").put_part(part));
         self.is_broken = false;
         Ok(())
     }
 
     async fn wait_until_in_flight(&mut self, count: usize) -> Result<(), StoreError> {
-        let root = &self.store.root;
         while self.in_flight.len() > count
             && let Some(part) = self.in_flight.pop_front()
         {
-            root.wait(0, part).await?.map_err(|error| root.classify(&error, None))?;
+            self.parts.extend(part.join().await.map_err(|error| StoreError::Other(error.to_string()))??);
         }
         Ok(())
-    }
-}
-
-impl Multipart {
-    async fn start(store: &Store, key: &str) -> Result<Multipart, StoreError> {
-        let (root, client, path) = (&store.root, store.root.client().await?, store.path(key)?);
-        root.check_directory().await?;
-        store.restrict_modes(key).await?;
-        let start = async move { client.put_multipart(&path).await };
-        // For a directory, the library creates the file on the calling thread.
-        let task = if root.is_directory() { Scoped::spawn_blocking(start) } else { Scoped::spawn(start) };
-        let upload = root.wait(0, task).await?.map_err(|error| root.classify(&error, None))?;
-        Ok(Multipart { upload: Some(upload), store: store.clone() })
-    }
-
-    async fn complete(&mut self) -> object_store::Result<()> {
-        if let Some(upload) = &mut self.upload {
-            upload.complete().await?;
-        }
-        self.upload = None;
-        Ok(())
-    }
-}
-
-impl Drop for Multipart {
-    fn drop(&mut self) {
-        let Some(mut upload) = self.upload.take() else { return };
-        let root = Arc::clone(&self.store.root);
-        // If this fails too, the parts stay until the bucket's lifecycle rule removes them.
-        RUNTIME.spawn(async move { drop(root.run(0, async move { upload.abort().await }).await) });
-    }
-}
-
-impl std::fmt::Debug for Multipart {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Multipart")
     }
 }

@@ -70,6 +70,8 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.set.aside.max.bytes",
     "hanzo.start.wait.ms",
     "hanzo.store.credentials",
+    "hanzo.store.encryption",
+    "hanzo.store.encryption.kms.key.id",
     "hanzo.store.endpoint",
     "hanzo.store.region",
     "hanzo.store.request.timeout.ms",

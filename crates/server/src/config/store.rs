@@ -3,7 +3,7 @@
 use std::path::{self, Component, Path, PathBuf};
 use std::time::Duration;
 
-use stream_store::{Credentials, StoreConfig, StoreUrl, check_endpoint};
+use stream_store::{Credentials, Encryption, StoreConfig, StoreUrl, check_endpoint};
 
 use super::declared::Outside;
 use super::error::ConfigError;
@@ -14,6 +14,8 @@ const URL: &str = "hanzo.store.url";
 const ENDPOINT: &str = "hanzo.store.endpoint";
 const REGION: &str = "hanzo.store.region";
 const CREDENTIALS: &str = "hanzo.store.credentials";
+const ENCRYPTION: &str = "hanzo.store.encryption";
+const KMS_KEY_ID: &str = "hanzo.store.encryption.kms.key.id";
 const ARCHIVE_URL: &str = "hanzo.archive.url";
 /// Below these names the broker deletes the objects that it does not know.
 const RESERVED: [&str; 2] = ["tier", "backup"];
@@ -51,7 +53,25 @@ pub(super) fn resolve(
         _ => keys(outside)?,
     };
     let request_timeout = Duration::from_millis(reader.size("hanzo.store.request.timeout.ms")? as u64);
-    Ok(Some((StoreConfig { url, endpoint, region: region.to_owned(), credentials, request_timeout }, archive_url)))
+    let (region, encryption) = (region.to_owned(), encryption(reader, uses_s3)?);
+    Ok(Some((StoreConfig { url, endpoint, region, credentials, request_timeout, encryption }, archive_url)))
+}
+
+fn encryption(reader: Reader<'_>, uses_s3: bool) -> Result<Option<Encryption>, ConfigError> {
+    let (algorithm, kms_key_id) = (reader.text_or_default(ENCRYPTION), reader.text(KMS_KEY_ID));
+    if kms_key_id.is_some() && !algorithm.starts_with("aws:kms") {
+        return Err(reader.invalid(KMS_KEY_ID, format!("it needs {ENCRYPTION}=aws:kms")));
+    }
+    if kms_key_id.is_some_and(|id| !id.bytes().all(|byte| byte.is_ascii_graphic())) {
+        return Err(reader.invalid(KMS_KEY_ID, "give the id, ARN or alias of a key"));
+    }
+    match algorithm {
+        "default" => Ok(None),
+        _ if !uses_s3 => {
+            Err(reader.invalid(ENCRYPTION, "it needs an s3:// store; encrypt the volume of a file:// store"))
+        }
+        _ => Ok(Some(Encryption { algorithm: algorithm.to_owned(), kms_key_id: kms_key_id.map(str::to_owned) })),
+    }
 }
 
 /// Refuses a directory that would be lost with the data. It follows no symbolic links, because a start must not wait for a hung mount.

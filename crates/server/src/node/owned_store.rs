@@ -29,7 +29,7 @@ pub(super) async fn check(config: &ServerConfig, patience: &Patience) -> Result<
     if !data_dir::is_new(config) || data_dir::look_for_metadata(config).is_err() {
         return Ok(());
     }
-    let store = Store::open(settings.clone());
+    let store = Store::without_retries(settings.clone());
     let (mut unowned, mut joins) = (Box::pin(check_unowned(&store, patience)), Box::pin(has_cluster(config)));
     tokio::select! {
         has_cluster = &mut joins => if has_cluster { Ok(()) } else { unowned.await },

@@ -50,7 +50,7 @@ pub(crate) struct StoreState {
 
 impl StoreState {
     pub(crate) fn new(context: Arc<Context>, groups: Arc<GroupCoordinator>, memory: &Arc<Memory>) -> StoreState {
-        let client = context.config.store.clone().map(Store::open);
+        let client = context.config.store.clone().map(Store::without_retries);
         let remote_reads = RemoteReads::new(client.as_ref(), memory, &context.static_config);
         let (tiering, archive, backups) = Default::default();
         StoreState { context, groups, client, remote_reads, tiering, archive, backups }

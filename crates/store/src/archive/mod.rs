@@ -9,7 +9,7 @@ use std::time::Duration;
 use stream_remote::archive::{ArchivedPartition, Backlog, Batches, Uploaded};
 use stream_types::{ArchiveProgress, LeaderEpoch, Now, Offset};
 
-pub use ends::archived_ends;
+pub use ends::{ArchivedEnd, archived_ends};
 pub use task::run;
 
 /// An archived partition that the broker leads, at one moment.

@@ -184,6 +184,13 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("How the broker authenticates to S3.")
         .note("`environment`: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. `platform`: a web identity or an instance role."),
+    string("hanzo.store.encryption", "default")
+        .one_of(&["default", "AES256", "aws:kms", "aws:kms:dsse"])
+        .honoured()
+        .doc("The server-side encryption that each write to S3 requests; default leaves it to the bucket."),
+    unset("hanzo.store.encryption.kms.key.id", ConfigType::String)
+        .honoured()
+        .doc("The id, ARN or alias of the KMS key for server-side encryption."),
     unset("hanzo.store.endpoint", ConfigType::String)
         .honoured()
         .doc("The address of an S3 server other than AWS, beginning with https:// or http://."),

@@ -16,11 +16,11 @@ use std::sync::Arc;
 
 use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
-use stream_metadata::restore::{as_single_node, skip_ahead};
+use stream_metadata::restore::{advance_archive, as_single_node, skip_ahead};
 use stream_quorum::NodeConfig;
 use stream_store::archive::archived_ends;
-use stream_store::{Owner, Store, StoreError};
-use stream_types::{Offset, WallMillis};
+use stream_store::{Owner, Store};
+use stream_types::WallMillis;
 
 use super::error::OfflineError;
 use super::restore::restore_logs;
@@ -114,18 +114,27 @@ fn follow_archive(
     let (mut ends, mut warnings) = (BTreeMap::new(), Vec::new());
     for topic in plan.image.topics().iter().filter(|topic| !topic.is_internal()) {
         // Any topic, because its archive may have been turned on after the backup.
-        match store.block_on(archived_ends(&archive, &topic.name, topic.id)) {
+        let committed = |index| plan.image.archive_progress(topic.id, index).offset;
+        match store.block_on(archived_ends(&archive, &topic.name, topic.id, committed)) {
             Ok(found) => drop(ends.insert(topic.id, found)),
-            Err(error @ (StoreError::Damaged { .. } | StoreError::Other(_))) if options.skip_damaged => {
+            Err(error) if options.skip_damaged => {
                 warnings.push(format!("{error}; {} may reuse offsets that are in its archive", topic.name));
             }
             Err(error) => return Err(error.into()),
         }
     }
     for partition in &mut plan.partitions {
-        let stored = ends.get(&partition.id.topic_id).and_then(|ends| ends.get(&partition.id.index)).copied();
-        let committed = plan.image.archived_offset(partition.id.topic_id, partition.id.index);
-        partition.archived_end = stored.max(committed).unwrap_or(Offset::ZERO);
+        let (topic_id, index) = (partition.id.topic_id, partition.id.index);
+        partition.archived_end = partition.archived_end.max(plan.image.archive_progress(topic_id, index).offset);
+        let Some(end) = ends.get(&topic_id).and_then(|ends| ends.get(&index)) else { continue };
+        advance_archive(&mut plan.image, topic_id, index, end.archived)?;
+        partition.archived_end = partition.archived_end.max(end.unused);
+        if let Some(error) = &end.unreadable {
+            let (name, next) = (&partition.name, partition.log_end());
+            warnings.push(format!(
+                "{error}; {name} continues at offset {next}, and may archive that object's records again"
+            ));
+        }
     }
     Ok(warnings)
 }

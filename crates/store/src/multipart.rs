@@ -1,0 +1,136 @@
+//! The requests of a multipart upload. In a bucket each is retried by itself, so that one failure does not cost the other parts.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use object_store::aws::AmazonS3;
+use object_store::multipart::{MultipartStore, PartId};
+use object_store::path::Path;
+use object_store::{MultipartUpload, ObjectStoreExt, PutPayload};
+
+use crate::client::{Bucket, Client};
+use crate::error::StoreError;
+use crate::root::Root;
+use crate::runtime::{RUNTIME, Scoped};
+use crate::store::Store;
+
+/// Dropping it aborts the upload, unless that was completed.
+pub(crate) struct Multipart {
+    root: Arc<Root>,
+    target: Option<Target>,
+    parts: usize,
+}
+
+/// A part in flight. Only a part in a bucket gets an id.
+pub(crate) type Part = Scoped<Result<Option<PartId>, StoreError>>;
+
+enum Target {
+    File(Box<dyn MultipartUpload>),
+    /// With the upload's id.
+    Object(Object, String),
+}
+
+#[derive(Clone)]
+struct Object {
+    root: Arc<Root>,
+    bucket: Arc<Bucket>,
+    path: Path,
+    has_checksum: bool,
+}
+
+impl Multipart {
+    pub(crate) async fn start(store: &Store, key: &str) -> Result<Multipart, StoreError> {
+        let (root, path) = (Arc::clone(&store.root), store.path(key)?);
+        root.check_directory().await?;
+        store.restrict_modes(key).await?;
+        let target = match root.client().await? {
+            Client::Directory(files) => {
+                // The library creates the file on the calling thread.
+                let task = Scoped::spawn_blocking(async move { files.put_multipart(&path).await });
+                Target::File(root.wait(0, task).await?.map_err(|error| root.classify(&error, None))?)
+            }
+            Client::Bucket(bucket) => {
+                let has_checksum = bucket.parts_have_checksum.load(Ordering::Relaxed);
+                let object = Object { root: Arc::clone(&root), bucket, path, has_checksum };
+                let id = object.request((), |s3, path, ()| async move { s3.create_multipart(&path).await }).await?;
+                Target::Object(object, id)
+            }
+        };
+        Ok(Multipart { root, target: Some(target), parts: 0 })
+    }
+
+    pub(crate) fn put_part(&mut self, payload: PutPayload) -> Part {
+        let (root, index) = (Arc::clone(&self.root), self.parts);
+        self.parts += 1;
+        match self.target.as_mut().expect("only completion and drop take it") {
+            Target::File(upload) => {
+                let part = upload.put_part(payload);
+                Scoped::spawn(async move {
+                    root.run(0, part).await?.map(|()| None).map_err(|error| root.classify(&error, None))
+                })
+            }
+            Target::Object(object, id) => {
+                let (object, part) = (object.clone(), (id.clone(), payload));
+                Scoped::spawn(async move {
+                    let sent = object.request(part, |s3, path, (id, payload)| async move {
+                        s3.put_part(&path, &id, index, payload).await
+                    });
+                    sent.await.map(Some)
+                })
+            }
+        }
+    }
+
+    pub(crate) async fn complete(mut self, parts: Vec<PartId>) -> Result<(), StoreError> {
+        if let Some(Target::Object(object, id)) = &self.target {
+            let (object, upload) = (object.clone(), (id.clone(), parts));
+            object
+                .request(upload, |s3, path, (id, parts)| async move { s3.complete_multipart(&path, &id, parts).await })
+                .await?;
+        }
+        let Some(Target::File(mut upload)) = self.target.take() else { return Ok(()) };
+        let completed = self.root.run(0, async move { upload.complete().await }).await?;
+        self.root.check_directory().await?;
+        completed.map(drop).map_err(|error| self.root.classify(&error, None))
+    }
+}
+
+impl Object {
+    /// Each attempt gets a copy of `arguments`. After a bad request, the next upload tries the other checksum setting.
+    async fn request<A: Clone, T: Send + 'static, F: Future<Output = object_store::Result<T>> + Send + 'static>(
+        &self,
+        arguments: A,
+        send: impl Fn(AmazonS3, Path, A) -> F,
+    ) -> Result<T, StoreError> {
+        let attempt = || async {
+            let request = send(self.bucket.s3(self.has_checksum), self.path.clone(), arguments.clone());
+            self.root.run(0, request).await?.map_err(|error| self.root.classify(&error, None))
+        };
+        let result = Box::pin(self.root.retry_transient(attempt)).await;
+        if result.as_ref().is_err_and(StoreError::is_bad_request) {
+            self.bucket.parts_have_checksum.store(!self.has_checksum, Ordering::Relaxed);
+        }
+        result
+    }
+}
+
+impl Drop for Multipart {
+    fn drop(&mut self) {
+        let (root, Some(target)) = (Arc::clone(&self.root), self.target.take()) else { return };
+        // If this fails too, the parts stay until the bucket's lifecycle rule removes them.
+        RUNTIME.spawn(async move {
+            match target {
+                Target::File(mut upload) => drop(root.run(0, async move { upload.abort().await }).await),
+                Target::Object(object, id) => {
+                    drop(object.request(id, |s3, path, id| async move { s3.abort_multipart(&path, &id).await }).await);
+                }
+            }
+        });
+    }
+}
+
+impl std::fmt::Debug for Multipart {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Multipart")
+    }
+}
