@@ -38,6 +38,7 @@ pub use name_rules::NameRules;
 pub use naming::{GroupStyle, NamingPolicy, TopicStyle};
 pub use quota::QuotaDeclaration;
 pub use schema::{ReferenceDeclaration, SchemaDeclaration, SchemaEvolution, SchemaSource};
+pub use stream_metadata::deletion_protection;
 pub use topic::{
     Compatibility, DEAD_LETTER_KEY, DEFAULT_DEAD_LETTER_TOPIC, KEY_FIELD_KEY, RETENTION_KEY, TopicDeclaration,
     VALIDATION_KEY, Validation,

@@ -49,6 +49,11 @@ pub fn are_identity_checks_enabled(image: &MetadataImage) -> bool {
     image.features().get(HANZO_VERSION).is_some_and(|level| *level >= IDENTITY_LEVEL)
 }
 
+/// Whether every node honours `hanzo.deletion.protection`.
+pub fn is_deletion_protection_enabled(image: &MetadataImage) -> bool {
+    are_identity_checks_enabled(image)
+}
+
 /// The record that gives a cluster its founding id, if that is due.
 pub fn founding_record(image: &MetadataImage, random: &mut dyn RandomSource) -> Option<MetadataRecord> {
     (image.founding_id().is_none() && are_identity_checks_enabled(image)).then(|| {

@@ -12,6 +12,7 @@ pub mod controller;
 pub mod image;
 pub mod recovery;
 
+pub mod deletion_protection;
 mod error;
 pub mod features;
 mod record;

@@ -59,11 +59,21 @@ impl Client {
     /// The cause of a POLICY_VIOLATION, which has no message in the response.
     async fn violated_policy(&self, topic: &str) -> &'static str {
         let entries = self.describe_configs(&ConfigResource::topic(topic), false).await.unwrap_or_default();
+        let protection = entries.iter().find(|entry| entry.name == "hanzo.deletion.protection");
+        if protection
+            .and_then(|entry| entry.value.as_deref())
+            .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+        {
+            return "its topic has hanzo.deletion.protection=true";
+        }
         match entries.into_iter().find(|entry| entry.name == "cleanup.policy").and_then(|entry| entry.value) {
             Some(policy) if policy.contains("delete") => "it has records that are not archived yet",
             Some(_) => "its cleanup.policy does not include delete",
             // The user may lack DescribeConfigs.
-            None => "its cleanup.policy does not include delete, or it has records that are not archived yet",
+            None => {
+                "it has hanzo.deletion.protection, its cleanup.policy does not include delete, or it has records that \
+                 are not archived yet"
+            }
         }
     }
 

@@ -160,6 +160,8 @@ pub struct Topic {
     pub partition_list: Vec<Partition>,
     /// Every key, those that were set first.
     pub configuration: Vec<Setting>,
+    /// Whether `hanzo.deletion.protection` prevents deleting and purging it.
+    pub is_deletion_protected: bool,
     /// None if it is not archived.
     pub archive: Option<super::TopicArchive>,
     /// Groups that have committed offsets in it.

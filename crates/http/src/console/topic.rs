@@ -188,6 +188,7 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
                 (figure("Remote size", &total(row, size(row.remote_bytes)), &html! { "in the object store" }))
             }
             (figure("Partitions", &count(row.partitions as u64), &state(row)))
+            @if topic.is_deletion_protected { (figure("Deletion", "Protected", &html! { "by hanzo.deletion.protection" })) }
             @if let Some(archive) = &topic.archive { (archive_figure(archive)) }
         }
         h2 { "Consumer groups" }

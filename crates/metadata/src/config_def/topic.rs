@@ -76,6 +76,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
     string("hanzo.dead.letter.topic", "dead_letter")
         .honoured()
         .doc("The dead-letter topic for records that fail validation; {topic} stands for the source topic's name."),
+    boolean("hanzo.deletion.protection", "false")
+        .honoured()
+        .doc("Whether DeleteTopics and DeleteRecords are refused with POLICY_VIOLATION.")
+        .note("Retention and compaction still apply."),
     string("hanzo.validation", "off")
         .one_of(&["off", "reject", "dead_letter"])
         .honoured()

@@ -15,6 +15,7 @@ use crate::config_def::{
     BrokerRefusal, ConfigType, broker_key, check_broker_change, check_group_change, check_group_relations,
     check_topic_change, check_topic_relations, client_metrics_key, group_key, list_items, topic_key,
 };
+use crate::deletion_protection;
 use crate::image::{ConfigResource, ConfigResourceType, SCHEMAS_TOPIC, TopicImage};
 use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::ConfigRecord;
@@ -270,6 +271,7 @@ impl Controller {
             dead_letters::check(&resource.name, &after)?;
             records.extend(self.change_tiering(&resource.name, &after)?);
             self.check_archive(&resource.name, &after)?;
+            deletion_protection::check(&self.image, &after)?;
             if resource.name == SCHEMAS_TOPIC && changes.contains_key(CLEANUP_POLICY) && !is_compact_only(&after) {
                 let message =
                     "cleanup.policy of _schemas stays compact: schemas would be deleted that records still need";

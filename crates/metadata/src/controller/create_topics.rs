@@ -16,6 +16,7 @@ use super::placement::place;
 use super::topic_name::{can_collide, check_topic_name, metric_name};
 use super::{ApiError, Controller, Decision, RandomSource, dead_letters};
 use crate::config_def::{check_topic_change, check_topic_relations};
+use crate::deletion_protection;
 use crate::image::{ConfigResourceType, PartitionImage, SCHEMAS_TOPIC, partition_record};
 use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::{ConfigRecord, TopicRecord};
@@ -119,6 +120,7 @@ impl Controller {
         let configs = checked_configs(topic)?;
         self.change_tiering(&topic.name, &configs)?;
         self.check_archive(&topic.name, &configs)?;
+        deletion_protection::check(&self.image, &configs)?;
         let partitions = self.new_partitions_of(random, topic, *partitions_left)?;
         *partitions_left -= partitions.len();
         let topic_id = self.new_topic_id(random);

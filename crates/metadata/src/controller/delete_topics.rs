@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use stream_types::{ErrorCode, Uuid};
 
 use super::{ApiError, Controller, Decision};
+use crate::deletion_protection;
 use crate::image::{SCHEMAS_TOPIC, TopicImage};
 use stream_codec::stored::metadata::RemoveTopicRecord;
 
@@ -79,6 +80,9 @@ impl Controller {
                         "{SCHEMAS_TOPIC} cannot be deleted: the schema registry would reuse ids that records still name; delete subjects instead"
                     );
                     Some(ApiError::new(ErrorCode::PolicyViolation, message))
+                }
+                Some(topic) if self.image.is_deletion_protected(&topic.name) => {
+                    Some(ApiError::new(ErrorCode::PolicyViolation, deletion_protection::refusal(&topic.name)))
                 }
                 Some(topic) if repeated.contains(&topic.id) => {
                     let message = format!("topic {} is in the request more than once", topic.name);

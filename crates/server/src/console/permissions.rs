@@ -20,6 +20,7 @@ impl Permissions for Pages {
         let on_any_topic = |operation| broker.would_let_on_any(session, operation, ResourceType::Topic);
         let on_user_topic = |operation, name: &str| on_topic(operation, name) && !holds_cluster_state(name);
         match action {
+            Action::Purge(topic) | Action::DeleteTopic(topic) if broker.image().is_deletion_protected(topic) => false,
             Action::CreateTopic => {
                 broker.would_let_on_cluster(session, Operation::Create) || on_any_topic(Operation::Create)
             }

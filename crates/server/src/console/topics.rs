@@ -76,6 +76,7 @@ pub(super) fn one(pages: &Pages, name: &str) -> Option<Topic> {
         ),
         partition_list: partitions.collect(),
         configuration,
+        is_deletion_protected: reports.image.is_deletion_protected(name),
         readers: readers(pages, &reports),
         invalid_records: invalid().map(|invalid| invalid.count).sum(),
         last_invalid_records: last_invalid,

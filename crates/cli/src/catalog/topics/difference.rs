@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stream_catalog::TopicDeclaration;
+use stream_catalog::{TopicDeclaration, deletion_protection};
 use stream_client::NewTopic;
 
 use super::{TopicWork, config_change};
@@ -11,6 +11,8 @@ use crate::catalog::kind::{Comparison, Kind, Work};
 
 /// Set by a reassignment, which removes them when it ends.
 const THROTTLE_KEYS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
+/// An operator sets these on purpose, and pruning must not undo that.
+const UNPRUNED_KEYS: &[&str] = &[deletion_protection::KEY];
 
 /// A topic as it is.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -42,7 +44,11 @@ pub(super) fn compare(declared: &[TopicDeclaration], existing: &BTreeMap<String,
     let names: BTreeSet<&String> = declared.iter().map(|topic| &topic.name).collect();
     for (name, topic) in existing {
         if !names.contains(name) {
-            let mut change = Change::new(Kind::Topics, Action::Delete, name, Work::Topic(TopicWork::Delete));
+            let is_protected =
+                topic.configs.get(deletion_protection::KEY).is_some_and(|key| deletion_protection::is_on(&key.value));
+            let mut change =
+                Change::new(Kind::Topics, Action::Delete, name, Work::Topic(TopicWork::Delete { is_protected }));
+            change.dangers.extend(is_protected.then(|| format!("refused while it has {}", deletion_protection::KEY)));
             change.differences.push(Difference::new("partitions", None::<usize>, Some(topic.partitions)));
             change.is_undeclared = true;
             comparison.changes.push(change);
@@ -144,7 +150,7 @@ fn made_by_hand(topic: &TopicDeclaration, existing: &Existing) -> Option<Change>
     let (declared, first) = (topic.settings_over(|key| existing.configs.contains_key(key)), topic.first_settings());
     let is_odd = |key: &str, setting: &Setting| {
         let mut others = setting.default.iter().chain(first.get(key));
-        let is_kept = declared.contains_key(key) || THROTTLE_KEYS.contains(&key);
+        let is_kept = declared.contains_key(key) || THROTTLE_KEYS.contains(&key) || UNPRUNED_KEYS.contains(&key);
         setting.is_own && !is_kept && !others.any(|other| is_same(key, other, &setting.value))
     };
     let odd: Vec<_> = existing.configs.iter().filter(|(key, setting)| is_odd(key, setting)).collect();

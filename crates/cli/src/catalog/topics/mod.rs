@@ -9,8 +9,10 @@ mod difference;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stream_catalog::{DEFAULT_DEAD_LETTER_TOPIC, TopicDeclaration};
-use stream_client::{Client, ConfigChange, ConfigOperation, ConfigResource, ConfigSource, NewTopic, Topic};
+use stream_catalog::{DEFAULT_DEAD_LETTER_TOPIC, TopicDeclaration, deletion_protection};
+use stream_client::{
+    Client, ClientError, ConfigChange, ConfigOperation, ConfigResource, ConfigSource, NewTopic, Topic,
+};
 use stream_types::ErrorCode;
 
 pub(super) use self::difference::{Existing, Setting, is_same};
@@ -33,7 +35,9 @@ pub(super) enum TopicWork {
         partitions: Option<i32>,
         replication: Option<u16>,
     },
-    Delete,
+    Delete {
+        is_protected: bool,
+    },
 }
 
 pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliError> {
@@ -83,7 +87,7 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
         let before = retention(settings, &[]);
         let after = match work {
             TopicWork::Create(_) => continue,
-            TopicWork::Delete => Retention::NOTHING,
+            TopicWork::Delete { .. } => Retention::NOTHING,
             // The change names compaction as a danger of its own.
             TopicWork::Alter { configs, .. } => Retention { compacts: false, ..retention(settings, configs) },
         };
@@ -179,6 +183,12 @@ impl TopicWork {
                 let checked = client.alter_configs(&ConfigResource::topic(name), configs, true).await;
                 checked.tried(|| format!("altering topic '{name}'"))?;
             }
+            // DeleteTopics has no dry run.
+            TopicWork::Delete { is_protected: true } => {
+                let (code, message) = (ErrorCode::PolicyViolation.code(), deletion_protection::refusal(name));
+                ClientError::check(format!("topic '{name}'"), code, Some(&message))
+                    .tried(|| format!("deleting topic '{name}'"))?;
+            }
             _ => {}
         }
         Ok(true)
@@ -202,7 +212,7 @@ impl TopicWork {
                     None => Ok(()),
                 }
             }
-            TopicWork::Delete => client.delete_topic(name).await.tried(|| format!("deleting topic '{name}'")),
+            TopicWork::Delete { .. } => client.delete_topic(name).await.tried(|| format!("deleting topic '{name}'")),
         }
     }
 }

@@ -4,6 +4,7 @@ use stream_admin::loss::{LossCounter, LossEstimate};
 use stream_admin::retention::Retention;
 use stream_client::{Client, ConfigResource, OffsetSpec, Topic};
 use stream_http::console::{Effect, Missing, Refused};
+use stream_metadata::deletion_protection;
 use stream_security::acl::{Operation, ResourceType};
 use stream_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use stream_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
@@ -66,7 +67,7 @@ pub(super) fn add_partitions(pages: &Pages, topic: &str, partitions: i32, execut
 
 pub(super) fn purge(pages: &Pages, name: &str, partition: Option<i32>, executes: bool) -> Result<Effect, Refused> {
     authorize(pages, Operation::Delete, ResourceType::Topic, name)?;
-    pages.broker.image().topic(name).ok_or_else(|| no_topic(name))?;
+    check_deletable(pages, name)?;
     let client = pages.client();
     let topic = run(stream_admin::purge::partitions_to_purge(&client, name, partition))?;
     let what = partition.map_or_else(|| format!("topic {name}"), |index| format!("partition {name}-{index}"));
@@ -101,7 +102,7 @@ pub(super) fn delete(pages: &Pages, name: &str, executes: bool) -> Result<Effect
     if !pages.broker.would_let_on_cluster(&pages.session, Operation::Delete) {
         authorize(pages, Operation::Delete, ResourceType::Topic, name)?;
     }
-    pages.broker.image().topic(name).ok_or_else(|| no_topic(name))?;
+    check_deletable(pages, name)?;
     if stream_admin::purge::holds_cluster_state(name) {
         return Err(format!("Topic {name} is internal, and cannot be deleted in the console.").into());
     }
@@ -114,6 +115,18 @@ pub(super) fn delete(pages: &Pages, name: &str, executes: bool) -> Result<Effect
     let result = response.responses.first().map(|result| (result.error_code, result.error_message.as_ref()));
     check(&format!("topic {name}"), result, executes)?;
     Ok(Effect { says: vec![format!("Deleted topic {name}.")], ..Effect::default() })
+}
+
+fn check_deletable(pages: &Pages, name: &str) -> Result<(), Refused> {
+    let (image, key) = (pages.broker.image(), deletion_protection::KEY);
+    image.topic(name).ok_or_else(|| no_topic(name))?;
+    if image.is_deletion_protected(name) {
+        return Err(format!(
+            "Topic {name} is protected (POLICY_VIOLATION). Remove {key} from its configuration first."
+        )
+        .into());
+    }
+    Ok(())
 }
 
 fn preview_delete(pages: &Pages, name: &str) -> Result<Effect, Refused> {

@@ -1,0 +1,52 @@
+//! `hanzo.deletion.protection`: clients can delete neither the topic nor its records until the key is removed.
+
+use std::collections::BTreeMap;
+
+use stream_types::ErrorCode;
+
+use crate::features::is_deletion_protection_enabled;
+use crate::{ApiError, ConfigResource, MetadataImage};
+
+/// The topic key.
+pub const KEY: &str = "hanzo.deletion.protection";
+
+/// Whether this value of [`KEY`] protects its topic.
+pub fn is_on(value: &str) -> bool {
+    value.trim().eq_ignore_ascii_case("true")
+}
+
+/// The message for POLICY_VIOLATION.
+pub fn refusal(topic: &str) -> String {
+    format!(
+        "topic {topic} has {KEY}=true; remove that first: hanzo-stream configs alter --topic {topic} --delete {KEY}"
+    )
+}
+
+/// Refuses a protection that a node of an older release would ignore.
+pub(crate) fn check(image: &MetadataImage, configs: &BTreeMap<String, String>) -> Result<(), ApiError> {
+    if configs.get(KEY).is_some_and(|value| is_on(value)) && !is_deletion_protection_enabled(image) {
+        let message =
+            format!("{KEY} needs hanzo.version 2: upgrade every node, then run 'hanzo-stream cluster upgrade'");
+        return Err(ApiError::new(ErrorCode::InvalidConfig, message));
+    }
+    Ok(())
+}
+
+impl MetadataImage {
+    /// Whether the topic has `hanzo.deletion.protection=true`.
+    pub fn is_deletion_protected(&self, topic: &str) -> bool {
+        self.configs().value(&ConfigResource::topic(topic), KEY).is_some_and(is_on)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn protection_waits_for_the_upgrade() {
+        let check = |value: &str| check(&MetadataImage::empty("c"), &[(KEY.to_owned(), value.to_owned())].into());
+        assert!(check(" TRUE").unwrap_err().message.contains("cluster upgrade"));
+        assert_eq!(check("false"), Ok(()));
+    }
+}
