@@ -20,19 +20,21 @@ schema_evolution: additive
 # Whoever is listed under credentials may write here what it could not process, producer or consumer; nobody else.
 dead_letter: {topic: dead_letter, writers: authenticated, retention: 30d}
 
+# `tiering: optional` applies where the brokers have tiered storage. A restore returns the other topics empty (docs/backup.md).
 topics:
   events_plugin_ingestion:
     {partitions: 16, retention: 7d, key: team_id, schema: schemas/events_plugin_ingestion.json, validation: dead_letter}
   llm_usage:
-    {partitions: 8, retention: 14d, key: team_id, schema: schemas/llm_usage.json, validation: dead_letter}
+    {partitions: 8, retention: 14d, key: team_id, schema: schemas/llm_usage.json, validation: dead_letter, tiering: optional}
   billing_events:
-    {partitions: 4, retention: 30d, key: org_id, schema: schemas/billing_events.json, validation: dead_letter}
+    {partitions: 4, retention: 30d, key: org_id, schema: schemas/billing_events.json, validation: dead_letter, tiering: optional}
   audit_log:
     partitions: 4
     retention: 90d
     key: org_id
     schema: schemas/audit_log.json
     validation: dead_letter
+    tiering: optional
     # Where the brokers have hanzo.store.url, they write it to the object store themselves (docs/archive.md).
     archive: {group: audit-archive, optional: true}
   agent_rpc_metering:

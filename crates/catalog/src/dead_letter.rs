@@ -126,6 +126,7 @@ impl DeadLetter {
             validation: Validation::Off,
             is_validation_declared: false,
             archive: None,
+            tiering: None,
             dead_letter_topic: None,
             has_dead_letters: true,
         }

@@ -20,6 +20,7 @@ mod name_rules;
 mod naming;
 mod quota;
 mod schema;
+mod tiering;
 mod topic;
 mod units;
 mod yaml;
@@ -39,6 +40,7 @@ pub use naming::{GroupStyle, NamingPolicy, TopicStyle};
 pub use quota::QuotaDeclaration;
 pub use schema::{ReferenceDeclaration, SchemaDeclaration, SchemaEvolution, SchemaSource};
 pub use stream_metadata::deletion_protection;
+pub use tiering::{TIERING_KEY, Tiering};
 pub use topic::{
     Compatibility, DEAD_LETTER_KEY, DEFAULT_DEAD_LETTER_TOPIC, KEY_FIELD_KEY, RETENTION_KEY, TopicDeclaration,
     VALIDATION_KEY, Validation,

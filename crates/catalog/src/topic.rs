@@ -10,6 +10,7 @@ use crate::config::config;
 use crate::dead_letter::dead_letter_retention_ms;
 use crate::error::CatalogError;
 use crate::fields::Fields;
+use crate::tiering::{TIERING_KEY, Tiering};
 use crate::units::parse_millis;
 use crate::yaml::{Node, Position};
 
@@ -57,6 +58,8 @@ pub struct TopicDeclaration {
     pub is_validation_declared: bool,
     /// How it is archived, if the file says so.
     pub archive: Option<ArchiveDeclaration>,
+    /// Whether the file asks for tiered storage.
+    pub tiering: Option<Tiering>,
     /// Where such events go, if the file says so. [`crate::Catalog::all_topics`] knows it.
     pub dead_letter_topic: Option<String>,
     /// Whether it takes the dead letters of others. [`crate::Catalog::all_topics`] knows it.
@@ -140,6 +143,7 @@ impl TopicDeclaration {
             "compatibility",
             "validation",
             "archive",
+            "tiering",
         ];
         let fields = Fields::of(node, "a topic", KEYS)?;
         let place = |key: &str| fields.node(key).map_or(at, |node| node.at);
@@ -180,6 +184,7 @@ impl TopicDeclaration {
             partitions: fields.count("partitions")?,
             replication: replication(fields)?,
             retention_ms,
+            tiering: Tiering::parse(fields, &config)?,
             config,
             key: fields.text("key")?.map(str::to_owned),
             schema,
@@ -211,7 +216,9 @@ impl TopicDeclaration {
         let letters = self.dead_letter_topic.clone().filter(|topic| topic != DEFAULT_DEAD_LETTER_TOPIC);
         let letters = letters.map(|topic| (DEAD_LETTER_KEY.to_owned(), topic));
         let archive = self.archive.iter().flat_map(ArchiveDeclaration::settings);
-        self.config.clone().into_iter().chain(retention).chain(mode).chain(key).chain(letters).chain(archive).collect()
+        let tiering = self.tiering.map(|_| (TIERING_KEY.to_owned(), "true".to_owned()));
+        let config = self.config.clone().into_iter().chain(tiering);
+        config.chain(retention).chain(mode).chain(key).chain(letters).chain(archive).collect()
     }
 
     /// [`settings`](TopicDeclaration::settings) for a topic that exists. Values that change nothing on a new topic, such as

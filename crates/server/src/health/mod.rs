@@ -18,6 +18,7 @@ pub(crate) mod open_transactions;
 pub(crate) mod readiness;
 mod reassigned;
 mod recovery;
+mod restored_empty;
 mod retention;
 mod set_aside;
 mod store;
@@ -46,6 +47,7 @@ const SOURCES: &[Source] = &[
     retention::findings,
     store::findings,
     backup::findings,
+    restored_empty::findings,
     coordinators::findings,
     tiering::findings,
     open_transactions::findings,

@@ -3,9 +3,9 @@
 //! - Partitions only ever grow. Topics in which the cluster or its tools keep their own state are left alone.
 //! - A key that the file does not have and somebody set by hand is undeclared, as a whole topic is.
 
-mod archive;
 mod dead_letters;
 mod difference;
+mod optional;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,7 +59,7 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
     }
     let brokers = client.describe_cluster().await.tried(|| "counting brokers".to_owned())?.brokers;
     let notes =
-        archive::drop_optional(client, brokers.first().map_or(0, |broker| broker.id), &mut declared, &read).await?;
+        optional::drop_unavailable(client, brokers.first().map_or(0, |broker| broker.id), &mut declared, &read).await?;
     let brokers = brokers.len();
     if let Some(topic) = difference::too_replicated(&declared, &read, brokers) {
         let (replicas, plural) = (topic.replication.unwrap_or_default(), if brokers == 1 { "" } else { "s" });
