@@ -1,6 +1,7 @@
 """The archive on the production cluster: permissions, coordinators on other brokers, and leaders that die or are replaced."""
 
 import json
+import re
 import urllib.request
 from contextlib import nullcontext
 
@@ -8,6 +9,8 @@ import pytest
 
 from lib.archive import ARCHIVED, archived, join, send, values, wait_for_archived, wait_for_group_offset
 from lib.broker import wait_for
+from lib.console_cluster import place
+from lib.health import status
 from lib.production import ProductionCluster
 
 SETTINGS = {"log.retention.check.interval.ms": "100", "group.initial.rebalance.delay.ms": "0"}
@@ -147,3 +150,24 @@ def test_each_record_is_archived_once_through_dead_and_replaced_leaders(cluster,
     wait_for(
         lambda: all(segments(cluster, number, topic) == [len(sent)] for number in replicas), 90, "every replica has deleted its records"
     )
+
+
+def test_offsets_that_an_unclean_election_reuses_are_a_problem_until_acknowledged(cluster, shared_bucket):
+    def gaps() -> list[str]:
+        return [problem["message"] for problem in status(cluster)["problems"] if problem["kind"] == "archive-gap"]
+
+    topic = place(cluster, "reused", [[3, 4]], ARCHIVED | {"min.insync.replicas": "1", "unclean.leader.election.enable": "true"})
+    send(cluster, topic, ["replicated"])
+    cluster.wait_until_in_sync(topic, 2)
+    cluster.brokers[4].stop()
+    send(cluster, topic, ["lost"] * 2, 1)
+    wait_for_group_offset(cluster, topic, 3)
+    cluster.brokers[3].stop()
+    cluster.start(4)
+    send(cluster, topic, ["reused", "reused", "beyond"], 1)
+    assert values(wait_for_archived(shared_bucket, topic, 4)) == ["replicated", "lost", "lost", "beyond"]
+    cluster.start(3)
+    [message] = wait_for(gaps, 60, "the gap is reported")
+    assert "reused-0 offsets 1 to 2" in message
+    cluster.command(*re.search(r"'hanzo-stream (.*)'", message).group(1).split())
+    assert gaps() == []

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stream_metadata::image::{ARCHIVE_GROUP_KEY, ARCHIVE_INTERVAL_KEY, ARCHIVE_KEY};
+use stream_metadata::image::{ARCHIVE_GAP_KEY, ARCHIVE_GROUP_KEY, ARCHIVE_INTERVAL_KEY, ARCHIVE_KEY};
 
 use crate::error::CatalogError;
 use crate::fields::Fields;
@@ -44,6 +44,8 @@ impl ArchiveDeclaration {
 
     /// The declaration that says the archive keys among a topic's own values, which it takes out. `None` if it is not archived.
     pub fn take_from(values: &mut BTreeMap<String, String>) -> Option<ArchiveDeclaration> {
+        // It concerns the past of one cluster.
+        values.remove(ARCHIVE_GAP_KEY);
         values.get(ARCHIVE_KEY).filter(|format| *format == "jsonl")?;
         values.remove(ARCHIVE_KEY);
         let interval_ms = values.remove(ARCHIVE_INTERVAL_KEY).and_then(|millis| millis.trim().parse().ok());

@@ -40,6 +40,7 @@ pub use naming::{GroupStyle, NamingPolicy, TopicStyle};
 pub use quota::QuotaDeclaration;
 pub use schema::{ReferenceDeclaration, SchemaDeclaration, SchemaEvolution, SchemaSource};
 pub use stream_metadata::deletion_protection;
+pub use stream_metadata::image::ARCHIVE_GAP_KEY;
 pub use tiering::{TIERING_KEY, Tiering};
 pub use topic::{
     Compatibility, DEAD_LETTER_KEY, DEFAULT_DEAD_LETTER_TOPIC, KEY_FIELD_KEY, RETENTION_KEY, TopicDeclaration,

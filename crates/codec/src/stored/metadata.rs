@@ -305,6 +305,9 @@ messages! {
         loss_timestamp: i64;
         @0 election_leader_epoch: i32 = -1;
         @1 election_log_start: i64 = -1;
+        @2 archive_gap_start: i64 = -1;
+        @3 archive_gap_end: i64 = -1;
+        @4 archive_gap_timestamp: i64 = -1;
     }
     RecoveryReplica {
         broker_id: i32;

@@ -65,6 +65,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("Whether committed records are written to the object store as gzip JSON lines.")
         .note("Retention and compaction wait for the archive (docs/archive.md)."),
+    long("hanzo.archive.gap.acknowledged", "0")
+        .from(0)
+        .honoured()
+        .doc("Gaps in the archive up to this time, in milliseconds since 1970, are no longer reported."),
     string("hanzo.archive.group", "hanzo-archive")
         .check(Check::NonEmpty)
         .honoured()

@@ -203,7 +203,9 @@ impl Controller {
             let tiered = self.image.tiered(topic.id, index).filter(|range| is_wiped && range.start < range.end);
             let (leader_epoch, end_offset) =
                 (after.leader_epoch, tiered.map_or(position.end_offset, |range| range.end));
-            after.recovery.loss = Some(RecordLoss { leader_epoch, end_offset, timestamp: now.wall });
+            let loss = RecordLoss { leader_epoch, end_offset, timestamp: now.wall };
+            after.recovery.loss = Some(loss);
+            after.recovery.archive_gap = self.image.archive_gap_after(topic, index, loss);
         }
         let missed_start = Some(comparison.deleted_below).filter(|start| *start > position.start_offset);
         let earlier_start = partition.recovery.election.map(|election| election.log_start);

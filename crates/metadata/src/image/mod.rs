@@ -9,6 +9,7 @@
 
 mod acls;
 mod archive;
+mod archive_gap;
 mod changes;
 mod cluster;
 mod configs;
@@ -27,6 +28,7 @@ use stream_types::{NodeId, Uuid};
 pub use acls::Acls;
 pub(crate) use archive::archive_record;
 pub use archive::{ARCHIVE_GROUP_KEY, ARCHIVE_INTERVAL_KEY, ARCHIVE_KEY, ArchiveSettings};
+pub use archive_gap::{ARCHIVE_GAP_KEY, ArchiveGap};
 pub use changes::TopicChanges;
 pub(crate) use cluster::holds;
 pub use cluster::{BrokerRegistration, ControllerRegistration, Endpoint, SecurityProtocol, SupportedVersions};

@@ -7,7 +7,7 @@ use stream_codec::stored::metadata::{PartitionRecoveryRecord, RecoveryReplica};
 use stream_types::recovery::{Election, LogPosition};
 use stream_types::{LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid, WallMillis, planted};
 
-use super::{MetadataImage, PartitionImage};
+use super::{ArchiveGap, MetadataImage, PartitionImage};
 use crate::error::MetadataError;
 use crate::features::is_recovery_enabled;
 
@@ -20,6 +20,8 @@ pub struct PartitionRecovery {
     pub loss: Option<RecordLoss>,
     /// The last election by comparison of several logs.
     pub election: Option<Election>,
+    /// Archived offsets that elections have assigned again.
+    pub archive_gap: Option<ArchiveGap>,
 }
 
 /// What is known about the log of one replica.
@@ -97,6 +99,9 @@ impl PartitionRecovery {
             loss_timestamp: self.loss.map_or(-1, |loss| loss.timestamp.0),
             election_leader_epoch: self.election.map_or(-1, |election| election.leader_epoch.get()),
             election_log_start: self.election.map_or(-1, |election| election.log_start.get()),
+            archive_gap_start: self.archive_gap.map_or(-1, |gap| gap.start.get()),
+            archive_gap_end: self.archive_gap.map_or(-1, |gap| gap.end.get()),
+            archive_gap_timestamp: self.archive_gap.map_or(-1, |gap| gap.timestamp.0),
         }
     }
 
@@ -138,6 +143,11 @@ impl PartitionRecovery {
         recovery.election = (record.election_log_start >= 0).then_some(Election {
             leader_epoch: LeaderEpoch(record.election_leader_epoch),
             log_start: Offset(record.election_log_start),
+        });
+        recovery.archive_gap = (record.archive_gap_start >= 0).then_some(ArchiveGap {
+            start: Offset(record.archive_gap_start),
+            end: Offset(record.archive_gap_end),
+            timestamp: WallMillis(record.archive_gap_timestamp),
         });
         Ok(recovery)
     }

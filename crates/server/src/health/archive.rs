@@ -1,12 +1,14 @@
-//! Archives that cannot run or cannot report. The store's findings cover uploads that fail.
+//! Archives that cannot run, cannot report, or have a gap. The store's findings cover uploads that fail.
 
 use stream_client::Finding;
-use stream_metadata::MetadataImage;
+use stream_metadata::image::ARCHIVE_GAP_KEY;
+use stream_metadata::{MetadataImage, TopicImage};
 
 use crate::broker::Broker;
 
 pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let mut findings: Vec<Finding> =
+        image.archived_topics().filter_map(|(name, _)| gaps(image, image.topic(name)?)).collect();
     if broker.store.client.is_none() {
         let topics = image.archived_topics().filter_map(|(name, _)| image.topic(name));
         let partitions = topics.flat_map(|topic| {
@@ -28,4 +30,17 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
         findings.push(Finding::note("archive-group", group.clone(), message));
     }
     findings
+}
+
+fn gaps(image: &MetadataImage, topic: &TopicImage) -> Option<Finding> {
+    let gaps = || topic.partitions.keys().filter_map(|index| Some((index, image.archive_gap(topic, *index)?)));
+    let (name, latest) = (&*topic.name, gaps().map(|(_, gap)| gap.timestamp.0).max()?);
+    let ranges: Vec<String> =
+        gaps().map(|(index, gap)| format!("{name}-{index} offsets {} to {}", gap.start, gap.end.plus(-1))).collect();
+    let message = format!(
+        "an election lost archived records, and new records at their offsets are not archived: {}; copy those, then \
+         acknowledge it with 'hanzo-stream topics alter {name} --config {ARCHIVE_GAP_KEY}={latest}'",
+        ranges.join(", ")
+    );
+    Some(Finding::problem("archive-gap", name, message))
 }

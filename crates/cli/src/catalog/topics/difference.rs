@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stream_catalog::{TopicDeclaration, deletion_protection};
+use stream_catalog::{ARCHIVE_GAP_KEY, TopicDeclaration, deletion_protection};
 use stream_client::NewTopic;
 
 use super::{TopicWork, config_change};
@@ -12,7 +12,7 @@ use crate::catalog::kind::{Comparison, Kind, Work};
 /// Set by a reassignment, which removes them when it ends.
 const THROTTLE_KEYS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 /// An operator sets these on purpose, and pruning must not undo that.
-const UNPRUNED_KEYS: &[&str] = &[deletion_protection::KEY];
+const UNPRUNED_KEYS: &[&str] = &[deletion_protection::KEY, ARCHIVE_GAP_KEY];
 
 /// A topic as it is.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
