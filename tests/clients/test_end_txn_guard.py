@@ -80,6 +80,7 @@ def test_transactions_end_on_older_connections(proxied, topic_name, client):
             committed += copy()
             proxy.divert_next(END_TXN, older.socket)
             copier.commit()
+            assert proxy.has_diverted(END_TXN)
         copy()
         move_coordinator(2, 1)
         copier.abort()

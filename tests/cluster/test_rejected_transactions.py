@@ -33,7 +33,7 @@ def result(deployment, router: Router, partition: Partition) -> tuple[list[bytes
 
 @pytest.mark.parametrize("aborts", [False, True], ids=["commits", "aborts-and-goes-on"])
 def test_aiokafka_without_awaiting_its_sends(deployment, router, topic_name, aborts):  # noqa: F811
-    """After an abort it skips the rejected sequence, so that its valid records are rejected too."""
+    """After an abort it skips the rejected sequence, so that its valid records are rejected too, even without validation."""
     partition = validated(deployment, topic := topic_name())
     settings = {"bootstrap_servers": deployment.bootstrap, "transactional_id": topic}
     if deployment.tls:
@@ -51,6 +51,7 @@ def test_aiokafka_without_awaiting_its_sends(deployment, router, topic_name, abo
             await transact(producer, b"1", 1)
             if aborts:
                 await transact(producer, b"no number", 2, commit=False)
+                deployment.command("configs", "alter", "--topic", topic, "--set", "hanzo.validation=off", "--yes")
             with pytest.raises(errors.KafkaError):
                 await transact(producer, b"2" if aborts else b"no number", 2)
         assert result(deployment, router, partition) == ([b"1"], 1)

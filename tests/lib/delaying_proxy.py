@@ -43,6 +43,9 @@ class DelayingProxy:
         """As a pool might, sends that request, and all later ones of its client's connection, over `upstream`."""
         self._diversions[api_key] = upstream
 
+    def has_diverted(self, api_key: int) -> bool:
+        return self._diversions.pop(api_key, None) is None
+
     def release(self) -> bytes:
         """Delivers the held request on its own connection, and returns the response without its size."""
         wait_for(lambda: self._held, 60, "a request is held")

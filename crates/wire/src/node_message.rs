@@ -137,7 +137,7 @@ kinds! {
     75 DuplicateBroker: Any, ClusterAction, Exempt;
     /// A request for the coordinator of an archive's group.
     80 ArchiveGroup: Any, ClusterAction, Exempt;
-    /// A transactional batch that a validated topic has rejected, for the transaction's coordinator.
+    /// A transactional batch that a leader has rejected, for the transaction's coordinator.
     90 RejectedBatch: Broker, ClusterAction, Exempt;
     /// The open transactions that hold offsets of a group. The request has the group's id.
     91 PendingOffsets: Broker, DescribeGroup, Apply;

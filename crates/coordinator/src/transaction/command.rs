@@ -79,7 +79,7 @@ pub struct AddPartitions {
     pub connection: Option<ClientConnection>,
 }
 
-/// The leader of a validated topic has rejected a transactional batch.
+/// A partition's leader has rejected a transactional batch.
 #[derive(Clone, PartialEq, Debug)]
 pub struct RejectBatch {
     /// The transactional id.

@@ -70,6 +70,9 @@ impl<Token> Transactions<Token> {
                 step.records.push(rotated.to_record(id));
                 Ok(rotated.producer)
             }
+            Action::Prepare if !end.bumps_epoch && !entry.end_guard.admit(end) => {
+                Err(ErrorCode::ConcurrentTransactions)
+            }
             Action::Prepare if end.is_commit && current.rejection == Rejection::InOpenTransaction => {
                 self.abort(now, id, true, step);
                 Err(if end.bumps_epoch { ErrorCode::TransactionAbortable } else { ErrorCode::InvalidTxnState })
@@ -81,8 +84,6 @@ impl<Token> Transactions<Token> {
                 }
                 if prepared.bumps_epoch {
                     (entry.bumped_from, entry.end_guard) = (Some(current.producer), EndGuard::default());
-                } else if !end.bumps_epoch && !entry.end_guard.admit(end) {
-                    return Err(ErrorCode::ConcurrentTransactions);
                 }
                 self.prepare(now, id, &prepared, step);
                 Ok(prepared.successor())

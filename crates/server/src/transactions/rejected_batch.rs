@@ -1,4 +1,4 @@
-//! Tells a transaction's coordinator that a validated topic has rejected one of its batches.
+//! Tells a transaction's coordinator that this broker has rejected one of its batches.
 
 use serde::{Deserialize, Serialize};
 use stream_coordinator::TxnProducer;

@@ -41,7 +41,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinError;
 
 use self::peek::{idempotent_header, is_intact, is_transactional, is_zstd};
-use self::rejected::ValidatedInTransaction;
+use self::rejected::TransactionalBatches;
 use self::verify::Unverified;
 use super::leaders::{LeaderEndpoint, Leaders};
 use super::request::{Request, Responder};
@@ -124,11 +124,12 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         invalid: Vec::new(),
         letters: Vec::new(),
         unverified: Vec::new(),
-        validated: ValidatedInTransaction { transactional_id: body.transactional_id.clone(), batches: Vec::new() },
+        refused: Vec::new(),
+        transactional: Vec::new(),
     };
     let places = submission.fill(request, body);
     let listener = Arc::clone(&request.session.listener);
-    let validated = std::mem::take(&mut submission.validated);
+    let transactional = submission.take_transactional();
     let answering = Answering {
         broker: Arc::clone(broker),
         responder: request.responder,
@@ -136,7 +137,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         asker,
         places,
         done,
-        validated,
+        transactional,
     };
     if submission.large.is_empty() && submission.unverified.is_empty() {
         let is_silent = submission.is_silent();
@@ -178,13 +179,13 @@ struct Answering {
     asker: Asker,
     places: Vec<Place>,
     done: oneshot::Receiver<Vec<AppendOutcome>>,
-    validated: ValidatedInTransaction,
+    transactional: Option<Box<TransactionalBatches>>,
 }
 
 impl Answering {
     /// The answer to batches that have been given to their logs.
     fn answer(self, slot_count: usize, is_silent: bool, others: OtherReplicas) -> Pending {
-        let Answering { broker, responder, listener, asker, places, done, validated } = self;
+        let Answering { broker, responder, listener, asker, places, done, transactional } = self;
         if is_silent {
             asker.pause(&broker);
         } else if slot_count == 0 {
@@ -195,8 +196,8 @@ impl Answering {
             let unknown = || vec![AppendOutcome::refused(ErrorCode::RequestTimedOut, None); slot_count];
             // Also with acks=0: a later request of another API must find the batches appended.
             let mut outcomes = others.outcomes(done).await.unwrap_or_else(unknown);
-            if !validated.batches.is_empty() {
-                Box::pin(validated.report(&broker, responder.version, &mut outcomes)).await;
+            if let Some(transactional) = transactional {
+                Box::pin(transactional.report_sequence_errors(&broker, &mut outcomes)).await;
             }
             if is_silent { Answer::Silence } else { answer(&broker, responder, &listener, &asker, places, outcomes) }
         })
@@ -237,7 +238,10 @@ struct Submission {
     letters: Vec<(usize, Arc<Partition>, Vec<BatchBuilder>)>,
     /// Transactional batches that wait for their coordinator.
     unverified: Vec<Unverified>,
-    validated: ValidatedInTransaction,
+    /// What validation has refused.
+    refused: Vec<(usize, Arc<Partition>, BatchHeader, AppendOutcome)>,
+    /// The slots and headers of all transactional batches.
+    transactional: Vec<(usize, BatchHeader)>,
 }
 
 /// A batch that has not been checked, and its place among the request's.
@@ -326,8 +330,8 @@ impl Submission {
         let header = records.as_ref().and_then(idempotent_header);
         if let Some(header) = &header {
             self.broker.partitions.early_rejections.transfer(now, &partition, header);
-            if header.attributes.is_transactional() && partition.validation().is_some() {
-                self.validated.batches.push((slot, *header));
+            if header.attributes.is_transactional() {
+                self.transactional.push((slot, *header));
             }
         }
         if let Err(refusal) = partition.admit(now, header.as_ref()) {
@@ -380,6 +384,7 @@ impl Submission {
             let (concluded, more) =
                 self.off_thread(move |submission| submission.conclude_invalid(freshness, &sender)).await?;
             (self, spent) = (concluded, spent + more);
+            self.reject_refused().await;
         }
         self.deliver_letters().await;
         self.verify().await;
@@ -431,7 +436,7 @@ impl Submission {
                     }
                     self.push(slot, partition, batch);
                 }
-                Verdict::Refuse(outcome) => self.reject(slot, &partition, Some(header), outcome),
+                Verdict::Refuse(outcome) => self.refused.push((slot, partition, header, outcome)),
             }
         }
     }
