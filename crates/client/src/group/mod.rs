@@ -220,7 +220,9 @@ impl GroupConsumer {
         let check = |response: &LeaveGroupResponse| {
             ClientError::check(group_name(&self.options.group), response.error_code, None)
         };
-        self.client.call_coordinator(&self.options.group, i16::MAX, request, check).await.map(|_| ())
+        // On the same connection it would wait behind a JoinGroup that was given up.
+        let client = if self.is_joined { self.client.clone() } else { self.client.with_own_connections() };
+        client.call_coordinator(&self.options.group, i16::MAX, request, check).await.map(|_| ())
     }
 }
 

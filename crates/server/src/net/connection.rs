@@ -435,9 +435,9 @@ impl<S: Service> Connection<S> {
             return Err(Some("the client did not authenticate in time".into()));
         }
         // Nothing is read while a request waits for its turn, and a Fetch before it can wait for days.
-        if self.blocker().is_some_and(|earlier| now.since(earlier.at) >= CHECK_INTERVAL)
-            && self.transport.is_closed_by_peer()
-        {
+        let waits_long =
+            |earlier: &Received| matches!(earlier.api, Some(ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup));
+        if self.blocker().is_some_and(waits_long) && self.transport.is_closed_by_peer() {
             return Err(None);
         }
         let idle_max = self.service.idle_max();
