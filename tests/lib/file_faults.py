@@ -43,4 +43,5 @@ def failing_reads(paths: list[Path], trace: Path) -> tuple[str, ...]:
 
 
 def contents(directory: Path) -> dict[Path, bytes]:
-    return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file() and path.name != "hanzo-journal"}
+    lasting = (path for path in directory.rglob("*") if path.suffix != ".tmp" and path.name != "hanzo-journal")
+    return {path: path.read_bytes() for path in lasting if path.is_file()}

@@ -27,6 +27,7 @@ SETTINGS = {
     # What is in them grows older with every run.
     "log.retention.ms": "-1",
     "offsets.retention.minutes": "2147483647",
+    "log.roll.hours": "2147483647",
 }
 
 
