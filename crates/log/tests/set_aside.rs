@@ -261,3 +261,14 @@ fn a_copy_continues_after_a_crash_unless_the_leaders_horizon_has_moved() {
     fixture.log.follow_tombstone_horizon(Offset(0)).expect("stores");
     assert!(fixture.log.has_missed_tombstones(Offset(50), Offset(0)));
 }
+
+#[test]
+fn an_older_copy_of_a_log_does_not_get_the_horizon_of_its_extent() {
+    let [mut current, mut older] = [1, 2].map(|seed| Fixture::empty(seed, compacted(1000)));
+    current.log.follow_tombstone_horizon(Offset(8)).expect("stores");
+    current.replicate(10);
+    commit(&mut current.log);
+    older.replicate(5);
+    older.recover(Loss::Nothing, Recovery { extent: Some(current.log.reader().extent()), ..Recovery::default() });
+    assert!(older.log.has_missed_tombstones(Offset(8), Offset(0)));
+}

@@ -110,6 +110,10 @@ impl Log {
             log.dirty.creation();
         }
         log.reader.empty_offsets.load(&**log.disk(), dir, log.log_end())?;
+        // The extent's horizon does not hold for an older copy of the log, which may have values that were deleted since.
+        if recovery.extent.is_some_and(|extent| log.log_end() < extent.end) {
+            tombstone_horizon.lower_to(&**log.disk(), log.dir(), log.log_end())?;
+        }
         log.reader.tombstone_horizon.copy_from(&tombstone_horizon);
         Ok(log)
     }
