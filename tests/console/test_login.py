@@ -14,7 +14,7 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-from lib.broker import WithVariables
+from lib.broker import WithVariables, wait_for
 from lib.browser import Browser
 from lib.console import console_of
 from lib.console_cluster import SECONDS
@@ -167,7 +167,17 @@ def test_who_is_refused_is_told_with_the_right_that_is_missing(browser, secured)
     (writer,) = [client for client in ask(secured, "/clients", ROOT)[1]["rows"] if client["client_id"] == "writer"]
     assert writer["user"] == "User:bob" and writer["refused"] == 1, writer
     assert [use["errors"] for use in writer["apis"] if use["name"] == "Produce"] == [1], writer
-    text = browser.open("/")
+
+    def overview() -> str | None:
+        if "may not write the topic orders" in (shown := browser.open("/")):
+            return shown
+        # Only the newest denial is shown, and repeats of earlier ones are noted up to ten seconds late.
+        again = Producer(secured.client("bob"))
+        again.produce("orders", "x")
+        assert again.flush(SECONDS) == 0
+        return None
+
+    text = wait_for(overview, SECONDS, browser.text, every=1)
     leader = secured.deployment.leader_of("orders")
     assert f"Authorization denied for a client at 127.0.0.1 on broker {leader}: User:bob may not write the topic orders" in text, text
     assert "acls add --dry-run --principal=User:bob --operation=write --topic=orders" in text, text

@@ -26,6 +26,8 @@ _SAME = [
     (re.compile(r'([Ii][Dd]"?: ?"?)[A-Za-z0-9_-]{22}(?![\w-])'), r"\1ID"),
     (re.compile(r"(?<![\w.-])(?=\S*[0-9_A])(?=\S*[A-Z])[A-Za-z0-9_-]{22}(?![\w-])"), "ID"),
     (re.compile(r"\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d[.,:]\d{3}\b"), "DATE"),
+    # The column DirectoryId of the quorum's table.
+    (re.compile(r"^(\d+ )[A-Za-z0-9_-]{22}(?= \d+ \d+ )"), r"\1ID"),
     (re.compile(r"\b\d+(\.\d+)? ms\b"), "N ms"),
     (re.compile(r"CreateTime: ?1(7[5-9]|[89]\d)\d{10}\b"), "CreateTime:NOW"),
     (re.compile(r"\bEpoch: \d+"), "Epoch: N"),

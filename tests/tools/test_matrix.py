@@ -27,9 +27,10 @@ def tools_of_3_7():
 
 
 @pytest.fixture
-def fresh(own_broker):
-    """A broker whose ids are the same everywhere."""
-    broker = own_broker({"node.id": "1", "offsets.topic.num.partitions": "8", "auto.create.topics.enable": "false"})
+def fresh(own_broker, path):
+    """A broker whose ids are the same everywhere. It keeps a transcript's records, which are years old."""
+    kept = {"log.retention.ms": "-1"} if path.stem in ("groups", "logs", "offsets", "reset-offsets", "streams-reset") else {}
+    broker = own_broker({"node.id": "1", "offsets.topic.num.partitions": "8", "auto.create.topics.enable": "false", **kept})
     broker.start()
     return broker
 
