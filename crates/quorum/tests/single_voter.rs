@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
 use stream_log::disk::memory::MemoryDisk;
 use stream_quorum::{Effects, Leadership, Node, NodeConfig, ProposeError, QuorumError};
@@ -122,9 +123,12 @@ fn a_snapshot_without_space_does_not_stop_the_node() {
     let state = Bytes::from(vec![0; 32 << 20]);
     disk.set_capacity(Some(state.len() as u64));
     assert!(matches!(node.snapshot(index, state.clone()), Err(QuorumError::NoSpaceForSnapshot { .. })));
+    let files = disk.list(Path::new("/hanzo-metadata")).unwrap();
+    assert!(files.iter().all(|file| !file.name.contains(".checkpoint")), "the partial snapshot keeps the disk full");
+    // This disk gives the space of a removed file back only at a crash.
+    disk.set_capacity(None);
     node.propose(Bytes::from_static(b"b")).unwrap();
     assert_eq!(data(&advance(&mut node)), [b"b"]);
-    disk.set_capacity(None);
     node.snapshot(index, state).unwrap();
     assert_eq!(node.snapshot_index(), index);
 }
