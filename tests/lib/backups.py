@@ -58,8 +58,8 @@ def lose_volume(*brokers: Broker) -> None:
 
 
 def run(broker: Broker, command: str, *flags: str, status: int = 0, prefix: tuple[str, ...] = (), **variables: str) -> str:
-    """Runs `restore`, or a `server` that exits, with the broker's configuration. Returns all that it printed."""
-    arguments = [command if word == "server" else word for word in broker.command()]
+    """Runs `restore`, `backup list`, or a `server` that exits, with the broker's configuration. Returns all that it printed."""
+    arguments = [part for word in broker.command() for part in (command.split() if word == "server" else [word])]
     environment = {"PATH": os.environ["PATH"], **ENVIRONMENT, **variables}
     done = subprocess.run(
         [*prefix, *arguments, *flags], check=False, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120

@@ -41,6 +41,7 @@ COMPRESSED_TIME = {
     "group.initial.rebalance.delay.ms": "0",
     "remote.log.storage.system.enable": "true",
     "hanzo.backup.interval.ms": "1000",
+    "hanzo.backup.retention.ms": "2000",
     "remote.log.manager.task.interval.ms": "200",
     "metadata.log.max.snapshot.interval.ms": "2000",
 }

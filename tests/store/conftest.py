@@ -2,6 +2,7 @@
 
 import pytest
 
+from lib.backups import SETTINGS
 from lib.object_store import Directory
 from lib.production import OneNode
 
@@ -39,3 +40,19 @@ def start_node(tmp_path):
     for node in nodes:
         node.kill()
         node.brokers[1].check_secrets()
+
+
+@pytest.fixture
+def node_on(tmp_path):
+    """Starts a single node that backs up to a store. Its log must have no unexpected warning."""
+    nodes: list[OneNode] = []
+
+    def start(store, **settings: str) -> OneNode:
+        nodes.append(OneNode(tmp_path / f"node-{len(nodes)}", {**SETTINGS, **store.settings(), **settings}))
+        nodes[-1].start()
+        return nodes[-1]
+
+    yield start
+    for node in nodes:
+        node.kill()
+    assert [line for node in nodes for line in node.unexpected_complaints()] == []

@@ -17,7 +17,7 @@ from lib.committed import read_committed
 from lib.health import status
 from lib.metrics import metric, samples
 from lib.produce import delete_records
-from lib.production import Deployment, OneNode
+from lib.production import Deployment
 from lib.quorum import digests, new_producer_id
 from lib.router import Partition, Router
 from lib.tiered import wait_until_tiered
@@ -26,23 +26,8 @@ from lib.workload import NO_REBOOTSTRAP
 
 pytestmark = pytest.mark.timeout(300)
 TIERED = {"remote.storage.enable": "true", "segment.bytes": "1048576", "local.retention.ms": "1000000"}
+LAST_TWO = {"hanzo.backup.retention.ms": "0"}
 SCHEMA = {"type": "object", "required": ["id"]}
-
-
-@pytest.fixture
-def node_on(tmp_path):
-    """Starts a single node that backs up to a store. Its log must have no unexpected warning."""
-    nodes: list[OneNode] = []
-
-    def start(store, **settings: str) -> OneNode:
-        nodes.append(OneNode(tmp_path / f"node-{len(nodes)}", {**SETTINGS, **store.settings(), **settings}))
-        nodes[-1].start()
-        return nodes[-1]
-
-    yield start
-    for node in nodes:
-        node.kill()
-    assert [line for node in nodes for line in node.unexpected_complaints()] == []
 
 
 def producer_of(deployment: Deployment) -> Producer:
@@ -108,7 +93,7 @@ def check_a_dry_run_names_bad_segments(broker, store) -> None:
 
 
 def test_the_volume_is_lost_while_clients_keep_running(node_on, store):
-    node = node_on(store)
+    node = node_on(store, **{"hanzo.backup.retention.ms": "1000"})
     broker, producer = node.brokers[1], producer_of(node)
     node.create_topic("audit_log", config=TIERED)
     node.create_topic("settings", config={"cleanup.policy": "compact"})
@@ -206,7 +191,7 @@ def test_open_transactions_are_aborted_in_both_tiers(node_on, directory):
 
 
 def test_only_changes_are_uploaded_and_the_age_is_reported(node_on, bucket):
-    node = node_on(bucket)
+    node = node_on(bucket, **LAST_TWO)
     producer = producer_of(node)
     send(producer, node.create_topic("settings", config={"cleanup.policy": "compact"}), *large(20))
     wait_for_backup(node)
@@ -236,7 +221,7 @@ def test_only_changes_are_uploaded_and_the_age_is_reported(node_on, bucket):
 
 
 def test_a_damaged_backup_is_replaced_by_the_previous_one_or_named(node_on, store):
-    node = node_on(store)
+    node = node_on(store, **LAST_TWO)
     broker, producer = node.brokers[1], producer_of(node)
     node.create_topic("other", config={"cleanup.policy": "compact"})
     send(producer, node.create_topic("settings", config={"cleanup.policy": "compact"}), *large(1))

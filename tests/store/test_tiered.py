@@ -62,7 +62,7 @@ def node(shared_node):
 def cluster(tmp_path_factory):
     """The production cluster on a directory. Deletions wait for its backups."""
     store = Directory(tmp_path_factory.mktemp("store") / "objects")
-    settings = SETTINGS | store.settings() | {"hanzo.backup.interval.ms": "300"}
+    settings = SETTINGS | store.settings() | {"hanzo.backup.interval.ms": "300", "hanzo.backup.retention.ms": "1000"}
     with running(ProductionCluster(tmp_path_factory.mktemp("cluster"), settings), store) as brokers:
         yield brokers
 

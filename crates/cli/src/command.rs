@@ -7,8 +7,8 @@ use clap::Subcommand;
 
 use crate::error::CliError;
 use crate::{
-    acls, catalog, cluster, completions, configs, consume, dead_letters, dump, groups, man, perf, produce, schemas,
-    topics, users,
+    acls, backup, catalog, cluster, completions, configs, consume, dead_letters, dump, groups, man, perf, produce,
+    schemas, topics, users,
 };
 
 /// A command that is a client, or needs no broker at all.
@@ -43,6 +43,9 @@ pub enum Command {
     /// Inspect and manage brokers, the quorum, log directories, reassignments and transactions
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// List and take backups, and take over the object store
+    #[command(subcommand)]
+    Backup(backup::BackupCommand),
     /// Print log segments, indexes and snapshots, without a broker
     Dump(dump::DumpArguments),
     /// Measure produce, consume and end-to-end latency
@@ -64,7 +67,12 @@ pub enum Command {
 // Not inlined: its futures would be compiled a second time, with the binary.
 #[inline(never)]
 pub fn run(command: Command, whole: clap::Command) -> ExitCode {
-    match dispatch(command, whole) {
+    exit_code(dispatch(command, whole))
+}
+
+/// Prints the error, if there is one to show.
+pub(crate) fn exit_code(result: Result<(), CliError>) -> ExitCode {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if error.is_closed_pipe() => ExitCode::SUCCESS,
         Err(error) => {
@@ -94,6 +102,7 @@ fn dispatch(command: Command, whole: clap::Command) -> Result<(), CliError> {
         Command::Users(command) => block_on(users::run(command))?,
         Command::Configs(command) => block_on(configs::run(command))?,
         Command::Cluster(command) => block_on(cluster::run(command))?,
+        Command::Backup(command) => block_on(backup::run(command))?,
         Command::Perf(command) => block_on(perf::run(command))?,
     }
 }

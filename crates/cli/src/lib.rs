@@ -4,6 +4,7 @@
 //! scripts. Errors are one line on stderr; the exit status is in [`CliError`].
 
 mod acls;
+mod backup;
 mod catalog;
 mod cluster;
 mod command;
@@ -34,6 +35,7 @@ mod watch;
 
 use stream_admin::{loss, moving, retention, time, units};
 
+pub use backup::{BackupCommand, ListBackupsArguments, key_and_value};
 pub use command::{Command, run};
 pub use completions::answer_shell;
 pub use connection::client_config;

@@ -32,6 +32,7 @@ pub use admin::acls::{Acl, AclFilter, PatternFilter};
 pub use admin::alter_configs::{ConfigChange, ConfigOperation};
 pub use admin::alter_partition_reassignments::{NewReplicas, RefusedReassignment};
 pub use admin::api_versions::OfferedVersions;
+pub use admin::backups::BackupRequest;
 pub use admin::client_quotas::{ClientQuotas, QuotaChange, QuotaEntity};
 pub use admin::create_topics::{CreatedTopic, NewTopic};
 pub use admin::describe_cluster::DescribedCluster;

@@ -15,9 +15,10 @@ use stream_codec::stored::metadata::{
     DeclaredAclsRecord, DelegationTokenRecord, EndTransactionRecord, FeatureLevelRecord, FenceBrokerRecord,
     FoundingIdRecord, NoOpRecord, PartitionChangeRecord, PartitionRecord, PartitionRecoveryRecord, ProducerIdsRecord,
     RegisterBrokerRecord, RegisterControllerRecord, RemoveAccessControlEntryRecord, RemoveConsoleSessionRecord,
-    RemoveDelegationTokenRecord, RemoveTopicRecord, RemoveUserScramCredentialRecord, StoreGenerationRecord,
-    TieredManifestRecord, TieredTopicRemovalRecord, TopicRecord, UnfenceBrokerRecord, UnregisterBrokerRecord,
-    UnregisterControllerRecord, UserScramCredentialRecord, ZkMigrationStateRecord,
+    RemoveDelegationTokenRecord, RemoveTopicRecord, RemoveUserScramCredentialRecord, StoreClaimRecord,
+    StoreCloneRecord, StoreGenerationRecord, TieredManifestRecord, TieredTopicRemovalRecord, TopicRecord,
+    UnfenceBrokerRecord, UnregisterBrokerRecord, UnregisterControllerRecord, UserScramCredentialRecord,
+    ZkMigrationStateRecord,
 };
 
 macro_rules! metadata_records {
@@ -110,6 +111,8 @@ metadata_records! {
     10301 RemoveConsoleSession(RemoveConsoleSessionRecord)
     10500 ArchiveProgress(ArchiveProgressRecord)
     10600 StoreGeneration(StoreGenerationRecord)
+    10601 StoreClaim(StoreClaimRecord)
+    10602 StoreClone(StoreCloneRecord)
     10700 FoundingId(FoundingIdRecord)
 }
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stream_codec::stored::metadata::{PartitionRecord, ProducerIdsRecord};
+use stream_codec::stored::metadata::{FeatureLevelRecord, PartitionRecord, ProducerIdsRecord};
 use stream_types::{
     ArchiveProgress, LeaderEpoch, ManifestId, NodeId, Offset, PartitionIndex, TieredRange, TopicPartition, Uuid,
     WallMillis,
@@ -14,6 +14,7 @@ use stream_types::{
 use crate::config_def::StaticConfig;
 use crate::controller::{Controller, UnregisterBroker};
 use crate::error::MetadataError;
+use crate::features::{HANZO_VERSION, HANZO_VERSION_LATEST};
 use crate::image::{MetadataImage, archive_record, manifest_record};
 use crate::record::MetadataRecord;
 
@@ -88,6 +89,7 @@ pub fn as_single_node(
             MetadataRecord::RegisterBroker(_)
             | MetadataRecord::RegisterController(_)
             | MetadataRecord::FoundingId(_)
+            | MetadataRecord::StoreClaim(_)
             | MetadataRecord::PartitionRecovery(_) => {}
             MetadataRecord::Config(config) if config.name.as_str() == "hanzo.drained.brokers" => {}
             MetadataRecord::Partition(old) => {
@@ -110,6 +112,29 @@ pub fn as_single_node(
     single.broker_epoch_highest = image.broker_epoch_highest();
     single.store_generation = generation;
     Ok(single)
+}
+
+/// The image of a cluster that never changes its object store. No earlier release can run it.
+///
+/// # Errors
+/// When the image contradicts itself.
+pub fn as_clone(image: &MetadataImage) -> Result<MetadataImage, MetadataError> {
+    let mut clone = MetadataImage { is_clone: true, ..image.clone() };
+    clone.replay(&FeatureLevelRecord { name: HANZO_VERSION.into(), feature_level: HANZO_VERSION_LATEST }.into())?;
+    Ok(clone)
+}
+
+/// Makes `range` the committed manifest of a tiered partition.
+///
+/// # Errors
+/// When there is no such partition.
+pub fn set_remote_segments(
+    image: &mut MetadataImage,
+    topic_id: Uuid,
+    index: PartitionIndex,
+    range: &TieredRange,
+) -> Result<(), MetadataError> {
+    image.replay(&manifest_record(topic_id, index, range))
 }
 
 /// The image in which a tiered partition has no segments in the object store, and begins at `start`.

@@ -2,4 +2,5 @@
 
 pub mod archive;
 pub mod backup;
+pub mod claim;
 pub mod tier;

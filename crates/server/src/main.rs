@@ -4,11 +4,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use stream_cli::{BackupCommand, ListBackupsArguments, key_and_value};
 use stream_server::adopt::{self, AdoptArguments, ReportFormat};
 use stream_server::config::{Arguments, Loaded, ServerConfig, Warning};
 use stream_server::ephemeral::EphemeralDir;
 use stream_server::offline::{self, Confirmation, OfflineError, RestoreOptions};
 use stream_server::{node, telemetry};
+use stream_types::WallMillis;
 
 /// Wrong usage or configuration, as `docs/configuration.md` lists the exit codes.
 const EXIT_CONFIGURATION: u8 = 2;
@@ -96,6 +98,8 @@ Examples:
       verifies the last backup in hanzo.store.url, and shows what it holds
   hanzo-stream restore --config server.properties
       fills the empty log.dirs from it; the old nodes can no longer write to the store
+  hanzo-stream restore --config clone.properties --clone --at 30m
+      the cluster of 30 minutes ago, to rehearse or to read a deleted topic
   hanzo-stream restore --in-place --data-dir /var/lib/hanzo-stream
       after a volume snapshot of a single node was put there, and before the broker starts
 
@@ -145,6 +149,18 @@ struct RestoreCommand {
     /// Leave out the records in damaged or missing objects, instead of failing
     #[arg(long, conflicts_with = "in_place")]
     skip_damaged: bool,
+
+    /// Restore the last backup up to this time, such as 2026-03-01T12:00:00Z, or 15m for 15 minutes ago
+    #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "in_place")]
+    at: Option<WallMillis>,
+
+    /// Make a cluster that reads the object store and never changes it, beside the one that runs
+    #[arg(long, conflicts_with = "in_place")]
+    clone: bool,
+
+    /// Do not watch for backups of a running cluster, and take the object store from it
+    #[arg(long, conflicts_with_all = ["in_place", "clone"])]
+    force: bool,
 
     #[command(flatten)]
     node: StoppedNodeArguments,
@@ -251,11 +267,8 @@ struct ServerArguments {
     ephemeral: bool,
 }
 
-fn key_and_value(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.to_owned())),
-        _ => Err("write KEY=VALUE, such as num.partitions=8".to_owned()),
-    }
+fn moment(text: &str) -> Result<WallMillis, String> {
+    stream_admin::time::parse_moment(text, stream_client::clock::wall_millis()).map(WallMillis)
 }
 
 fn main() -> ExitCode {
@@ -280,9 +293,11 @@ fn main() -> ExitCode {
             adopt::run(&AdoptArguments { dirs, dry_run, undo, config, format })
         }
         Command::Restore(RestoreCommand { in_place: true, node, .. }) => repair(node, offline::restore_in_place),
-        Command::Restore(RestoreCommand { skip_damaged, node, .. }) => repair(node, |config, dry_run| {
-            offline::restore_from_store(config, RestoreOptions { dry_run, skip_damaged })
-        }),
+        Command::Restore(RestoreCommand { skip_damaged, at, clone, force, node, .. }) => {
+            repair(node, |config, dry_run| {
+                offline::restore_from_store(config, RestoreOptions { dry_run, skip_damaged, at, clone, force })
+            })
+        }
         Command::RecoverQuorum(RecoverQuorumCommand { yes, node }) => repair(node, |config, dry_run| {
             let confirmation = match (dry_run, yes) {
                 (true, _) => Confirmation::DryRun,
@@ -295,8 +310,20 @@ fn main() -> ExitCode {
         Command::RepairLog(RepairLogCommand { partition, node }) => {
             repair(node, |config, dry_run| offline::repair_log(config, &partition, dry_run))
         }
+        Command::Client(stream_cli::Command::Backup(BackupCommand::List(list))) if list.reads_store() => {
+            list_backups(&list)
+        }
         Command::Client(command) => stream_cli::run(command, CommandLine::command()),
     }
+}
+
+fn list_backups(list: &ListBackupsArguments) -> ExitCode {
+    let (config, set, data_dir) = (list.config.clone(), list.set.clone(), list.data_dir.clone());
+    let mut backups = None;
+    let status = repair(StoppedNodeArguments { config, set, data_dir, dry_run: true }, |config, _| {
+        offline::list_backups(config).map(|found| backups = Some(found))
+    });
+    backups.map_or(status, |backups| list.show(backups))
 }
 
 /// Runs an offline command with the node's configuration and `--dry-run`.

@@ -81,8 +81,9 @@ pub enum StoreError {
     },
     /// The cluster has been restored elsewhere.
     #[error(
-        "this cluster was restored from the object store {url} on another node (generation {restored}, here {generation}), \
-         so nothing is written to it: stop this broker"
+        "this cluster was restored from the object store {url} on another node, or a copy took the store over (generation \
+         {restored}, here {generation}), so nothing is written to it: stop this broker, or stop the other cluster and run \
+         `hanzo-stream backup takeover`"
     )]
     Superseded {
         /// The store.
@@ -92,6 +93,17 @@ pub enum StoreError {
         /// This broker's generation.
         generation: u64,
     },
+    /// This cluster is not the proved writer of the store, or of the archive.
+    #[error("nothing is written to the object store {url}: {reason}")]
+    NotWriter {
+        /// The store or the archive.
+        url: String,
+        /// Why, and what to do.
+        reason: String,
+    },
+    /// The claim on the store cannot be checked or renewed. That is no fault of the store.
+    #[error("no controller has confirmed this cluster's claim on the object store")]
+    NoController,
     /// The cluster has used the store, and its `cluster` object is gone.
     #[error(
         "the object store {url} has lost its 'cluster' object, so nothing is written to it: mount the volume, or put the \
@@ -122,13 +134,15 @@ impl StoreError {
     pub fn kind(&self) -> &'static str {
         match self {
             StoreError::NotFound { .. } | StoreError::Damaged { .. } => "store-object",
-            StoreError::Other(_) => "store-task",
+            StoreError::Other(_) | StoreError::NoController => "store-task",
             StoreError::Denied { .. } => "store-denied",
             StoreError::NoBucket { .. } | StoreError::NoDirectory { .. } | StoreError::OwnerMissing { .. } => {
                 "store-missing"
             }
             StoreError::Timeout { .. } | StoreError::Unavailable { .. } => "store-unavailable",
-            StoreError::OtherCluster { .. } | StoreError::Superseded { .. } => "store-owner",
+            StoreError::OtherCluster { .. } | StoreError::Superseded { .. } | StoreError::NotWriter { .. } => {
+                "store-owner"
+            }
             StoreError::NoCreateIfAbsent { .. } => "store-unsupported",
         }
     }
@@ -155,7 +169,10 @@ impl StoreError {
     /// The store's URL, if the error concerns the whole store.
     pub(crate) fn url(&self) -> Option<&str> {
         match self {
-            StoreError::NotFound { .. } | StoreError::Damaged { .. } | StoreError::Other(_) => None,
+            StoreError::NotFound { .. }
+            | StoreError::Damaged { .. }
+            | StoreError::Other(_)
+            | StoreError::NoController => None,
             StoreError::Denied { url, .. }
             | StoreError::NoBucket { url }
             | StoreError::NoDirectory { url }
@@ -164,6 +181,7 @@ impl StoreError {
             | StoreError::OtherCluster { url, .. }
             | StoreError::Superseded { url, .. }
             | StoreError::OwnerMissing { url }
+            | StoreError::NotWriter { url, .. }
             | StoreError::NoCreateIfAbsent { url } => Some(url),
         }
     }

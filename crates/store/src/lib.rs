@@ -5,7 +5,10 @@ pub mod backup;
 pub mod read;
 pub mod tier;
 
+mod archive_owner;
+mod claim;
 mod client;
+mod concurrent;
 mod config;
 mod error;
 mod list;
@@ -21,6 +24,8 @@ mod store;
 mod tests;
 mod upload;
 
+pub use claim::{Cluster, ClusterState};
+pub use concurrent::Concurrent;
 pub use config::{Credentials, Encryption, StoreConfig, StoreUrl, check_endpoint};
 pub use error::StoreError;
 pub use owner::{Claim, Owner};

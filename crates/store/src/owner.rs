@@ -1,17 +1,20 @@
-//! The `cluster` object names the one cluster that may write to a store, and the generation of its latest restore.
+//! The `cluster` object names the one cluster that may write to a store, and the generation of its latest restore or takeover.
 //!
-//! A broker writes or deletes only after [`Store::check_owner`]. It changes nothing in a store that another cluster owns.
+//! A broker writes or deletes only after [`Store::check_owner`]. It changes nothing in a store that another cluster owns. A copy of a cluster
+//! has its id and generation, so the check includes the claim (`stream_remote::claim`).
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use object_store::PutMode;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use stream_remote::claim::publishes;
 use tokio::time::Instant;
 
+use crate::claim::Cluster;
 use crate::error::StoreError;
 use crate::store::{Created, Store};
 
@@ -27,7 +30,7 @@ const CLUSTER_ID_BYTES_MAX: usize = 1024;
 pub struct Owner {
     /// The cluster's id.
     pub cluster_id: String,
-    /// 0 for a new cluster; each restore raises it.
+    /// 0 for a new cluster; each restore or takeover raises it.
     pub generation: u64,
 }
 
@@ -42,31 +45,91 @@ pub enum Claim {
 
 #[derive(Debug, Default)]
 pub(crate) struct Ownership {
-    own: Mutex<Option<(Owner, Claim)>>,
-    checked_at: Mutex<Option<Instant>>,
+    cluster: OnceLock<Box<dyn Cluster>>,
+    last: Mutex<Option<Check>>,
+    /// The generation in which this process has renewed the claim, and when it last did.
+    renewed: Mutex<Option<(u64, Instant)>>,
+    /// One check at a time. The callers that have waited share the next one.
+    turn: tokio::sync::Mutex<()>,
+}
+
+#[derive(Debug)]
+struct Check {
+    began: Instant,
+    is_renewal: bool,
+    result: Result<(), StoreError>,
 }
 
 impl Store {
-    /// Says which cluster this process belongs to.
-    pub fn set_owner(&self, owner: Owner, claim: Claim) {
-        let ownership = &self.shared.ownership;
-        let before = ownership.own.lock().replace((owner.clone(), claim));
-        if before.is_some_and(|(before, _)| before != owner) {
-            *ownership.checked_at.lock() = None;
-        }
+    /// Says which cluster this process belongs to. Until then every check fails.
+    pub fn set_cluster(&self, cluster: impl Cluster) {
+        assert!(self.shared.ownership.cluster.set(Box::new(cluster)).is_ok(), "a process has one cluster");
     }
 
-    /// Succeeds if this cluster may write: it owns the store, and the store honours create-if-absent.
+    /// Succeeds if this cluster may write: it owns the store, its claim is the newest, and the store honours create-if-absent.
     pub async fn check_owner(&self) -> Result<(), StoreError> {
-        let (ownership, started) = (&self.shared.ownership, Instant::now());
-        let checked_at = *ownership.checked_at.lock();
-        if checked_at.is_none_or(|checked_at| started.duration_since(checked_at) >= CHECK_VALID) {
-            Box::pin(self.main().verify_owner()).await?;
-            *ownership.checked_at.lock() = Some(started);
-        }
+        Box::pin(self.check(false)).await
+    }
+
+    /// As [`Store::check_owner`], with a new claim. No copy of the metadata from before this call can write any more.
+    pub async fn renew_claim(&self) -> Result<(), StoreError> {
+        Box::pin(self.check(true)).await
+    }
+
+    /// Comes before the write of an object.
+    pub(crate) async fn check_write(&self, key: &str) -> Result<(), StoreError> {
+        Box::pin(self.check(publishes(key))).await
+    }
+
+    /// The time since this process last renewed the claim.
+    pub fn claim_age(&self) -> Option<Duration> {
+        self.shared.ownership.renewed.lock().map(|(_, at)| at.elapsed())
+    }
+
+    async fn check(&self, is_renewal: bool) -> Result<(), StoreError> {
+        self.main().check_main(is_renewal).await?;
         if !Arc::ptr_eq(&self.root, &self.shared.main) {
-            Box::pin(self.check_create()).await?;
+            self.check_archive_owner().await?;
+            self.check_create().await?;
             self.root.marker.get_or_init(|| CREATE_CHECK_KEY);
+        }
+        Ok(())
+    }
+
+    async fn check_main(&self, is_renewal: bool) -> Result<(), StoreError> {
+        let (ownership, called) = (&self.shared.ownership, Instant::now());
+        let reused = || {
+            let last = ownership.last.lock();
+            let last = last.as_ref()?;
+            let applies = match last.result {
+                Ok(()) if !is_renewal => called.duration_since(last.began) < CHECK_VALID,
+                _ => last.began > called && last.is_renewal == is_renewal,
+            };
+            applies.then(|| last.result.clone())
+        };
+        if let Some(result) = reused() {
+            return result;
+        }
+        let _turn = ownership.turn.lock().await;
+        if let Some(result) = reused() {
+            return result;
+        }
+        let (began, result) = (Instant::now(), self.verify(is_renewal).await);
+        *ownership.last.lock() = Some(Check { began, is_renewal, result: result.clone() });
+        result
+    }
+
+    async fn verify(&self, is_renewal: bool) -> Result<(), StoreError> {
+        let ownership = &self.shared.ownership;
+        let cluster =
+            ownership.cluster.get().ok_or_else(|| StoreError::Other("this process only reads the store".to_owned()))?;
+        let state = cluster.state();
+        self.verify_owner(&**cluster, state.owner.clone(), state.if_unowned).await?;
+        let is_first = ownership.renewed.lock().is_none_or(|(generation, _)| generation != state.owner.generation);
+        let renews = state.makes_claims && (is_renewal || is_first);
+        self.prove(&**cluster, &state, renews).await?;
+        if renews {
+            *ownership.renewed.lock() = Some((state.owner.generation, Instant::now()));
         }
         Ok(())
     }
@@ -89,17 +152,16 @@ impl Store {
         Store::new(Arc::clone(&self.shared), Arc::clone(&self.shared.main), "")
     }
 
-    async fn verify_owner(&self) -> Result<(), StoreError> {
-        let own = self.shared.ownership.own.lock().clone();
-        let (own, claim) = own.ok_or_else(|| StoreError::Other("the cluster id is not known yet".to_owned()))?;
+    async fn verify_owner(&self, cluster: &dyn Cluster, own: Owner, claim: Claim) -> Result<(), StoreError> {
         let url = self.root.url();
         let found = match self.read_owner().await? {
             Some(found) => found,
             None if claim == Claim::Never || self.root.marker.get().is_some() => {
-                // A concurrent check may have claimed the store since the read.
+                // Another broker may have claimed the store since the read.
                 self.read_owner().await?.ok_or_else(|| StoreError::OwnerMissing { url: url.clone() })?
             }
             None => {
+                self.check_backups(cluster).await?;
                 self.check_create().await?;
                 match self.create(OWNER_KEY, encode(&own)).await? {
                     Created::Stored => own.clone(),
@@ -114,6 +176,10 @@ impl Store {
             return Err(StoreError::Superseded { url, restored: found.generation, generation: own.generation });
         }
         if found.generation < own.generation {
+            // A cluster that was restored from a copy of this store also has a higher generation.
+            if self.used_generation().await?.is_some() {
+                return Err(self.written_by_another());
+            }
             self.write_owner(&own).await?;
         }
         self.root.marker.get_or_init(|| OWNER_KEY);

@@ -84,7 +84,7 @@ struct Failure {
     cause: Cause,
     message: String,
     at: Instant,
-    /// False after a single transient error, which S3 returns routinely.
+    /// False after a single transient error, which S3 returns routinely, or a single claim that a new controller does not show yet.
     is_confirmed: bool,
 }
 
@@ -99,6 +99,10 @@ struct Warning {
 impl Store {
     /// Counts an error, logs its cause once, and shows it until the subject succeeds. `subject` is a partition, or empty.
     pub fn failed(&self, task: Task, subject: &str, error: &StoreError) {
+        // The broker reports a missing controller by itself, and the task's lag grows.
+        if *error == StoreError::NoController {
+            return;
+        }
         let warning = self.shared.status.0.lock().fail(task, subject, error, Instant::now());
         if let Some(message) = warning {
             tracing::warn!("{message}");
@@ -150,7 +154,8 @@ impl State {
         if !is_repeated && self.failures.len() >= FAILURES_MAX {
             return None;
         }
-        let is_confirmed = is_repeated || !matches!(error, StoreError::Unavailable { .. });
+        let is_confirmed =
+            is_repeated || !matches!(error, StoreError::Unavailable { .. } | StoreError::NotWriter { .. });
         let failure = Failure { cause: cause.clone(), message: message.clone(), at: now, is_confirmed };
         if let Some(before) = self.failures.insert(key, failure) {
             self.resolve(&before.cause);

@@ -5,8 +5,38 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::{BoxFuture, err, ok};
+use stream_types::StoreClaim;
 
-use crate::{Claim, Created, Credentials, Owner, PART_BYTES, Store, StoreConfig, StoreError, Task};
+use crate::{
+    Claim, Cluster, ClusterState, Created, Credentials, Owner, PART_BYTES, Store, StoreConfig, StoreError, Task,
+};
+
+/// A cluster below `hanzo.version` 2, without backups.
+#[derive(Debug)]
+struct Unclaimed(ClusterState);
+
+impl Cluster for Unclaimed {
+    fn state(&self) -> ClusterState {
+        self.0.clone()
+    }
+
+    fn random(&self) -> u64 {
+        0
+    }
+
+    fn catch_up(&self) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(ok(()))
+    }
+
+    fn commit(&self, _: u64, _: StoreClaim) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(err(StoreError::NoController))
+    }
+
+    fn follows_backups(&self, _: &Store) -> BoxFuture<'_, Result<bool, StoreError>> {
+        Box::pin(ok(true))
+    }
+}
 
 struct Directory(PathBuf);
 
@@ -19,7 +49,13 @@ impl Directory {
 
     fn store(&self, cluster_id: &str, generation: u64, claim: Claim) -> Store {
         let store = Store::open(StoreConfig::directory(&self.0));
-        store.set_owner(Owner { cluster_id: cluster_id.to_owned(), generation }, claim);
+        let owner = Owner { cluster_id: cluster_id.to_owned(), generation };
+        store.set_cluster(Unclaimed(ClusterState {
+            owner,
+            if_unowned: claim,
+            claim: StoreClaim::default(),
+            makes_claims: false,
+        }));
         store
     }
 }

@@ -41,6 +41,8 @@ pub enum Permission {
     ClusterAction,
     /// Describe on the cluster.
     DescribeCluster,
+    /// Alter on the cluster.
+    AlterCluster,
     /// Describe on the group that the content names.
     DescribeGroup,
 }
@@ -137,6 +139,14 @@ kinds! {
     75 DuplicateBroker: Any, ClusterAction, Exempt;
     /// A request for the coordinator of an archive's group.
     80 ArchiveGroup: Any, ClusterAction, Exempt;
+    /// The kept backups. This request and the next three have their timeout, in decimal milliseconds.
+    84 ListBackups: Broker, DescribeCluster, Apply;
+    /// A backup of the receiver, at once.
+    85 BackUpNow: Broker, AlterCluster, Apply;
+    /// Makes the receiver's cluster the writer of its object store.
+    86 TakeOverStore: Broker, AlterCluster, Apply;
+    /// Makes it the writer of its archive.
+    87 TakeOverArchive: Broker, AlterCluster, Apply;
     /// A transactional batch that a leader has rejected, for the transaction's coordinator.
     90 RejectedBatch: Broker, ClusterAction, Exempt;
     /// The open transactions that hold offsets of a group. The request has the group's id.

@@ -4,7 +4,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use stream_types::planted;
 
-use crate::archive::Archive;
 use crate::broker::{self, Broker};
 use crate::cluster::{self, Cluster};
 use crate::replication::Replication;
@@ -36,7 +35,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "elections", seeds: 400, run: run_elections },
     Scenario { name: "backup", seeds: 40, run: crate::backup::run },
     Scenario { name: "broker", seeds: 400, run: run_broker },
-    Scenario { name: "archive", seeds: 100, run: run_archive },
+    Scenario { name: "archive", seeds: 100, run: crate::archive::run },
     Scenario { name: "replication", seeds: 500, run: run_replication },
     Scenario { name: "tier", seeds: 400, run: crate::tier::run },
     Scenario { name: "transactions", seeds: 200, run: run_transactions },
@@ -105,10 +104,6 @@ fn run_elections(seed: u64, trace: &mut Trace) -> Checked {
 
 fn run_broker(seed: u64, trace: &mut Trace) -> Checked {
     Broker::new(seed, broker::Config::of_seed(seed)).run(trace)
-}
-
-fn run_archive(seed: u64, trace: &mut Trace) -> Checked {
-    Archive::new(seed, trace).run()
 }
 
 fn run_consumers(seed: u64, trace: &mut Trace) -> Checked {

@@ -8,6 +8,7 @@ use stream_sim::regressions::REGRESSIONS;
 use stream_sim::replication;
 use stream_sim::scenario::{SCENARIOS, Scenario};
 use stream_sim::storage;
+use stream_sim::store::twins;
 
 fn seeds(usual: u64) -> u64 {
     std::env::var("STREAM_SIM_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(usual)
@@ -55,7 +56,7 @@ fn a_cluster_keeps_its_promises() {
 
 #[test]
 fn every_state_of_the_store_can_be_restored() {
-    let aims = stream_sim::backup::OUTCOMES.iter().chain(stream_sim::store::OUTCOMES);
+    let aims = stream_sim::backup::OUTCOMES.iter().chain(stream_sim::store::OUTCOMES).chain(twins::OUTCOMES);
     assert_reached(&run("backup"), aims.copied());
 }
 
@@ -76,7 +77,7 @@ fn a_broker_keeps_its_promises() {
 
 #[test]
 fn the_archive_has_each_record_exactly_once() {
-    let aims = stream_sim::archive::OUTCOMES.iter().chain(stream_sim::store::OUTCOMES);
+    let aims = stream_sim::archive::OUTCOMES.iter().chain(stream_sim::store::OUTCOMES).chain(twins::OUTCOMES);
     assert_reached(&run("archive"), aims.copied());
 }
 
@@ -113,7 +114,10 @@ fn a_damaged_replica_loses_nothing_and_heals() {
 
 #[test]
 fn tiered_records_are_never_lost() {
-    assert_reached(&run("tier"), stream_sim::tier::OUTCOMES.iter().chain(stream_sim::store::OUTCOMES).copied());
+    assert_reached(
+        &run("tier"),
+        stream_sim::tier::OUTCOMES.iter().chain(stream_sim::store::OUTCOMES).chain(twins::OUTCOMES).copied(),
+    );
 }
 
 #[test]

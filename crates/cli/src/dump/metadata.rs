@@ -36,7 +36,8 @@ pub(super) fn record(bytes: Bytes) -> String {
             ArchiveProgressRecord
             BeginTransactionRecord EndTransactionRecord AbortTransactionRecord RemoveDelegationTokenRecord
             RegisterControllerRecord UnregisterControllerRecord ClearElrRecord DeclaredAclsRecord StoreGenerationRecord
-            PartitionRecoveryRecord ConsoleSessionRecord RemoveConsoleSessionRecord FoundingIdRecord)
+            PartitionRecoveryRecord ConsoleSessionRecord RemoveConsoleSessionRecord FoundingIdRecord StoreClaimRecord
+            StoreCloneRecord)
     });
     read.unwrap_or_else(|error| format!("unreadable: {error}"))
 }

@@ -285,6 +285,16 @@ messages! {
         generation: i64;
     }
 
+    /// Ours: the cluster's newest claim on its object store, in the current generation.
+    StoreClaimRecord, versions 0..=0, flexible 0 {
+        sequence: i64;
+        token: i64;
+        previous: i64;
+    }
+
+    /// Ours: `restore --clone` made this cluster, which never changes its object store.
+    StoreCloneRecord, versions 0..=0, flexible 0 {}
+
     /// Ours: tells this cluster from another that was founded with the same cluster id.
     FoundingIdRecord, versions 0..=0, flexible 0 {
         founding_id: Uuid;
@@ -358,5 +368,7 @@ metadata_records! {
     10301 RemoveConsoleSessionRecord;
     10500 ArchiveProgressRecord;
     10600 StoreGenerationRecord;
+    10601 StoreClaimRecord;
+    10602 StoreCloneRecord;
     10700 FoundingIdRecord;
 }

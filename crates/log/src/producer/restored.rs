@@ -17,6 +17,14 @@ impl Log {
         let path = name::path(self.dir(), self.log_end(), name::RESTORED);
         Ok(self.disk().replace(&path, &[]).context("write", &path)?)
     }
+
+    /// As [`Log::mark_restored`], for a log that stays open.
+    pub fn forget_producers(&mut self) -> Result<(), LogError> {
+        self.mark_restored()?;
+        let end = self.log_end();
+        self.reader.producers.lock().forget_before(end);
+        Ok(())
+    }
 }
 
 impl Producers {

@@ -13,6 +13,7 @@ mod alter_configs;
 mod alter_partition;
 mod alter_partition_reassignments;
 mod alter_user_scram_credentials;
+mod claim_store;
 mod commit_archive;
 mod console_sessions;
 mod create_acls;
@@ -62,6 +63,7 @@ pub use alter_partition_reassignments::{
     AlterPartitionReassignments, AlterPartitionReassignmentsReply, PartitionReassignment,
 };
 pub use alter_user_scram_credentials::{AlterUserScramCredentials, AlterUserScramCredentialsReply, ScramUpsertion};
+pub use claim_store::ClaimStore;
 pub use commit_archive::CommitArchive;
 pub use console_sessions::{AlterConsoleSession, CONSOLE_SESSIONS_MAX, ConsoleSession};
 pub use create_acls::{CreateAcls, CreateAclsReply};
@@ -145,6 +147,7 @@ pub enum Command {
     AllocateProducerIds(AllocateProducerIds),
     ElectLeaders(ElectLeaders),
     CommitArchive(CommitArchive),
+    ClaimStore(ClaimStore),
     DeclareAcls(DeclareAcls),
     CreateAcls(CreateAcls),
     DeleteAcls(DeleteAcls),
@@ -184,6 +187,7 @@ pub enum Reply {
     AllocateProducerIds(Result<ProducerIdBlock, ApiError>),
     ElectLeaders(ElectLeadersReply),
     CommitArchive(Result<(), ApiError>),
+    ClaimStore(()),
     DeclareAcls(DeclareAclsReply),
     CreateAcls(CreateAclsReply),
     DeleteAcls(DeleteAclsReply),
@@ -269,6 +273,7 @@ impl Controller {
             }
             Command::ElectLeaders(c) => self.elect_leaders(now, c).map(Reply::ElectLeaders),
             Command::CommitArchive(c) => self.commit_archive(c).map(Reply::CommitArchive),
+            Command::ClaimStore(c) => self.claim_store(c).map(Reply::ClaimStore),
             Command::DeclareAcls(c) => self.declare_acls(random, c).map(Reply::DeclareAcls),
             Command::CreateAcls(c) => self.create_acls(random, c).map(Reply::CreateAcls),
             Command::DeleteAcls(c) => self.delete_acls(c).map(Reply::DeleteAcls),

@@ -17,13 +17,14 @@ mod recovery;
 mod replay;
 mod security;
 mod snapshot;
+mod store;
 mod tiered;
 mod topics;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use stream_types::{NodeId, Uuid};
+use stream_types::{NodeId, StoreClaim, Uuid};
 
 pub use acls::Acls;
 pub(crate) use archive::archive_record;
@@ -36,6 +37,7 @@ pub use configs::{ConfigResource, ConfigResourceType, ConfigsImage};
 pub use recovery::{DiskState, PartitionRecovery, RecordLoss, ReplicaEvidence};
 pub use security::{QuotaEntity, SecurityImage};
 pub(crate) use snapshot::{partition_record, register_broker, register_controller};
+pub(crate) use store::claim_record;
 pub(crate) use tiered::manifest_record;
 pub use topics::{
     LeaderRecoveryState, PartitionImage, SCHEMAS_TOPIC, TopicImage, TopicsImage, grows_with_cluster, is_internal_topic,
@@ -55,6 +57,8 @@ pub struct MetadataImage {
     pub(crate) security: Arc<SecurityImage>,
     pub(crate) next_producer_id: i64,
     pub(crate) store_generation: u64,
+    pub(crate) store_claim: StoreClaim,
+    pub(crate) is_clone: bool,
     pub(crate) founding_id: Option<Uuid>,
     pub(crate) broker_epoch_highest: i64,
     pub(crate) deleted_topics: Arc<VecDeque<Uuid>>,

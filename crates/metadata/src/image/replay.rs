@@ -69,7 +69,9 @@ impl MetadataImage {
             }
             MetadataRecord::ProducerIds(record) => self.next_producer_id = record.next_producer_id,
             MetadataRecord::FoundingId(record) => self.founding_id = Some(record.founding_id),
-            MetadataRecord::StoreGeneration(record) => self.store_generation = record.generation.cast_unsigned(),
+            MetadataRecord::StoreGeneration(record) => self.replay_store_generation(record),
+            MetadataRecord::StoreClaim(record) => self.replay_store_claim(record),
+            MetadataRecord::StoreClone(_) => self.is_clone = true,
             MetadataRecord::AccessControlEntry(_)
             | MetadataRecord::RemoveAccessControlEntry(_)
             | MetadataRecord::DeclaredAcls(_)

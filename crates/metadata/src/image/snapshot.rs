@@ -4,8 +4,7 @@ use stream_codec::Str;
 use stream_codec::stored::metadata::{
     BrokerEndpoint, BrokerFeature, ClientQuotaRecord, ConfigRecord, ControllerEndpoint, ControllerFeature,
     DeclaredAclsRecord, EntityData, FeatureLevelRecord, FoundingIdRecord, PartitionRecord, ProducerIdsRecord,
-    RegisterBrokerRecord, RegisterControllerRecord, RemoveTopicRecord, StoreGenerationRecord, TopicRecord,
-    UnregisterBrokerRecord,
+    RegisterBrokerRecord, RegisterControllerRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
 };
 use stream_types::NodeId;
 
@@ -55,9 +54,7 @@ impl MetadataImage {
             records.push(ids.into());
         }
         records.extend(self.founding_id.map(|founding_id| FoundingIdRecord { founding_id }.into()));
-        if self.store_generation > 0 {
-            records.push(StoreGenerationRecord { generation: self.store_generation.cast_signed() }.into());
-        }
+        self.store_records(&mut records);
         records
     }
 

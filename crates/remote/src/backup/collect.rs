@@ -29,8 +29,10 @@ pub(super) struct Round {
     pub(super) entries: BTreeMap<PartitionId, Entry>,
     /// Why partitions that this broker leads keep their earlier state.
     pub(super) omitted: Vec<String>,
-    /// The objects that this round has written or superseded. It deletes those that no kept manifest names.
-    pub(super) touched: BTreeSet<Key>,
+    /// Those of them that were compacted after the cut.
+    pub(super) interrupted: BTreeSet<PartitionId>,
+    /// The objects that this round has written. It deletes those that no kept manifest names.
+    pub(super) written: BTreeSet<Key>,
     writer: Writer,
     limits: Limits,
     /// The index in the cut of the partition that is being read, and its pieces once that has begun.
@@ -60,7 +62,8 @@ impl Round {
             released: BTreeSet::new(),
             entries: BTreeMap::new(),
             omitted: Vec::new(),
-            touched: BTreeSet::new(),
+            interrupted: BTreeSet::new(),
+            written: BTreeSet::new(),
             writer,
             limits,
             position: 0,
@@ -97,7 +100,7 @@ impl Round {
     pub(super) fn own_object(&mut self, bytes: Bytes) -> (Blob, Object) {
         self.object_count += 1;
         let blob = Blob::of(&bytes, self.id, self.object_count, 0);
-        self.touched.insert(blob.key(self.writer));
+        self.written.insert(blob.key(self.writer));
         (blob, (blob.key(self.writer), bytes))
     }
 
@@ -187,11 +190,14 @@ impl Round {
     fn close_pack(&mut self) -> Option<Object> {
         let (number, bytes) = self.pack.take()?;
         let key = Key::Data(self.writer, self.id, number);
-        self.touched.insert(key);
+        self.written.insert(key);
         Some((key, bytes.into()))
     }
 
     fn omit(&mut self, partition: &PartitionCut, reason: &str, earlier: Option<Entry>) {
+        if matches!(&partition.state, State::Led(log) if log.was_compacted()) {
+            self.interrupted.insert(partition.id);
+        }
         self.omitted.push(format!("{} was not backed up: {reason}", partition.name));
         self.finish_partition(earlier);
     }

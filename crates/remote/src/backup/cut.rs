@@ -4,12 +4,11 @@
 //! those of `__transaction_state` are the same before and after. Then every marker in the backup has its prepare record, and every
 //! prepared transaction has all its records.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use stream_log::{LogReader, ReadBound};
-use stream_types::{LeaderEpoch, NodeId, Offset, TopicPartition, Uuid, WallMillis, planted};
+use stream_types::{LeaderEpoch, NodeId, Offset, TopicPartition, WallMillis, planted};
 
 use super::manifest::PartitionId;
 
@@ -27,8 +26,6 @@ pub struct Metadata {
     pub offset: i64,
     /// Its records.
     pub image: Bytes,
-    /// The topics that are known to have been deleted.
-    pub deleted_topics: BTreeSet<Uuid>,
 }
 
 /// A partition of that image.
@@ -163,6 +160,10 @@ impl LogCut {
 
     pub(super) fn open(&self) -> Result<Arc<LogReader>, String> {
         self.log.upgrade().ok_or_else(|| "its log was closed".to_owned())
+    }
+
+    pub(super) fn was_compacted(&self) -> bool {
+        self.open().is_ok_and(|log| log.compactions() != self.version.1)
     }
 
     /// Reads and verifies about `bytes_max` bytes from `from`. The error says why the log no longer shows this cut.

@@ -48,6 +48,11 @@ impl Writer {
 }
 
 impl BackupId {
+    /// When the backup began.
+    pub fn time(self) -> WallMillis {
+        WallMillis((self.0 >> 16).cast_signed())
+    }
+
     pub(super) fn next(self, now: WallMillis, run: u16) -> BackupId {
         let millis = u64::try_from(now.0).unwrap_or(0).max((self.0 >> 16) + 1);
         BackupId((millis.min(u64::MAX >> 16) << 16) | u64::from(run))

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use stream_types::{NodeId, Uuid};
+use stream_types::NodeId;
 
 use super::cut::State;
 use super::keys::{BackupId, Key, Writer};
 use super::manifest::{Latest, Manifest};
+use super::retention::Needs;
 use super::{Backup, Step};
 
-/// How many manifests a broker keeps.
+/// How many manifests a broker keeps whatever their age.
 pub(super) const KEPT: usize = 2;
 
 impl Backup {
@@ -22,7 +23,7 @@ impl Backup {
             if let Some(Key::Manifest(writer, id)) = Key::parse(key)
                 && writer == self.writer
             {
-                self.candidates.insert(id);
+                self.history.insert(id, None);
             }
         }
     }
@@ -31,7 +32,7 @@ impl Backup {
         let Ok(latest) = Latest::decode(bytes) else { return };
         if node == self.writer.node {
             // A listing may be incomplete.
-            self.candidates.insert(latest.id);
+            self.history.insert(latest.id, None);
             self.completed_at = Some(latest.time);
         } else {
             self.steps.push_front(Step::GetManifest(node, latest.id));
@@ -40,8 +41,9 @@ impl Backup {
 
     pub(super) fn load_next(&mut self) {
         if self.kept.len() < KEPT
-            && let Some(id) = self.candidates.pop_last()
+            && let Some((&id, _)) = self.history.iter().rfind(|(_, needs)| needs.is_none())
         {
+            self.history.remove(&id);
             self.last_id = self.last_id.max(id);
             self.steps.push_front(Step::LoadNext);
             self.steps.push_front(Step::GetManifest(self.writer.node, id));
@@ -53,6 +55,7 @@ impl Backup {
         let Ok(manifest) = Manifest::decode(bytes, self.writer_of(node), id) else { return };
         if node == self.writer.node {
             self.completed_at = self.completed_at.max(Some(manifest.time));
+            self.history.insert(id, Some(Needs::of(&manifest)));
             self.kept.push(manifest);
         } else if let (Some(round), Some(own)) = (&mut self.round, self.kept.first()) {
             let superseded = own
@@ -72,16 +75,5 @@ impl Backup {
             State::Led(_) | State::Unavailable => None,
         });
         leaders.filter(|node| *node != self.writer.node).collect()
-    }
-
-    /// Whether the loaded backup is that of another cluster. One with a configured id has the same id after it lost its disks, but it
-    /// knows none of the old topic ids.
-    pub(super) fn is_foreign(&self) -> bool {
-        let (Some(round), Some(own), None) = (&self.round, self.kept.first(), &self.image) else { return false };
-        let metadata = &round.cut.metadata;
-        let topics: BTreeSet<Uuid> = round.cut.partitions.iter().map(|partition| partition.id.topic_id).collect();
-        let is_known = |id: Uuid| topics.contains(&id) || metadata.deleted_topics.contains(&id);
-        let shares_topic = own.partitions.is_empty() || own.partitions.iter().any(|entry| is_known(entry.id.topic_id));
-        own.cluster_id != metadata.cluster_id || !shares_topic
     }
 }

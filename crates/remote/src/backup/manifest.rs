@@ -37,6 +37,9 @@ pub struct Manifest {
     pub id: BackupId,
     /// The time of its cut.
     pub time: WallMillis,
+    /// The time of the broker's first backup in this generation. Release 0.3.0 does not write it.
+    #[serde(default)]
+    pub first_time: Option<WallMillis>,
     /// No transaction changed its state while the broker noted the ends of its logs.
     pub is_consistent: bool,
     /// The newest metadata entry in the image.

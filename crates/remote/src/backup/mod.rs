@@ -5,7 +5,7 @@
 //!
 //! Invariants:
 //! - A manifest is written after the objects that it names, and deleted before them.
-//! - Nothing is deleted that one of the broker's last two manifests names.
+//! - Nothing is deleted that a kept manifest names: one within the retention, or one of the broker's last two.
 //! - A broker keeps a partition that it no longer leads until the new leader's backup has it.
 //! - No key is written with two different contents, except `latest`.
 
@@ -14,12 +14,13 @@ mod cut;
 mod keys;
 mod load;
 mod manifest;
+mod retention;
 mod round;
 mod select;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use stream_types::{NodeId, WallMillis};
@@ -38,11 +39,15 @@ pub struct Limits {
     pub pack_bytes: usize,
     /// How often the store is compared with the manifests (milliseconds).
     pub sweep_interval_ms: i64,
+    /// `hanzo.backup.retention.ms`.
+    pub retention_ms: i64,
 }
 
 impl Limits {
     /// Those of a broker.
-    pub const BROKER: Limits = Limits { piece_bytes: 8 << 20, pack_bytes: 1 << 20, sweep_interval_ms: 3_600_000 };
+    pub fn broker(retention_ms: i64) -> Limits {
+        Limits { piece_bytes: 8 << 20, pack_bytes: 1 << 20, sweep_interval_ms: 3_600_000, retention_ms }
+    }
 }
 
 /// What the driver does next.
@@ -57,8 +62,6 @@ pub enum Action {
         /// Why a partition that this broker leads kept its earlier state, if one did.
         omitted: Option<String>,
     },
-    /// The store holds the backups of an earlier cluster with the same id. The round has ended without a write.
-    Refused,
     /// The round has ended.
     Done,
 }
@@ -108,8 +111,10 @@ pub struct Backup {
     missing: BTreeSet<Key>,
     swept_at: Option<WallMillis>,
     steps: VecDeque<Step>,
-    /// The ids of manifests that an earlier process left, while they are being loaded.
-    candidates: BTreeSet<BackupId>,
+    /// Every kept backup; `None` for one of an earlier process that has not been read yet.
+    history: BTreeMap<BackupId, Option<retention::Needs>>,
+    oldest_image: Option<Blob>,
+    interrupted: BTreeSet<PartitionId>,
     round: Option<collect::Round>,
 }
 
@@ -126,6 +131,8 @@ enum Step {
     /// The manifest is stored.
     Keep(Box<Manifest>),
     Complete,
+    GetOlder(BackupId),
+    Prune,
     Sweep,
     Delete(Key),
 }
@@ -144,9 +151,16 @@ impl Backup {
             missing: BTreeSet::new(),
             swept_at: None,
             steps: VecDeque::from([Step::ListManifests, Step::GetLatest(writer.node), Step::LoadNext]),
-            candidates: BTreeSet::new(),
+            history: BTreeMap::new(),
+            oldest_image: None,
+            interrupted: BTreeSet::new(),
             round: None,
         }
+    }
+
+    /// The partitions that were compacted during their upload. Compaction should leave them alone until a round has had no such case.
+    pub fn interrupted(&self) -> &BTreeSet<PartitionId> {
+        &self.interrupted
     }
 
     /// The time of the last completed backup, which may be that of an earlier process.

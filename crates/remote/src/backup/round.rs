@@ -3,8 +3,6 @@
 //! A failed upload is repeated with the same key and content. Deletions and the sweep are given up instead, and retried after the next
 //! backup: a store that denies them must not prevent backups.
 
-use std::collections::BTreeSet;
-
 use stream_types::planted;
 
 use super::collect::{Previous, Round};
@@ -12,6 +10,7 @@ use super::cut::Cut;
 use super::keys::{Key, ROOT};
 use super::load::KEPT;
 use super::manifest::{Latest, Manifest, VERSION, compress};
+use super::retention::Needs;
 use super::{Action, Backup, Request, Response, Step};
 
 impl Backup {
@@ -30,14 +29,11 @@ impl Backup {
             }
             match self.steps.pop_front() {
                 Some(Step::LoadNext) => self.load_next(),
-                Some(Step::Plan) if self.is_foreign() => {
-                    self.round = None;
-                    return Action::Refused;
-                }
                 Some(Step::Plan) => self.plan(),
                 Some(Step::Collect) => self.collect(),
                 Some(Step::Keep(manifest)) => self.keep(*manifest),
                 Some(Step::Complete) => return self.complete(),
+                Some(Step::Prune) => self.prune(),
                 Some(step) => unreachable!("{step:?} is a request"),
                 None => {
                     self.round = None;
@@ -59,7 +55,8 @@ impl Backup {
             (Step::Put(..) | Step::Delete(_), Response::Done) => {}
             (Step::Put(Key::Data(..), _), _) if planted::is("a-manifest-does-not-wait-for-its-objects") => {}
             (Step::Sweep, Response::Keys(keys)) => self.sweep(&keys),
-            (Step::Sweep | Step::Delete(_), _) => {
+            (Step::GetOlder(id), Response::Object(bytes)) => self.note_older(id, bytes.as_deref()),
+            (Step::GetOlder(_) | Step::Sweep | Step::Delete(_), _) => {
                 self.steps.clear();
                 self.swept_at = None;
             }
@@ -73,9 +70,10 @@ impl Backup {
             Step::GetLatest(node) => Request::Get(Key::Latest(self.writer_of(*node)).to_string()),
             Step::GetManifest(node, id) => Request::Get(Key::Manifest(self.writer_of(*node), *id).to_string()),
             Step::Put(key, bytes) => Request::Put(key.to_string(), bytes.clone()),
+            Step::GetOlder(id) => Request::Get(Key::Manifest(self.writer, *id).to_string()),
             Step::Sweep => Request::List(ROOT.to_owned()),
             Step::Delete(key) => Request::Delete(key.to_string()),
-            Step::LoadNext | Step::Plan | Step::Collect | Step::Keep(_) | Step::Complete => return None,
+            Step::LoadNext | Step::Plan | Step::Collect | Step::Keep(_) | Step::Complete | Step::Prune => return None,
         })
     }
 
@@ -100,6 +98,7 @@ impl Backup {
 
     /// Writes the image and the manifest if they have changed, and then `latest`.
     fn commit(&mut self) {
+        let first_time = self.first_time();
         let round = self.round.as_mut().expect("a round is under way");
         let metadata = round.cut.metadata.clone();
         let is_stored = |key: Key| !self.missing.contains(&key);
@@ -107,10 +106,9 @@ impl Backup {
             .kept
             .first()
             .filter(|newest| self.image.as_ref() == Some(&metadata.image) && is_stored(newest.image.key(self.writer)));
+        // The metadata offset does not count: the claim for each manifest raises it.
         let unchanged = with_image.filter(|newest| {
-            newest.metadata_offset == metadata.offset
-                && newest.partitions.iter().eq(round.entries.values())
-                && is_stored(Key::Manifest(self.writer, newest.id))
+            newest.partitions.iter().eq(round.entries.values()) && is_stored(Key::Manifest(self.writer, newest.id))
         });
         let latest = Latest { id: unchanged.map_or(round.id, |newest| newest.id), time: round.cut.time };
         if unchanged.is_none() {
@@ -125,6 +123,7 @@ impl Backup {
                 writer: self.writer,
                 id: round.id,
                 time: round.cut.time,
+                first_time: first_time.or(Some(round.cut.time)),
                 is_consistent: round.cut.is_consistent,
                 metadata_offset: metadata.offset,
                 image,
@@ -139,48 +138,25 @@ impl Backup {
     fn keep(&mut self, manifest: Manifest) {
         let round = self.round.as_mut().expect("a round is under way");
         self.image = Some(round.cut.metadata.image.clone());
+        self.history.insert(manifest.id, Some(Needs::of(&manifest)));
         self.kept.insert(0, manifest);
         let count = if planted::is("only-the-newest-backup-is-kept") { 1 } else { KEPT };
-        let dropped = self.kept.split_off(count.min(self.kept.len()));
-        round.touched.extend(dropped.iter().flat_map(Manifest::keys));
+        self.kept.truncate(count);
     }
 
     fn complete(&mut self) -> Action {
-        let named = self.named_keys();
+        self.begin_pruning();
         let round = self.round.as_mut().expect("a round is under way");
         let time = round.cut.time;
         self.completed_at = Some(time);
-        self.steps.extend(round.touched.difference(&named).copied().map(Step::Delete));
-        if self.swept_at.is_none_or(|at| time.0.abs_diff(at.0) >= self.limits.sweep_interval_ms.unsigned_abs()) {
-            // The sweep after an incomplete backup may have to leave earlier generations in place.
-            self.swept_at = Some(time).filter(|_| round.omitted.is_empty());
-            self.steps.push_back(Step::Sweep);
+        if round.interrupted.is_empty() {
+            self.interrupted.clear();
         }
+        self.interrupted.append(&mut round.interrupted);
         let omitted = round.omitted.first().map(|first| match round.omitted.len() - 1 {
             0 => first.clone(),
             more => format!("{first} (and {more} more partitions)"),
         });
         Action::Completed { time, omitted }
-    }
-
-    /// Deletes what crashes, late writes and earlier generations have left, and notes what is missing, so that it is uploaded again.
-    fn sweep(&mut self, keys: &[String]) {
-        let listed: BTreeSet<Key> = keys.iter().filter_map(|key| Key::parse(key)).collect();
-        let named = self.named_keys();
-        self.missing = named.difference(&listed).copied().collect();
-        let round = self.round.as_ref().expect("a round is under way");
-        let has_every_partition = self
-            .kept
-            .first()
-            .is_some_and(|newest| round.cut.partitions.iter().all(|partition| newest.entry(partition.id).is_some()));
-        let is_garbage = |key: &Key| match key.writer() {
-            writer if writer == self.writer => !named.contains(key) && *key != Key::Latest(writer),
-            writer => writer.generation < self.writer.generation && has_every_partition,
-        };
-        self.steps.extend(listed.into_iter().filter(is_garbage).map(Step::Delete));
-    }
-
-    fn named_keys(&self) -> BTreeSet<Key> {
-        self.kept.iter().flat_map(Manifest::keys).collect()
     }
 }

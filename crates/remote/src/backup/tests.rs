@@ -26,6 +26,7 @@ fn manifest() -> Manifest {
         writer: WRITER,
         id: ID,
         time: WallMillis(1_000),
+        first_time: None,
         is_consistent: true,
         metadata_offset: 12,
         image: blob,
@@ -78,4 +79,25 @@ fn only_keys_that_a_backup_writes_are_recognized() {
 fn ids_rise_when_the_clock_goes_back() {
     let first = BackupId::default().next(WallMillis(5_000), u16::MAX);
     assert!(first.next(WallMillis(-1), 0) > first);
+}
+
+#[test]
+fn every_backup_is_kept_for_an_hour_and_then_one_for_each_hour() {
+    const MINUTE: i64 = 60_000;
+    let kept_minutes = |retention_minutes: i64, taken: &[i64], now: i64| {
+        let mut kept = Vec::new();
+        for minute in 0..=now {
+            let time = WallMillis(minute * MINUTE + 5);
+            kept.extend(taken.contains(&minute).then(|| BackupId::default().next(time, 0)));
+            kept = retention::retained(&kept, time, retention_minutes * MINUTE).into_iter().collect();
+        }
+        kept.iter().map(|id| id.time().0 / MINUTE).collect::<Vec<_>>()
+    };
+    let busy: Vec<i64> = (0..=330).collect();
+    assert_eq!(kept_minutes(240, &busy, 330), [119, 179, 239].into_iter().chain(270..=330).collect::<Vec<_>>());
+    assert_eq!(kept_minutes(2, &busy, 330), [328, 329, 330]);
+    assert_eq!(kept_minutes(0, &busy, 330), [330]);
+    // The age of an idle broker's backup counts from its replacement.
+    assert_eq!(kept_minutes(120, &[1, 2, 300, 301], 330), [2, 300, 301]);
+    assert_eq!(kept_minutes(120, &[1, 2, 300, 301], 430), [301]);
 }

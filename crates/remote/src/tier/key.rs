@@ -8,6 +8,17 @@
 
 use stream_types::{LeaderEpoch, ManifestId, Offset, PartitionIndex, Uuid};
 
+/// What each generation adds to the leader epoch in a segment's name.
+const EPOCHS_PER_GENERATION: i32 = 1_000_000;
+/// The generations that fit into an epoch.
+const GENERATIONS: u64 = 2_000;
+
+/// The epoch for the names of a leader's segments. After a takeover, another copy of the cluster may have uploaded other records with the
+/// same offsets, leader epoch and sequence.
+pub(super) fn naming_epoch(generation: u64, leader_epoch: LeaderEpoch) -> LeaderEpoch {
+    LeaderEpoch(leader_epoch.0.saturating_add((generation % GENERATIONS) as i32 * EPOCHS_PER_GENERATION))
+}
+
 /// A partition, by topic id: a topic that is created again shares nothing with its predecessor.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct PartitionKey {
@@ -24,7 +35,7 @@ pub struct SegmentId {
     pub base: Offset,
     /// The offset after its last record.
     pub end: Offset,
-    /// The epoch of the leader that uploaded it.
+    /// The epoch of the leader that uploaded it, plus a million for each generation of the store.
     pub leader_epoch: LeaderEpoch,
     /// The commit that it was uploaded for.
     pub sequence: i64,
@@ -35,9 +46,7 @@ pub struct SegmentId {
 pub(super) enum ObjectName {
     Segment(SegmentId),
     /// A manifest or a page.
-    Listing {
-        sequence: i64,
-    },
+    Listing(ManifestId),
 }
 
 /// The directory of all objects of a topic.
@@ -86,7 +95,7 @@ impl PartitionKey {
                     leader_epoch: LeaderEpoch(epoch.parse().ok()?),
                     checksum: u32::from_str_radix(checksum, 16).ok()?,
                 };
-                (self.listing(kind, &id) == key).then_some(ObjectName::Listing { sequence: id.sequence })
+                (self.listing(kind, &id) == key).then_some(ObjectName::Listing(id))
             }
             [base, end, epoch, sequence] if matches!(suffix, "log" | "index" | "state") => {
                 let id = SegmentId {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use stream_types::{ManifestId, TieredRange};
+use stream_types::{ManifestId, Offset, TieredRange};
 
 use super::manifest::{Page, decode_page, decode_root};
 use super::{FormatError, Manifest, PartitionKey};
@@ -30,6 +30,28 @@ impl ManifestLoader {
             known_pages: pages.map(|page| (page.id, Arc::clone(page))).collect(),
             missing_pages: (range.segments == 0).then(VecDeque::new),
         }
+    }
+
+    /// Loads a manifest that no metadata describes, without the segments that end at or below `start`. It ends with
+    /// [`ManifestLoader::finish_uncommitted`].
+    pub fn uncommitted(key: PartitionKey, manifest: ManifestId, start: Offset) -> ManifestLoader {
+        ManifestLoader::new(
+            key,
+            TieredRange { manifest, start, end: start, segments: 1, ..TieredRange::default() },
+            None,
+        )
+    }
+
+    /// The manifest, with the range that its segments have.
+    pub fn finish_uncommitted(mut self) -> Result<Manifest, FormatError> {
+        let manifest = &mut self.manifest;
+        let ends = manifest.segments().next().copied().zip(manifest.segments().next_back().copied());
+        if let Some((first, last)) = ends {
+            (manifest.start, manifest.end, manifest.last_epoch) =
+                (manifest.start.max(first.id.base), last.end, last.last_epoch);
+        }
+        self.range = manifest.range();
+        self.finish()
     }
 
     /// The range that it loads.

@@ -12,6 +12,7 @@ mod key;
 
 mod frame;
 mod index;
+mod later;
 mod loader;
 mod manifest;
 mod state;
@@ -25,10 +26,11 @@ pub use copy::{CopiedSegment, CopyError, SegmentCopy};
 pub use frame::FormatError;
 pub use index::{IndexEntry, SegmentIndex};
 pub use key::{PartitionKey, SegmentId, topic_directory};
+pub use later::StoredObjects;
 pub use loader::ManifestLoader;
 pub use manifest::{Manifest, PAGE_SEGMENTS, RemoteSegment};
 pub use state::SegmentState;
-pub use sweep::{BACKUPS_BEFORE_DELETION, TopicRemoval};
+pub use sweep::{BACKUPS_BEFORE_DELETION, OldestBackup, TopicRemoval};
 pub use uploader::{Action, Backlog, Outcome, TierProblem, Uploader};
 pub use view::{PartitionView, TierPolicy};
 

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use stream_types::{Monotonic, Uuid, planted};
+use stream_types::{ManifestId, Monotonic, Offset, Uuid, planted};
 
 use super::key::ObjectName;
-use super::{Action, Manifest, Outcome, PartitionKey, topic_directory};
+use super::{Action, Manifest, Outcome, PartitionKey, SegmentId, topic_directory};
 
 /// The backups that must complete before garbage is deleted: one that may have been running, and the two that are kept.
 pub const BACKUPS_BEFORE_DELETION: u64 = 3;
@@ -16,6 +16,39 @@ pub const BACKUPS_BEFORE_DELETION: u64 = 3;
 const PAUSE_PER_OBJECT: Duration = Duration::from_millis(20);
 /// How long the former leaders of a deleted topic may still complete a write.
 const REMOVAL_GRACE: Duration = Duration::from_secs(60);
+
+/// A partition in the oldest backup within `hanzo.backup.retention.ms`. The default, which precedes the first commit, keeps everything.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct OldestBackup {
+    /// The sequence number of its last commit.
+    pub sequence: i64,
+    /// The start of that manifest; `None` if there was none.
+    pub start: Option<Offset>,
+}
+
+impl OldestBackup {
+    /// Removes from a listing what this backup or a later one may need, without reading their manifests. `current` is a later manifest.
+    pub(super) fn spare(self, partition: &PartitionKey, current: Option<&Manifest>, keys: &mut Vec<String>) {
+        let was_replaced = |id: &SegmentId| {
+            let listed = current.and_then(|manifest| manifest.segment_from(id.base)).map(|segment| segment.id);
+            listed.is_some_and(|listed| listed != *id && listed.base <= id.base && listed.sequence <= self.sequence)
+        };
+        let was_garbage = |id: &SegmentId| {
+            id.sequence <= self.sequence && (self.start.is_none_or(|start| id.end <= start) || was_replaced(id))
+        };
+        // A page is no older than its segments.
+        let spared = keys.iter().filter_map(|key| match partition.parse(key)? {
+            ObjectName::Segment(id) if !was_garbage(&id) => Some(id.sequence),
+            _ => None,
+        });
+        let first_needed = spared.fold(self.sequence, i64::min);
+        keys.retain(|key| match partition.parse(key) {
+            Some(ObjectName::Segment(id)) => was_garbage(&id),
+            Some(ObjectName::Listing(id)) => id.sequence < first_needed,
+            None => false,
+        });
+    }
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
@@ -41,12 +74,17 @@ impl Sweep {
         (!is_needed || planted::is("garbage-is-deleted-under-a-backup")).then(|| Action::Delete(key.clone()))
     }
 
-    /// Returns whether the action succeeded.
-    pub(super) fn complete(&mut self, now: Monotonic, outcome: Outcome, is_garbage: impl Fn(&str) -> bool) -> bool {
+    /// Returns whether the action succeeded. `pick_garbage` leaves the garbage of a listing.
+    pub(super) fn complete(
+        &mut self,
+        now: Monotonic,
+        outcome: Outcome,
+        pick_garbage: impl FnOnce(&mut Vec<String>),
+    ) -> bool {
         match outcome {
             Outcome::Keys(mut keys) => {
                 let pause = PAUSE_PER_OBJECT.saturating_mul(u32::try_from(keys.len()).unwrap_or(u32::MAX));
-                keys.retain(|key| is_garbage(key));
+                pick_garbage(&mut keys);
                 keys.shrink_to_fit();
                 *self = Sweep { garbage: keys, next_listing: now.plus(pause), ..Sweep::default() };
             }
@@ -62,7 +100,7 @@ pub(super) fn is_garbage(partition: &PartitionKey, sequence: i64, manifest: Opti
     match partition.parse(key) {
         None => false,
         // A manifest stays as long as any of its segments, for metadata that is restored from a volume snapshot.
-        Some(ObjectName::Listing { sequence: written_for }) => {
+        Some(ObjectName::Listing(ManifestId { sequence: written_for, .. })) => {
             let oldest = manifest.and_then(|manifest| manifest.segments().next());
             written_for < oldest.map_or(sequence + 1, |oldest| oldest.id.sequence)
         }
@@ -109,7 +147,7 @@ impl TopicRemoval {
     /// Takes the outcome of the last action.
     pub fn complete(&mut self, now: Monotonic, outcome: Outcome) {
         let was_empty = matches!(&outcome, Outcome::Keys(keys) if keys.is_empty());
-        self.is_round_over = !self.sweep.complete(now, outcome, |_| true);
+        self.is_round_over = !self.sweep.complete(now, outcome, |_| ());
         self.sweep.request();
         if was_empty {
             self.is_empty = now >= self.grace_end;

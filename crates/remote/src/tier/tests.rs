@@ -51,6 +51,7 @@ fn view(manifest: &Manifest, log: std::ops::Range<i64>, epochs: &[(i32, i64)]) -
         retention_bytes: None,
         archive_limit: None,
         backups: None,
+        oldest_backup: None,
     };
     let epochs =
         epochs.iter().map(|(epoch, start)| EpochStart { epoch: LeaderEpoch(*epoch), start_offset: Offset(*start) });

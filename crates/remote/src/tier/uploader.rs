@@ -8,7 +8,8 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use stream_types::{LeaderEpoch, ManifestId, Now, Offset, TieredRange, WallMillis, planted};
 
-use super::sweep::{Sweep, is_garbage};
+use super::key::naming_epoch;
+use super::sweep::{OldestBackup, Sweep, is_garbage};
 use super::{
     CopiedSegment, FormatError, Manifest, ManifestLoader, PartitionKey, PartitionView, RemoteSegment, SegmentId,
 };
@@ -88,12 +89,14 @@ pub struct Backlog {
 pub struct Uploader {
     key: PartitionKey,
     leader_epoch: LeaderEpoch,
+    generation: u64,
     page_segments: usize,
     /// The last commit that is known, from the metadata or from the controller's response.
     sequence: i64,
     committed: Committed,
     draft: Draft,
     sweep: Sweep,
+    oldest_backup: Option<OldestBackup>,
     round: Round,
     problem: Option<TierProblem>,
     /// For each group of due segments, its end and when it became due.
@@ -142,21 +145,34 @@ impl Uploader {
         Uploader {
             key,
             leader_epoch,
+            generation: 0,
             page_segments,
             sequence: 0,
             committed: Committed::Nothing,
             draft: Draft::default(),
             sweep: Sweep::default(),
+            oldest_backup: None,
             round: Round::default(),
             problem: None,
             due_since: VecDeque::new(),
         }
     }
 
+    /// The uploader of a cluster that was restored, or has taken its store over.
+    #[must_use]
+    pub fn in_generation(self, generation: u64) -> Uploader {
+        Uploader { generation, ..self }
+    }
+
     /// What to do next; `None` ends the round.
     pub fn next(&mut self, now: Now, view: &PartitionView) -> Option<Action> {
         assert!(self.round.step.is_none(), "the last action has an outcome");
         self.follow_metadata(view);
+        if std::mem::replace(&mut self.oldest_backup, view.policy.oldest_backup) != self.oldest_backup
+            && self.sequence > 0
+        {
+            self.sweep.request();
+        }
         let is_sweep_due = self.round.sweep_steps < SWEEP_STEPS_PER_COMMIT;
         let next = (if is_sweep_due { self.sweep_step(now, view) } else { None })
             .or_else(|| self.manifest_step(now.wall, view))
@@ -188,8 +204,14 @@ impl Uploader {
             (Step::Load | Step::Put | Step::Commit, _) => self.round.has_manifest_failed = true,
             (Step::Sweep, outcome) => {
                 let manifest = if let Committed::Loaded(manifest) = &self.committed { Some(manifest) } else { None };
-                let is_garbage = |key: &str| is_garbage(&self.key, self.sequence, manifest, key);
-                self.round.is_sweep_paused = !self.sweep.complete(now.monotonic, outcome, is_garbage);
+                let oldest = self.oldest_backup.filter(|oldest| oldest.sequence < self.sequence);
+                let pick_garbage = |keys: &mut Vec<String>| {
+                    if let Some(oldest) = oldest.filter(|_| !planted::is("garbage-is-deleted-under-an-old-backup")) {
+                        oldest.spare(&self.key, manifest, keys);
+                    }
+                    keys.retain(|key| is_garbage(&self.key, self.sequence, manifest, key));
+                };
+                self.round.is_sweep_paused = !self.sweep.complete(now.monotonic, outcome, pick_garbage);
                 self.round.sweep_steps += 1;
             }
         }
@@ -330,7 +352,12 @@ impl Uploader {
         let from = batch.last().map_or(committed_end, |last| last.end);
         let end = view.due_segments(now, from).first()?.end;
         let base = from.max(view.local_start);
-        Some(SegmentId { base, end, leader_epoch: self.leader_epoch, sequence: self.sequence + 1 })
+        Some(SegmentId {
+            base,
+            end,
+            leader_epoch: naming_epoch(self.generation, self.leader_epoch),
+            sequence: self.sequence + 1,
+        })
     }
 
     fn propose(&mut self, mut next: Manifest) -> Option<(Step, Action)> {

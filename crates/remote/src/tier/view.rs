@@ -3,7 +3,7 @@
 use stream_log::{EpochStart, LogReader, ReadError, SegmentInfo};
 use stream_types::{LeaderEpoch, Offset, TieredRange, WallMillis, planted};
 
-use super::Manifest;
+use super::{Manifest, OldestBackup};
 
 /// What the cluster's metadata says about a partition. `None` means no limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -26,6 +26,8 @@ pub struct TierPolicy {
     pub archive_limit: Option<Offset>,
     /// The backups that this broker has completed; `None` if it takes none.
     pub backups: Option<u64>,
+    /// `None` if no backups are kept for a time.
+    pub oldest_backup: Option<OldestBackup>,
 }
 
 /// The policy, and the leader's log at one moment.

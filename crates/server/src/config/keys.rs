@@ -38,6 +38,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.archive.url",
     "hanzo.audit.topic",
     "hanzo.backup.interval.ms",
+    "hanzo.backup.retention.ms",
     "hanzo.capture.dead.letter.topic",
     "hanzo.capture.linger.ms",
     "hanzo.capture.listener",

@@ -305,6 +305,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         allow_unsecured: reader.bool("hanzo.allow.unsecured")?,
         start_wait: millis(reader, "hanzo.start.wait.ms")?,
         backup_interval: backup_interval(reader)?,
+        backup_retention: millis(reader, "hanzo.backup.retention.ms")?,
         flush_policy: flush_policy(reader),
         memory_bytes: reader.long("hanzo.memory.bytes")? as u64,
         set_aside_bytes_max: reader.long("hanzo.set.aside.max.bytes")? as u64,
@@ -313,10 +314,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         disk_reserve_bytes: reader.long("hanzo.disk.reserve.bytes")? as u64,
         // A node that is only a controller has no credentials for the brokers: its events are in its log.
         audit_topic: audit_topic(reader)?.filter(|_| network.roles.broker),
-        metrics: MetricsSettings {
-            partition_labels: reader.bool("hanzo.metrics.partition.labels")?,
-            series_max: usize::try_from(reader.long("hanzo.metrics.max.series")?).unwrap_or(usize::MAX),
-        },
+        metrics: metrics_settings(reader)?,
         declared,
         store: None,
         archive_url: None,
@@ -324,6 +322,13 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         log_format: log_format(reader),
         log_level: log_level(reader)?,
         settings,
+    })
+}
+
+fn metrics_settings(reader: Reader<'_>) -> Result<MetricsSettings, ConfigError> {
+    Ok(MetricsSettings {
+        partition_labels: reader.bool("hanzo.metrics.partition.labels")?,
+        series_max: usize::try_from(reader.long("hanzo.metrics.max.series")?).unwrap_or(usize::MAX),
     })
 }
 

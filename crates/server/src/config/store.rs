@@ -18,7 +18,7 @@ const ENCRYPTION: &str = "hanzo.store.encryption";
 const KMS_KEY_ID: &str = "hanzo.store.encryption.kms.key.id";
 const ARCHIVE_URL: &str = "hanzo.archive.url";
 /// Below these names the broker deletes the objects that it does not know.
-const RESERVED: [&str; 2] = ["tier", "backup"];
+const RESERVED: [&str; 3] = ["tier", "backup", "claims"];
 
 /// The store and the URL of the archive; none without `hanzo.store.url`.
 pub(super) fn resolve(

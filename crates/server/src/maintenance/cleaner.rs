@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use stream_log::{Compacted, CompactionError, CompactionPlan, LogError};
 use stream_metadata::config_def::{self, TopicConfig};
+use stream_remote::backup::PartitionId;
 use stream_types::{Monotonic, Now, Offset, PartitionIndex, Uuid, WallMillis, planted};
 
 use super::maintainer::StopSignal;
@@ -109,7 +110,8 @@ impl Work {
                 // It may have been replicated again.
                 self.uncleanable.remove(&key);
             }
-            if self.uncleanable.contains(&key) {
+            let id = PartitionId { topic_id: key.0, index: key.1 };
+            if self.uncleanable.contains(&key) || self.broker.store.backups.delays_compaction(id) {
                 continue;
             }
             match self.clean(&partition) {

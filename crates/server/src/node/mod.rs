@@ -18,6 +18,7 @@ mod patience;
 mod publish;
 mod reassigned;
 mod redundant_credentials;
+mod refill;
 mod register;
 mod relocate;
 mod remote_ranges;

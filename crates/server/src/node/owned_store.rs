@@ -47,11 +47,7 @@ async fn check_unowned(store: &Store, patience: &Patience) -> Result<(), String>
     let may_pass = |error: &StoreError| matches!(error, StoreError::Timeout { .. } | StoreError::Unavailable { .. });
     match patience.keep_trying(may_pass, async || sign_of_a_cluster(store).await).await {
         Ok(None) | Err(StoreError::NoBucket { .. } | StoreError::NoDirectory { .. }) => Ok(()),
-        Ok(Some(sign)) => Err(format!(
-            "the data directory is empty, but the object store {} {sign}: run `hanzo-stream restore` with this configuration to \
-             bring that cluster back, or set another hanzo.store.url for a new one",
-            store.url()
-        )),
+        Ok(Some(sign)) => Err(format!("the data directory is empty, but the object store {} {sign}", store.url())),
         Err(error) => Err(format!(
             "the data directory is empty, and no new cluster is founded until the object store shows that there is none to \
              restore: {error}"
@@ -59,13 +55,20 @@ async fn check_unowned(store: &Store, patience: &Patience) -> Result<(), String>
     }
 }
 
-/// Backups count too: `restore` does not need the `cluster` object, and would refuse them under a new owner.
+/// What was found, and what to do. Backups count too: `restore` does not need the `cluster` object, and would refuse them under a new owner.
 async fn sign_of_a_cluster(store: &Store) -> Result<Option<String>, StoreError> {
-    if let Some(owner) = store.read_owner().await? {
-        return Ok(Some(format!("belongs to cluster {}", owner.cluster_id)));
-    }
-    let has_backups = !store.list(MANIFESTS).await?.is_empty();
-    Ok(has_backups.then(|| "has the backups of a cluster".to_owned()))
+    const RESTORE: &str = "run `hanzo-stream restore` with this configuration to bring that cluster back, or set another \
+                           hanzo.store.url for a new one";
+    const NO_BACKUP: &str = "mount its volume. If that is lost, set another hanzo.store.url for a new cluster, or delete `cluster` and \
+                             `claims/` in the store to continue beside the old archive";
+    Ok(match (store.read_owner().await?, !store.list(MANIFESTS).await?.is_empty()) {
+        (Some(owner), true) => Some(format!("belongs to cluster {}: {RESTORE}", owner.cluster_id)),
+        (Some(owner), false) => {
+            Some(format!("belongs to cluster {}, which has no backup there: {NO_BACKUP}", owner.cluster_id))
+        }
+        (None, true) => Some(format!("has the backups of a cluster: {RESTORE}")),
+        (None, false) => None,
+    })
 }
 
 /// Waits until one of the other voters has a cluster, or all of them have none. Until then this node could neither join nor found one.

@@ -5,12 +5,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use stream_codec::Str;
 use stream_coordinator::{GroupCommand, GroupReply, TruncatedLog};
 use stream_metadata::Command;
 use stream_metadata::recovery::LogReporter;
 use tokio::sync::watch;
 
+use super::refill::Refills;
 use crate::broker::Broker;
 use crate::coordinator::OFFSETS_TOPIC;
 
@@ -27,12 +29,14 @@ pub(super) async fn run(broker: Arc<Broker>) {
     broker.spawn("election checkpoints", write_checkpoints(Arc::clone(&broker), checkpoints.subscribe()));
     broker.spawn("offset rewind", rewind_offsets(Arc::clone(&broker), losses.subscribe()));
     let mut offsets_topic = None;
+    let refills = Mutex::new(Refills::default());
     loop {
         let image = broker.image();
         let polled = reporter.poll(&image, broker.broker_epoch(), broker.log_dirs.moves(), |topic_id, index| {
             broker
                 .partitions
                 .get(topic_id, index)
+                .filter(|partition| !refills.lock().delays_report(&broker, &image, partition))
                 .map(|partition| broker.log_dirs.local_log(&**partition, partition.is_damaged()))
         });
         reports.send_replace(polled.command);

@@ -17,6 +17,8 @@ use crate::tasks;
 
 /// How long connections may take to get their last answers.
 const DRAIN_MAX: Duration = Duration::from_secs(10);
+/// How long the last backup may delay the stop.
+const LAST_BACKUP_MAX: Duration = Duration::from_secs(5);
 
 /// Goes on after SIGQUIT, from now on: a JVM writes its threads' stacks then, and runbooks ask for them so.
 ///
@@ -104,6 +106,11 @@ pub(super) async fn stop(
     maintenance: Maintenance,
 ) -> Result<(), LogError> {
     tokio::join!(crate::http::capture::stop(broker), crate::http::rest::stop(broker));
+    // While this broker still leads, and can renew the claim.
+    let backup_wait = broker.store.back_up_last(LAST_BACKUP_MAX).await.filter(|_| broker.controller.is_alone());
+    if backup_wait.is_none() {
+        broker.store.backups_end.request();
+    }
     membership::hand_over(broker).await;
     broker.stopping.request();
     broker.replication.stop();
@@ -114,6 +121,11 @@ pub(super) async fn stop(
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     broker.audit.finish().await;
+    if let Some(wait) = backup_wait {
+        // No other broker backs up what a single node has acknowledged meanwhile.
+        broker.store.back_up_last(wait).await;
+        broker.store.backups_end.request();
+    }
     let broker = Arc::clone(broker);
     let publisher = publishing.await;
     let stopped = tokio::task::spawn_blocking(move || {

@@ -37,10 +37,10 @@ pub enum OfflineError {
     /// A request to the object store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// Every backup of a broker needs an object that is damaged or missing.
+    /// The last backups of a broker need an object that is damaged or missing.
     #[error(
-        "{damage}, and broker {node} has no earlier backup that is intact; nothing was changed{}",
-        if *.skips_damaged { "" } else { "; --skip-damaged restores what is left, if the metadata is intact" }
+        "{damage}, and the previous backup of broker {node} is not intact either; nothing was changed{}",
+        if *.skips_damaged { "" } else { "; --at restores an older one, and --skip-damaged what is left, if the metadata is intact" }
     )]
     NoIntactBackup {
         /// The broker.

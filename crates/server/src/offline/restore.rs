@@ -50,6 +50,11 @@ pub fn restore_in_place(config: &ServerConfig, dry_run: bool) -> Result<(), Offl
             short_list(&missing)
         ));
     }
+    if image.store_claim().sequence > 0 {
+        print_line(
+            "if the object store has changed since this copy, the node leaves it alone until `hanzo-stream backup takeover`",
+        );
+    }
     print_line(if dry_run { "this was a dry run; nothing was changed" } else { "restored; start the broker" });
     Ok(())
 }

@@ -4,24 +4,41 @@ use std::sync::Arc;
 
 use stream_metadata::config_def::{StaticConfig, effective_topic_config};
 use stream_metadata::image::SCHEMAS_TOPIC;
-use stream_metadata::{MetadataImage, PartitionImage, encode_entry};
-use stream_remote::backup::{Backup, Contents, Cut, Leader, Limits, Metadata, PartitionId, Source, Writer};
-use stream_store::Store;
-use stream_store::backup::{Host, run};
+use stream_metadata::{MetadataImage, MetadataRecord, PartitionImage, encode_entry};
+use stream_remote::backup::{
+    Contents, Cut, Leader, Limits, Manifest, Metadata, PartitionId, Source, Writer, decompress_image,
+};
+use stream_store::backup::{Host, read_blob, run};
+use stream_store::{Store, StoreError};
 use stream_types::{Offset, TopicPartition, WallMillis};
 
 use super::StoreState;
-use crate::clock;
 use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::{clock, tasks};
 
 struct BrokerHost(Arc<StoreState>);
 
 pub(super) fn start(state: &Arc<StoreState>, store: &Store) {
     let Some(interval) = state.context.config.backup_interval else { return };
-    let writer = Writer { generation: state.context.image().store_generation(), node: state.context.node_id() };
-    let backup = Backup::new(writer, Limits::BROKER, clock::random_u64());
-    let host = BrokerHost(Arc::clone(state));
-    super::spawn(&state.context, store, run(store.clone(), state.backups.clone(), host, backup, interval));
+    let limits = Limits::broker(i64::try_from(state.context.config.backup_retention.as_millis()).unwrap_or(i64::MAX));
+    let task =
+        run(store.clone(), state.backups.clone(), BrokerHost(Arc::clone(state)), limits, interval, clock::random_u64());
+    store.spawn(tasks::until_stopped(&state.backups_end, task));
+}
+
+/// Reads the metadata of a backup.
+pub(crate) async fn read_image(store: &Store, manifest: &Manifest) -> Result<MetadataImage, StoreError> {
+    let blob = read_blob(store, manifest.writer, &manifest.image).await?;
+    decode_image(&manifest.cluster_id, &blob)
+        .map_err(|reason| StoreError::damaged(manifest.image.key(manifest.writer), reason))
+}
+
+fn decode_image(cluster_id: &str, blob: &[u8]) -> Result<MetadataImage, String> {
+    let mut image = MetadataImage::empty(cluster_id);
+    let records = decompress_image(blob).map_err(|error| error.to_string())?;
+    image.replay_entry(records).map_err(|error| error.to_string())?;
+    image.check()?;
+    Ok(image)
 }
 
 /// What is backed up of a topic, if none of it is tiered yet.
@@ -52,16 +69,26 @@ impl Host for BrokerHost {
         self.0.context.clock.wall()
     }
 
+    fn writer(&self) -> Writer {
+        Writer { generation: self.0.context.image().store_generation(), node: self.0.context.node_id() }
+    }
+
+    fn set_oldest_image(&self, blob: &[u8]) -> Result<(), String> {
+        decode_image(self.0.context.image().cluster_id(), blob).map(|image| self.0.oldest_backup.set(&image))
+    }
+
     fn cut(&self) -> Result<Cut, String> {
         let state = &self.0;
         // The offset is published after its image, so the image is at least this new.
         let (time, offset, image) = (self.now(), state.context.metadata.offset(), state.context.image());
-        let records = encode_entry(&image.to_records());
+        let mut records = image.to_records();
+        // Otherwise each backup would be a change for the next one.
+        records.retain(|record| !matches!(record, MetadataRecord::StoreClaim(_)));
+        let records = encode_entry(&records);
         let metadata = Metadata {
             cluster_id: image.cluster_id().to_owned(),
             offset,
             image: records.map_err(|error| format!("cannot encode the metadata: {error}"))?,
-            deleted_topics: image.deleted_topics().collect(),
         };
         let mut sources = Vec::new();
         for topic in image.topics().iter() {

@@ -1,38 +1,38 @@
 //! Connects the broker to the object store: starts the tasks of `stream_store`, and gives them what they need.
 //!
-//! All of them run on the store's runtime. Neither a start nor a stop waits for the store.
+//! All of them run on the store's runtime. A start does not wait for the store, and a stop only briefly, for its last backup.
 
 mod archive;
 mod archive_group;
 mod archive_offsets;
 mod archive_status;
 pub(crate) mod backup;
+pub(crate) mod backup_commands;
+mod claims;
 mod followers;
+mod oldest_backup;
 mod remote_reads;
 mod tier;
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use stream_metadata::MetadataImage;
+use stream_store::Store;
 use stream_store::backup::BackupStatus;
 use stream_store::tier::TierStatus;
-use stream_store::{Claim, Owner, Store, Task};
 
 use crate::context::Context;
 use crate::coordinator::GroupCoordinator;
 use crate::net::Memory;
 use crate::replication::RemoteStarts;
+use crate::stopping::Stopping;
 use crate::tasks;
 use archive_status::ArchiveStatus;
+use oldest_backup::OldestImage;
 use remote_reads::RemoteReads;
 
 pub(crate) use archive_group::ArchiveGroupRequest;
 pub(crate) use archive_status::ArchiveCounts;
 pub(crate) use remote_reads::TieredSize;
-
-/// How often the `cluster` object is read, so that a broken store is reported before a task needs it.
-const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// This broker's use of the object store.
 #[derive(Debug)]
@@ -46,27 +46,33 @@ pub(crate) struct StoreState {
     pub(crate) tiering: TierStatus,
     pub(crate) archive: ArchiveStatus,
     pub(crate) backups: BackupStatus,
+    /// Ends the backups, which outlast the other tasks.
+    pub(crate) backups_end: Stopping,
+    oldest_backup: OldestImage,
 }
 
 impl StoreState {
     pub(crate) fn new(context: Arc<Context>, groups: Arc<GroupCoordinator>, memory: &Arc<Memory>) -> StoreState {
         let client = context.config.store.clone().map(Store::without_retries);
         let remote_reads = RemoteReads::new(client.as_ref(), memory, &context.static_config);
-        let (tiering, archive, backups) = Default::default();
-        StoreState { context, groups, client, remote_reads, tiering, archive, backups }
+        let (tiering, archive, backups, backups_end, oldest_backup) = Default::default();
+        StoreState { context, groups, client, remote_reads, tiering, archive, backups, backups_end, oldest_backup }
     }
 
     /// Starts the work on the store, if there is one. The broker is registered, so its metadata is current.
     pub(crate) fn start(self: &Arc<Self>, remote_starts: Option<&RemoteStarts>) {
         let context = &self.context;
         let Some(store) = self.client.as_ref().filter(|_| context.config.roles.broker) else { return };
-        set_owner(context, store);
-        spawn(context, store, check(Arc::clone(context), store.clone()));
-        tier::start(self, store);
-        archive::start(self, store);
         if let Some(remote_starts) = remote_starts {
             followers::start(context, store, remote_starts);
         }
+        if context.image().is_clone() {
+            tracing::info!("this cluster is a clone: it reads the object store {}, and never changes it", store.url());
+            return;
+        }
+        claims::start(context, store);
+        tier::start(self, store);
+        archive::start(self, store);
         context.spawn("archive offsets", archive_offsets::report(Arc::clone(self)));
         backup::start(self, store);
     }
@@ -75,33 +81,4 @@ impl StoreState {
 /// Runs a task on the store's runtime until the broker stops.
 fn spawn(context: &Context, store: &Store, task: impl Future<Output = ()> + Send + 'static) {
     store.spawn(tasks::until_stopped(&context.stopping, task));
-}
-
-async fn check(context: Arc<Context>, store: Store) {
-    let attempt = || {
-        set_owner(&context, &store);
-        store.check_owner()
-    };
-    store.retry(Task::Check, "", attempt).await;
-    tracing::info!("using the object store {}", store.url());
-    loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
-        store.retry(Task::Check, "", attempt).await;
-    }
-}
-
-fn set_owner(context: &Context, store: &Store) {
-    let image = context.image();
-    let owner = Owner { cluster_id: image.cluster_id().to_owned(), generation: generation(&image) };
-    store.set_owner(owner, if has_remote_data(&image) { Claim::Never } else { Claim::IfUnowned });
-}
-
-/// How often the cluster was restored from the store.
-fn generation(image: &MetadataImage) -> u64 {
-    image.store_generation()
-}
-
-/// Whether a partition depends on objects in the store.
-fn has_remote_data(image: &MetadataImage) -> bool {
-    image.tiered_partitions().any(|(_, _, range)| range.segments > 0)
 }

@@ -28,6 +28,12 @@ pub(super) fn start(state: &Arc<StoreState>, store: &Store) {
 }
 
 impl Host {
+    /// Whether deletions wait for `hanzo.backup.retention.ms`.
+    fn keeps_backups(&self) -> bool {
+        let config = &self.0.context.config;
+        config.backup_interval.is_some() && !config.backup_retention.is_zero()
+    }
+
     /// The value of a broker key that is at least 1.
     fn number(&self, key: &str) -> u64 {
         self.0.context.static_config.effective_number(&self.0.context.image(), key).unwrap_or(1).max(1).cast_unsigned()
@@ -50,6 +56,7 @@ impl TierHost for Host {
                     led.push(LedPartition {
                         key: PartitionKey { topic_id: topic.id, partition: *index },
                         leader_epoch: partition.leader_epoch,
+                        generation: image.store_generation(),
                         name: TopicPartition::new(&*topic.name, *index),
                     });
                 }
@@ -60,7 +67,7 @@ impl TierHost for Host {
 
     fn partition(&self, led: &LedPartition) -> Option<(Arc<LogReader>, TierPolicy)> {
         let (image, PartitionKey { topic_id, partition: index }) = (self.0.context.image(), led.key);
-        let topic = image.topics().by_id(topic_id)?;
+        let topic = image.topics().by_id(topic_id).filter(|_| image.store_generation() == led.generation)?;
         let replica = self.0.context.partitions.get(topic_id, index)?;
         if topic.partition(index)?.leader_epoch != led.leader_epoch || replica.leader_epoch() != led.leader_epoch {
             return None;
@@ -79,6 +86,7 @@ impl TierHost for Host {
             retention_bytes: retention(config.retention_bytes).map(i64::cast_unsigned),
             archive_limit: image.archive_limit(&topic.name, index),
             backups: self.backups(),
+            oldest_backup: self.keeps_backups().then(|| self.0.oldest_backup.partition(led.generation, led.key)),
         };
         Some((Arc::clone(replica.online_reader().ok()?), policy))
     }
@@ -97,7 +105,8 @@ impl TierHost for Host {
     fn deleted_topics(&self) -> Vec<Uuid> {
         let image = self.0.context.image();
         let is_responsible = image.unfenced_brokers().next().is_some_and(|first| first.id == self.0.context.node_id());
-        image.deleted_tiered_topics().filter(|_| is_responsible).collect()
+        let is_expired = |id| !self.keeps_backups() || self.0.oldest_backup.was_deleted(image.store_generation(), id);
+        image.deleted_tiered_topics().filter(|id| is_responsible && is_expired(*id)).collect()
     }
 
     async fn complete_removal(&self, topic_id: Uuid) {

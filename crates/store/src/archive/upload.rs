@@ -36,6 +36,7 @@ pub(super) async fn upload(
                 (upload, step)
             }
             Step::Create { key, bytes } => {
+                store.check_write(&key).await?;
                 let existing = match store.create(&key, bytes).await? {
                     Created::Stored => None,
                     Created::Exists(existing) => Some(existing),

@@ -4,6 +4,6 @@ mod find;
 mod status;
 mod task;
 
-pub use find::{Backups, Found, read_blob};
+pub use find::{Backups, Found, Moment, heartbeats, list, read_blob};
 pub use status::BackupStatus;
 pub use task::{Host, run};

@@ -1,13 +1,24 @@
-//! What metrics, findings and tiered storage know about this broker's backups.
+//! What the rest of the broker knows about its backups, and its requests for one.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use stream_remote::backup::PartitionId;
 use stream_types::WallMillis;
+use tokio::sync::{Notify, oneshot};
+use tokio::time::Instant;
+
+/// Compaction waits no longer for a backup that makes no progress.
+const STALLED: Duration = Duration::from_secs(120);
+
+/// Gets the time of a backup, or why it is incomplete.
+pub(super) type Waiter = oneshot::Sender<Result<WallMillis, String>>;
 
 /// Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct BackupStatus(pub(super) Arc<Mutex<State>>);
+pub struct BackupStatus(pub(super) Arc<Mutex<State>>, pub(super) Arc<Notify>);
 
 #[derive(Debug, Default)]
 pub(super) struct State {
@@ -15,9 +26,31 @@ pub(super) struct State {
     pub(super) completed_at: Option<WallMillis>,
     pub(super) completed: u64,
     pub(super) uploaded_bytes: u64,
+    pub(super) uploaded_at: Option<Instant>,
+    pub(super) interrupted: BTreeSet<PartitionId>,
+    /// For the next round.
+    pub(super) waiters: Vec<Waiter>,
 }
 
 impl BackupStatus {
+    /// Waits for a backup that begins after this call, and as soon as possible. Returns its time, or why it is incomplete.
+    pub async fn request(&self) -> Result<WallMillis, String> {
+        let (waiter, result) = oneshot::channel();
+        {
+            let waiters = &mut self.0.lock().waiters;
+            waiters.retain(|waiter| !waiter.is_closed());
+            waiters.push(waiter);
+        }
+        self.1.notify_one();
+        result.await.unwrap_or_else(|_| Err("the backup was interrupted".to_owned()))
+    }
+
+    /// Whether compaction should leave the partition alone, because it has kept it out of a backup.
+    pub fn delays_compaction(&self, partition: PartitionId) -> bool {
+        let state = self.0.lock();
+        state.interrupted.contains(&partition) && state.uploaded_at.is_some_and(|at| at.elapsed() < STALLED)
+    }
+
     /// The time of the last backup that has every partition which this broker leads. It may be that of an earlier process.
     pub fn completed_at(&self) -> Option<WallMillis> {
         self.0.lock().completed_at

@@ -13,6 +13,8 @@ pub struct LedPartition {
     pub key: PartitionKey,
     /// The epoch of this leadership.
     pub leader_epoch: LeaderEpoch,
+    /// The store's generation. A takeover ends the uploader.
+    pub generation: u64,
     /// Its name.
     pub name: TopicPartition,
 }

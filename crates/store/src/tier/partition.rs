@@ -19,7 +19,7 @@ struct PartitionTask<H> {
 
 /// Runs until it is dropped.
 pub(super) async fn run<H: TierHost>(context: Arc<Context<H>>, led: LedPartition) {
-    let uploader = Uploader::new(led.key, led.leader_epoch, PAGE_SEGMENTS);
+    let uploader = Uploader::new(led.key, led.leader_epoch, PAGE_SEGMENTS).in_generation(led.generation);
     let mut task = PartitionTask { context, subject: led.name.to_string(), led, uploader };
     let mut failed_rounds = 0u32;
     loop {

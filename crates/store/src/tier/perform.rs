@@ -64,6 +64,13 @@ impl<H: TierHost> Context<H> {
 
     /// Performs an action that is one request to the store.
     pub(super) async fn request(&self, action: Action) -> Result<Outcome, StoreError> {
+        // Before the permit, so that any number of partitions share one renewal.
+        match &action {
+            Action::Put(key, _) => self.store.check_write(key).await?,
+            // A sweep follows each commit. With backups, the claim of the next one covers that commit before anything is deleted.
+            Action::List(_) if self.host.backups().is_none() => self.store.renew_claim().await?,
+            _ => {}
+        }
         let _permit = self.requests.acquire().await;
         self.store.check_owner().await?;
         match action {
@@ -103,6 +110,8 @@ impl<H: TierHost> Context<H> {
             Ok(copied) => copied,
             Err(error) => return copy_failed(error),
         };
+        // An upload can outlast a takeover.
+        self.store.check_owner().await?;
         upload.finish().await?;
         self.status.0.uploaded_bytes.fetch_add(copied.segment.size, Ordering::Relaxed);
         Ok(Outcome::Copied(copied))

@@ -7,7 +7,7 @@
 mod log;
 mod oracle;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use stream_types::{ArchiveProgress, LeaderEpoch, Monotonic, NodeId, Now, Partiti
 use self::log::{CommittedLog, ReplicaLog};
 use self::oracle::Oracle;
 use crate::random::{Random, Stream};
+use crate::store::twins::{self, Twin};
 use crate::store::{Request, Response, SimStore};
 use crate::trace::Trace;
 use crate::violation::{Checked, Violation, promise};
@@ -69,7 +70,7 @@ struct Running {
 
 /// One run.
 #[derive(Debug)]
-pub struct Archive<'a> {
+struct Archive<'a> {
     trace: &'a mut Trace,
     now: u64,
     random: Random,
@@ -83,9 +84,42 @@ pub struct Archive<'a> {
     oracle: Oracle,
 }
 
+/// Runs one seed.
+pub fn run(seed: u64, trace: &mut Trace) -> Checked {
+    Archive::new(seed, trace).with_topic()?.run()?;
+    twins::run(
+        seed,
+        [Archive::new(seed, trace).with_topic()?, Archive::new(seed, &mut Trace::new(false)).with_topic()?],
+    )
+}
+
+impl Twin for Archive<'_> {
+    type Token = Token;
+    const TICK: u64 = TICK;
+    const ALONE: u64 = 10_000;
+
+    fn store(&mut self) -> (&mut SimStore<Token>, &mut Trace) {
+        (&mut self.store, self.trace)
+    }
+
+    fn step(&mut self, is_writer: bool) -> Checked {
+        self.advance(is_writer)
+    }
+
+    fn restart(&mut self, random: Random) -> Checked {
+        self.random = random;
+        self.replicas.iter_mut().for_each(|replica| (replica.schedule, replica.upload) = (Schedule::default(), None));
+        Ok(())
+    }
+
+    fn needed(&self) -> Result<BTreeSet<String>, Violation> {
+        Ok(self.oracle.keys.clone())
+    }
+}
+
 impl<'a> Archive<'a> {
     /// The world of a seed.
-    pub fn new(seed: u64, trace: &'a mut Trace) -> Archive<'a> {
+    fn new(seed: u64, trace: &'a mut Trace) -> Archive<'a> {
         let mut random = Random::new(seed, Stream::Workload);
         let log = CommittedLog::new(&mut random);
         let replicas = (0..3).map(|_| Replica {
@@ -101,8 +135,7 @@ impl<'a> Archive<'a> {
         Archive { trace, now: 0, random, image, log, replicas, upload_count: 0, store, commands, oracle }
     }
 
-    /// Runs it.
-    pub fn run(mut self) -> Checked {
+    fn with_topic(mut self) -> Result<Self, Violation> {
         let (topic_id, replicas) = (TOPIC_ID, vec![0, 1, 2]);
         let record = PartitionRecord {
             topic_id,
@@ -114,20 +147,35 @@ impl<'a> Archive<'a> {
         };
         self.replay(&features::bootstrap_records())?;
         self.replay(&[TopicRecord { name: partition().topic.into(), topic_id }.into(), record.into()])?;
-        while self.now < END {
-            self.now += TICK;
-            if self.now < FAULTS_END {
-                self.log.grow(&mut self.random);
-                self.inject_faults()?;
-            } else {
-                self.store.heal();
+        Ok(self)
+    }
+
+    fn advance(&mut self, is_writer: bool) -> Checked {
+        self.now += TICK;
+        if self.now < FAULTS_END {
+            self.log.grow(&mut self.random);
+            self.inject_faults()?;
+        } else {
+            self.store.heal();
+        }
+        for (token, response) in self.store.poll(self.now) {
+            // A twin that has lost the claim rightly reports the other's object, if its last write meets one.
+            match self.on_response(token, response) {
+                Err(_) if !is_writer => self.fail(token.0),
+                handled => handled?,
             }
-            for (token, response) in self.store.poll(self.now) {
-                self.on_response(token, response)?;
-            }
+        }
+        self.decide()?;
+        if is_writer {
             self.oracle.check_objects(&self.log, self.store.objects())?;
-            self.decide()?;
-            (0..self.replicas.len()).try_for_each(|node| self.tick(node))?;
+            self.oracle.check_progress(&self.log, self.progress().offset)?;
+        }
+        (0..self.replicas.len()).try_for_each(|node| self.tick(node))
+    }
+
+    fn run(mut self) -> Checked {
+        while self.now < END {
+            self.advance(true)?;
         }
         let (archived, end) = (self.progress().offset, self.log.end());
         promise!(archived == end, "without faults the archive stays at {archived}, below {end}");
@@ -258,7 +306,6 @@ impl<'a> Archive<'a> {
             let decision = Controller::new(Arc::new(self.image.clone()), config).commit_archive(&command);
             self.trace.note(format_args!("{now} commit {:?}: {:?}", command.to, decision.reply));
             self.replay(&decision.records)?;
-            self.oracle.check_progress(&self.log, self.progress().offset)?;
             let Some((node, number)) = token else { continue };
             self.catch_up(node);
             match self.replicas[node].upload.as_mut().filter(|upload| upload.number == number) {

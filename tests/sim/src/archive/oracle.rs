@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use stream_remote::archive::Contents;
+use stream_remote::claim::CLAIMS;
 use stream_types::Offset;
 
 use super::log::CommittedLog;
@@ -14,7 +15,7 @@ use crate::violation::{Checked, Violation, promise};
 
 #[derive(Debug, Default)]
 pub(super) struct Oracle {
-    keys: BTreeSet<String>,
+    pub(super) keys: BTreeSet<String>,
     archived: BTreeSet<Offset>,
 }
 
@@ -23,7 +24,9 @@ impl Oracle {
         if objects.len() == self.keys.len() {
             return Ok(());
         }
-        for (key, object) in objects.iter().filter(|(key, _)| self.keys.insert((*key).clone())) {
+        for (key, object) in
+            objects.iter().filter(|(key, _)| !key.starts_with(CLAIMS) && self.keys.insert((*key).clone()))
+        {
             let contents = Contents::read(&super::partition(), key, object);
             for offset in contents.map_err(|error| Violation(error.to_string()))?.offsets() {
                 promise!(log.visible.contains(&offset), "{key} has offset {offset}, which read_committed does not see");

@@ -12,9 +12,10 @@ use stream_remote::backup::{self, Action, Backup, Cut, Key, Limits, Metadata, Wr
 use stream_types::{NodeId, WallMillis};
 
 use crate::random::{Random, Stream};
+use crate::store::twins::{self, Twin};
 use crate::store::{Request, Response, SimStore};
 use crate::trace::Trace;
-use crate::violation::{Checked, promise};
+use crate::violation::{Checked, Violation, promise};
 use oracle::{Oracle, Position};
 use partition::{Kind, Partition};
 
@@ -31,7 +32,9 @@ pub const OUTCOMES: &[&str] = &[
 ];
 
 const BROKERS: usize = 3;
-const LIMITS: Limits = Limits { piece_bytes: 2_000, pack_bytes: 600, sweep_interval_ms: 20_000 };
+const LIMITS: Limits = Limits { piece_bytes: 2_000, pack_bytes: 600, sweep_interval_ms: 20_000, retention_ms: 0 };
+/// Of every other seed.
+const RETENTION: u64 = 15_000;
 /// Milliseconds: the step of time, between rounds, with faults, and after them.
 const TICK: u64 = 50;
 const INTERVAL: u64 = 3_000;
@@ -54,6 +57,7 @@ struct Broker {
 #[derive(Debug)]
 struct World {
     now: u64,
+    limits: Limits,
     brokers: Vec<Broker>,
     partitions: Vec<Partition>,
     metadata_offset: i64,
@@ -64,12 +68,13 @@ struct World {
 
 /// Runs one seed.
 pub fn run(seed: u64, trace: &mut Trace) -> Checked {
-    let mut random = Random::new(seed, Stream::Workload);
-    let kinds = [Kind::Compacted, Kind::Compacted, Kind::Tiered, Kind::Plain].into_iter().enumerate();
-    let partitions = kinds.map(|(index, kind)| Partition::new(seed, index, kind)).collect::<Result<_, _>>()?;
-    let brokers = (0..BROKERS).map(|node| Broker::new(node, 0, 0, &mut random)).collect();
-    let (store, oracle) = (SimStore::new(seed), Oracle::default());
-    let mut world = World { now: 0, brokers, partitions, metadata_offset: 0, store, oracle, random };
+    run_alone(seed, trace)?;
+    let world = || World::new(seed, twins::RETENTION);
+    twins::run(seed, [(world()?, trace), (world()?, &mut Trace::new(false))])
+}
+
+fn run_alone(seed: u64, trace: &mut Trace) -> Checked {
+    let mut world = World::new(seed, seed % 2 * RETENTION)?;
     while world.now < BUSY {
         world.act(trace)?;
         world.tick(trace)?;
@@ -90,13 +95,52 @@ fn writer(node: usize) -> Writer {
 }
 
 impl Broker {
-    fn new(node: usize, process: u64, next_round: u64, random: &mut Random) -> Broker {
-        let machine = Backup::new(writer(node), LIMITS, random.draw());
+    fn new(node: usize, process: u64, next_round: u64, limits: Limits, random: &mut Random) -> Broker {
+        let machine = Backup::new(writer(node), limits, random.draw());
         Broker { machine, process, round: None, is_waiting: false, next_round, written: Vec::new() }
     }
 }
 
+impl Twin for (World, &mut Trace) {
+    type Token = (usize, u64);
+    const TICK: u64 = TICK;
+    const ALONE: u64 = twins::RETENTION;
+
+    fn store(&mut self) -> (&mut SimStore<Self::Token>, &mut Trace) {
+        (&mut self.0.store, self.1)
+    }
+
+    fn step(&mut self, is_writer: bool) -> Checked {
+        self.0.act(self.1)?;
+        if is_writer { self.0.tick(self.1) } else { self.0.run_brokers(self.1) }
+    }
+
+    fn restart(&mut self, random: Random) -> Checked {
+        self.0.random = random;
+        (0..BROKERS).for_each(|node| self.0.restart(node));
+        Ok(())
+    }
+
+    fn needed(&self) -> Result<BTreeSet<String>, Violation> {
+        Ok(self.0.oracle.needed(self.0.store.objects()))
+    }
+}
+
 impl World {
+    fn new(seed: u64, retention: u64) -> Result<World, Violation> {
+        let (mut random, limits) =
+            (Random::new(seed, Stream::Workload), Limits { retention_ms: retention as i64, ..LIMITS });
+        let kinds = [Kind::Compacted, Kind::Compacted, Kind::Tiered, Kind::Plain].into_iter().enumerate();
+        let partitions = kinds.map(|(index, kind)| Partition::new(seed, index, kind)).collect::<Result<_, _>>()?;
+        let brokers = (0..BROKERS).map(|node| Broker::new(node, 0, 0, limits, &mut random)).collect();
+        let (store, oracle) = (SimStore::new(seed), Oracle::default());
+        Ok(World { now: 0, limits, brokers, partitions, metadata_offset: 0, store, oracle, random })
+    }
+
+    fn restart(&mut self, node: usize) {
+        self.brokers[node] = Broker::new(node, self.brokers[node].process + 1, self.now, self.limits, &mut self.random);
+    }
+
     /// What clients, the controller and the cleaner do in one step.
     fn act(&mut self, trace: &mut Trace) -> Checked {
         let index = self.random.below(self.partitions.len() as u64) as usize;
@@ -112,7 +156,7 @@ impl World {
                     trace.outcome("backup/crashed-during-a-round");
                 }
                 trace.note(format_args!("{} broker {node} crashed", self.now));
-                self.brokers[node] = Broker::new(node, self.brokers[node].process + 1, self.now, &mut self.random);
+                self.restart(node);
             }
             514..520 => return partition.write_and_remove_tombstones(self.now, &mut self.random, trace),
             _ => return Ok(()),
@@ -122,6 +166,15 @@ impl World {
     }
 
     fn tick(&mut self, trace: &mut Trace) -> Checked {
+        self.run_brokers(trace)?;
+        self.oracle.check(
+            self.store.objects(),
+            &self.partitions,
+            WallMillis(self.now as i64 - self.limits.retention_ms),
+        )
+    }
+
+    fn run_brokers(&mut self, trace: &mut Trace) -> Checked {
         self.now += TICK;
         for ((node, process), response) in self.store.poll(self.now) {
             let broker = &mut self.brokers[node];
@@ -142,17 +195,13 @@ impl World {
             }
             self.drive(node, trace)?;
         }
-        self.oracle.check(self.store.objects(), &self.partitions)
+        Ok(())
     }
 
     fn begin(&mut self, node: usize) {
         let image: Vec<u8> = self.partitions.iter().flat_map(|partition| partition.tiered.0.to_be_bytes()).collect();
-        let metadata = Metadata {
-            cluster_id: "simulated".to_owned(),
-            offset: self.metadata_offset,
-            image: Bytes::from(image),
-            deleted_topics: BTreeSet::new(),
-        };
+        let metadata =
+            Metadata { cluster_id: "simulated".to_owned(), offset: self.metadata_offset, image: Bytes::from(image) };
         let sources = self.partitions.iter().map(|partition| partition.source(node)).collect();
         let led = self.partitions.iter().filter(|partition| partition.leader == node);
         let broker = &mut self.brokers[node];
@@ -177,6 +226,7 @@ impl World {
                         backup::Request::Put(key, bytes) => {
                             trace.note(format_args!("{} put {key}", self.now));
                             broker.written.extend(Key::parse(&key));
+                            self.oracle.sent.extend(Key::parse(&key));
                             Request::Put { key, bytes }
                         }
                     };
@@ -188,7 +238,6 @@ impl World {
                     trace.outcome(if omitted.is_some() { "backup/omitted" } else { "backup/completed" });
                     self.oracle.note_completed(&broker.written, if omitted.is_some() { &[] } else { cut });
                 }
-                Action::Refused => promise!(false, "broker {node} took its own backup for another cluster's"),
                 Action::Done => broker.round = None,
             }
         }

@@ -2,7 +2,7 @@
 //!
 //! - Each partition is at least as new as in the last completed backup of any of its leaders.
 //! - A compacted partition has exactly the live keys that it had at some cut, and a tiered one every record above its tiered part.
-//! - A broker that has completed two backups has two intact ones.
+//! - A broker that has completed two backups has two intact ones, and every backup within the retention is intact.
 //! - Once faults and writes stop, the backup is current, and the store has nothing but the last two manifests and their objects.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use stream_codec::batch::BatchIter;
 use stream_remote::backup::{Blob, Entry, Key, Manifest, PartitionId, Writer, decompress_image, select};
-use stream_types::{LeaderEpoch, Offset};
+use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use super::partition::{Kind, Partition, Record};
 use crate::violation::{Checked, Violation, promise};
@@ -24,6 +24,8 @@ pub(super) struct Oracle {
     cuts: BTreeMap<Position, Vec<Record>>,
     completed: BTreeMap<PartitionId, Position>,
     manifests: BTreeMap<Writer, BTreeSet<Key>>,
+    /// Every object that the brokers have tried to write.
+    pub(super) sent: BTreeSet<Key>,
     /// The keys at the last check, unless a backup has completed since.
     checked: Vec<String>,
 }
@@ -46,7 +48,16 @@ impl Oracle {
         self.checked.clear();
     }
 
-    pub(super) fn check(&mut self, objects: &Objects, partitions: &[Partition]) -> Checked {
+    /// The objects of each broker's newest intact backup, among those whose cuts this cluster has taken.
+    pub(super) fn needed(&self, objects: &Objects) -> BTreeSet<String> {
+        let own = intact_manifests(objects)
+            .into_iter()
+            .filter(|manifest| self.sent.contains(&Key::Manifest(manifest.writer, manifest.id)));
+        let newest: BTreeMap<Writer, Manifest> = own.map(|manifest| (manifest.writer, manifest)).collect();
+        newest.values().flat_map(Manifest::keys).map(|key| key.to_string()).collect()
+    }
+
+    pub(super) fn check(&mut self, objects: &Objects, partitions: &[Partition], retained_from: WallMillis) -> Checked {
         if objects.keys().eq(&self.checked) {
             return Ok(());
         }
@@ -55,6 +66,12 @@ impl Oracle {
         for (writer, written) in &self.manifests {
             let count = intact.iter().filter(|manifest| manifest.writer == *writer).count();
             promise!(count >= written.len().min(2), "{writer:?} has {count} intact backups of {}", written.len());
+            for key in written.iter().filter(|key| matches!(key, Key::Manifest(_, id) if id.time() > retained_from)) {
+                promise!(
+                    intact.iter().any(|one| Key::Manifest(one.writer, one.id) == *key),
+                    "{key} has not expired, and is not intact"
+                );
+            }
         }
         let newest: BTreeMap<Writer, &Manifest> = intact.iter().map(|manifest| (manifest.writer, manifest)).collect();
         let Some(selection) = select(&newest.into_values().collect::<Vec<_>>()) else { return Ok(()) };

@@ -4,6 +4,9 @@
 //! [`Response::Failed`] a write may have taken effect, may never do so, or may do so much later. A request takes effect
 //! even if its sender has crashed meanwhile.
 
+mod gate;
+pub mod twins;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -64,6 +67,9 @@ pub struct SimStore<Token> {
     random: Random,
     faults_per_mille: u64,
     outage_end: u64,
+    /// Only for [`twins`].
+    gate: Option<gate::Gate<Token>>,
+    polled_at: u64,
 }
 
 impl<Token> SimStore<Token> {
@@ -72,11 +78,30 @@ impl<Token> SimStore<Token> {
         let mut random = Random::new(seed, Stream::Store);
         let faults_per_mille = *random.pick(&[30, 150, 400]);
         let (objects, events) = (BTreeMap::new(), BTreeMap::new());
-        SimStore { objects, events, event_count: 0, random, faults_per_mille, outage_end: 0 }
+        SimStore { objects, events, event_count: 0, random, faults_per_mille, outage_end: 0, gate: None, polled_at: 0 }
     }
 
     /// Sends a request at `now` (milliseconds).
     pub fn submit(&mut self, now: u64, token: Token, request: Request, trace: &mut Trace) {
+        match (&mut self.gate, &request) {
+            (Some(gate), Request::Create { .. } | Request::Put { .. } | Request::Delete { .. }) => {
+                gate.enter(token, request)
+            }
+            _ => self.send(now, token, request, trace),
+        }
+    }
+
+    fn advance_gate(&mut self, trace: &mut Trace) {
+        let Some(gate) = &mut self.gate else { return };
+        for (token, request) in gate.advance(&mut self.objects) {
+            match request {
+                Some(request) => self.send(self.polled_at, token, request, trace),
+                None => self.at(self.polled_at, Event::Respond(token, Response::Failed)),
+            }
+        }
+    }
+
+    fn send(&mut self, now: u64, token: Token, request: Request, trace: &mut Trace) {
         let soon = now + self.random.between(1, 40);
         if now >= self.outage_end && !self.random.chance(self.faults_per_mille) {
             return self.at(soon, Event::Apply(request, Some(token)));
@@ -104,6 +129,7 @@ impl<Token> SimStore<Token> {
 
     /// Lets everything happen that is due at `now`, and returns the responses that have arrived.
     pub fn poll(&mut self, now: u64) -> Vec<(Token, Response)> {
+        self.polled_at = now;
         let mut responses = Vec::new();
         while let Some(entry) = self.events.first_entry().filter(|entry| entry.key().0 <= now) {
             let ((due, _), event) = entry.remove_entry();

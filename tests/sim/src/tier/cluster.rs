@@ -49,6 +49,7 @@ impl World<'_> {
         let mut image = MetadataImage::clone(self.image());
         image.replay_all(records).map_err(failed)?;
         self.images.push(Arc::new(image));
+        self.image_times.push(self.millis);
         Ok(())
     }
 
@@ -166,7 +167,7 @@ impl World<'_> {
         Ok(())
     }
 
-    fn elect(&mut self, index: usize) -> Checked {
+    pub(super) fn elect(&mut self, index: usize) -> Checked {
         let reader = self.replicas[index].reader();
         let end = reader.log_end();
         let is_behind =

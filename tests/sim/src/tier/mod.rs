@@ -8,7 +8,7 @@ mod oracle;
 mod replica;
 mod uploads;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -19,8 +19,9 @@ use stream_types::{Monotonic, Now, Offset, PartitionIndex, TieredRange, Uuid, Wa
 use crate::random::{Random, Stream};
 use crate::schedule::Schedule;
 use crate::store::SimStore;
+use crate::store::twins::{self, Twin};
 use crate::trace::Trace;
-use crate::violation::Checked;
+use crate::violation::{Checked, Violation};
 use replica::Replica;
 use uploads::{Message, Token};
 
@@ -46,6 +47,8 @@ const TICK: u64 = 100;
 const FAULTY_TICKS: u64 = 1_500;
 /// Longer than any late write of the store, and than three backups.
 const CALM_TICKS: u64 = 250;
+/// Of every other seed.
+const BACKUP_RETENTION: u64 = 15_000;
 const SETTLING_ROUNDS_MAX: usize = 20;
 
 #[derive(Clone, Copy, Debug)]
@@ -93,15 +96,28 @@ struct World<'a> {
     archived: Offset,
     /// The images of completed backups, as indexes.
     backups: Vec<usize>,
+    /// With it, every image of this period counts as a kept backup.
+    backup_retention: Option<u64>,
+    /// When each image was committed.
+    image_times: Vec<u64>,
 }
 
 /// Runs one seed.
 pub fn run(seed: u64, trace: &mut Trace) -> Checked {
+    run_alone(new_world(seed, trace, (seed % 2 == 1).then_some(BACKUP_RETENTION))?)?;
+    if !seed.is_multiple_of(4) {
+        return Ok(());
+    }
+    let retention = Some(twins::RETENTION);
+    twins::run(seed, [new_world(seed, trace, retention)?, new_world(seed, &mut Trace::new(false), retention)?])
+}
+
+fn new_world(seed: u64, trace: &mut Trace, backup_retention: Option<u64>) -> Result<World<'_>, Violation> {
     let mut random = Random::new(seed, Stream::Workload);
     let config = Config::choose(&mut random);
     trace.note(format_args!("{config:?}"));
     let replicas = (0..REPLICAS).map(|_| Replica::new(&mut random)).collect::<Result<_, _>>()?;
-    let mut world = World {
+    Ok(World {
         trace,
         random,
         config,
@@ -116,7 +132,12 @@ pub fn run(seed: u64, trace: &mut Trace) -> Checked {
         floor: Offset::ZERO,
         archived: Offset::ZERO,
         backups: Vec::new(),
-    };
+        backup_retention,
+        image_times: vec![0],
+    })
+}
+
+fn run_alone(mut world: World<'_>) -> Checked {
     world.advance(FAULTY_TICKS, true)?;
     world.is_faulty = false;
     world.store.heal();
@@ -131,9 +152,52 @@ pub fn run(seed: u64, trace: &mut Trace) -> Checked {
     world.remove_topic()
 }
 
+impl Twin for World<'_> {
+    type Token = Token;
+    const TICK: u64 = TICK;
+    const ALONE: u64 = 2 * twins::RETENTION;
+
+    fn store(&mut self) -> (&mut SimStore<Token>, &mut Trace) {
+        (&mut self.store, self.trace)
+    }
+
+    /// Both twins must be able to read their records, but only the writer has backups.
+    fn step(&mut self, is_writer: bool) -> Checked {
+        if !is_writer {
+            (self.config.has_backups, self.backup_retention, self.backups) = (false, None, Vec::new());
+        }
+        self.advance(1, true)
+    }
+
+    fn restart(&mut self, random: Random) -> Checked {
+        self.random = random;
+        for index in 0..REPLICAS {
+            let now = self.now().wall;
+            self.replicas[index].crash(now)?;
+            self.see(index, self.images.len() - 1);
+        }
+        // A restart begins a new leader epoch.
+        self.replicas[self.leader].cut_off_until = 0;
+        self.elect(self.leader)
+    }
+
+    fn needed(&self) -> Result<BTreeSet<String>, Violation> {
+        let Some(range) = self.committed() else { return Ok(BTreeSet::new()) };
+        let manifest = self.load(range)?;
+        let segments = manifest.segments().flat_map(|one| [KEY.log(&one.id), KEY.index(&one.id), KEY.state(&one.id)]);
+        Ok(segments.chain([KEY.manifest(&range.manifest)]).collect())
+    }
+}
+
 impl World<'_> {
+    /// The index of the image in the oldest kept backup.
+    fn oldest_backup(&self) -> Option<usize> {
+        let from = self.millis.saturating_sub(self.backup_retention?);
+        Some(self.image_times.partition_point(|time| *time <= from) - 1)
+    }
+
     fn advance(&mut self, ticks: u64, is_producing: bool) -> Checked {
-        for tick in 0..ticks {
+        for _ in 0..ticks {
             self.millis += TICK;
             if self.is_faulty {
                 self.inject_faults()?;
@@ -146,7 +210,7 @@ impl World<'_> {
                 self.step_uploader(index)?;
             }
             self.deliver()?;
-            if tick % 10 == 0 {
+            if self.millis % (10 * TICK) == TICK {
                 self.check()?;
             }
         }

@@ -2,7 +2,7 @@
 //!
 //! - Every committed record that retention and DeleteRecords have left is on the leader's disk or in the committed manifest, unchanged.
 //!   Without unclean elections, the same holds for every in-sync replica.
-//! - Every object that the committed manifest or one of the last two backups refers to is in the store and intact.
+//! - Every object that the committed manifest, one of the last two backups or the oldest kept one refers to is in the store and intact.
 //! - Only the current leader commits.
 //! - Retention deletes only records that are old or in excess, and archived.
 //! - Once faults stop, every closed segment is uploaded, the manifest agrees with the log, and all garbage is deleted.
@@ -31,7 +31,7 @@ impl World<'_> {
         }
         let mut backups = self.backups.clone();
         backups.sort_unstable();
-        for image in backups.iter().rev().take(2) {
+        for image in backups.iter().rev().take(2).chain(&self.oldest_backup()) {
             if let Some(range) = self.images[*image].tiered(KEY.topic_id, KEY.partition) {
                 self.remote_batches(range).map_err(|violation| Violation(format!("in a backup, {violation}")))?;
             }

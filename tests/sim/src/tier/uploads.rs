@@ -7,8 +7,8 @@ use stream_codec::stored::metadata::RemoveTopicRecord;
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::controller::{CommitManifest, Controller};
 use stream_remote::tier::{
-    Action, CopiedSegment, CopyError, Outcome, PartitionView, SegmentCopy, SegmentId, TierPolicy, TopicRemoval,
-    Uploader,
+    Action, CopiedSegment, CopyError, OldestBackup, Outcome, PartitionView, SegmentCopy, SegmentId, TierPolicy,
+    TopicRemoval, Uploader,
 };
 use stream_types::{LeaderEpoch, NodeId, TieredRange};
 
@@ -56,6 +56,10 @@ impl World<'_> {
             retention_bytes: self.config.retention_bytes,
             archive_limit: self.config.has_archive.then_some(self.archived),
             backups: self.config.has_backups.then_some(replica.backups),
+            oldest_backup: self.oldest_backup().map(|oldest| OldestBackup {
+                sequence: self.images[oldest].tiered_sequence(KEY.topic_id, KEY.partition),
+                start: self.images[oldest].tiered(KEY.topic_id, KEY.partition).map(|range| range.start),
+            }),
         }
     }
 

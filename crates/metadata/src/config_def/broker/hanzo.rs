@@ -23,6 +23,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("How often a broker with tiered storage uploads a backup; 0 turns backups off.")
         .note("See docs/backup.md."),
+    long("hanzo.backup.retention.ms", "86400000")
+        .from(0)
+        .honoured()
+        .doc("How long backups are kept: all of the last hour, and then one for each hour. 0 keeps only the last two.")
+        .note("Deleted records stay in the object store this long (docs/backup.md)."),
     string("hanzo.capture.dead.letter.topic", "dead_letter")
         .honoured()
         .doc("The topic for captured events that are invalid.")

@@ -109,6 +109,7 @@ pub(crate) fn reply(reply: &Reply) -> String {
         | Reply::StepAside(r) => outcome(r.as_ref().map(|epoch| format!("epoch {epoch}"))),
         Reply::CommitManifest(reply) => outcome(reply.as_ref().map(|()| "committed".to_owned())),
         Reply::CompleteTieredRemoval(()) => "= removed\n".to_owned(),
+        Reply::ClaimStore(()) => outcome(Ok("decided".to_owned())),
         Reply::CommitArchive(reply) => outcome(reply.as_ref().map(|()| "committed".to_owned())),
         Reply::UnregisterController(reply) => outcome(reply.as_ref().map(|()| "forgotten".to_owned())),
         Reply::AlterConsoleSession(reply) => outcome(reply.as_ref().map(|()| "altered".to_owned())),

@@ -6,6 +6,7 @@
 //! - A kind that is unknown, or not served on the listener, gets INVALID_REQUEST: senders recognize an older release by that.
 //! - A request that a console forwards is also authorized for the original principal (`forwarding`).
 
+mod backup;
 mod command_line;
 mod controller;
 mod poll_quorum;
@@ -57,6 +58,7 @@ fn admit(broker: &Broker, session: &Session, body: &NodeMessageRequest) -> Resul
     let (is_allowed, denial) = match kind.map_or(Permission::ClusterAction, MessageKind::permission) {
         Permission::ClusterAction => on_cluster(Operation::ClusterAction),
         Permission::DescribeCluster => on_cluster(Operation::Describe),
+        Permission::AlterCluster => on_cluster(Operation::Alter),
         Permission::DescribeGroup => {
             let group = command_line::group_id(&body.content)?;
             (broker.may(session, Operation::Describe, ResourceType::Group, group), ErrorCode::GroupAuthorizationFailed)
@@ -124,6 +126,10 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::RedundantCredentials => serve_blocking(request, content, move |_: RedundantCredentialsRequest| {
             Ok(broker.credentials.overrides(&broker.image()).redundant)
         }),
+        MessageKind::ListBackups
+        | MessageKind::BackUpNow
+        | MessageKind::TakeOverStore
+        | MessageKind::TakeOverArchive => backup::handle(Arc::clone(&broker.store), request, kind, &content),
         MessageKind::ArchiveGroup => serve(request, content, |offsets: ArchiveGroupRequest| async move {
             broker.store.serve_archive_group(&offsets).await
         }),

@@ -16,9 +16,9 @@ use stream_log::disk::Disk;
 use stream_log::{Log, LogConfig, OpenTransaction, log_dir};
 use stream_metadata::config_def::StaticConfig;
 use stream_store::Store;
-use stream_store::backup::read_blob;
 use stream_types::{Now, Offset, PartitionIndex, ProducerId, TopicPartition, Uuid, WallMillis};
 
+use super::downloads::Downloads;
 use super::plan::{PartitionPlan, Plan};
 use crate::clock;
 use crate::config::ServerConfig;
@@ -67,13 +67,15 @@ pub(super) fn write_all(
     let mut written = vec![Written::default(); data_dir.log_dirs.len()];
     let (mut directories, mut transactions) = (Directories::new(), Transactions::default());
     let (states, others): (Vec<_>, Vec<_>) = plan.partitions.iter().partition(|one| is_state(&one.name));
+    let pieces = states.iter().chain(&others).flat_map(|partition| partition.pieces.iter().copied());
+    let mut downloads = Downloads::new(store, "downloaded", pieces.collect());
     for partition in states.into_iter().chain(others) {
         let emptiest = data_dir.log_dirs.iter().zip(&mut written).min_by_key(|(_, written)| written.load);
         let (dir, written) = emptiest.expect("a node has a log directory");
         let settings = TopicSettings::of(config, &static_config, &plan.image, &partition.name.topic);
         let log_config = LogConfig { tail_cache_bytes_max: 0, ..settings.log };
         let mut log = create(disk, &log_dir::partition_dir(&dir.path, &partition.name), partition, log_config, now)?;
-        fill(store, &mut log, partition, now)?;
+        fill(store, &mut downloads, &mut log, partition, now)?;
         transactions.end_open(&mut log, &partition.name, now)?;
         if is_state(&partition.name) {
             transactions.note_prepared(newest_states(&**disk, &log)?.into_values());
@@ -111,20 +113,35 @@ fn create(
 }
 
 /// Appends the pieces, and then an empty batch if the log is to continue at a higher offset.
-fn fill(store: &Store, log: &mut Log, partition: &PartitionPlan, now: Now) -> Result<(), OfflineError> {
+fn fill(
+    store: &Store,
+    downloads: &mut Downloads,
+    log: &mut Log,
+    partition: &PartitionPlan,
+    now: Now,
+) -> Result<(), OfflineError> {
     let reader = log.reader();
-    for (writer, piece) in &partition.pieces {
-        let bytes = store.block_on(read_blob(store, *writer, &piece.blob))?;
-        let batches = BatchIter::new(bytes.clone()).map_while(Result::ok);
-        let tiered = batches.take_while(|batch| batch.header().base_offset < reader.log_end());
-        let skipped: usize = tiered.map(|batch| batch.bytes().len()).sum();
-        append(log, &partition.name, &bytes.slice(skipped..), now)?;
+    for _ in &partition.pieces {
+        append_piece(log, &partition.name, &store.block_on(downloads.take())?, now)?;
     }
     if reader.log_end() < partition.log_end() {
         let empty = BatchBuilder::new().last_offset_delta(0).build().map_err(OfflineError::write)?;
         append_at(log, &partition.name, &empty, partition.log_end().plus(-1), now)?;
     }
     Ok(())
+}
+
+/// Appends the batches of a piece that are not tiered.
+pub(crate) fn append_piece(log: &mut Log, name: &TopicPartition, piece: &Bytes, now: Now) -> Result<(), OfflineError> {
+    let (batches, end) = (BatchIter::new(piece.clone()).map_while(Result::ok), log.reader().log_end());
+    let skipped: usize =
+        batches.take_while(|batch| batch.header().base_offset < end).map(|batch| batch.bytes().len()).sum();
+    append(log, name, &piece.slice(skipped..), now)
+}
+
+/// For a log that is restored without its coordinator.
+pub(crate) fn abort_open_transactions(log: &mut Log, name: &TopicPartition, now: Now) -> Result<(), OfflineError> {
+    Transactions::default().end_open(log, name, now)
 }
 
 /// Appends a batch at `offset`, in the log's latest leader epoch.

@@ -1,22 +1,27 @@
 //! `hanzo-stream restore`: fills empty directories for one node from the backups in the object store.
 //!
-//! 1. Every object is read and verified, and a damaged backup is replaced by the previous one. Nothing has changed so far.
-//! 2. The directories are marked as incomplete, and the store gets a new generation, which stops the old nodes' uploads.
+//! 1. Every object is read and verified, and a damaged backup is replaced by the previous one. The store is watched for the
+//!    backups of a running cluster. Nothing has changed so far.
+//! 2. The directories are marked as incomplete, and the store gets a new generation, which stops the old nodes' uploads. A clone
+//!    leaves the store alone.
 //! 3. The logs and the metadata are written, and prepared for running clients as by `restore --in-place`.
 //! 4. The mark is removed.
 
+mod downloads;
+mod later;
 mod logs;
 mod plan;
 mod report;
 mod segments;
 mod target;
+mod watch;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
-use stream_metadata::restore::{advance_archive, as_single_node, skip_ahead};
+use stream_metadata::restore::{advance_archive, as_clone, as_single_node, skip_ahead};
 use stream_quorum::NodeConfig;
 use stream_store::archive::archived_ends;
 use stream_store::{Owner, Store};
@@ -30,6 +35,10 @@ use crate::{adopt, clock, data_dir};
 use logs::Ended;
 use plan::Plan;
 use target::Target;
+use watch::Watch;
+
+pub(crate) use logs::{abort_open_transactions, append_piece};
+pub(crate) use plan::tiered_state;
 
 /// The flags of `restore`.
 #[derive(Clone, Copy, Debug)]
@@ -38,22 +47,44 @@ pub struct RestoreOptions {
     pub dry_run: bool,
     /// Leave out what is damaged, instead of using the previous backup or failing.
     pub skip_damaged: bool,
+    /// Ignore everything after this time.
+    pub at: Option<WallMillis>,
+    /// Neither the restore nor its cluster changes the store.
+    pub clone: bool,
+    /// Do not watch for a running cluster.
+    pub force: bool,
 }
 
-/// Restores the last completed backup as a cluster of one node.
+/// The backups in the store, for `backup list`.
+///
+/// # Errors
+/// When there is no store, or it fails.
+pub fn list_backups(config: &ServerConfig) -> Result<serde_json::Value, OfflineError> {
+    let settings =
+        config.store.clone().ok_or_else(|| OfflineError::Refused("hanzo.store.url is not set".to_owned()))?;
+    let store = Store::open(settings);
+    Ok(store.block_on(crate::store::backup_commands::list(&store))?)
+}
+
+/// Restores a backup as a cluster of one node.
 ///
 /// # Errors
 /// When a directory has data, the store has no intact backup, or the storage fails.
 pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Result<(), OfflineError> {
     let store = open_store(config)?;
     let target = Target::inspect(config)?;
-    let mut plan = store.block_on(Plan::make(&store, options.skip_damaged))?;
+    let is_watching = !(options.dry_run || options.clone || options.force);
+    let watch = is_watching.then(|| store.block_on(Watch::begin(&store))).transpose()?;
+    let mut plan = store.block_on(Plan::make(&store, options))?;
     let cluster_id = plan.image.cluster_id().to_owned();
     if let Some(configured) = config.cluster_id.as_ref().filter(|id| **id != cluster_id) {
         return Err(OfflineError::Refused(format!(
             "the object store {} has the backup of cluster {cluster_id}, but hanzo.cluster.id is {configured}",
             store.url()
         )));
+    }
+    if options.at.is_none() {
+        store.block_on(later::add(&store, &mut plan, watch::two_intervals(config)))?;
     }
     let unread = follow_archive(config, &store, &mut plan, options)?;
     plan.warnings.extend(unread);
@@ -67,8 +98,15 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
         ));
         return Ok(());
     }
+    if let Some(watch) = watch {
+        store.block_on(watch.finish(&store, watch::two_intervals(config)))?;
+    }
     let target = target.begin()?;
-    store.block_on(store.write_owner(&Owner { cluster_id, generation: plan.generation }))?;
+    if options.clone {
+        plan.image = as_clone(&plan.image)?;
+    } else {
+        store.block_on(store.write_owner(&Owner { cluster_id, generation: plan.generation }))?;
+    }
     // Again, because an old node may have been archiving until now.
     follow_archive(config, &store, &mut plan, options)?;
     let Ended { committed, aborted } = write_node(config, &store, &plan)?;
@@ -84,7 +122,10 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
         ("transactions", format!("{committed} completed, {aborted} aborted, {} ids fenced", fenced.ids)),
     ];
     report::print(config, &plan, &facts);
-    print_line("restored; start the broker");
+    print_line(match options.clone {
+        true => "restored as a clone, which never changes the object store; start the broker",
+        false => "restored; start the broker",
+    });
     Ok(())
 }
 
@@ -95,7 +136,8 @@ fn open_store(config: &ServerConfig) -> Result<Store, OfflineError> {
         return Err(OfflineError::Refused(reason.to_owned()));
     };
     if !config.roles.broker || !config.roles.controller {
-        let reason = "the restored node is the whole cluster, and needs process.roles=broker,controller";
+        let reason = "the restored node is the whole cluster, and needs process.roles=broker,controller: docs/backup.md has the \
+                      procedure for dedicated controllers";
         return Err(OfflineError::Refused(reason.to_owned()));
     }
     Ok(Store::open(settings))
@@ -109,7 +151,7 @@ fn follow_archive(
     plan: &mut Plan,
     options: RestoreOptions,
 ) -> Result<Vec<String>, OfflineError> {
-    let Some(url) = &config.archive_url else { return Ok(Vec::new()) };
+    let Some(url) = config.archive_url.as_ref().filter(|_| !options.clone) else { return Ok(Vec::new()) };
     let archive = store.at(url);
     let (mut ends, mut warnings) = (BTreeMap::new(), Vec::new());
     for topic in plan.image.topics().iter().filter(|topic| !topic.is_internal()) {

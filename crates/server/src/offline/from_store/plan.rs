@@ -1,19 +1,24 @@
 //! Chooses the backups to restore, and verifies every object that the restore needs. Of tiered data that is one manifest and one
 //! state object for each partition.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use stream_admin::time::format_moment;
 use stream_log::{EpochStart, LogState};
 use stream_metadata::MetadataImage;
 use stream_metadata::restore::without_remote_segments;
-use stream_remote::backup::{Entry, Key, Manifest, PartitionId, Piece, Writer, decompress_image, select};
-use stream_remote::tier::PartitionKey;
-use stream_store::backup::{Backups, Found, read_blob};
+use stream_remote::backup::{Entry, Key, Manifest, PartitionId, Piece, Writer, select};
+use stream_remote::tier::{self, PartitionKey};
+use stream_store::backup::{Backups, Found};
 use stream_store::tier::Manifests;
-use stream_store::{Store, StoreError};
+use stream_store::{Concurrent, Store, StoreError};
 use stream_types::{LeaderEpoch, NodeId, Offset, TieredRange, TopicPartition, WallMillis};
 
+use super::RestoreOptions;
+use super::downloads::Downloads;
+use crate::coordinator::TRANSACTIONS_TOPIC;
 use crate::offline::error::OfflineError;
+use crate::store::backup::read_image;
 
 /// What a restore writes.
 #[derive(Debug)]
@@ -28,6 +33,11 @@ pub(super) struct Plan {
     /// The backups are not one consistent cut.
     pub(super) may_split_transactions: bool,
     pub(super) warnings: Vec<String>,
+    /// The generation in the names of the segments that were tiered after the backup. Release 0.3.0 puts none there.
+    pub(super) naming_generation: u64,
+    /// Which of those segments are restored, and which are not.
+    pub(super) later: Vec<String>,
+    pub(super) unused: Vec<String>,
 }
 
 /// One log.
@@ -61,9 +71,17 @@ struct Verifier<'a> {
 }
 
 impl Plan {
-    pub(super) async fn make(store: &Store, skips_damaged: bool) -> Result<Plan, OfflineError> {
+    pub(super) fn has_transactions(&self) -> bool {
+        self.partitions.iter().any(|one| *one.name.topic == *TRANSACTIONS_TOPIC && one.has_records())
+    }
+
+    pub(super) async fn make(store: &Store, options: RestoreOptions) -> Result<Plan, OfflineError> {
+        let skips_damaged = options.skip_damaged;
         let owner = store.read_owner().await?;
-        let mut backups = Backups::find(store).await?;
+        let mut backups = Backups::find(store, options.at).await?;
+        if let Some(owner) = &owner {
+            backups.forget_abandoned(owner.generation);
+        }
         let tiered = Manifests::new(store.clone());
         let mut verifier = Verifier { store, tiered, skips_damaged, verified: BTreeSet::new() };
         let mut plan = loop {
@@ -74,7 +92,7 @@ impl Plan {
             }
             match verifier.verify(&backups).await {
                 Ok(Some(plan)) => break plan,
-                Ok(None) => return Err(no_backup(store)),
+                Ok(None) => return Err(no_backup(store, options.at)),
                 Err(Failure(writer, error)) if is_damage(&error) => backups.reject(writer, error).await?,
                 Err(Failure(_, error)) => return Err(error.into()),
             }
@@ -87,7 +105,7 @@ impl Plan {
                 plan.image.cluster_id()
             )));
         }
-        let highest = owner.map(|owner| owner.generation).max(backups.generation());
+        let highest = owner.map(|owner| owner.generation).max(store.used_generation().await?);
         plan.generation = highest.unwrap_or(0).saturating_add(1);
         for (Writer { node, .. }, damage, previous) in backups.rejected() {
             plan.warnings.push(match previous {
@@ -100,6 +118,12 @@ impl Plan {
 }
 
 impl PartitionPlan {
+    /// Leaves the records in `range` to the store.
+    pub(super) fn skip_tiered(&mut self, range: TieredRange) {
+        (self.log_start, self.end) = (self.log_start.max(range.start), self.end.max(range.end));
+        self.pieces.retain(|(_, piece)| piece.end > range.end);
+    }
+
     /// The offset of the next record.
     pub(super) fn log_end(&self) -> Offset {
         self.end.max(self.archived_end)
@@ -120,7 +144,7 @@ impl Verifier<'_> {
         let manifests: Vec<&Manifest> = backups.found().map(|found| &found.manifest).collect();
         let Some(selection) = select(&manifests) else { return Ok(None) };
         let metadata = selection.metadata.writer;
-        let image = self.read_image(selection.metadata).await.map_err(|error| Failure(metadata, error))?;
+        let image = read_image(self.store, selection.metadata).await.map_err(|error| Failure(metadata, error))?;
         let mut plan = Plan {
             image: image.clone(),
             generation: 0,
@@ -128,6 +152,9 @@ impl Verifier<'_> {
             backups: Vec::new(),
             may_split_transactions: false,
             warnings: Vec::new(),
+            naming_generation: selection.metadata.first_time.map_or(0, |_| metadata.generation),
+            later: Vec::new(),
+            unused: Vec::new(),
         };
         let mut writers = BTreeSet::from([metadata]);
         for topic in image.topics().iter() {
@@ -135,16 +162,11 @@ impl Verifier<'_> {
                 let (id, name) = (PartitionId { topic_id: topic.id, index }, TopicPartition::new(&*topic.name, index));
                 let chosen = selection.partitions.get(&id).map(|(manifest, entry)| (manifest.writer, *entry));
                 writers.extend(chosen.map(|(writer, _)| writer));
-                let mut partition = unverified(id, name, chosen);
-                if let Some(range) = image.tiered(topic.id, index) {
-                    self.add_remote(&mut plan, &mut partition, range)
-                        .await
-                        .map_err(|error| Failure(metadata, error))?;
-                }
-                self.verify_pieces(&mut partition, &mut plan.warnings).await?;
-                plan.partitions.push(partition);
+                plan.partitions.push(unverified(id, name, chosen));
             }
         }
+        self.add_remote(&mut plan).await.map_err(|error| Failure(metadata, error))?;
+        self.verify_pieces(&mut plan).await?;
         let used: Vec<&Found> = backups.found().filter(|found| writers.contains(&found.manifest.writer)).collect();
         plan.backups = used.iter().map(|found| (found.manifest.writer.node, found.time)).collect();
         plan.may_split_transactions = used.len() > 1
@@ -153,77 +175,59 @@ impl Verifier<'_> {
         Ok(Some(plan))
     }
 
-    async fn read_image(&self, manifest: &Manifest) -> Result<MetadataImage, StoreError> {
-        let damaged = |reason| StoreError::Damaged { key: manifest.image.key(manifest.writer).to_string(), reason };
-        let blob = read_blob(self.store, manifest.writer, &manifest.image).await?;
-        let mut image = MetadataImage::empty(&manifest.cluster_id);
-        let records = decompress_image(&blob).map_err(|error| damaged(error.to_string()))?;
-        image.replay_entry(records).map_err(|error| damaged(error.to_string()))?;
-        image.check().map_err(damaged)?;
-        Ok(image)
-    }
-
-    /// Lets the log continue after its tiered records.
-    async fn add_remote(
-        &self,
-        plan: &mut Plan,
-        partition: &mut PartitionPlan,
-        range: TieredRange,
-    ) -> Result<(), StoreError> {
-        let PartitionId { topic_id, index } = partition.id;
-        let key = PartitionKey { topic_id, partition: index };
-        partition.log_start = partition.log_start.max(range.start);
-        partition.end = partition.end.max(range.end);
-        partition.pieces.retain(|(_, piece)| piece.end > range.end);
-        if range.end <= partition.log_start {
-            return Ok(());
-        }
-        let manifest = match self.tiered.get(key, range).await {
-            Err(error) if self.skips(&error) => {
-                plan.warnings.push(format!("{error}; {} lacks its records below offset {}", partition.name, range.end));
-                plan.image = without_remote_segments(&plan.image, topic_id, index, range.end)
-                    .map_err(|error| StoreError::Other(error.to_string()))?;
-                partition.log_start = range.end;
-                return Ok(());
+    /// Lets the logs continue after their tiered records.
+    async fn add_remote(&self, plan: &mut Plan) -> Result<(), StoreError> {
+        let (mut tiered, mut requests) = (Vec::new(), Vec::new());
+        for partition in &mut plan.partitions {
+            let key = PartitionKey { topic_id: partition.id.topic_id, partition: partition.id.index };
+            let Some(range) = plan.image.tiered(key.topic_id, key.partition) else { continue };
+            partition.skip_tiered(range);
+            if range.end > partition.log_start {
+                tiered.push((partition, range));
+                requests.push((self.tiered.clone(), key, range));
             }
-            manifest => manifest?,
-        };
-        // Without the state, the log knows only the last epoch of its tiered records.
-        let last_epoch = EpochStart { epoch: range.last_epoch, start_offset: range.end.plus(-1) };
-        let epochs = [last_epoch].into_iter().filter(|last| last.epoch != LeaderEpoch::NONE).collect();
-        let mut state = LogState { offset: range.end, epochs, ..LogState::default() };
-        if let Some(last) = manifest.segments().next_back().filter(|last| last.id.end == range.end) {
-            match self.tiered.state(key, &last.id).await {
-                Ok(stored) => (state.epochs, state.producers) = (stored.epochs, stored.producers),
-                Err(error) if self.skips(&error) => {
+        }
+        let mut states =
+            Concurrent::new(requests.into_iter().map(|(tiered, key, range)| tiered_state(tiered, key, range)));
+        for (partition, range) in tiered {
+            match states.take().await {
+                Ok((state, None)) => partition.remote = Some(state),
+                Ok((state, Some(error))) if self.skips_damaged => {
                     plan.warnings.push(format!("{error}; {} lacks its old leader epochs", partition.name));
+                    partition.remote = Some(state);
                 }
-                Err(error) => return Err(error),
+                Err(error) if self.skips(&error) => {
+                    plan.warnings
+                        .push(format!("{error}; {} lacks its records below offset {}", partition.name, range.end));
+                    plan.image =
+                        without_remote_segments(&plan.image, partition.id.topic_id, partition.id.index, range.end)
+                            .map_err(|error| StoreError::Other(error.to_string()))?;
+                    partition.log_start = range.end;
+                }
+                Ok((_, Some(error))) | Err(error) => return Err(error),
             }
         }
-        partition.remote = Some(state);
         Ok(())
     }
 
-    async fn verify_pieces(
-        &mut self,
-        partition: &mut PartitionPlan,
-        warnings: &mut Vec<String>,
-    ) -> Result<(), Failure> {
-        for (count, (writer, piece)) in partition.pieces.clone().into_iter().enumerate() {
-            let place = (piece.blob.key(writer), piece.blob.range().start);
-            if self.verified.contains(&place) {
-                continue;
+    async fn verify_pieces(&mut self, plan: &mut Plan) -> Result<(), Failure> {
+        let place = |(writer, piece): &(Writer, Piece)| (piece.blob.key(*writer), piece.blob.range().start);
+        let all = plan.partitions.iter().flat_map(|partition| partition.pieces.iter().copied());
+        let unread: Vec<_> = all.filter(|piece| !self.verified.contains(&place(piece))).collect();
+        let (mut downloads, mut damaged) = (Downloads::new(self.store, "verified", unread.clone()), BTreeMap::new());
+        for piece in &unread {
+            match downloads.take().await {
+                Ok(_) => drop(self.verified.insert(place(piece))),
+                Err(error) if self.skips(&error) => drop(damaged.insert(place(piece), error)),
+                Err(error) => return Err(Failure(piece.0, error)),
             }
-            match read_blob(self.store, writer, &piece.blob).await {
-                Ok(_) => drop(self.verified.insert(place)),
+        }
+        for PartitionPlan { name, pieces, .. } in &mut plan.partitions {
+            if let Some(count) = pieces.iter().position(|piece| damaged.contains_key(&place(piece))) {
+                let (error, from) = (&damaged[&place(&pieces[count])], pieces[count].1.from);
+                plan.warnings.push(format!("{error}; {name} lacks its records from offset {from}"));
                 // Later pieces go too: they could commit a part of a transaction.
-                Err(error) if self.skips(&error) => {
-                    warnings.push(format!("{error}; {} lacks its records from offset {}", partition.name, piece.from));
-                    partition.pieces.truncate(count);
-                    break;
-                }
-                Err(error) => return Err(Failure(writer, error)),
+                pieces.truncate(count);
             }
         }
         Ok(())
@@ -232,6 +236,36 @@ impl Verifier<'_> {
     fn skips(&self, error: &StoreError) -> bool {
         self.skips_damaged && is_damage(error)
     }
+}
+
+/// The state of a log after its tiered records. If only the state object is damaged, that error comes with a substitute.
+pub(crate) async fn tiered_state(
+    tiered: Manifests,
+    key: PartitionKey,
+    range: TieredRange,
+) -> Result<(LogState, Option<StoreError>), StoreError> {
+    match state_after(&tiered, key, &*tiered.get(key, range).await?).await {
+        Err(error) if is_damage(&error) => Ok((last_epoch_only(range), Some(error))),
+        state => Ok((state?, None)),
+    }
+}
+
+pub(super) async fn state_after(
+    tiered: &Manifests,
+    key: PartitionKey,
+    manifest: &tier::Manifest,
+) -> Result<LogState, StoreError> {
+    let range = manifest.range();
+    let last = manifest.segments().next_back().filter(|last| last.id.end == range.end);
+    let Some(last) = last else { return Ok(last_epoch_only(range)) };
+    let stored = tiered.state(key, &last.id).await?;
+    Ok(LogState { offset: range.end, epochs: stored.epochs, producers: stored.producers })
+}
+
+fn last_epoch_only(range: TieredRange) -> LogState {
+    let last_epoch = EpochStart { epoch: range.last_epoch, start_offset: range.end.plus(-1) };
+    let epochs = [last_epoch].into_iter().filter(|last| last.epoch != LeaderEpoch::NONE).collect();
+    LogState { offset: range.end, epochs, ..LogState::default() }
 }
 
 fn unverified(id: PartitionId, name: TopicPartition, chosen: Option<(Writer, &Entry)>) -> PartitionPlan {
@@ -250,11 +284,17 @@ fn unverified(id: PartitionId, name: TopicPartition, chosen: Option<(Writer, &En
     }
 }
 
-fn is_damage(error: &StoreError) -> bool {
+pub(super) fn is_damage(error: &StoreError) -> bool {
     matches!(error, StoreError::NotFound { .. } | StoreError::Damaged { .. })
 }
 
-fn no_backup(store: &Store) -> OfflineError {
+fn no_backup(store: &Store, at: Option<WallMillis>) -> OfflineError {
+    if let Some(at) = at {
+        let (url, at) = (store.url(), format_moment(at.0));
+        return OfflineError::Refused(format!(
+            "the object store {url} has no backup up to {at}: see `hanzo-stream backup list`"
+        ));
+    }
     OfflineError::Refused(format!(
         "the object store {} has no backup: brokers write backups with remote.log.storage.system.enable=true, unless \
          hanzo.backup.interval.ms is 0",

@@ -10,7 +10,6 @@ use stream_types::WallMillis;
 use super::plan::{PartitionPlan, Plan};
 use crate::clock;
 use crate::config::ServerConfig;
-use crate::coordinator::TRANSACTIONS_TOPIC;
 use crate::offline::stopped_node::{list, print_fact, print_line, short_list};
 use crate::store::backup::{age_text, contents};
 
@@ -29,6 +28,11 @@ pub(super) fn print(config: &ServerConfig, plan: &Plan, facts: &[(&str, String)]
     let downloaded: u64 = plan.partitions.iter().map(PartitionPlan::download_bytes).sum();
     let tiered: u64 = image.tiered_partitions().map(|(.., range)| range.bytes).sum();
     print_fact("records", &format!("{downloaded} bytes on disk; {tiered} tiered bytes stay in the object store"));
+    for (name, segments) in [("tiered later", &plan.later), ("tiered, not used", &plan.unused)] {
+        if !segments.is_empty() {
+            print_fact(name, &short_list(segments));
+        }
+    }
     let empty = empty_topics(config, plan);
     let empty = if empty.is_empty() { "none".to_owned() } else { format!("{} (at their last offsets)", list(&empty)) };
     print_fact("empty topics", &empty);
@@ -74,9 +78,13 @@ fn warnings(plan: &Plan) -> Vec<String> {
     if let Some((oldest, older)) = oldest.zip(names(plan, |partition| partition.as_of.is_some())) {
         warnings.push(format!("the backups of {older} are older, back to {}", moment(oldest)));
     }
-    let has_transactions =
-        plan.partitions.iter().any(|one| *one.name.topic == *TRANSACTIONS_TOPIC && one.has_records());
-    if plan.may_split_transactions && has_transactions {
+    if !plan.later.is_empty() && plan.has_transactions() {
+        warnings.push(
+            "transactions in segments that were tiered after the backup can be partial; --at leaves those out"
+                .to_owned(),
+        );
+    }
+    if plan.may_split_transactions && plan.has_transactions() {
         warnings.push("a transaction that ended at the time of the backup can be partial (docs/backup.md)".to_owned());
     }
     warnings

@@ -1,5 +1,4 @@
-//! Checks that the tiered segments of a backup exist, with one listing for each partition. Only a dry run does that: the time of a
-//! restore must not grow with the tiered data.
+//! Checks that the tiered segments of a backup exist, with one listing for each partition. Only a dry run does that.
 
 use std::collections::BTreeMap;
 

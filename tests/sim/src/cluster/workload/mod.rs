@@ -95,6 +95,7 @@ pub fn outcome(reply: &Reply) -> &'static str {
         | Reply::CreateAcls(_)
         | Reply::DeleteAcls(_)
         | Reply::AlterClientQuotas(_)
+        | Reply::ClaimStore(())
         | Reply::CommitArchive(_)
         | Reply::StepAside(_)
         | Reply::GrowInternalTopics(_)

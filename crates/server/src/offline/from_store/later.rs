@@ -1,0 +1,94 @@
+//! Adds the segments that were tiered after the backup to a plan, and names those that cannot be added.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use stream_log::LogState;
+use stream_metadata::MetadataImage;
+use stream_metadata::restore::set_remote_segments;
+use stream_remote::tier::{ManifestLoader, PartitionKey, StoredObjects, topic_directory};
+use stream_store::tier::Manifests;
+use stream_store::{Store, StoreError};
+use stream_types::{Offset, TieredRange, Uuid};
+
+use super::plan::{Plan, is_damage, state_after};
+use crate::offline::error::OfflineError;
+
+/// `usual_lag` is how far tiering gets ahead of backups that work.
+pub(super) async fn add(store: &Store, plan: &mut Plan, usual_lag: Duration) -> Result<(), OfflineError> {
+    let listing = match store.list("tier").await {
+        Err(error @ StoreError::Other(_)) => {
+            plan.unused.push(format!("any segments that were tiered after the backup ({error})"));
+            return Ok(());
+        }
+        listing => listing?,
+    };
+    // The last moments are not worth partial transactions.
+    let tiered_at = listing.iter().map(|object| object.modified.0).max().unwrap_or(0);
+    let is_current =
+        plan.backups.iter().all(|(_, time)| i128::from(tiered_at - time.0) <= usual_lag.as_millis() as i128);
+    let keeps_cut = is_current && plan.has_transactions();
+    let mut directories = BTreeMap::<String, BTreeSet<String>>::new();
+    for object in listing {
+        let directory = object.key.rsplit_once('/').map_or("", |(directory, _)| directory);
+        directories.entry(directory.to_owned()).or_default().insert(object.key);
+    }
+    for partition in &mut plan.partitions {
+        let key = PartitionKey { topic_id: partition.id.topic_id, partition: partition.id.index };
+        let stored = StoredObjects { partition: key, keys: directories.remove(&key.directory()).unwrap_or_default() };
+        let Some(stored_end) = stored.end(plan.naming_generation).filter(|end| *end > partition.end) else { continue };
+        if !keeps_cut
+            && plan.image.is_tiered(&partition.name.topic)
+            && let Some((range, state)) = newest_manifest(store, &plan.image, &stored, plan.naming_generation).await?
+            && range.end > partition.end
+        {
+            plan.later.push(format!("{} offsets {} to {}", partition.name, partition.end, range.end.plus(-1)));
+            set_remote_segments(&mut plan.image, key.topic_id, key.partition, &range)?;
+            partition.skip_tiered(range);
+            partition.remote = Some(state);
+        }
+        if stored_end > partition.end {
+            let (name, last) = (&partition.name, stored_end.plus(-1));
+            plan.unused.push(format!("{name} offsets {} to {last} in {}/", partition.end, key.directory()));
+        }
+    }
+    let deleted: BTreeSet<Uuid> = plan.image.deleted_tiered_topics().collect();
+    let unknown: BTreeSet<Uuid> =
+        directories.keys().filter_map(|directory| directory.split('/').nth(1)?.parse().ok()).collect();
+    let unknown = unknown.difference(&deleted).map(|id| topic_directory(*id));
+    plan.unused.extend(unknown.map(|directory| format!("partitions in {directory}/ that the backup does not have")));
+    Ok(())
+}
+
+/// The newest intact manifest that follows the image's, and the state at its end.
+async fn newest_manifest(
+    store: &Store,
+    image: &MetadataImage,
+    stored: &StoredObjects,
+    generation: u64,
+) -> Result<Option<(TieredRange, LogState)>, StoreError> {
+    let key @ PartitionKey { topic_id, partition } = stored.partition;
+    let Some(assigned) = image.topics().by_id(topic_id).and_then(|topic| topic.partition(partition)) else {
+        return Ok(None);
+    };
+    let sequence = image.tiered_sequence(topic_id, partition);
+    let start = image.tiered(topic_id, partition).map_or(Offset::ZERO, |range| range.start);
+    for id in stored.manifests_after(sequence, assigned.leader_epoch) {
+        let read = async {
+            let mut loader = ManifestLoader::uncommitted(key, id, start);
+            while let Some(next) = loader.next_key() {
+                loader.accept(&store.get(&next).await?).map_err(|error| StoreError::damaged(next, error))?;
+            }
+            let manifest =
+                loader.finish_uncommitted().ok().filter(|manifest| stored.continues(manifest, sequence, generation));
+            let Some(manifest) = manifest else { return Ok(None) };
+            Ok(Some((manifest.range(), state_after(&Manifests::new(store.clone()), key, &manifest).await?)))
+        };
+        match read.await {
+            Ok(None) => {}
+            Err(error) if is_damage(&error) => {}
+            found => return found,
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,143 @@
+//! Gives the store's client this cluster's claim and its controller, and checks the claim periodically.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use stream_metadata::controller::ClaimStore;
+use stream_metadata::features::are_identity_checks_enabled;
+use stream_metadata::{Command, MetadataImage};
+use stream_remote::backup::select;
+use stream_store::backup::Backups;
+use stream_store::{Claim, Cluster, ClusterState, Owner, Store, StoreError, Task};
+use stream_types::{ErrorCode, StoreClaim};
+
+use super::backup::read_image;
+use crate::clock;
+use crate::context::Context;
+
+/// How often the claim is checked, so that a broken or lost store is reported before a task needs it.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// An idle broker renews the claim this often, so that a snapshot of it does not stay an identical copy.
+const IDLE_RENEWAL: Duration = Duration::from_secs(300);
+/// Short enough for the last backup of a broker that stops without a quorum.
+const CONTROLLER_WAIT: Duration = Duration::from_secs(3);
+
+type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + Send + 'a>>;
+
+#[derive(Debug)]
+struct OwnCluster {
+    context: Arc<Context>,
+    /// Without claims, the backups are compared only until they have matched once.
+    follows_backups: AtomicBool,
+}
+
+pub(super) fn start(context: &Arc<Context>, store: &Store) {
+    store.set_cluster(OwnCluster { context: Arc::clone(context), follows_backups: AtomicBool::new(false) });
+    super::spawn(context, store, check(store.clone(), named_archive(context, store)));
+}
+
+/// The archive, if `hanzo.archive.url` is set. A copy of this configuration with another store would still write there.
+pub(super) fn named_archive(context: &Context, store: &Store) -> Option<Store> {
+    let is_set = context.config.static_config().get("hanzo.archive.url").is_some_and(|url| !url.trim().is_empty());
+    context.config.archive_url.as_ref().filter(|_| is_set).map(|url| store.at(url))
+}
+
+pub(super) fn owner(image: &MetadataImage) -> Owner {
+    Owner { cluster_id: image.cluster_id().to_owned(), generation: image.store_generation() }
+}
+
+async fn check(store: Store, archive: Option<Store>) {
+    let attempt = || async {
+        match store.claim_age() {
+            Some(age) if age >= IDLE_RENEWAL => store.renew_claim().await?,
+            _ => store.check_owner().await?,
+        }
+        match &archive {
+            Some(archive) => archive.check_archive_owner().await,
+            None => Ok(()),
+        }
+    };
+    store.retry(Task::Check, "", attempt).await;
+    tracing::info!("using the object store {}", store.url());
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        store.retry(Task::Check, "", attempt).await;
+    }
+}
+
+impl OwnCluster {
+    /// A broker that stops applies no more metadata.
+    async fn bounded<T>(&self, request: impl Future<Output = Result<T, ErrorCode>>) -> Result<(), StoreError> {
+        tokio::select! {
+            biased;
+            () = self.context.stopping.requested() => Err(StoreError::NoController),
+            response = request => response.map(drop).map_err(|_| StoreError::NoController),
+            () = tokio::time::sleep(CONTROLLER_WAIT) => Err(StoreError::NoController),
+        }
+    }
+
+    async fn compare_backups(&self, store: &Store) -> Result<bool, StoreError> {
+        let generation = self.context.image().store_generation();
+        let Some(newest) = newest_image(store, generation).await? else { return Ok(true) };
+        if newest.store_generation() > generation {
+            return Ok(false);
+        }
+        if !self.context.image().may_follow(&newest) {
+            self.catch_up().await?;
+        }
+        Ok(self.context.image().may_follow(&newest))
+    }
+}
+
+/// The newest intact metadata in the backups, unless it is from before `generation`.
+async fn newest_image(store: &Store, generation: u64) -> Result<Option<MetadataImage>, StoreError> {
+    let mut backups = Backups::find(store, None).await?;
+    backups.forget_abandoned(generation);
+    loop {
+        let manifests: Vec<_> = backups.found().map(|found| &found.manifest).collect();
+        let newest = select(&manifests).map(|selection| selection.metadata);
+        let Some(newest) = newest.filter(|newest| newest.writer.generation >= generation) else { return Ok(None) };
+        match read_image(store, newest).await {
+            Err(error @ (StoreError::NotFound { .. } | StoreError::Damaged { .. })) => {
+                backups.reject(newest.writer, error).await?
+            }
+            read => return read.map(Some),
+        }
+    }
+}
+
+impl Cluster for OwnCluster {
+    fn state(&self) -> ClusterState {
+        let image = self.context.image();
+        let has_remote_data = image.tiered_partitions().any(|(_, _, range)| range.segments > 0);
+        ClusterState {
+            owner: owner(&image),
+            if_unowned: if has_remote_data { Claim::Never } else { Claim::IfUnowned },
+            claim: image.store_claim(),
+            makes_claims: are_identity_checks_enabled(&image),
+        }
+    }
+
+    fn random(&self) -> u64 {
+        clock::random_u64()
+    }
+
+    fn catch_up(&self) -> Pending<'_, ()> {
+        Box::pin(self.bounded(self.context.metadata.catch_up()))
+    }
+
+    fn commit(&self, generation: u64, claim: StoreClaim) -> Pending<'_, ()> {
+        let command = Command::ClaimStore(ClaimStore::Renew { generation, claim });
+        Box::pin(self.bounded(self.context.controller.submit(command)))
+    }
+
+    fn follows_backups<'a>(&'a self, store: &'a Store) -> Pending<'a, bool> {
+        Box::pin(async move {
+            let follows = self.follows_backups.load(Ordering::Relaxed) || self.compare_backups(store).await?;
+            self.follows_backups.store(follows, Ordering::Relaxed);
+            Ok(follows)
+        })
+    }
+}

@@ -1,0 +1,123 @@
+//! Performs the steps of `stream_remote::claim`, and takeovers.
+
+use std::fmt::Debug;
+use std::pin::Pin;
+
+use stream_remote::backup::{Key, MANIFESTS};
+use stream_remote::claim::{CLAIMS, Outcome, Proof, Step, generation_of};
+use stream_types::StoreClaim;
+
+use crate::error::StoreError;
+use crate::owner::{Claim, Owner};
+use crate::store::{Created, Store};
+
+type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + Send + 'a>>;
+
+/// What the cluster's metadata says about its store.
+#[derive(Clone, Debug)]
+pub struct ClusterState {
+    /// The cluster and its generation.
+    pub owner: Owner,
+    /// Whether it may begin with an empty store.
+    pub if_unowned: Claim,
+    /// Its newest claim.
+    pub claim: StoreClaim,
+    /// False until every node can read claims.
+    pub makes_claims: bool,
+}
+
+/// The cluster that this process belongs to.
+pub trait Cluster: Debug + Send + Sync + 'static {
+    /// From the current metadata.
+    fn state(&self) -> ClusterState;
+
+    /// A number that no other process draws.
+    fn random(&self) -> u64;
+
+    /// Waits for all committed metadata.
+    fn catch_up(&self) -> Pending<'_, ()>;
+
+    /// Sends a claim to the controller, and waits for the metadata with its decision.
+    fn commit(&self, generation: u64, claim: StoreClaim) -> Pending<'_, ()>;
+
+    /// Whether the metadata can be a later state of the newest backup in the store, if there is one.
+    fn follows_backups<'a>(&'a self, store: &'a Store) -> Pending<'a, bool>;
+}
+
+impl Store {
+    /// Succeeds if the newest claim in the store is the cluster's.
+    pub(crate) async fn prove(
+        &self,
+        cluster: &dyn Cluster,
+        state: &ClusterState,
+        renews: bool,
+    ) -> Result<(), StoreError> {
+        let generation = state.owner.generation;
+        let (mut proof, mut step) = Proof::begin(generation, state.claim, renews.then(|| cluster.random()));
+        loop {
+            let outcome = match step {
+                Step::List(directory) => Outcome::Keys(self.keys(&directory).await?),
+                Step::Get(key) => match self.get(&key).await {
+                    Err(StoreError::NotFound { .. }) => Outcome::Object(None),
+                    read => Outcome::Object(Some(read?)),
+                },
+                Step::Create(key, content) => match self.create(&key, content.clone()).await? {
+                    Created::Stored => Outcome::Object(Some(content)),
+                    Created::Exists(other) => Outcome::Object(Some(other)),
+                },
+                Step::CheckBackups => self.check_backups(cluster).await.map(|()| Outcome::Accepted)?,
+                Step::CatchUp => cluster.catch_up().await.map(|()| Outcome::CaughtUp)?,
+                Step::Commit(claim) => cluster.commit(generation, claim).await.map(|()| Outcome::Decided)?,
+                Step::Proved(old) => {
+                    // A store that denies deletions must not prevent uploads. The next renewal retries.
+                    futures_util::future::join_all(old.iter().map(|key| self.delete(key))).await;
+                    return Ok(());
+                }
+                Step::Lost => return Err(self.written_by_another()),
+                Step::Undecided => return Err(StoreError::NoController),
+            };
+            let state = cluster.state();
+            if state.owner.generation != generation {
+                return Err(StoreError::NoController);
+            }
+            step = proof.advance(state.claim, outcome);
+        }
+    }
+
+    pub(crate) async fn check_backups(&self, cluster: &dyn Cluster) -> Result<(), StoreError> {
+        if cluster.follows_backups(self).await? { Ok(()) } else { Err(self.written_by_another()) }
+    }
+
+    /// The highest generation that has made a claim or a backup.
+    pub async fn used_generation(&self) -> Result<Option<u64>, StoreError> {
+        let (claims, manifests) = (self.keys(CLAIMS).await?, self.keys(MANIFESTS).await?);
+        let of_backups = manifests.iter().filter_map(|key| Some(Key::parse(key)?.writer().generation));
+        Ok(claims.iter().filter_map(|key| generation_of(key)).chain(of_backups).max())
+    }
+
+    /// Gives the store a new generation, which stops every writer. The cluster `own` continues once it has committed that generation.
+    pub async fn begin_takeover(&self, own: Owner) -> Result<u64, StoreError> {
+        let (found, Owner { cluster_id, generation }) = (self.read_owner().await?, own);
+        let url = self.root.url();
+        let found = found.ok_or_else(|| StoreError::OwnerMissing { url: url.clone() })?;
+        if found.cluster_id != cluster_id {
+            return Err(StoreError::OtherCluster { url, owner: found.cluster_id, cluster_id });
+        }
+        let used = self.used_generation().await?.unwrap_or(0);
+        let generation = generation.max(found.generation).max(used).saturating_add(1);
+        self.write_owner(&Owner { cluster_id, generation }).await?;
+        Ok(generation)
+    }
+
+    pub(crate) fn written_by_another(&self) -> StoreError {
+        let reason = "it has writes that this cluster's metadata does not know, by another copy of this cluster, or the backups of an \
+                      earlier cluster with the same id. Stop this copy, or use `hanzo-stream restore` on an empty directory; if this \
+                      one is to go on, stop the other and run `hanzo-stream backup takeover`";
+        StoreError::NotWriter { url: self.root.url(), reason: reason.to_owned() }
+    }
+
+    /// The keys of a listing.
+    pub async fn keys(&self, directory: &str) -> Result<Vec<String>, StoreError> {
+        Ok(self.list(directory).await?.into_iter().map(|object| object.key).collect())
+    }
+}
