@@ -39,6 +39,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "replication", seeds: 500, run: run_replication },
     Scenario { name: "tier", seeds: 400, run: crate::tier::run },
     Scenario { name: "transactions", seeds: 200, run: run_transactions },
+    Scenario { name: "combined", seeds: 40, run: run_combined },
     Scenario { name: "consumers", seeds: 100, run: run_consumers },
     Scenario { name: "damaged-metadata", seeds: 2_000, run: crate::storage::metadata_log::run },
     Scenario { name: "damaged-node", seeds: 2_000, run: crate::storage::single_node::run },
@@ -104,6 +105,10 @@ fn run_elections(seed: u64, trace: &mut Trace) -> Checked {
 
 fn run_broker(seed: u64, trace: &mut Trace) -> Checked {
     Broker::new(seed, broker::Config::of_seed(seed)).run(trace)
+}
+
+fn run_combined(seed: u64, trace: &mut Trace) -> Checked {
+    Replication::new(seed, false, trace).with_raft_and_tiering(seed)?.run()
 }
 
 fn run_consumers(seed: u64, trace: &mut Trace) -> Checked {

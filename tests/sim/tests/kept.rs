@@ -121,6 +121,11 @@ fn tiered_records_are_never_lost() {
 }
 
 #[test]
+fn raft_replication_and_tiering_fail_together() {
+    assert_reached(&run("combined"), replication::COMBINED_OUTCOMES.iter().chain(stream_sim::store::OUTCOMES).copied());
+}
+
+#[test]
 fn consumers_never_share_a_partition() {
     assert_reached(&run("consumers"), replication::CONSUMER_OUTCOMES.iter().copied());
 }

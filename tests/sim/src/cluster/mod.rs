@@ -5,7 +5,7 @@
 
 pub(crate) mod alone;
 mod network;
-mod oracle;
+pub(crate) mod oracle;
 pub mod sessions;
 pub mod workload;
 
@@ -34,7 +34,7 @@ use oracle::{Oracle, Promise};
 /// Every simulated node belongs to this cluster.
 pub(crate) const CLUSTER: &str = "simulated-cluster";
 /// Where the metadata log is.
-const DIR: &str = "/data/hanzo-metadata";
+pub(crate) const DIR: &str = "/data/hanzo-metadata";
 
 /// How a run goes.
 #[derive(Clone, Debug)]

@@ -1,10 +1,11 @@
 //! The topics of the scenario, and the settings that a seed chooses.
 
-use stream_log::LogConfig;
+use stream_log::{LocalRetention, LogConfig};
 use stream_metadata::{MetadataImage, PartitionImage};
 use stream_replica::FlushPolicy;
 use stream_types::{NodeId, PartitionIndex, TopicPartition, Uuid};
 
+use super::tiering::TIERED;
 use crate::broker::partition::{OFFSETS_TOPIC, log_config};
 use crate::journal;
 use crate::random::Random;
@@ -27,6 +28,8 @@ pub(super) struct Config {
     pub(super) has_disasters: bool,
     /// The scenario `transactions`. It has no disasters: they can tear a transaction.
     pub(super) has_transactions: bool,
+    /// The scenario `combined`.
+    pub(super) is_combined: bool,
     /// The broker whose files and clock are bad, in the scenario `damaged-replica`.
     pub(super) victim: Option<NodeId>,
 }
@@ -44,6 +47,7 @@ impl Config {
             log_dir_count: *random.pick(&[1, 2, 2]),
             has_disasters: random.chance(500) && !has_transactions,
             has_transactions,
+            is_combined: false,
             victim: None,
             journal_bytes: *random.pick(&journal::SIZES),
         }
@@ -52,6 +56,19 @@ impl Config {
     /// With transactions, faults and other producers pause this many times as long: a transaction needs several commits in a row.
     pub(super) fn calm(self) -> u64 {
         if self.has_transactions { 3 } else { 1 }
+    }
+
+    pub(super) fn is_tiered(self, partition: Partition) -> bool {
+        self.is_combined && partition == TIERED
+    }
+
+    /// The replicas of a tiered partition roll at different offsets.
+    pub(super) fn log_config(self, partition: Partition, node: NodeId) -> LogConfig {
+        if !self.is_tiered(partition) {
+            return partition.log_config();
+        }
+        let local_retention = Some(LocalRetention { ms: None, bytes: Some(500) });
+        LogConfig { segment_bytes_max: 700 + 200 * node.get() as u64, local_retention, ..partition.log_config() }
     }
 
     /// The partitions that exist.

@@ -18,7 +18,7 @@ use crate::random::Random;
 use crate::violation::{Checked, promise};
 
 /// Entries between two snapshots of the metadata log.
-const SNAPSHOT_ENTRIES: u64 = 40;
+pub(super) const SNAPSHOT_ENTRIES: u64 = 40;
 
 /// When a controller fails during a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,26 +45,16 @@ impl Control {
         let mut control = Control { images: vec![Arc::default()], random, disk, active: None };
         let start = Now::default();
         control.elect(start);
-        for machine in machines {
-            control.decide(
-                start,
-                &Command::RegisterBroker(RegisterBroker { fenced: false, ..registration(machine) }),
-                None,
-            );
+        for command in first_commands(config, machines) {
+            control.decide(start, &command, None);
         }
-        let (mut topics, mut replicas) = (Vec::new(), NODES.map(NodeId::get));
-        for partitions in config.partitions().chunk_by(|one, next| one.topic() == next.topic()) {
-            let mut topic = NewTopic::new(partitions[0].topic(), -1, -1);
-            topic.configs.push(("min.insync.replicas".to_owned(), Some(config.min_insync_replicas.to_string())));
-            for partition in partitions {
-                topic.assignments.push((partition.index().get(), replicas.to_vec()));
-                replicas.rotate_left(1);
-            }
-            topics.push(topic);
-        }
-        control.decide(start, &Command::CreateTopics(CreateTopics { topics, validate_only: false }), None);
         control.images.drain(..control.version());
         control
+    }
+
+    /// From now on it only keeps the images of another quorum, beginning with this one.
+    pub(super) fn hand_over(&mut self, image: Arc<MetadataImage>) {
+        (self.images, self.active) = (vec![image], None);
     }
 
     pub(super) fn version(&self) -> usize {
@@ -147,12 +137,26 @@ impl Replication<'_> {
     /// A broker's session has expired.
     pub(super) fn fence(&mut self, command: FenceBroker) {
         let failure = self.next_controller_failure();
-        if self.decide(&Command::FenceBroker(command.clone()), failure).is_none() {
+        let fence = Command::FenceBroker(command.clone());
+        let is_taken =
+            if self.voters.is_some() { self.propose(&fence, None) } else { self.decide(&fence, failure).is_some() };
+        if !is_taken {
             self.schedule.at(self.millis + 50, Event::Fence(command));
         }
     }
 
+    pub(super) fn publish_image(&mut self, image: Arc<MetadataImage>) {
+        let before = Arc::clone(self.control.image());
+        self.control.images.push(image);
+        self.distribute_image(&before);
+    }
+
+    /// Voters commit later, so they give no reply here.
     pub(super) fn decide(&mut self, command: &Command, failure: Option<Failure>) -> Option<Reply> {
+        if self.voters.is_some() {
+            self.propose(command, None);
+            return None;
+        }
         let before = Arc::clone(self.control.image());
         let reply = self.control.decide(self.control_clock.now(self.millis), command, failure);
         if !Arc::ptr_eq(&before, self.control.image()) {
@@ -188,6 +192,29 @@ impl Replication<'_> {
             self.schedule.at(arrival, Event::Process { node, life, event: ProcessEvent::Image { version } });
         }
     }
+}
+
+/// Registers the brokers and creates the topics.
+pub(super) fn first_commands(config: Config, machines: &[Machine]) -> Vec<Command> {
+    let (mut topics, mut replicas) = (Vec::new(), NODES.map(NodeId::get));
+    for partitions in config.partitions().chunk_by(|one, next| one.topic() == next.topic()) {
+        let mut topic = NewTopic::new(partitions[0].topic(), -1, -1);
+        topic.configs.push(("min.insync.replicas".to_owned(), Some(config.min_insync_replicas.to_string())));
+        if config.is_tiered(partitions[0]) {
+            topic.configs.push(("remote.storage.enable".to_owned(), Some("true".to_owned())));
+        }
+        for partition in partitions {
+            topic.assignments.push((partition.index().get(), replicas.to_vec()));
+            replicas.rotate_left(1);
+        }
+        topics.push(topic);
+    }
+    let register = |machine| Command::RegisterBroker(RegisterBroker { fenced: false, ..registration(machine) });
+    machines
+        .iter()
+        .map(register)
+        .chain([Command::CreateTopics(CreateTopics { topics, validate_only: false })])
+        .collect()
 }
 
 /// A registration of the machine's current process, with no claim about its disks.

@@ -146,6 +146,9 @@ impl Replication<'_> {
             Exit::Kill => "replication/killed",
             Exit::PowerLoss => "replication/power-loss",
         });
+        if let Some(voters) = &mut self.voters {
+            voters.stop(node, exit);
+        }
         if exit == Exit::PowerLoss {
             let loss = *self.fault_random.pick(&[Loss::Random, Loss::Random, Loss::Everything]);
             let machine = self.machine_mut(node);

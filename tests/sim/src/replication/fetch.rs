@@ -9,6 +9,7 @@ use stream_types::{NodeId, Offset};
 use super::config::Partition;
 use super::oracle::Extent;
 use super::process::{Process, ProcessEvent};
+use super::tiering::TierEvent;
 use super::{Event, REQUEST_TIMEOUT_MILLIS, Replication};
 use crate::storage::verified;
 use crate::violation::{Checked, Violation, promise};
@@ -68,6 +69,13 @@ impl Replication<'_> {
             };
             let (answer, records) = match diverging {
                 Some(end) => (FetchAnswer::Diverging { end, log_start: hosted.reader().log_start() }, Bytes::new()),
+                None if (hosted.reader().log_start()..hosted.reader().local_start())
+                    .contains(&position.fetch_offset) =>
+                {
+                    let moved = TierEvent::Moved { position, log_start: hosted.reader().log_start() };
+                    self.send(follower, &[follower, process.node], moved.into());
+                    (FetchAnswer::NotLeader, Bytes::new())
+                }
                 None => read(hosted.reader(), position.fetch_offset).or_else(|violation| {
                     hosted.is_damaged = true;
                     if hosted.is_unreadable { Ok((FetchAnswer::NotLeader, Bytes::new())) } else { Err(violation) }

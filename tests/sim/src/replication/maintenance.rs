@@ -83,7 +83,7 @@ impl Replication<'_> {
         }
     }
 
-    fn expire(&mut self, process: &mut Process, partition: Partition) -> Checked {
+    pub(super) fn expire(&mut self, process: &mut Process, partition: Partition) -> Checked {
         let Some(hosted) = process.replicas.get(&partition) else { return Ok(()) };
         let (node, reader, before) = (process.node, hosted.reader(), hosted.reader().log_start());
         let (now, mut writer) = (self.now(process), hosted.replica.writer());

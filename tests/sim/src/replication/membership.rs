@@ -11,12 +11,14 @@ use stream_metadata::controller::{
 use stream_metadata::recovery::LogReporter;
 use stream_metadata::{Command, Reply};
 use stream_partition::{EarlyRejections, RunFacts, Shared};
+use stream_remote::tier::Outcome;
 use stream_replica::{FlushPolicy, IsrDecision, IsrEffects, IsrProposal, IsrProposer};
-use stream_types::{ErrorCode, NodeId};
+use stream_types::{ErrorCode, LeaderEpoch, NodeId};
 
 use super::config::{NODES, Partition};
 use super::control::registration;
 use super::process::{Hosted, Process, ProcessEvent};
+use super::tiering::TierEvent;
 use super::{Event, REQUEST_TIMEOUT_MILLIS, Replication, groups};
 use crate::journal;
 use crate::violation::{Checked, Violation};
@@ -31,6 +33,7 @@ pub(super) enum Purpose {
     Register,
     AlterPartition,
     ShutDown,
+    CommitManifest(LeaderEpoch),
 }
 
 /// A command on its way to the controller.
@@ -76,6 +79,7 @@ impl Replication<'_> {
             coordinator: super::transactions::Coordinator::new(),
             fetchers: BTreeMap::new(),
             completed: Vec::new(),
+            uploads: None,
             may_stop: false,
         });
         machine.directories.iter_mut().for_each(|dir| dir.is_known = true);
@@ -87,6 +91,9 @@ impl Replication<'_> {
         }
         if let Some(version) = stored {
             self.apply_image(&mut process, version)?;
+        }
+        if let Some(voters) = &mut self.voters {
+            voters.start(node)?;
         }
         self.register(&process);
         self.machine_mut(node).process = Some(process);
@@ -114,6 +121,9 @@ impl Replication<'_> {
         self.after(1, process, ProcessEvent::Tick);
         self.after(TICK_MILLIS, process, ProcessEvent::Maintain);
         self.schedule_checkpoint(process);
+        if self.config.is_combined {
+            self.after(1, process, TierEvent::Step.into());
+        }
         if self.fault_random.chance(150) {
             self.schedule.at(self.millis + self.fault_random.between(6, 60), Event::KillLeader);
         }
@@ -195,12 +205,16 @@ impl Replication<'_> {
         if matches!(request.command, Command::RegisterBroker(_)) && self.machine(request.node).life != request.life {
             return;
         }
+        if self.voters.is_some() {
+            self.propose(&request.command, Some(request));
+            return;
+        }
         let failure = self.next_controller_failure();
         let reply = self.decide(&request.command, failure);
         self.respond(request, reply);
     }
 
-    fn respond(&mut self, request: &ControllerRequest, reply: Option<Reply>) {
+    pub(super) fn respond(&mut self, request: &ControllerRequest, reply: Option<Reply>) {
         let ControllerRequest { node, life, purpose: Some(purpose), .. } = *request else { return };
         let (at, response) = match reply.zip(self.travel(&[node])) {
             Some((reply, arrival)) => (arrival, Some(Box::new((reply, self.control.version())))),
@@ -234,6 +248,15 @@ impl Replication<'_> {
             (Purpose::Register, None) => self.register(process),
             (Purpose::AlterPartition, Some(_)) => process.proposer.responded(),
             (Purpose::AlterPartition, None) => process.proposer.request_failed(self.now(process).monotonic),
+            (Purpose::CommitManifest(epoch), response) => {
+                let (outcome, name) = match response {
+                    Some((Reply::CommitManifest(Ok(_)), _)) => (Outcome::Done, "combined/committed"),
+                    Some(_) => (Outcome::Refused, "combined/commit-refused"),
+                    None => (Outcome::Failed, "combined/commit-unknown"),
+                };
+                self.trace.outcome(name);
+                self.complete_upload_step(process, epoch, outcome);
+            }
             (Purpose::ShutDown, _) => {
                 process.shards.stop();
                 process.may_stop = true;

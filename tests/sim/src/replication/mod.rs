@@ -3,7 +3,8 @@
 //! Brokers and controller are the production state machines. This module gives them what `server` does: disks, clocks, a network and
 //! a scheduler. The controller is a separate quorum of one that fails over; the scenario `cluster` covers Raft.
 //!
-//! `oracle`, `audit` and `passed_over` list the invariants. The scenario `transactions` adds the module of that name.
+//! `oracle`, `audit` and `passed_over` list the invariants. The scenario `transactions` adds the module of that name, and
+//! `combined` adds `voters` and `tiering`.
 
 mod audit;
 mod config;
@@ -23,19 +24,22 @@ mod producer;
 mod publish;
 mod reassigned;
 mod storage_faults;
+mod tiering;
 mod transactions;
+mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
 
 use stream_metadata::controller::FenceBroker;
-use stream_types::{LeaderEpoch, NodeId, Now, Offset};
+use stream_types::{LeaderEpoch, NodeId, Now, Offset, TieredRange};
 
 use crate::clock::Clock;
 use crate::random::{Random, Stream};
 use crate::schedule::Schedule;
+use crate::store::SimStore;
 use crate::trace::Trace;
-use crate::violation::{Checked, promise};
+use crate::violation::{Checked, Violation, promise};
 use config::{Config, NODES, Partition};
 use control::Control;
 use faults::Exit;
@@ -45,12 +49,15 @@ use membership::ControllerRequest;
 use oracle::History;
 use process::{Process, ProcessEvent};
 use producer::{BatchId, Producer};
+use tiering::StoreToken;
 use transactions::{ClientEvent, Workload};
+use voters::{VoterEvent, Voters};
 
 pub use transactions::OUTCOMES as TRANSACTION_OUTCOMES;
 
 pub use consumers::CONSUMER_OUTCOMES;
 pub use storage_faults::STORAGE_OUTCOMES;
+pub use tiering::COMBINED_OUTCOMES;
 
 /// What the scenario aims for; a test demands that each is reached.
 pub const OUTCOMES: &[&str] = &[
@@ -107,6 +114,8 @@ enum Event {
     Controller(Box<ControllerRequest>),
     Fence(FenceBroker),
     ElectController,
+    Voter(VoterEvent),
+    PollStore,
     Produce,
     ProduceIdempotently,
     ProduceResponse {
@@ -137,6 +146,10 @@ pub struct Replication<'a> {
     has_load: bool,
     control: Control,
     control_clock: Clock,
+    /// They decide in place of the quorum of one.
+    voters: Option<Voters>,
+    store: SimStore<StoreToken>,
+    audited_range: Option<TieredRange>,
     /// By node.
     machines: [Machine; NODES.len()],
     producer: Producer,
@@ -182,6 +195,9 @@ impl<'a> Replication<'a> {
             has_load: true,
             control: Control::new(Random::new(seed, Stream::Machines), config, &machines),
             control_clock: Clock::new(&mut clock_random),
+            voters: None,
+            store: SimStore::new(seed),
+            audited_range: None,
             machines,
             producer: Producer::default(),
             transactions: Workload::new(seed),
@@ -202,6 +218,18 @@ impl<'a> Replication<'a> {
             workload_random: Random::new(seed, Stream::Workload),
             client_random: Random::new(seed, Stream::Client),
         }
+    }
+
+    /// The scenario `combined`. It has only the faults that may lose no committed record.
+    pub fn with_raft_and_tiering(mut self, seed: u64) -> Result<Replication<'a>, Violation> {
+        self.config = Config { is_combined: true, has_disasters: false, ..self.config };
+        let commands = control::first_commands(self.config, &self.machines);
+        let (voters, image) = Voters::found(Random::new(seed, Stream::Machines), commands)?;
+        self.control.hand_over(image);
+        self.voters = Some(voters);
+        self.schedule.at(0, Event::Voter(VoterEvent::Tick));
+        self.schedule.at(0, Event::PollStore);
+        Ok(self)
     }
 
     /// Runs the storm, waits for the recovery, and audits every replica.
@@ -235,6 +263,9 @@ impl<'a> Replication<'a> {
             self.wait_out(|world| world.open_transaction().or_else(|| world.backlog()))?;
             self.audit_transactions()?;
         }
+        if self.config.is_combined {
+            self.wait_out(|world| world.upload_backlog().or_else(|| world.backlog()))?;
+        }
         self.audit_replicas()
     }
 
@@ -263,6 +294,8 @@ impl<'a> Replication<'a> {
             Event::Controller(request) => self.handle_controller_request(&request),
             Event::Fence(command) => self.fence(command),
             Event::ElectController => self.elect_controller()?,
+            Event::Voter(event) => self.handle_voter_event(event)?,
+            Event::PollStore => self.poll_store()?,
             Event::Produce | Event::WakeMember { .. } if !self.has_load => {}
             Event::Produce => self.produce(),
             Event::ProduceIdempotently => self.produce_idempotently(),

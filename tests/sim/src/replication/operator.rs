@@ -118,7 +118,7 @@ impl Replication<'_> {
                 "replication/files-restored"
             }
             // A restored volume can pass for an intact disk and lose committed records.
-            (2..4, Some(backup)) if !self.config.has_transactions => {
+            (2..4, Some(backup)) if !self.config.has_transactions && !self.config.is_combined => {
                 snapshots[dirs.clone()].clone_from_slice(&backup[dirs.clone()]);
                 "replication/volume-restored"
             }

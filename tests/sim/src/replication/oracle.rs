@@ -300,7 +300,7 @@ impl History {
         );
         if !partition.is_compacted() {
             promise!(
-                start.plus(records.len() as i64) == log.log_end(),
+                log.local_start().plus(records.len() as i64) == log.log_end(),
                 "{partition:?}: the log of broker {node} has a gap"
             );
             return Ok(());
@@ -321,7 +321,7 @@ impl History {
 
 fn read(log: &LogReader, from: Offset, bound: ReadBound) -> Result<Vec<(Offset, Record)>, Violation> {
     let mut records = Vec::new();
-    let result = read_batches(log, from, bound, |batch| {
+    let result = read_batches(log, from.max(log.local_start()), bound, |batch| {
         let header = batch.header();
         let transaction =
             header.attributes.is_transactional().then_some((header.producer_id, header.attributes.is_control()));

@@ -22,6 +22,7 @@ use super::maintenance::Compaction;
 use super::membership::Purpose;
 use super::producer::ProduceRequest;
 use super::storage_faults::Unopened;
+use super::tiering::{TierEvent, Uploads};
 use super::transactions::{BrokerEvent, Caller, Coordinator};
 use crate::journal;
 use crate::violation::Checked;
@@ -47,6 +48,7 @@ pub(super) enum ProcessEvent {
     CoordinatorRead(Box<Load<Groups<GroupToken>>>),
     CoordinatorAppend(LoadId, stream_coordinator::Append),
     Transaction(Box<BrokerEvent>),
+    Tier(Box<TierEvent>),
     SendFetch {
         leader: NodeId,
     },
@@ -146,6 +148,7 @@ pub(super) struct Process {
     pub(super) shards: Shards<Groups<GroupToken>>,
     pub(super) coordinator: Coordinator,
     pub(super) fetchers: BTreeMap<NodeId, Fetcher>,
+    pub(super) uploads: Option<Uploads>,
     /// Appends whose outcome has not been delivered yet.
     pub(super) completed: Vec<(Token, Outcome)>,
     /// The controlled shutdown has got its response, or has timed out.
@@ -172,6 +175,7 @@ impl Replication<'_> {
             ProcessEvent::CoordinatorRead(load) => self.read_for_coordinator(process, *load),
             ProcessEvent::CoordinatorAppend(id, append) => self.append_for_coordinator(process, id, append)?,
             ProcessEvent::Transaction(event) => self.handle_transaction_event(process, *event)?,
+            ProcessEvent::Tier(event) => self.handle_tier_event(process, *event)?,
             ProcessEvent::SendFetch { leader } => {
                 self.send_fetch(process, leader);
                 return Ok(());

@@ -38,6 +38,9 @@ impl Replication<'_> {
                 eligible: state.eligible_or_last_known(),
                 election: state.recovery.election,
             };
+            if let Some((hosted, range)) = process.replicas.get(&partition).zip(self.remote_range(process, partition)) {
+                hosted.replica.set_remote(range);
+            }
             match process.replicas.get(&partition) {
                 Some(hosted) if !hosted.replica.is_assigned(&assignment) => {
                     let effects = hosted.replica.writer().assign(self.now(process).monotonic, assignment);
@@ -67,7 +70,7 @@ impl Replication<'_> {
         let plan = OpenPlan {
             dir: place.dir,
             exists: place.exists,
-            config: partition.log_config(),
+            config: self.config.log_config(partition, process.node),
             flush_messages: i64::MAX,
             high_watermark: place.high_watermark,
             recovery: place.recovery,
@@ -76,6 +79,9 @@ impl Replication<'_> {
             with_many: false,
         };
         let replica = Replica::new(id, topic_id, assignment);
+        if let Some(range) = self.remote_range(process, partition) {
+            replica.set_remote(range);
+        }
         replica.set_replicas_min(self.config.min_insync_replicas);
         self.open_log(process, partition, replica, plan)
     }
