@@ -32,10 +32,10 @@ impl StoredObjects {
         later
     }
 
-    /// Whether the manifest's segments after the commit `sequence` are all there, and of `generation`: another has other records.
+    /// Whether the manifest adds segments to the commit `sequence`, all of them stored and of `generation`: another has other records.
     pub fn continues(&self, manifest: &Manifest, sequence: i64, generation: u64) -> bool {
-        let mut added = manifest.segments().map(|segment| &segment.id).filter(|id| id.sequence > sequence);
-        added.all(|id| is_of(id, generation) && self.has(id))
+        let mut added = manifest.segments().map(|segment| &segment.id).filter(|id| id.sequence > sequence).peekable();
+        added.peek().is_some() && added.all(|id| is_of(id, generation) && self.has(id))
     }
 
     /// The highest end of the complete segments since `generation`.

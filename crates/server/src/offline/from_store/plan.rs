@@ -162,6 +162,14 @@ impl Verifier<'_> {
                 let (id, name) = (PartitionId { topic_id: topic.id, index }, TopicPartition::new(&*topic.name, index));
                 let chosen = selection.partitions.get(&id).map(|(manifest, entry)| (manifest.writer, *entry));
                 writers.extend(chosen.map(|(writer, _)| writer));
+                if let Some((Writer { generation, .. }, entry)) = chosen
+                    && generation != metadata.generation
+                    && topic.partition(index).is_some_and(|assigned| assigned.leader_epoch < entry.leader_epoch)
+                {
+                    plan.warnings.push(format!(
+                        "{name} comes from generation {generation}, which another copy of the cluster wrote; `--at` selects an earlier backup"
+                    ));
+                }
                 plan.partitions.push(unverified(id, name, chosen));
             }
         }
