@@ -92,12 +92,18 @@ def test_the_overlay(network, minio, endpoint, tmp_path):
     stored = json.loads(run(network, "consume", "events_plugin_ingestion", "--from-beginning", "-n", "1", *ADMIN))
     assert (stored["team_id"], stored["data"]["ip"]) == ("team_1", "203.0.113.9")
 
-    wait_for_backup_of(network, "audit_log")
+    run(network, "backup", "now", *ADMIN)
+    # A dry run names only the topics that come back empty.
+    wait_for_backup_of(network, "events_plugin_ingestion")
     overlay = tmp_path / "kubernetes/overlays/pipeline/kustomization.yaml"
     overlay.write_text(overlay.read_text().replace("components:\n", "components:\n  - ../../components/diagnostic-mode\n"))
-    lose_volume_and_restore(network, of_broker(render(overlay.parent)))
+    diagnostic = render(overlay.parent)
+    # A restore watches the store for two intervals.
+    container(diagnostic)["env"].append({"name": "KAFKA_CFG_HANZO_BACKUP_INTERVAL_MS", "value": "1000"})
+    lose_volume_and_restore(network, of_broker(diagnostic))
     network.apply(of_broker(objects))
     wait_for(lambda: network.curl(f"{url}:3000/e/", "--json", EVENT)[0] == 200, 120, network.logs)
+    assert "hanzo.archive" in run(network, "topics", "describe", "audit_log", *ADMIN)
 
 
 def chart(*settings: str) -> list[dict]:

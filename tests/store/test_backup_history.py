@@ -210,6 +210,7 @@ def test_a_wiped_broker_gets_its_only_replicas_back_from_its_backup(own_producti
     lose_volume(cluster.brokers[2])
     cluster.start(2)
     values += fill(cluster, "orders", "after")
+    cluster.sync()
     assert "orders-0 from offset 5" in str(status(cluster))
     wait_until_tiered(cluster, "orders", 6)
     cluster.kill(2)
