@@ -186,6 +186,7 @@ def test_a_topic_that_is_compacted_during_every_upload_is_backed_up(node_on, buc
                 bucket.refuse(lambda _: None)
 
     node.expect_complaint("did not respond")
+    compact(60)
     bucket.refuse(compact_meanwhile)
     compact(60)
     wait_for_backup(node)
