@@ -111,7 +111,8 @@ def test_upgrade_and_rollback_with_transactions_and_tiering(tmp_path, topic_name
 
         cluster.command("cluster", "upgrade")
         assert "cluster upgrade" not in cluster.command("cluster", "status", "--wait")
-        assert errors(cluster) == []
+        # `ledger` rolls every second, so a leader may stop with a whole segment that is not replicated. Both releases set that aside.
+        assert [line for line in errors(cluster) if not re.search(r"are set aside in \S+/ledger-\S+\.diverged ", line)] == []
         cluster.kill()
         cluster.start()
         upgrade.wait_for_progress()
