@@ -137,6 +137,34 @@ def test_segments_that_were_tiered_after_the_last_backup_are_restored_or_named(n
     assert read(node, "orders") == values and unknown <= set(directory.keys("tier/"))
 
 
+def test_later_segments_without_a_manifest_are_kept_after_their_offsets_are_reused(node_on, directory):
+    node = node_on(directory)
+    broker = node.brokers[1]
+    fill(node, node.create_topic("orders", config=TIERED), "backed up", 2)
+    wait_until_tiered(node, "orders", 0)
+    broker.settings["hanzo.backup.interval.ms"] = "0"
+    back_up(node)
+    broker.restart()
+    known = set(directory.keys("tier/"))
+    fill(node, "orders", "only tiered", 3)
+    wait_until_tiered(node, "orders", 3)
+    lose_volume(broker)
+    later = set(directory.keys("tier/")) - known
+    for key in later:
+        if "/manifest-" in key:
+            directory.delete(key)
+    unused = {key: data for key in later if key.endswith(".log") and b"only tiered" in (data := directory.read(key))}
+    broker.settings |= SETTINGS | {"hanzo.backup.retention.ms": "0"}
+    report = run(broker, "restore")
+    assert len(unused) == 2 and "2 copied to backup/unused/" in report and "orders-0 offsets 2 to 3" in report
+
+    node.start()
+    fill(node, "orders", "after", 4)
+    wait_until_tiered(node, "orders", 4)
+    wait_for_backup(node)
+    assert {key: directory.read(f"backup/unused/{key}") for key in unused} == unused
+
+
 def test_a_slow_copy_of_a_busy_bucket_is_restored(node_on, directory, tmp_path):
     node = node_on(directory)
     records = [{"key": str(number), "value": b"." * 600_000} for number in range(7)]

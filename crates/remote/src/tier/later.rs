@@ -40,11 +40,19 @@ impl StoredObjects {
 
     /// The highest end of the complete segments since `generation`.
     pub fn end(&self, generation: u64) -> Option<Offset> {
-        let ends = self.keys.iter().filter_map(|key| match self.partition.parse(key)? {
-            ObjectName::Segment(id) if is_since(&id, generation) && self.has(&id) => Some(id.end),
+        self.segments(generation).map(|id| id.end).max()
+    }
+
+    /// The `.log` objects of those that end after `offset`.
+    pub fn logs_after(&self, generation: u64, offset: Offset) -> BTreeSet<String> {
+        self.segments(generation).filter(|id| id.end > offset).map(|id| self.partition.log(&id)).collect()
+    }
+
+    fn segments(&self, generation: u64) -> impl Iterator<Item = SegmentId> {
+        self.keys.iter().filter_map(move |key| match self.partition.parse(key)? {
+            ObjectName::Segment(id) if is_since(&id, generation) && self.has(&id) => Some(id),
             _ => None,
-        });
-        ends.max()
+        })
     }
 
     fn has(&self, id: &SegmentId) -> bool {

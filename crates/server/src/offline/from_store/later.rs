@@ -1,4 +1,4 @@
-//! Adds the segments that were tiered after the backup to a plan, and names those that cannot be added.
+//! Adds the segments that were tiered after the backup to a plan, and names and keeps those that cannot be added.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,11 +8,14 @@ use stream_metadata::MetadataImage;
 use stream_metadata::restore::set_remote_segments;
 use stream_remote::tier::{ManifestLoader, PartitionKey, StoredObjects, topic_directory};
 use stream_store::tier::Manifests;
-use stream_store::{Store, StoreError};
+use stream_store::{PART_BYTES, Store, StoreError};
 use stream_types::{Offset, TieredRange, Uuid};
 
 use super::plan::{Plan, is_damage, state_after};
 use crate::offline::error::OfflineError;
+
+/// No broker deletes from this directory.
+const UNUSED: &str = "backup/unused";
 
 /// `usual_lag` is how far tiering gets ahead of backups that work.
 pub(super) async fn add(store: &Store, plan: &mut Plan, usual_lag: Duration) -> Result<(), OfflineError> {
@@ -50,6 +53,7 @@ pub(super) async fn add(store: &Store, plan: &mut Plan, usual_lag: Duration) -> 
         if stored_end > partition.end {
             let (name, last) = (&partition.name, stored_end.plus(-1));
             plan.unused.push(format!("{name} offsets {} to {last} in {}/", partition.end, key.directory()));
+            plan.unused_logs.extend(stored.logs_after(plan.naming_generation, partition.end));
         }
     }
     let deleted: BTreeSet<Uuid> = plan.image.deleted_tiered_topics().collect();
@@ -58,6 +62,28 @@ pub(super) async fn add(store: &Store, plan: &mut Plan, usual_lag: Duration) -> 
     let unknown = unknown.difference(&deleted).map(|id| topic_directory(*id));
     plan.unused.extend(unknown.map(|directory| format!("partitions in {directory}/ that the backup does not have")));
     Ok(())
+}
+
+/// Copies the unused segments to where they stay. A failure is only a warning: the cluster does not need them.
+pub(super) async fn keep_unused(store: &Store, plan: &mut Plan) {
+    let mut copied = 0;
+    for key in &plan.unused_logs {
+        match copy(store, key, &format!("{UNUSED}/{key}")).await {
+            Ok(()) => copied += 1,
+            Err(error) => plan.warnings.push(format!("{error}; copy {key} yourself, or the broker will delete it")),
+        }
+    }
+    if copied > 0 {
+        plan.unused.insert(0, format!("{copied} copied to {UNUSED}/"));
+    }
+}
+
+async fn copy(store: &Store, from: &str, to: &str) -> Result<(), StoreError> {
+    let (size, mut upload) = (store.size(from).await?, store.upload(to));
+    for start in (0..size).step_by(PART_BYTES) {
+        upload.write(store.get_range(from, start..size.min(start + PART_BYTES as u64)).await?).await?;
+    }
+    upload.finish().await
 }
 
 /// The newest intact manifest that follows the image's, and the state at its end.

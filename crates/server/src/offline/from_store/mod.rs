@@ -106,6 +106,7 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
         plan.image = as_clone(&plan.image)?;
     } else {
         store.block_on(store.write_owner(&Owner { cluster_id, generation: plan.generation }))?;
+        store.block_on(later::keep_unused(&store, &mut plan));
     }
     // Again, because an old node may have been archiving until now.
     follow_archive(config, &store, &mut plan, options)?;

@@ -38,6 +38,8 @@ pub(super) struct Plan {
     /// Which of those segments are restored, and which are not.
     pub(super) later: Vec<String>,
     pub(super) unused: Vec<String>,
+    /// The unused segments that the restored cluster will replace and delete.
+    pub(super) unused_logs: Vec<String>,
 }
 
 /// One log.
@@ -155,6 +157,7 @@ impl Verifier<'_> {
             naming_generation: selection.metadata.first_time.map_or(0, |_| metadata.generation),
             later: Vec::new(),
             unused: Vec::new(),
+            unused_logs: Vec::new(),
         };
         let mut writers = BTreeSet::from([metadata]);
         for topic in image.topics().iter() {
