@@ -72,7 +72,8 @@ def test_stored_credentials_of_a_declared_user(cluster, catalog):
     store(cluster, "billing", NEW)
     [message] = wait_for(overridden, 60, "the problem")
     assert (accepting(cluster, "billing", NEW), accepting(cluster, "billing", OLD)) == ([1, 2, 3, 4], [])
-    cluster.command(*re.search(r"'hanzo-stream (.*)'", message).group(1).split())
+    deleted = cluster.run(*re.search(r"'hanzo-stream (.*)'", message).group(1).split())
+    assert deleted.returncode == 0 and "billing can still log in" in deleted.stderr
     assert (accepting(cluster, "billing", OLD), overridden()) == ([1, 2, 3, 4], [])
 
     # Only broker 1 declares billing-2, so the others need its credential.

@@ -57,5 +57,10 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
         }
         results.push(json!({"name": name, "deleted": names}));
     }
+    // The deletion has succeeded even if this request fails.
+    let declared = client.declared_users().await.unwrap_or_default();
+    for name in arguments.names.iter().filter(|name| declared.contains(*name)) {
+        eprintln!("warning: {name} can still log in with the password that the brokers' configuration declares");
+    }
     if arguments.connection.is_json() { print_json(&results.into()) } else { Ok(()) }
 }

@@ -36,7 +36,7 @@ pub(crate) async fn run(arguments: ListArguments) -> Result<(), CliError> {
             rows.push(vec![user.name.clone(), mechanism.clone(), iterations.to_string()]);
         }
     }
-    rows.print_or("no users; 'hanzo-stream users create NAME' creates one")
+    rows.print_or("no stored users; 'hanzo-stream users create NAME' creates one")
 }
 
 fn as_json(user: &ScramUser) -> Value {
