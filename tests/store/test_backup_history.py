@@ -72,6 +72,11 @@ def test_the_manual_gets_back_a_deleted_topic_until_the_retention_ends(node_on, 
     values = {topic: fill(node, node.create_topic(topic, config=TIERED), topic) for topic in ("orders", "purged")}
     for topic in values:
         wait_until_tiered(node, topic, 1)
+    with Router(node.connect, [1]) as router:
+        router.create_internal_topics()
+        producer = TransactionalProducer(router, "open")
+        producer.must(producer.init)
+        producer.must(producer.produce, Partition("orders", 0), b"never committed")
     back_up(node)
     moment = json.loads(node.command("backup", "list", "--output", "json"))[-1]["time"]
     segments, first = set(directory.keys("tier/")), manifests(directory)[-1]

@@ -30,7 +30,7 @@ use crate::units::key_and_value;
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream produce orders < orders.jsonl
-  hanzo-stream consume orders --from-beginning --exit-at-end \\
+  hanzo-stream consume orders --exit-at-end --read-committed \\
       --format json | hanzo-stream produce copy --format json
       the same keys, values, headers and timestamps in another topic
   hanzo-stream produce orders --key-separator : --header source=import \\
