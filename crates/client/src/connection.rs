@@ -217,11 +217,6 @@ impl Connection {
         self.offered.versions(key)
     }
 
-    /// The highest level of `hanzo.version` that the broker supports.
-    pub(crate) fn hanzo_version(&self) -> i16 {
-        self.offered.hanzo_version
-    }
-
     /// The highest version of both sides, at most `max`.
     pub(crate) fn version(&self, key: ApiKey, max: i16) -> Result<i16, ClientError> {
         self.offered.choose(key, max).ok_or_else(|| ClientError::Unsupported {

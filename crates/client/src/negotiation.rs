@@ -3,14 +3,9 @@
 use stream_wire::api_versions::ApiVersionsResponse;
 use stream_wire::{API_TABLE, ApiKey};
 
-/// What a broker supports.
+/// First and last version of each API that a broker offers, in the order of the table.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Offered {
-    /// First and last version of each API, in the order of the table.
-    apis: Vec<Option<(i16, i16)>>,
-    /// The highest level of `hanzo.version`; 0 for Apache Kafka.
-    pub(crate) hanzo_version: i16,
-}
+pub(crate) struct Offered(Vec<Option<(i16, i16)>>);
 
 impl Offered {
     /// What a broker said it offers.
@@ -23,13 +18,12 @@ impl Offered {
                 *slot = Some((api.min_version, api.max_version));
             }
         }
-        let feature = response.supported_features.iter().find(|feature| &*feature.name == "hanzo.version");
-        Offered { apis: offered, hanzo_version: feature.map_or(0, |feature| feature.max_version) }
+        Offered(offered)
     }
 
     /// What the broker offers of one API.
     pub(crate) fn versions(&self, key: ApiKey) -> Option<(i16, i16)> {
-        self.apis.get(key as usize).copied().flatten()
+        self.0.get(key as usize).copied().flatten()
     }
 
     /// The highest version that both sides know and that is at most `max`.

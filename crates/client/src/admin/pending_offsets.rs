@@ -30,7 +30,8 @@ impl Client {
     /// # Errors
     /// As [`Client::findings`].
     pub async fn pending_offsets(&self, group: &str, coordinator: i32) -> Result<Vec<PendingOffsets>, ClientError> {
-        if self.connection(Target::Node(coordinator), self.config().timeout).await?.hanzo_version() < HANZO_VERSION {
+        let features = self.offered_versions(Target::Node(coordinator)).await?.features;
+        if !features.iter().any(|(name, _, highest)| name == "hanzo.version" && *highest >= HANZO_VERSION) {
             return Ok(Vec::new());
         }
         let content = self.group_report(MessageKind::PendingOffsets, group, coordinator).await?;
