@@ -20,6 +20,7 @@ DOCUMENTS = [f"docs/{page}.md" for page in PAGES]
 # What is not run here, and why. Each has to be told somewhere.
 LEFT_OUT = {
     "hanzo-stream adopt": "takes over a directory of Apache Kafka: the suite adopt",
+    "hanzo-stream backup": "needs an object store: the suite store",
     "hanzo-stream capture": "runs until it is stopped: the suite capture",
     "hanzo-stream restore": "needs a stopped node: the suite cluster",
     "hanzo-stream replay-journal": "needs a stopped node: the suite power",
