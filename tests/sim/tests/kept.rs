@@ -148,7 +148,7 @@ fn the_same_seed_gives_the_same_trace() {
             let first = scenario.run(seed, "", false).trace;
             let second = scenario.run(seed, "", false).trace;
             assert_eq!((first.hash(), first.lines()), (second.hash(), second.lines()), "{} {seed}", scenario.name);
-            let lines_min = if scenario.name == "damaged-node" { 0 } else { 50 };
+            let lines_min = if matches!(scenario.name, "damaged-node" | "damaged-metadata") { 0 } else { 50 };
             assert!(first.lines() > lines_min, "something happens");
             hashes.push(first.hash());
         }

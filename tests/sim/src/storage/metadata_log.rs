@@ -37,8 +37,10 @@ pub fn run(seed: u64, trace: &mut Trace) -> Checked {
             drop(node.advance(Now::default()).expect(HEALTHY));
             if random.chance(50) {
                 node.snapshot(node.applied(), Bytes::from(written.clone())).expect(HEALTHY);
+                trace.note(format_args!("a snapshot of {} entries", written.len()));
             }
         }
+        trace.note(format_args!("the node stops with {} entries", written.len()));
     }
     disk.crash(Loss::Nothing);
     let Some(damage) = versions.damage(&disk, &files(&disk, dir), |_| false, &mut random, trace) else { return Ok(()) };
