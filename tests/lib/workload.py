@@ -89,6 +89,7 @@ class Workload:
         self._ids: set[str] = set()  # of all topics that there ever were
         self._committed: dict[Log, int] = {}
         self._failed: list[str] = []
+        self._last_error_of_group: dict[str, object] = {}
         self._writers_stop, self._others_stop, self._all_end = threading.Event(), threading.Event(), threading.Event()
         self._is_reading_a_life = False
         self._writers: list[Future] = []
@@ -128,7 +129,8 @@ class Workload:
         def state() -> str:
             return (
                 f"progress: {self.acknowledged - acknowledged} records acknowledged, {sum(self._committed.values()) - committed} committed, "
-                f"{self.lives - lives} topics created again; failed deliveries: {self._failed[:3]}"
+                f"{self.lives - lives} topics created again; failed deliveries: {self._failed[:3]}; "
+                f"last errors of consumers: {self._last_error_of_group}"
             )
 
         wait_for(all_did, seconds, state)
@@ -340,6 +342,8 @@ class Workload:
                 log = logs[message.partition()]
                 self.events.append(Read(group, log, message.offset(), Record.of(message.value())))
                 positions[log] = message.offset() + 1
+            elif message is not None:
+                self._last_error_of_group[group] = message.error()
             if positions and time.monotonic() > committed_at + 0.1:
                 self._commit(consumer, group, positions)
                 committed_at = time.monotonic()
@@ -350,7 +354,8 @@ class Workload:
         offsets = [TopicPartition(log.topic, log.partition, offset) for log, offset in positions.items()]
         try:
             done = consumer.commit(offsets=offsets, asynchronous=False)
-        except KafkaException:
+        except KafkaException as error:
+            self._last_error_of_group[group] = error.args[0]
             return  # nobody coordinates the group, or it has other members by now: what is not committed is read again
         errors = {partition.partition: partition.error for partition in done}
         for log, offset in list(positions.items()):
