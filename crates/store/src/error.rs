@@ -147,6 +147,11 @@ impl StoreError {
         }
     }
 
+    /// Whether one object is missing or damaged, in a store that works.
+    pub fn is_damage(&self) -> bool {
+        matches!(self, StoreError::NotFound { .. } | StoreError::Damaged { .. })
+    }
+
     /// Whether the same request may succeed a moment later.
     pub(crate) fn is_transient(&self) -> bool {
         match self {

@@ -100,9 +100,7 @@ async fn newest_image(store: &Store, generation: u64) -> Result<Option<MetadataI
         let newest = select(&manifests).map(|selection| selection.metadata);
         let Some(newest) = newest.filter(|newest| newest.writer.generation >= generation) else { return Ok(None) };
         match read_image(store, newest).await {
-            Err(error @ (StoreError::NotFound { .. } | StoreError::Damaged { .. })) => {
-                backups.reject(newest.writer, error).await?
-            }
+            Err(error) if error.is_damage() => backups.reject(newest.writer, error).await?,
             read => return read.map(Some),
         }
     }

@@ -126,7 +126,7 @@ impl History {
                     self.current = Some(Found { manifest, time });
                     break;
                 }
-                Err(error @ (StoreError::NotFound { .. } | StoreError::Damaged { .. })) => {
+                Err(error) if error.is_damage() => {
                     self.damage.get_or_insert(error);
                 }
                 Err(error) => return Err(error),
@@ -174,7 +174,7 @@ async fn read_latest(store: &Store, keys: &[Key]) -> Result<BTreeMap<Writer, Lat
         let Key::Latest(writer) = *key else { continue };
         match store.get(&key.to_string()).await {
             Ok(bytes) => found.extend(Latest::decode(&bytes).ok().map(|latest| (writer, latest))),
-            Err(StoreError::NotFound { .. } | StoreError::Damaged { .. }) => {}
+            Err(error) if error.is_damage() => {}
             Err(error) => return Err(error),
         }
     }

@@ -198,7 +198,7 @@ impl<H: Host> Rounds<'_, H> {
             _ if !self.is_current() => Ok(Response::Failed),
             Request::Get(key) => match store.get(&key).await {
                 Ok(bytes) => Ok(Response::Object(Some(bytes))),
-                Err(StoreError::NotFound { .. } | StoreError::Damaged { .. }) => Ok(Response::Object(None)),
+                Err(error) if error.is_damage() => Ok(Response::Object(None)),
                 Err(error) => Err(error),
             },
             Request::List(directory) => store.keys(&directory).await.map(Response::Keys),

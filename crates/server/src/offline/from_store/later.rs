@@ -11,7 +11,7 @@ use stream_store::tier::Manifests;
 use stream_store::{PART_BYTES, Store, StoreError};
 use stream_types::{Offset, TieredRange, Uuid};
 
-use super::plan::{Plan, is_damage, state_after};
+use super::plan::{Plan, state_after};
 use crate::offline::error::OfflineError;
 
 /// No broker deletes from this directory.
@@ -107,12 +107,12 @@ async fn newest_manifest(
             }
             let manifest =
                 loader.finish_uncommitted().ok().filter(|manifest| stored.continues(manifest, sequence, generation));
-            let Some(manifest) = manifest else { return Ok(None) };
+            let Some(manifest) = manifest else { return Ok::<_, StoreError>(None) };
             Ok(Some((manifest.range(), state_after(&Manifests::new(store.clone()), key, &manifest).await?)))
         };
         match read.await {
             Ok(None) => {}
-            Err(error) if is_damage(&error) => {}
+            Err(error) if error.is_damage() => {}
             found => return found,
         }
     }

@@ -95,7 +95,7 @@ impl Plan {
             match verifier.verify(&backups).await {
                 Ok(Some(plan)) => break plan,
                 Ok(None) => return Err(no_backup(store, options.at)),
-                Err(Failure(writer, error)) if is_damage(&error) => backups.reject(writer, error).await?,
+                Err(Failure(writer, error)) if error.is_damage() => backups.reject(writer, error).await?,
                 Err(Failure(_, error)) => return Err(error.into()),
             }
         };
@@ -245,7 +245,7 @@ impl Verifier<'_> {
     }
 
     fn skips(&self, error: &StoreError) -> bool {
-        self.skips_damaged && is_damage(error)
+        self.skips_damaged && error.is_damage()
     }
 }
 
@@ -256,7 +256,7 @@ pub(crate) async fn tiered_state(
     range: TieredRange,
 ) -> Result<(LogState, Option<StoreError>), StoreError> {
     match state_after(&tiered, key, &*tiered.get(key, range).await?).await {
-        Err(error) if is_damage(&error) => Ok((last_epoch_only(range), Some(error))),
+        Err(error) if error.is_damage() => Ok((last_epoch_only(range), Some(error))),
         state => Ok((state?, None)),
     }
 }
@@ -293,10 +293,6 @@ fn unverified(id: PartitionId, name: TopicPartition, chosen: Option<(Writer, &En
         has_backup: entry.is_some(),
         as_of: entry.and_then(|entry| entry.as_of),
     }
-}
-
-pub(super) fn is_damage(error: &StoreError) -> bool {
-    matches!(error, StoreError::NotFound { .. } | StoreError::Damaged { .. })
 }
 
 fn no_backup(store: &Store, at: Option<WallMillis>) -> OfflineError {
