@@ -17,6 +17,8 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 from lib import power
 from lib.acknowledged import Ledger
 from lib.broker import wait_for
+from lib.router import Router
+from lib.truncation import resume_unless_truncated
 from lib.wire import Connection
 from lib.workload import NO_REBOOTSTRAP
 from .conftest import create_topic
@@ -33,6 +35,7 @@ class Reader:
         self.seen: dict[tuple[int, int], int] = {}  # partition, offset -> what was there
         self.next_offset = dict.fromkeys(range(PARTITIONS), 0)
         self.wrong: list[str] = []
+        self._bootstrap = bootstrap
         self._stopping = threading.Event()
         self._consumer = Consumer({
             "bootstrap.servers": bootstrap, "group.id": "unused", "enable.auto.commit": False, "auto.offset.reset": "error", "log_level": 0,
@@ -49,7 +52,9 @@ class Reader:
                 continue
             if message.error() is not None:
                 if message.error().code() == -142 or message.error().name() in ("OFFSET_OUT_OF_RANGE", "_AUTO_OFFSET_RESET"):
-                    self.wrong.append(f"the log is shorter than it was: {message.error()}")
+                    with Router.of_address(self._bootstrap) as router:
+                        if not resume_unless_truncated(self._consumer, message, router):
+                            self.wrong.append(f"the log is shorter than it was: {message.error()}")
                 continue  # the broker is down for a moment
             partition, offset = message.partition(), message.offset()
             if offset != self.next_offset[partition]:
@@ -63,7 +68,7 @@ class Reader:
         self._consumer.close()
 
     def check_against(self, stored: dict[int, list[tuple[int, bytes]]]) -> None:
-        assert not self.wrong, self.wrong[:3]
+        assert not self.wrong, "\n".join(self.wrong[:3])
         now = {(partition, offset): hash(value) for partition, rows in stored.items() for offset, value in rows}
         changed = [place for place, value in self.seen.items() if now.get(place) != value]
         assert not changed, f"{len(changed)} offsets hold another record than when they were read, or none: {sorted(changed)[:3]}"

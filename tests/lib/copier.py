@@ -38,12 +38,21 @@ def main(settings: str, source: str, target: str, transactional_id: str) -> None
     # First: it aborts the predecessor's transaction, whose pending offsets the consumer would wait for.
     call(producer.init_transactions, CALL_SECONDS)
     messages = []
-    consumer.subscribe([source], on_revoke=lambda *_: messages.clear())
+    # librdkafka can rewind after a leader change (lib/truncation.py). That repeat is not the broker's.
+    last_read: dict[int, int] = {}
+
+    def forget_assignment(*_) -> None:
+        messages.clear()
+        last_read.clear()
+
+    consumer.subscribe([source], on_revoke=forget_assignment)
     while True:
         messages.clear()
         deadline = time.monotonic() + 0.2
         while time.monotonic() < deadline:
-            if (message := consumer.poll(0.05)) is not None and message.error() is None:
+            message = consumer.poll(0.05)
+            if message is not None and message.error() is None and message.offset() > last_read.get(message.partition(), -1):
+                last_read[message.partition()] = message.offset()
                 messages.append(message)
         if not messages:
             continue

@@ -25,6 +25,7 @@ from lib.router import GROUP, SECONDS, Coordinator, Partition, Router
 from lib.transaction_clients import LibrdkafkaProducer, OldProtocolProducer, Refused, Version2Producer
 from lib.transaction_history import Ends, Failed, Outcome, Transaction, TransactionalFinal, check
 from lib.transactional import OFFSETS_TOPIC, TransactionalProducer
+from lib.truncation import resume_unless_truncated
 from lib.wire import Connection
 from lib.workload import CLIENT, batches, spawn
 
@@ -258,7 +259,8 @@ class TransactionWorkload:
                 self.events.append(Read("the consumer", self._logs[message.partition()], message.offset(), record))
                 self._read.add(record)
             elif message is not None and message.error().code() == KafkaError._AUTO_OFFSET_RESET:
-                raise AssertionError(f"the log no longer has what the consumer has read: {message.error()}")
+                with self._router() as router:
+                    assert resume_unless_truncated(consumer, message, router), f"the log no longer has what was read: {message.error()}"
 
     # Queries
 

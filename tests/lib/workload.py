@@ -334,14 +334,21 @@ class Workload:
         """A member of the group, which commits what it has read several times a second."""
         consumer = self._consumer(group)
         positions: dict[Log, int] = {}
-        consumer.subscribe([logs[0].topic], on_revoke=lambda *_: positions.clear(), on_lost=lambda *_: positions.clear())
+        # librdkafka can rewind after a leader change (lib/truncation.py). The commits must not follow it.
+        furthest: dict[Log, int] = {}
+
+        def forget_assignment(*_) -> None:
+            positions.clear()
+            furthest.clear()
+
+        consumer.subscribe([logs[0].topic], on_revoke=forget_assignment, on_lost=forget_assignment)
         committed_at = time.monotonic()
         while not is_over() and not self._all_end.is_set():
             message = consumer.poll(0.05)
             if message is not None and message.error() is None:
                 log = logs[message.partition()]
                 self.events.append(Read(group, log, message.offset(), Record.of(message.value())))
-                positions[log] = message.offset() + 1
+                positions[log] = furthest[log] = max(furthest.get(log, 0), message.offset() + 1)
             elif message is not None:
                 self._last_error_of_group[group] = message.error()
             if positions and time.monotonic() > committed_at + 0.1:
