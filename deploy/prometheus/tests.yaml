@@ -571,6 +571,24 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="KafkaCaptureUnavailable"}', value: 1}
+  - name: "KafkaCaptureRejecting: a crawler on an idle port, a few wrong tokens, and then most"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_capture_accepted_requests_total{job="hanzo-stream",instance="kafka-0:8080"}', values: '0x30 100+100x70'}
+      - {series: 'hanzo_capture_rejected_requests_total{job="hanzo-stream",instance="kafka-0:8080",reason="unknown_route"}', values: '0+0.5x100'}
+      - {series: 'hanzo_capture_rejected_requests_total{job="hanzo-stream",instance="kafka-0:8080",reason="unknown_token"}', values: '0x30 10+10x29 500+200x40'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 60m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 90m
+        exp_samples:
+          - {labels: '{alertname="KafkaCaptureRejecting"}', value: 1}
   - name: "KafkaCaptureConnections: a listener at its limit"
     interval: 1m
     input_series:

@@ -137,6 +137,8 @@ def test_idle_and_slow_clients_do_not_keep_others_out(node, topic, tmp_path):
         (["--set=hanzo.capture.linger.ms=1001"], "from 0 to 1000"),
         (["--set=hanzo.capture.topic=__consumer_offsets"], "internal topic"),
         (["--set=hanzo.capture.listener=https://127.0.0.1:0"], "ssl.keystore.location"),
+        (["--set=hanzo.capture.static=missing"], "give a directory or an https:// URL"),
+        (["--set=hanzo.capture.static=ftp://127.0.0.1"], "give an http:// or https:// URL"),
         ([], "hanzo.capture.tokens is not set"),
         (["--set=hanzo.capture.listener=127.0.0.1:1", "--set=hanzo.http.listener=127.0.0.1:1"], "hanzo.http.listener also uses port 1"),
         (["--command-config=missing.properties"], "missing.properties"),

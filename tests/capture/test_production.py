@@ -59,13 +59,14 @@ def check_acls(cluster, ports: dict[str, str]) -> None:
         cluster.allow(user, "--operation", "write", "--topic", TOPIC)
         valid, invalid = event(), event("")
         assert send(url, [valid, invalid], tls=cluster.tls).status == 503, "the dead letter is not committed"
+        assert "capture-failing" not in json.dumps(status(cluster)), "anyone can send an invalid event"
         cluster.allow(user, "--operation", "write", "--topic", DEAD_LETTERS)
         assert send(url, [valid, invalid], tls=cluster.tls).status == 200
         assert events.ids() == [valid["uuid"]] * 2
         assert [headers_of(letter)["user"] for letter in letters.records()] == [f"User:{user}"]
-        sent = event()
-        assert run_sdk("python-8", url, [sent], cluster.ca_file) == []
-        assert events.ids() == [sent["uuid"]]
+        sent = [event(), event("$ai_generation")]
+        assert run_sdk("python-8", url, sent, cluster.ca_file) == []
+        assert sorted(events.ids()) == sorted(each["uuid"] for each in sent)
     assert not [problem for problem in status(cluster)["problems"] if problem["kind"].startswith("capture")]
 
 

@@ -161,7 +161,7 @@ def test_other_routes_and_cors(url):
     cases = [
         ("OPTIONS", "/e/", 200), ("GET", "/healthz", 200), ("POST", "/flags/?v=2", 200), ("POST", "/decide", 200),
         ("GET", f"/array/{TOKEN}/config", 200), ("GET", "/array/phc_other/config", 401), ("POST", "/e/", 400),
-        ("GET", "/", 404), ("GET", "/metrics", 404), ("GET", "/e/", 404), ("POST", "/topics/t", 404),
+        ("GET", "/", 404), ("GET", "/metrics", 404), ("GET", "/e/", 400), ("GET", V1, 404), ("POST", "/topics/t", 404),
     ]  # fmt: skip
     for method, path, expected in cases:
         response = request(url, path, None, cors, method)

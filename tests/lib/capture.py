@@ -107,7 +107,7 @@ def send(url: str, events: list, token: str = TOKEN, tls: ssl.SSLContext | None 
 def run_sdk(sdk: str, url: str, events: list[dict], ca_file: str | None = None, token: str = TOKEN, **options) -> list[str]:
     """Has one of `SERVER_SDKS` capture events as `event()` makes them, and shut down. Returns the errors that it reported.
 
-    `options` go to the SDK's constructor.
+    `options` go to the SDK's constructor. Events whose names begin with `$ai_` go through its method for AI events.
     """
     assert urlsplit(url).hostname == "127.0.0.1"
     environment = {"PATH": os.environ["PATH"], "NO_PROXY": "*"}
@@ -124,11 +124,11 @@ def run_sdk(sdk: str, url: str, events: list[dict], ca_file: str | None = None, 
 
 
 @contextmanager
-def browsing(url: str, token: str = TOKEN) -> Iterator[subprocess.Popen]:
+def browsing(url: str, script: str, token: str = TOKEN) -> Iterator[subprocess.Popen]:
     """Has posthog-js in Chromium send from a page of another origin (browse.js). The browser stays open meanwhile."""
     assert urlsplit(url).hostname == "127.0.0.1"
     modules = f"{TOOLS / 'posthog/node_modules'}:{REPOSITORY / 'tests/console/driver/node_modules'}"
-    command = ["node", _SDKS / "browse.js", url, token]
+    command = ["node", _SDKS / "browse.js", url, token, script]
     with subprocess.Popen(command, env={**os.environ, "NODE_PATH": modules}, stdin=subprocess.PIPE) as driver:
         yield driver
 

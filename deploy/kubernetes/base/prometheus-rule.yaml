@@ -323,6 +323,17 @@ spec:
             summary: "capture on {{ $labels.instance }} responds with 503, and SDKs drop events once their retries end"
             action: "Its log has the reason: brokers that are down, a missing or denied topic, or too little hanzo.memory.bytes."
 
+        - alert: KafkaCaptureRejecting
+          # Health checks and preflights count on neither side. The minimum keeps a stray crawler from firing it on an idle port.
+          expr: |
+            sum without (reason) (rate(hanzo_capture_rejected_requests_total{reason!="unavailable"}[10m]))
+              > clamp_min(rate(hanzo_capture_accepted_requests_total[10m]), 1 / 60)
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: "capture on {{ $labels.instance }} rejects most requests, and SDKs drop their events"
+            action: "The label reason of hanzo_capture_rejected_requests_total says why. Check hanzo.capture.tokens and hanzo.capture.static."
+
         - alert: KafkaCaptureConnections
           expr: rate(hanzo_capture_evicted_connections_total[5m]) > 0
           for: 15m

@@ -6,7 +6,9 @@ const { PostHog } = require(process.argv[2]);
   const errors = [];
   const client = new PostHog(task.token, { host: task.host, ...task.options });
   client.on("error", (error) => errors.push(String(error)));
-  for (const { event, distinct_id: distinctId, properties, uuid } of task.events) client.capture({ event, distinctId, properties, uuid });
+  for (const { event, distinct_id: distinctId, properties, uuid } of task.events) {
+    client[event.startsWith("$ai_") ? "captureAi" : "capture"]({ event, distinctId, properties, uuid });
+  }
   await client.shutdown(120_000);
   console.log(JSON.stringify(errors));
 })();

@@ -9,6 +9,7 @@ task = json.load(sys.stdin)
 errors = []
 client = Posthog(task["token"], host=task["host"], on_error=lambda error, *_: errors.append(str(error)), **task["options"])
 for event in task["events"]:
-    client.capture(event["event"], distinct_id=event["distinct_id"], properties=event.get("properties"), uuid=event["uuid"])
+    capture = client.capture_ai if event["event"].startswith("$ai_") else client.capture
+    capture(event["event"], distinct_id=event["distinct_id"], properties=event.get("properties"), uuid=event["uuid"])
 client.shutdown()
 print(json.dumps(errors))

@@ -6,6 +6,7 @@ use std::io::{self, Read};
 use base64::Engine;
 use base64::alphabet::STANDARD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use brotli_decompressor::{BrotliDecoderParameter, Decompressor};
 use bytes::Bytes;
 use flate2::bufread::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 use percent_encoding::percent_decode;
@@ -41,7 +42,8 @@ pub(super) fn unwrap_layers(
         "deflate" if is_zlib(input) => inflate("deflate", ZlibDecoder::new(input), bytes_max, charge)?,
         "deflate" => inflate("deflate", DeflateDecoder::new(input), bytes_max, charge)?,
         "zstd" => inflate("zstd", zstd_decoder(input).map_err(|error| damaged("zstd", &error))?, bytes_max, charge)?,
-        _ => return Err(malformed("the Content-Encoding is none of gzip, deflate and zstd".to_owned())),
+        "br" => inflate("Brotli", brotli_decoder(input), bytes_max, charge)?,
+        _ => return Err(malformed("the Content-Encoding is none of gzip, deflate, br and zstd".to_owned())),
     };
     content = gunzip(content, bytes_max, charge)?;
     if content.starts_with(BYTE_ORDER_MARK) {
@@ -91,6 +93,13 @@ fn zstd_decoder(input: &[u8]) -> io::Result<impl Read> {
     let mut decoder = zstd::Decoder::with_buffer(input)?;
     decoder.window_log_max(ZSTD_WINDOW_LOG_MAX)?;
     Ok(decoder)
+}
+
+/// With the window of RFC 7932, at most 16 MiB. The library would also accept an extension with 1 GiB.
+fn brotli_decoder(input: &[u8]) -> impl Read {
+    let mut decoder = Decompressor::new(input, STEP_BYTES_MIN);
+    decoder.set_parameter(BrotliDecoderParameter::BROTLI_DECODER_PARAM_LARGE_WINDOW, 0);
+    decoder
 }
 
 /// Charges each step before it is decompressed.

@@ -17,6 +17,8 @@ use crate::memory::{Charge, NoMemory};
 pub(super) struct Document<'a> {
     token: Option<&'a RawValue>,
     pub(super) sent_at: Option<&'a RawValue>,
+    pub(super) created_at: Option<&'a RawValue>,
+    pub(super) is_historical: bool,
     /// One more than the limit, if that is exceeded.
     pub(super) events: Vec<&'a RawValue>,
     pub(super) error: Option<String>,
@@ -51,6 +53,8 @@ impl<'a> Document<'a> {
         } else {
             (&mut deserializer).deserialize_map(&mut *self)?;
             if !self.has_batch {
+                // These are members of the event.
+                (self.created_at, self.is_historical) = (None, false);
                 self.events.push(serde_json::from_str(text)?);
             }
         }
@@ -76,7 +80,7 @@ const ERROR_CHARS_MAX: usize = 200;
 fn token_of_event(event: &RawValue) -> Option<Cow<'_, str>> {
     let (mut token, mut properties) = (None, None);
     for_members(event, |key, value| match &*key {
-        "api_key" | "token" => token = string(value).or(token.take()),
+        "api_key" | "token" | "$token" => token = string(value).or(token.take()),
         "properties" => properties = Some(value),
         _ => {}
     });
@@ -107,8 +111,10 @@ impl<'a> Visitor<'a> for &mut Document<'a> {
             let value: &RawValue = map.next_value()?;
             match &*key {
                 "api_key" if is_string(value) => self.token = Some(value),
-                "token" if is_string(value) => self.token = self.token.or(Some(value)),
+                "token" | "$token" if is_string(value) => self.token = self.token.or(Some(value)),
                 "sent_at" | "sentAt" if is_string(value) => self.sent_at = Some(value),
+                "created_at" => self.created_at = Some(value),
+                "historical_migration" => self.is_historical = is_true(value),
                 _ => {}
             }
         }
@@ -178,6 +184,11 @@ pub(super) fn is_string(value: &RawValue) -> bool {
     value.get().starts_with('"') && value.get().len() > 2
 }
 
+/// SDKs pass flags on as the application wrote them.
+pub(super) fn is_true(value: &RawValue) -> bool {
+    ["true", "1"].iter().any(|word| value.get().trim_matches('"').eq_ignore_ascii_case(word))
+}
+
 pub(super) fn is_number(value: &RawValue) -> bool {
     value.get().starts_with(|first: char| first == '-' || first.is_ascii_digit())
 }
@@ -240,4 +251,23 @@ fn outside_strings(text: &[u8]) -> impl Iterator<Item = (usize, u8)> {
         is_escaped = is_inside && *byte == b'\\' && !is_escaped;
         !is_inside
     })
+}
+
+/// With a comma after it; nothing if the value is absent.
+pub(super) fn write_member(key: &str, value: Option<&RawValue>, output: &mut Vec<u8>) {
+    if let Some(value) = value {
+        write_key(key, output);
+        output.extend_from_slice(value.get().as_bytes());
+        output.push(b',');
+    }
+}
+
+pub(super) fn write_key(key: &str, output: &mut Vec<u8>) {
+    serde_json::to_writer(&mut *output, key).expect("a string can be written to memory");
+    output.push(b':');
+}
+
+pub(super) fn close_object(output: &mut Vec<u8>) {
+    output.pop_if(|last| *last == b',');
+    output.push(b'}');
 }

@@ -4,9 +4,12 @@
 
 mod encoding;
 mod envelope;
+mod fields;
 mod json;
+mod properties;
 #[cfg(test)]
 mod tests;
+mod time_formats;
 mod timestamp;
 
 use std::sync::Arc;
@@ -34,9 +37,25 @@ impl Limits {
     pub const MAX: Limits = Limits { body_bytes: 20 * 1024 * 1024, events: 50_000 };
 }
 
+/// What a route's events are.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum EventKind {
+    /// Any event.
+    #[default]
+    Analytics,
+    /// Changes of a person, which need no event name.
+    Person,
+    /// Calls of language models. With their prompts they are larger than other events.
+    Ai,
+}
+
 /// What is known of a request besides its body.
 #[derive(Clone, Debug, Default)]
 pub struct RequestHead {
+    /// Given by the route.
+    pub kind: EventKind,
+    /// The header `PostHog-Sdk-Info`: `name/version`.
+    pub sdk_info: Option<String>,
     /// The header `Content-Encoding`.
     pub content_encoding: String,
     /// The token of the header `Authorization`.
@@ -69,6 +88,8 @@ pub struct Event {
     pub value: Bytes,
     /// Why it is a dead letter.
     pub fault: Option<Fault>,
+    /// Whether its timestamp was unreadable or implausible.
+    pub is_time_replaced: bool,
 }
 
 /// Why an event is invalid.
@@ -78,6 +99,10 @@ pub struct Fault {
     pub path: &'static str,
     /// What is wrong there.
     pub message: &'static str,
+}
+
+impl Fault {
+    pub(crate) const TOO_LARGE: Fault = Fault { path: "", message: "the event has more than 1000000 bytes" };
 }
 
 /// Why a request has no events.
@@ -102,7 +127,7 @@ pub enum DecodeError {
     NoMemory(#[from] NoMemory),
 }
 
-const NO_TOKEN: &str = "the request has no token";
+pub(crate) const NO_TOKEN: &str = "the request has no token";
 pub(crate) const UNKNOWN_TOKEN: &str = "the token is unknown";
 
 /// Decodes a request of either protocol. The memory of the result, and of what it took, is added to `charge`.
@@ -144,9 +169,8 @@ pub fn decode(
         return Err(DecodeError::Malformed { reason, known: team.map(|team| (team, text.clone())) });
     }
     let team = team.ok_or(DecodeError::Unauthorized(NO_TOKEN))?;
-    let sent_at_ms = document.sent_at.and_then(timestamp::of_value).or(head.sent_at_ms);
     let decoded_bytes = charge.bytes() - charged;
-    let events = write_envelopes(&document.events, EnvelopeWriter::new(head, sent_at_ms, &team), charge)?;
+    let events = write_envelopes(&document.events, EnvelopeWriter::new(head, &document, &team), charge)?;
     charge.shrink_to(charge.bytes() - decoded_bytes);
     Ok(Batch { team, events })
 }
@@ -169,6 +193,7 @@ fn write_envelopes(
         id: output.slice(span.id),
         value: output.slice(span.value),
         fault: span.fault,
+        is_time_replaced: span.is_time_replaced,
     });
     Ok(events.collect())
 }

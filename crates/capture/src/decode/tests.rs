@@ -63,6 +63,8 @@ fn times_are_read_leniently_and_fall_back_to_arrival() {
         (r#""timestamp":"2026-01-27T09:30:00.001Z""#, arrival),
         (r#""timestamp":"0000-01-01T00:00:00+23:59""#, arrival),
         (r#""timestamp":"yesterday é""#, arrival),
+        (r#""timestamp":"4:00am EST""#, "2026-01-26T09:00:00.000Z"),
+        (r#""timestamp":"Jan 7 02:45:27""#, "2026-01-07T02:45:27.000Z"),
         (r#""timestamp":5"#, arrival),
         (r#""offset":1500"#, "2026-01-26T10:29:58.500Z"),
     ] {

@@ -6,31 +6,30 @@ use serde_json::value::RawValue;
 use time::format_description::well_known::Rfc3339;
 use time::{Duration, OffsetDateTime, UtcDateTime};
 
-use super::json;
+use super::{json, time_formats};
 
 /// The years 1 to 9999, which RFC 3339 can express.
 const RANGE_MS: Range<i64> = -62_135_596_800_000..253_402_300_800_000;
 /// A time that is further ahead comes from a wrong clock.
 const AHEAD_MS_MAX: i64 = 23 * 3_600_000;
-const TEXT_BYTES_MAX: usize = 64;
+const TEXT_BYTES_MAX: usize = 96;
 
-/// Reads RFC 3339, also with `+0200` as the zone, without a zone (UTC) or without a time.
-pub(crate) fn parse(text: &str) -> Option<i64> {
+/// Reads RFC 3339, or any of the `time_formats`.
+pub(crate) fn parse(text: &str, arrival_ms: i64) -> Option<i64> {
     if text.len() > TEXT_BYTES_MAX {
         return None;
     }
-    let exact = |text: &str| OffsetDateTime::parse(text, &Rfc3339).ok();
-    let with_colon = || {
-        let (hours, minutes) = text.split_at_checked(text.len().checked_sub(2)?)?;
-        exact(&format!("{hours}:{minutes}"))
-    };
-    let time = exact(text).or_else(|| exact(&format!("{text}Z"))).or_else(with_colon);
-    let time = time.or_else(|| exact(&format!("{text}T00:00:00Z")))?;
-    Some(time.unix_timestamp() * 1000 + i64::from(time.millisecond()))
+    match OffsetDateTime::parse(text, &Rfc3339) {
+        Ok(time) => Some(time.unix_timestamp() * 1000 + i64::from(time.millisecond())),
+        Err(_) => time_formats::parse(text.trim(), arrival_ms),
+    }
 }
 
-pub(super) fn of_value(value: &RawValue) -> Option<i64> {
-    parse(&json::string(value)?)
+pub(super) fn of_value(value: &RawValue, arrival_ms: i64) -> Option<i64> {
+    match json::string(value) {
+        Some(text) => parse(&text, arrival_ms),
+        None => time_formats::epoch(value.get()),
+    }
 }
 
 pub(super) fn is_valid(time_ms: i64) -> bool {
@@ -38,10 +37,10 @@ pub(super) fn is_valid(time_ms: i64) -> bool {
 }
 
 /// An event's time on this machine's clock: the client's clock is off by arrival minus time of sending.
-pub(super) fn corrected(event_ms: Option<i64>, sent_at_ms: Option<i64>, arrival_ms: i64) -> i64 {
-    let skew_ms = sent_at_ms.map_or(0, |sent_at_ms| arrival_ms - sent_at_ms);
-    let time_ms = event_ms.map(|event_ms| event_ms + skew_ms);
-    time_ms.filter(|time_ms| is_valid(*time_ms) && *time_ms <= arrival_ms + AHEAD_MS_MAX).unwrap_or(arrival_ms)
+/// `None` if the result is implausible.
+pub(super) fn corrected(event_ms: i64, sent_at_ms: Option<i64>, arrival_ms: i64) -> Option<i64> {
+    let time_ms = event_ms + sent_at_ms.map_or(0, |sent_at_ms| arrival_ms - sent_at_ms);
+    (is_valid(time_ms) && time_ms <= arrival_ms + AHEAD_MS_MAX).then_some(time_ms)
 }
 
 /// Appends `"2026-01-26T10:30:00.000Z"`, with the quotes.

@@ -10,7 +10,7 @@ use stream_types::ErrorCode;
 use tokio::time::{Instant, timeout_at};
 
 use super::Service;
-use super::ingest::Refusal;
+use super::rejections::Refusal;
 use crate::memory::Charge;
 use crate::writer::{Outcome, WriteError};
 
@@ -67,7 +67,9 @@ impl Service {
         }
         let Some(error) = failure else { return Ok(()) };
         let topic = &self.config.dead_letter_topic;
-        self.dead_letters.fail(format!("{} cannot write dead letters to topic {topic}: {error}", self.principal));
+        self.dead_letters
+            .failure
+            .report(format!("{} cannot write dead letters to topic {topic}: {error}", self.principal));
         Err(Refusal::unavailable())
     }
 

@@ -1,17 +1,19 @@
 //! One request with events: read, decode, commit, respond. 200 means that every event is committed, to the topic or as a dead letter.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::StatusCode;
 use stream_client::{ProducerRecord, partition_for_key};
+use stream_types::ErrorCode;
 use stream_types::panics::isolated_fn;
 use tokio::time::{Instant, timeout};
 
 use super::dead_letter::{DeadLetter, Origin};
+use super::rejections::{Refusal, RejectionReason};
 use super::{Capture, Service};
-use crate::decode::{Batch, DecodeError, Event, Fault, Limits, RequestHead, UNKNOWN_TOKEN, decode};
+use crate::decode::{Batch, DecodeError, Event, EventKind, Fault, Limits, RequestHead, UNKNOWN_TOKEN, decode};
 use crate::listener::{BodyError, RequestBody};
 use crate::memory::{Charge, NoMemory};
 use crate::tokens::Team;
@@ -24,6 +26,8 @@ const DECODER_WAIT_MAX: Duration = Duration::from_secs(4);
 /// A larger response may not fit into the socket's buffer, so it is charged until the client has read it (bytes).
 const UNCHARGED_RESPONSE_BYTES_MAX: usize = 8 * 1024;
 const REJECTED: Fault = Fault { path: "", message: "the topic rejects the event" };
+/// The result that makes the SDKs send an AI event again, without its prompt and output.
+const AI_EVENT_TOO_BIG: &str = "ai_event_too_big";
 
 /// The form of the response.
 #[derive(Clone, Copy, Debug)]
@@ -34,49 +38,37 @@ pub(super) enum Protocol {
     Second,
 }
 
-/// A response other than 200.
-#[derive(Debug)]
-pub(super) struct Refusal {
-    pub(super) status: StatusCode,
-    pub(super) message: String,
-}
-
-impl Refusal {
-    pub(super) fn new(status: StatusCode, message: impl ToString) -> Refusal {
-        Refusal { status, message: message.to_string() }
-    }
-
-    /// The reason is for the log: it names topics and brokers.
-    pub(super) fn unavailable() -> Refusal {
-        Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "events cannot be stored now; retry later")
-    }
-}
-
 impl Service {
+    /// `query_data` is the query's `data=...`, which stands in for an empty body.
     pub(super) async fn ingest(
         &self,
         protocol: Protocol,
         head: RequestHead,
         body: RequestBody,
+        query_data: Option<&str>,
     ) -> Result<Bytes, Refusal> {
         if head.bearer.as_deref().is_some_and(|token| self.tokens.read().team(token).is_none()) {
-            return Err(Refusal::new(StatusCode::UNAUTHORIZED, UNKNOWN_TOKEN));
+            return Err(Refusal::unauthorized(UNKNOWN_TOKEN));
         }
-        let (mut charge, arrival_ms) = (self.memory.charge(), head.arrival_ms);
+        let (mut charge, arrival_ms, kind) = (self.memory.charge(), head.arrival_ms, head.kind);
         let body = body.read(Limits::MAX.body_bytes, &mut charge).await.map_err(|error| match error {
             BodyError::NoMemory(error) => self.no_memory(error),
-            error => Refusal::new(error.status(), error),
+            BodyError::TooLarge { .. } => Refusal::new(RejectionReason::TooLarge, error),
+            BodyError::TimedOut => Refusal::new(RejectionReason::TooSlow, error),
+            BodyError::Malformed => Refusal::new(RejectionReason::Malformed, error),
         })?;
+        let body = query_data.filter(|_| body.is_empty()).map_or(body, Vec::from);
         let (decoded, charge) = self.decode(head, body.into(), charge).await?;
         let charge = Arc::new(charge);
         let deadline = Instant::now() + Capture::COMMIT_WAIT_MAX;
         match decoded {
             Ok(Batch { team, mut events }) => {
                 let origin = self.origin(&team, arrival_ms, deadline).await?;
-                self.commit(&mut events, &origin, &charge, deadline).await?;
+                self.commit(&mut events, kind, &origin, &charge, deadline).await?;
+                self.accepted_requests.fetch_add(1, Ordering::Relaxed);
                 match protocol {
                     Protocol::First => Ok(r#"{"status":1}"#.into()),
-                    Protocol::Second => self.charged(results(&events)).map_err(|error| self.no_memory(error)),
+                    Protocol::Second => self.charged(results(&events, kind)).map_err(|error| self.no_memory(error)),
                 }
             }
             Err(DecodeError::Malformed { reason, known }) => {
@@ -85,10 +77,10 @@ impl Service {
                     let letter = DeadLetter { value, path: "", error: reason.clone().into() };
                     self.commit_dead_letters(vec![letter], &origin, &charge, deadline).await?;
                 }
-                Err(Refusal::new(StatusCode::BAD_REQUEST, reason))
+                Err(Refusal::new(RejectionReason::Malformed, reason))
             }
-            Err(error @ DecodeError::Unauthorized(_)) => Err(Refusal::new(StatusCode::UNAUTHORIZED, error)),
-            Err(error @ DecodeError::TooLarge(..)) => Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, error)),
+            Err(DecodeError::Unauthorized(message)) => Err(Refusal::unauthorized(message)),
+            Err(error @ DecodeError::TooLarge(..)) => Err(Refusal::new(RejectionReason::TooLarge, error)),
             Err(DecodeError::NoMemory(error)) => Err(self.no_memory(error)),
         }
     }
@@ -100,14 +92,17 @@ impl Service {
         mut charge: Charge,
     ) -> Result<(Result<Batch, DecodeError>, Charge), Refusal> {
         let (tokens, body_bytes) = (Arc::clone(&self.tokens.read()), charge.bytes());
+        // Brotli fills its window of up to 16 MiB before the first byte of output, so a limit does not bound its work.
+        let is_brotli = head.content_encoding.trim().eq_ignore_ascii_case("br");
+        let inline_limits = if is_brotli { Limits { body_bytes: 0, events: 0 } } else { INLINE_LIMITS };
         let decode_within = move |limits, charge: &mut Charge| {
             charge.shrink_to(body_bytes);
             decode(&head, &body, &tokens, limits, charge)
         };
-        let mut decoded = decode_within(INLINE_LIMITS, &mut charge);
+        let mut decoded = decode_within(inline_limits, &mut charge);
         if matches!(decoded, Err(DecodeError::TooLarge(..))) {
             let busy = || {
-                self.events.fail("decoding large requests uses every CPU".to_owned());
+                self.overload.report("decoding large requests uses every CPU".to_owned());
                 Refusal::unavailable()
             };
             let permit = timeout(DECODER_WAIT_MAX, Arc::clone(&self.decoders).acquire_owned()).await;
@@ -135,6 +130,7 @@ impl Service {
     async fn commit(
         &self,
         events: &mut [Event],
+        kind: EventKind,
         origin: &Origin,
         charge: &Arc<Charge>,
         deadline: Instant,
@@ -161,9 +157,13 @@ impl Service {
         self.events.commit(outcomes.iter().filter(|outcome| outcome.is_ok()).count());
         for (event, outcome) in valid.into_iter().zip(outcomes) {
             match outcome {
+                Ok(_) if event.is_time_replaced => {
+                    self.replaced_timestamps.fetch_add(1, Ordering::Relaxed);
+                }
                 Ok(_) => {}
                 Err(error) if error.is_rejection() => {
-                    event.fault = Some(REJECTED);
+                    let may_shrink = kind == EventKind::Ai && error.code() != ErrorCode::InvalidRecord;
+                    event.fault = Some(if may_shrink { Fault::TOO_LARGE } else { REJECTED });
                     letters.push(DeadLetter { value: event.value.clone(), path: "", error: error.to_string().into() });
                 }
                 Err(error) => return Err(self.not_committed(&error)),
@@ -172,7 +172,7 @@ impl Service {
         self.commit_dead_letters(letters, origin, charge, deadline).await
     }
 
-    fn charged(&self, response: Vec<u8>) -> Result<Bytes, NoMemory> {
+    pub(super) fn charged(&self, response: Vec<u8>) -> Result<Bytes, NoMemory> {
         struct Charged {
             response: Vec<u8>,
             _charge: Charge,
@@ -194,18 +194,21 @@ impl Service {
     }
 
     fn not_committed(&self, error: &WriteError) -> Refusal {
-        self.events.fail(format!("{} cannot write to topic {}: {error}", self.principal, self.config.topic));
+        use ErrorCode::{NetworkException, RequestTimedOut, ThrottlingQuotaExceeded};
+        let may_be_load = matches!(error.code(), NetworkException | RequestTimedOut | ThrottlingQuotaExceeded);
+        let failure = if may_be_load { &self.overload } else { &self.events.failure };
+        failure.report(format!("{} cannot write to topic {}: {error}", self.principal, self.config.topic));
         Refusal::unavailable()
     }
 
     pub(super) fn no_memory(&self, error: NoMemory) -> Refusal {
-        self.events.fail(error.to_string());
+        self.overload.report(error.to_string());
         Refusal::unavailable()
     }
 }
 
 /// The response of the second protocol. No message of a fault needs escaping.
-fn results(events: &[Event]) -> Vec<u8> {
+fn results(events: &[Event], kind: EventKind) -> Vec<u8> {
     let mut response = br#"{"results":{"#.to_vec();
     for (index, event) in events.iter().enumerate() {
         if index > 0 {
@@ -214,7 +217,9 @@ fn results(events: &[Event]) -> Vec<u8> {
         response.extend_from_slice(&event.id);
         match event.fault {
             None => response.extend_from_slice(br#":{"result":"ok"}"#),
-            Some(Fault { message, .. }) => {
+            Some(fault) => {
+                let message =
+                    if kind == EventKind::Ai && fault == Fault::TOO_LARGE { AI_EVENT_TOO_BIG } else { fault.message };
                 response.extend_from_slice(format!(r#":{{"result":"drop","details":"{message}"}}"#).as_bytes());
             }
         }

@@ -2,7 +2,9 @@
 
 mod dead_letter;
 mod ingest;
+mod rejections;
 mod routes;
+mod static_files;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,11 +21,14 @@ use crate::listener::Listener;
 use crate::memory::HttpMemory;
 use crate::tokens::Tokens;
 use crate::writer::Writer;
+use rejections::Rejections;
+pub use rejections::{RejectionCount, RejectionReason};
+pub use static_files::StaticSource;
 
 /// The user as which capture writes inside a broker.
 pub const USER: &str = "insights-capture";
 /// Every status that capture responds with.
-const STATUSES: [u16; 7] = [200, 400, 401, 404, 408, 413, 503];
+const STATUSES: [u16; 9] = [200, 302, 304, 400, 401, 404, 408, 413, 503];
 /// A failure is reported for this long, unless it ends earlier.
 const FAILURE_AGE_MAX: Duration = Duration::from_secs(60);
 
@@ -40,6 +45,8 @@ pub struct CaptureConfig {
     pub linger: Duration,
     /// How many entries of `X-Forwarded-For`, from the right, were written by trusted proxies.
     pub trusted_proxies: usize,
+    /// Where the scripts of the browser SDK are.
+    pub static_source: Option<StaticSource>,
 }
 
 /// A running capture service.
@@ -54,6 +61,12 @@ pub struct Capture {
 pub struct Stats {
     /// Responses by status.
     pub responses: Vec<(u16, u64)>,
+    /// Requests whose events were committed.
+    pub accepted_requests: u64,
+    /// One entry for every reason.
+    pub rejections: Vec<RejectionCount>,
+    /// Stored events whose timestamp was unreadable or implausible.
+    pub replaced_timestamps: u64,
     /// Events committed to the topic.
     pub stored_events: u64,
     /// Events and bodies committed as dead letters.
@@ -66,8 +79,10 @@ pub struct Stats {
     pub evicted_connections: u64,
     /// Of connections and requests.
     pub memory_bytes: usize,
-    /// Why requests get 503 now: at most one reason for each topic.
-    pub failures: Vec<String>,
+    /// Why the cluster refuses valid events now.
+    pub write_failure: Option<String>,
+    /// Current causes of 503 that clients can provoke, with load or with invalid events.
+    pub other_failures: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -80,8 +95,13 @@ struct Service {
     memory: Arc<HttpMemory>,
     /// Limits concurrent decoding of large bodies to one per CPU.
     decoders: Arc<Semaphore>,
+    file_readers: Arc<Semaphore>,
     /// As [`STATUSES`].
     responses: [AtomicU64; STATUSES.len()],
+    accepted_requests: AtomicU64,
+    rejections: Rejections,
+    replaced_timestamps: AtomicU64,
+    overload: LastFailure,
     events: Progress,
     dead_letters: Progress,
 }
@@ -90,9 +110,12 @@ struct Service {
 #[derive(Debug, Default)]
 struct Progress {
     committed: AtomicU64,
-    /// The last failure, unless a commit followed it.
-    failure: Mutex<Option<(Instant, String)>>,
+    /// A commit clears it.
+    failure: LastFailure,
 }
+
+#[derive(Debug, Default)]
+struct LastFailure(Mutex<Option<(Instant, String)>>);
 
 impl Capture {
     /// How long a request waits for its commit. The SDKs time out after 10 seconds or more.
@@ -117,7 +140,12 @@ impl Capture {
             config,
             memory,
             decoders: Arc::new(Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from))),
+            file_readers: Arc::new(Semaphore::new(static_files::READERS_MAX)),
             responses: Default::default(),
+            accepted_requests: AtomicU64::new(0),
+            rejections: Rejections::new(),
+            replaced_timestamps: AtomicU64::new(0),
+            overload: LastFailure::default(),
             events: Progress::default(),
             dead_letters: Progress::default(),
         });
@@ -141,13 +169,20 @@ impl Capture {
         let Service { responses, events, dead_letters, memory, .. } = &*self.service;
         Stats {
             responses: STATUSES.into_iter().zip(responses.iter().map(|count| count.load(Ordering::Relaxed))).collect(),
+            accepted_requests: self.service.accepted_requests.load(Ordering::Relaxed),
+            rejections: self.service.rejections.counts(),
+            replaced_timestamps: self.service.replaced_timestamps.load(Ordering::Relaxed),
             stored_events: events.committed.load(Ordering::Relaxed),
             dead_letters: dead_letters.committed.load(Ordering::Relaxed),
             connections: self.listener.connections(),
             connections_max: self.listener.connections_max(),
             evicted_connections: self.listener.evicted(),
             memory_bytes: memory.used_bytes(),
-            failures: [events, dead_letters].into_iter().filter_map(Progress::failure).collect(),
+            write_failure: events.failure.current(),
+            other_failures: [&self.service.overload, &dead_letters.failure]
+                .into_iter()
+                .filter_map(LastFailure::current)
+                .collect(),
         }
     }
 
@@ -169,20 +204,22 @@ impl Progress {
     fn commit(&self, count: usize) {
         if count > 0 {
             self.committed.fetch_add(count as u64, Ordering::Relaxed);
-            *self.failure.lock() = None;
+            *self.failure.0.lock() = None;
         }
     }
+}
 
+impl LastFailure {
     /// Logs the first of a series of failures.
-    fn fail(&self, reason: String) {
-        if self.failure().is_none() {
+    fn report(&self, reason: String) {
+        if self.current().is_none() {
             tracing::warn!("capture responds with 503: {reason}");
         }
-        *self.failure.lock() = Some((Instant::now(), reason));
+        *self.0.lock() = Some((Instant::now(), reason));
     }
 
-    fn failure(&self) -> Option<String> {
-        let failure = self.failure.lock();
+    fn current(&self) -> Option<String> {
+        let failure = self.0.lock();
         failure.as_ref().filter(|(at, _)| at.elapsed() < FAILURE_AGE_MAX).map(|(_, reason)| reason.clone())
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 use std::{env, fs};
 
-use stream_capture::CaptureConfig;
+use stream_capture::{CaptureConfig, StaticSource};
 use stream_catalog::dead_letter_retention_ms;
 use stream_metadata::controller::check_topic_name;
 use stream_metadata::image::{SCHEMAS_TOPIC, is_internal_topic};
@@ -23,6 +23,7 @@ use super::{LogFormat, Warning, classify, environment, placeholders, ports};
 pub(crate) const NAME: &str = "CAPTURE";
 pub(crate) const TOKENS: &str = "hanzo.capture.tokens";
 pub(super) const LISTENER: &str = "hanzo.capture.listener";
+const STATIC: &str = "hanzo.capture.static";
 const TOPIC: &str = "hanzo.capture.topic";
 const DEAD_LETTER_TOPIC: &str = "hanzo.capture.dead.letter.topic";
 
@@ -74,12 +75,14 @@ pub(super) fn resolve(
     if topic == dead_letter_topic {
         return Err(reader.invalid(DEAD_LETTER_TOPIC, format!("it must differ from {TOPIC}")));
     }
+    let static_source = reader.text(STATIC).filter(|text| !text.is_empty()).map(StaticSource::parse);
     let service = CaptureConfig {
         topic,
         dead_letter_retention_ms: dead_letter_retention_ms(&dead_letter_topic),
         dead_letter_topic,
         linger: Duration::from_millis(reader.size("hanzo.capture.linger.ms")? as u64),
         trusted_proxies: reader.size("hanzo.capture.trusted.proxies")?,
+        static_source: static_source.transpose().map_err(|problem| reader.invalid(STATIC, problem))?,
     };
     Ok(Some((CaptureSettings { endpoint, service }, tls)))
 }

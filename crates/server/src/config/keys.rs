@@ -42,6 +42,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.capture.dead.letter.topic",
     "hanzo.capture.linger.ms",
     "hanzo.capture.listener",
+    "hanzo.capture.static",
     "hanzo.capture.tokens",
     "hanzo.capture.topic",
     "hanzo.capture.trusted.proxies",

@@ -12,6 +12,11 @@ pub(super) fn write(families: &mut Families, stats: Option<&Stats>) {
     for (status, count) in stats.iter().flat_map(|stats| &stats.responses) {
         requests.integer(&[("status", &status.to_string())], *count);
     }
+    let help = "Requests that the capture port rejected, by reason.";
+    let mut rejected = families.family("hanzo_capture_rejected_requests_total", Kind::Counter, help);
+    for count in stats.iter().flat_map(|stats| &stats.rejections) {
+        rejected.integer(&[("reason", count.reason.label())], count.requests);
+    }
     let help = "Captured events that were committed, to their topic or as dead letters.";
     let mut events = families.family("hanzo_capture_events_total", Kind::Counter, help);
     if let Some(stats) = stats {
@@ -24,6 +29,10 @@ pub(super) fn write(families: &mut Families, stats: Option<&Stats>) {
             family.integer(&[], value(stats));
         }
     };
+    let help = "Requests of the capture port whose events were committed.";
+    single("hanzo_capture_accepted_requests_total", Kind::Counter, help, |stats| stats.accepted_requests);
+    let help = "Stored events that got their arrival time, because their timestamp was unreadable or too far ahead.";
+    single("hanzo_capture_replaced_timestamps_total", Kind::Counter, help, |stats| stats.replaced_timestamps);
     let help = "Open connections of the capture port.";
     single("hanzo_capture_connections", Kind::Gauge, help, |stats| stats.connections as u64);
     let help = "Connections that the capture port keeps open, given its memory and file descriptors.";

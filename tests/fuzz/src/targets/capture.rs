@@ -13,7 +13,7 @@ const ENCODINGS: [&str; 4] = ["", "gzip", "deflate", "zstd"];
 pub(super) fn body(input: &[u8]) {
     let Some((choice, body)) = input.split_first() else { return };
     let head = RequestHead {
-        content_encoding: ENCODINGS[usize::from(choice & 3)].to_owned(),
+        content_encoding: if choice & 0x83 == 0x83 { "br" } else { ENCODINGS[usize::from(choice & 3)] }.to_owned(),
         bearer: (choice & 4 != 0).then(|| "t".to_owned()),
         arrival_ms: 1_769_423_400_000,
         ..RequestHead::default()

@@ -40,6 +40,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("The address for events from PostHog's SDKs, with https:// before it for TLS; empty turns capture off.")
         .note("By convention port 3000 (docs/capture.md)."),
+    string("hanzo.capture.static", "")
+        .honoured()
+        .doc("The directory that capture serves as /static/, or a URL to redirect those requests to.")
+        .note("PostHog's HTML snippet loads the browser SDK from there (docs/capture.md)."),
     list("hanzo.capture.tokens", "")
         .check(Check::Tokens)
         .cluster_wide()
