@@ -22,7 +22,8 @@ def resume_unless_truncated(consumer: Consumer, report: Message, router: Router)
     if compared_epoch >= epoch:
         return False
     partition = Partition(report.topic(), report.partition())
-    topics = [{"topic": partition.topic, "partitions": [{"partition": partition.number, "current_leader_epoch": -1, "leader_epoch": epoch}]}]
+    row = {"partition": partition.number, "current_leader_epoch": -1, "leader_epoch": epoch}
+    topics = [{"topic": partition.topic, "partitions": [row]}]
     end = router.query(lambda: router.ask(partition, "OffsetForLeaderEpoch", 3, replica_id=-1, topics=topics).topics[0].partitions[0])
     if end.leader_epoch != epoch or end.end_offset < offset:
         return False
