@@ -1,1 +1,1 @@
-"""The default table of benches/compare: real clients against hanzo-stream, an earlier build and Apache Kafka."""
+"""The harness of benches/compare: loads against hanzo-stream, an earlier build and Apache Kafka."""

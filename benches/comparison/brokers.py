@@ -3,15 +3,19 @@
 import mmap
 import os
 import random
+import re
 import shutil
+import signal
 import socket
 import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from pathlib import Path
 
+from . import security
 from .clients import EVENT_BYTES, KAFKA, ROOT, Figures, Programs, compiled, output
 
 CPUS = frozenset(os.sched_getaffinity(0))
@@ -20,6 +24,7 @@ JAVA = ["java", "-cp", f"{KAFKA}/lib/*"]
 JVM_FLAGS = ["-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35"]
 # The fields of slow_sync.c's control file.
 DELAY_US, SYNCS = 0, 1
+NEVER = ("hanzo.flush.policy=never",)
 
 
 def free_addresses() -> Iterator[str]:
@@ -41,63 +46,122 @@ def cpu_seconds(pid: int) -> float:
     return time.clock_gettime((~pid << 3) | 2)
 
 
-def touch_memory() -> None:
+def touch_memory(size: int = 640 << 20) -> None:
     """A virtual machine may return free memory to its host. Faulting it back in would be charged to the broker."""
-    mmap.mmap(-1, 640 << 20, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS | mmap.MAP_POPULATE).close()
+    mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS | mmap.MAP_POPULATE).close()
+
+
+@dataclass(frozen=True)
+class Setup:
+    """`settings` and `has_registry` apply to hanzo-stream only. `has_tls` adds a listener, which requires SASL if there are `users`."""
+
+    nodes: int = 1
+    settings: tuple[str, ...] = ()
+    kafka_settings: tuple[str, ...] = ()
+    has_tls: bool = False
+    users: tuple[str, ...] = ()
+    has_registry: bool = False
+    parent: Path = ROOT / "benches"
 
 
 class Brokers:
     """One broker or a cluster: of `binary`, or of Apache Kafka if that is None."""
 
-    def __init__(self, programs: Programs, binary: Path | None, nodes: int, settings: tuple[str, ...] = ()) -> None:
-        self.programs, self.binary, self.settings = programs, binary, settings
+    def __init__(self, programs: Programs, binary: Path | None, setup: Setup) -> None:
+        self.programs, self.binary, self.setup = programs, binary, setup
         addresses = free_addresses()
-        self.listeners = [(next(addresses), next(addresses)) for _ in range(nodes)]
-        self.bootstrap = ",".join(address for address, _ in self.listeners)
-        self.directory = Path(tempfile.mkdtemp(prefix="compare-", dir=ROOT / "benches"))
-        self.processes: list[subprocess.Popen[bytes]] = []
+        self.plaintext, self.tls, self.controllers = ([next(addresses) for _ in range(setup.nodes)] for _ in range(3))
+        self.bootstrap, self.tls_bootstrap = ",".join(self.plaintext), ",".join(self.tls)
+        self.registry = next(addresses) if setup.has_registry else ""
+        self.directory = Path(tempfile.mkdtemp(prefix="compare-", dir=setup.parent))
+        self.commands: list[list[str]] = []
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
         self.topics: set[str] = set()
         with open(self.directory / "sync-control", "w+b") as file:
             file.truncate(16)
             self.sync_control = memoryview(mmap.mmap(file.fileno(), 16)).cast("q")
 
+    def launch(self, cpus: frozenset[int] = CPUS) -> float:
+        """Executes the nodes that are not running, and returns the time at which it did."""
+        if not self.commands:
+            if self.setup.has_tls:
+                security.make_certificates(self.directory)
+            self.commands = [self._command(node) for node in range(self.setup.nodes)]
+        prefix = [] if cpus == CPUS else ["taskset", "-c", ",".join(map(str, cpus))]
+        shim = {"LD_PRELOAD": str(compiled("slow_sync", "-shared", "-fPIC")), "SYNC_CONTROL": str(self.directory / "sync-control")}
+        env, started = os.environ | shim, time.monotonic()
+        with open(self.directory / "log", "a") as log:
+            for node, command in enumerate(self.commands):
+                if node not in self.processes or self.processes[node].poll() is not None:
+                    self.processes[node] = subprocess.Popen(prefix + command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env)
+        return started
+
     def start(self, cpus: frozenset[int] = CPUS) -> float:
         """Returns the milliseconds from exec to the first Metadata response."""
-        commands = [self._command(node) for node in range(len(self.listeners))]
-        if cpus != CPUS:
-            commands = [["taskset", "-c", ",".join(map(str, cpus)), *command] for command in commands]
-        shim = {"LD_PRELOAD": str(compiled("slow_sync", "-shared", "-fPIC")), "SYNC_CONTROL": str(self.directory / "sync-control")}
-        started = time.monotonic()
-        with open(self.directory / "log", "w") as log:
-            for command in commands:
-                self.processes.append(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=os.environ | shim))
+        started = self.launch(cpus)
         try:
-            self.light("ready", "--brokers", len(commands), "--timeout-ms", 30_000 if self.binary else 180_000)
+            self.light("ready", "--brokers", self.setup.nodes, "--timeout-ms", 30_000 if self.binary else 300_000)
         except RuntimeError as error:
             raise RuntimeError(f"{error}\n{(self.directory / 'log').read_text()[-2000:]}") from None
         return (time.monotonic() - started) * 1e3
 
+    def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
+        """Keeps the data."""
+        for process in self.processes.values():
+            process.send_signal(how)
+        for process in self.processes.values():
+            process.wait(300)
+
     def close(self) -> None:
-        for process in self.processes:
-            process.kill()
-            process.wait()
+        self.stop(signal.SIGKILL)
         shutil.rmtree(self.directory)
 
-    def light(self, command: str, *arguments: object) -> str:
-        return output(self.programs.light, command, "--bootstrap", self.bootstrap, *arguments)
+    def pin(self, cpus: frozenset[int]) -> None:
+        for process in self.processes.values():
+            pin(process.pid, cpus)
+
+    def light(self, *arguments: object, is_tls: bool = False) -> str:
+        address = [self.tls_bootstrap, "--tls-ca", f"{self.directory}/ca.pem"] if is_tls else [self.bootstrap]
+        return output(self.programs.light, *arguments, "--bootstrap", *address)
+
+    def admin(self, *arguments: object) -> str:
+        """Our own command line serves every contestant: it starts in milliseconds."""
+        return output(self.programs.hanzo, *arguments, "--bootstrap-server", self.bootstrap, "--timeout", "120s")
 
     def topic(self, partitions: int, name: str = "events") -> str:
         """Creates the topic unless an earlier load has, and returns its full name."""
         name = f"{name}_{partitions}"
         if name not in self.topics:
-            flags = ["--partitions", partitions, "--bootstrap-server", self.bootstrap, "--timeout", "120s"]
-            output(self.programs.hanzo, "topics", "create", name, *flags)
+            self.admin("topics", "create", name, "--partitions", partitions, "--config", "retention.bytes=-1")
             self.topics.add(name)
         return name
 
+    def new_topic(self, partitions: int) -> str:
+        return self.topic(partitions, f"events_{len(self.topics)}")
+
+    @contextmanager
+    def temporary_topic(self, partitions: int) -> Iterator[str]:
+        """Has a record in each partition. Waits for the removal of its files, which would slow the next run."""
+        topic = self.new_topic(partitions)
+        self.await_writable(topic, partitions)
+        yield topic
+        self.admin("topics", "delete", topic, "--yes")
+        deadline = time.monotonic() + 60
+        while any(self.directory.glob(f"data-*/{topic}-*")) and time.monotonic() < deadline:
+            time.sleep(0.05)
+        os.sync()
+
+    def await_writable(self, topic: str, partitions: int, first: int = 0) -> None:
+        self.light("served", "--topic", topic, "--partitions", partitions, "--first", first, "--timeout-ms", 300_000)
+
+    def cpu(self) -> float:
+        return sum(cpu_seconds(process.pid) for process in self.processes.values())
+
     def resident_mib(self) -> float:
-        pages = sum(int(Path(f"/proc/{process.pid}/statm").read_text().split()[1]) for process in self.processes)
-        return pages * mmap.PAGESIZE / 2**20
+        """Pages that the nodes of a cluster share count once."""
+        field = "Rss" if self.setup.nodes == 1 else "Pss"
+        texts = (Path(f"/proc/{process.pid}/smaps_rollup").read_text() for process in self.processes.values())
+        return sum(int(re.findall(rf"{field}: +(\d+)", text)[0]) for text in texts) / 1024
 
     def measure(self, run: Callable[[], Figures]) -> Figures:
         """The figures of one run. Dirty pages are written out afterwards, so that they do not slow the next broker's run."""
@@ -110,6 +174,7 @@ class Brokers:
             raise RuntimeError(f"no sync of {self.binary} was delayed: it must be linked dynamically and call fdatasync")
         figures["mb_per_second"] = figures["bytes"] / 1e6 / figures["seconds"]
         figures["cpu_us"] = cpu * 1e6 / (figures["bytes"] / EVENT_BYTES)
+        figures["cpu_s_per_gb"] = cpu * 1e9 / figures["bytes"]
         figures["syncs_per_second"] = syncs / figures["seconds"]
         if writes_before:
             figures["writes_per_second"] = (writes_after - writes_before) / figures["seconds"]
@@ -117,7 +182,7 @@ class Brokers:
         return figures
 
     def _counters(self) -> tuple[float, float]:
-        return sum(cpu_seconds(process.pid) for process in self.processes), self.sync_control[SYNCS]
+        return self.cpu(), self.sync_control[SYNCS]
 
     def _disk_writes(self) -> int:
         """Write requests that the data directory's block device has completed; 0 if it has no such device."""
@@ -126,20 +191,26 @@ class Brokers:
         return int(path.read_text().split()[4]) if path.exists() else 0
 
     def _command(self, node: int) -> list[str]:
-        address, controller = self.listeners[node]
-        is_cluster = len(self.listeners) > 1
-        lines = [f"listeners=PLAINTEXT://{address},CONTROLLER://{controller}", "controller.listener.names=CONTROLLER"]
-        lines += [f"log.dirs={self.directory}/data-{node}"]
+        setup, is_cluster = self.setup, self.setup.nodes > 1
+        listeners = f"PLAINTEXT://{self.plaintext[node]},CONTROLLER://{self.controllers[node]}"
+        lines = ["controller.listener.names=CONTROLLER"]
+        if setup.has_tls:
+            protocol = "SASL_SSL" if setup.users else "SSL"
+            listeners += f",{protocol}://{self.tls[node]}"
+            lines += [f"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,{protocol}:{protocol}"]
+            lines += security.broker_settings(self.directory, setup.users)
+        lines += [f"listeners={listeners}", f"log.dirs={self.directory}/data-{node}"]
         if is_cluster or not self.binary:
-            voters = ",".join(f"{index + 1}@{voter}" for index, (_, voter) in enumerate(self.listeners))
+            voters = ",".join(f"{index + 1}@{voter}" for index, voter in enumerate(self.controllers))
             lines += [f"node.id={node + 1}", f"controller.quorum.voters={voters}", "process.roles=broker,controller"]
         if is_cluster:
             lines += ["default.replication.factor=3", "min.insync.replicas=2"]
         if self.binary:
-            lines += ["hanzo.http.listener=", "hanzo.registry.listener=", *self.settings]
+            lines += ["hanzo.http.listener=", f"hanzo.registry.listener={self.registry}", *setup.settings]
             lines += ["hanzo.cluster.id=compare"] if is_cluster else []
         else:
-            lines += [f"offsets.topic.replication.factor={len(self.listeners)}"]
+            lines += [f"offsets.topic.replication.factor={setup.nodes}", "log.segment.delete.delay.ms=500", *setup.kafka_settings]
+            lines += ["log.initial.task.delay.ms=500"]
         config = self.directory / f"{node}.properties"
         config.write_text("\n".join(lines) + "\n")
         if self.binary:

@@ -35,10 +35,24 @@ def is_stale(product: Path, source: Path) -> bool:
     return not product.exists() or product.stat().st_mtime < source.stat().st_mtime
 
 
-def compiled(name: str, *flags: object) -> Path:
-    if is_stale(BUILD / name, SOURCES / f"{name}.c"):
-        output("cc", "-O2", "-Wall", "-o", BUILD / name, SOURCES / f"{name}.c", *flags)
-    return BUILD / name
+def compiled(name: str, *flags: object, suffix: str = "") -> Path:
+    product, source = BUILD / f"{name}{suffix}", SOURCES / f"{name}.c"
+    if is_stale(product, source):
+        output("cc", "-O2", "-Wall", "-o", product, source, *flags)
+    return product
+
+
+def rdkafka_program(is_old: bool) -> Path:
+    """Linked with the system's librdkafka, or with the pinned one of confluent-kafka."""
+    if is_old:
+        return compiled("rdkafka_load", "-l:librdkafka.so.1", "-pthread", suffix="_old")
+    library = python_package("confluent_kafka.libs/librdkafka*")
+    return compiled("rdkafka_load", library, f"-Wl,-rpath,{library.parent}", "-pthread")
+
+
+def rdkafka_versions() -> str:
+    old, new = (output(rdkafka_program(is_old), "--version").strip() for is_old in (True, False))
+    return f"librdkafka {new} (old: {old})"
 
 
 def events_file() -> Path:
@@ -67,10 +81,8 @@ class Generator:
         self.is_ready = False
 
     @staticmethod
-    def rdkafka(bootstrap: str, *clients: str) -> "Generator":
-        library = python_package("confluent_kafka.libs/librdkafka*")
-        program = compiled("rdkafka_load", library, f"-Wl,-rpath,{library.parent}", "-pthread")
-        return Generator(program, events_file(), bootstrap, *clients)
+    def rdkafka(bootstrap: str, *arguments: str, is_old: bool = False) -> "Generator":
+        return Generator(rdkafka_program(is_old), events_file(), bootstrap, *arguments)
 
     @staticmethod
     def java() -> "Generator":
@@ -89,8 +101,9 @@ class Generator:
         return dict(json.loads(self._line()))
 
     def close(self) -> None:
-        self.process.kill()
-        self.process.wait()
+        if self.process.poll() is None:
+            self.process.kill()
+            self.process.communicate()
 
     def _line(self) -> str:
         assert self.process.stdout

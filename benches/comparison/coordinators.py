@@ -4,20 +4,18 @@ import argparse
 import asyncio
 import os
 import re
-import signal
 import statistics
 import sys
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, closing
 from functools import partial
-from pathlib import Path
 
-from . import report
-from .brokers import CPUS, Brokers, cpu_seconds
-from .clients import KAFKA, ROOT, Figures, Generator, Programs, compiled, output
+from . import document, report
+from .brokers import Brokers, Setup
+from .clients import Figures, Generator, compiled, output
+from .contestants import Contestants, turns
 from .coordinator_clients import Connection, Group, host_and_port
-from .loads import NEVER
 from .runner import say, undisturbed
 
 TITLE = "Transactions and consumer groups"
@@ -27,40 +25,29 @@ They retry CONCURRENT_TRANSACTIONS after 1 ms. Fetch: 1 MiB at a time from a cac
 Members join within 2 s, and send heartbeats at the broker's interval until each owns its share. Memory of initialised ids: growth of
 hanzo-stream's resident set, and of Kafka's live heap."""
 MEMBERS, GROUP_PARTITIONS, IDS, BACKLOG_TRANSACTIONS = 500, 1000, 100_000, 4000
+SETUP = Setup(kafka_settings=("transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1"))
 
 # The runs of each contestant, by the title of the row.
 Table = dict[str, dict[str, list[float]]]
 
 
-class SingleBroker(Brokers):
-    """Kafka needs to be told that `__transaction_state` has one replica."""
+def memory_mib(broker: Brokers) -> float:
+    if broker.binary:
+        return broker.resident_mib()
+    # Kafka's heap has a fixed size. The histogram collects garbage first, and ends with the total.
+    histogram = output("jcmd", broker.processes[0].pid, "GC.class_histogram")
+    return int(re.findall(r"^Total +\d+ +(\d+)", histogram, re.MULTILINE)[0]) / 2**20
 
-    def _command(self, node: int) -> list[str]:
-        command = super()._command(node)
-        if not self.binary:
-            with open(self.directory / f"{node}.properties", "a") as config:
-                config.write("transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n")
-        return command
 
-    def cpu(self) -> float:
-        return cpu_seconds(self.processes[0].pid)
-
-    def memory_mib(self) -> float:
-        if self.binary:
-            return self.resident_mib()
-        # Its heap has a fixed size. The histogram collects garbage first, and ends with the total.
-        histogram = output("jcmd", self.processes[0].pid, "GC.class_histogram")
-        return int(re.findall(r"^Total +\d+ +(\d+)", histogram, re.MULTILINE)[0]) / 2**20
-
-    def producers(self, mode: str, topic: str = "transactions", partitions: int = 16, events: int = 1) -> Generator:
-        program, topic = compiled("transaction_load", "-pthread"), self.topic(partitions, topic)
-        generator = Generator(program, *host_and_port(self.bootstrap), f"{mode}-{topic}", mode, topic, partitions, events)
-        generator.await_ready()
-        return generator
+def start_producers(broker: Brokers, mode: str, topic: str = "transactions", partitions: int = 16, events: int = 1) -> Generator:
+    program, topic = compiled("transaction_load", "-pthread"), broker.topic(partitions, topic)
+    generator = Generator(program, *host_and_port(broker.bootstrap), f"{mode}-{topic}", mode, topic, partitions, events)
+    generator.await_ready()
+    return generator
 
 
 class Comparison:
-    def __init__(self, options: argparse.Namespace, brokers: dict[str, SingleBroker]) -> None:
+    def __init__(self, options: argparse.Namespace, brokers: dict[str, Brokers]) -> None:
         self.options, self.brokers = options, brokers
         self.durable = {name: broker for name, broker in brokers.items() if name != "never"}
         self.table: Table = {}
@@ -71,10 +58,9 @@ class Comparison:
             self.table.setdefault(row, {}).setdefault(name, []).append(value)
 
     def alternate(self, runs: dict[str, Callable[[], Figures]]) -> None:
-        for number in range(self.options.rounds):
-            for name in list(runs)[:: -1 if number % 2 else 1]:
-                os.sync()
-                self.record(name, undisturbed(runs[name]))
+        for name in turns(list(runs), self.options.rounds):
+            os.sync()
+            self.record(name, undisturbed(runs[name]))
 
     def warm_seconds(self, name: str, share: float) -> float:
         return float(self.options.warm_seconds * share) if name == "kafka" else 0.5
@@ -83,26 +69,26 @@ class Comparison:
         """First, while hanzo-stream has no freed memory to reuse."""
         count = IDS // 20 if self.options.quick else IDS
         for name, broker in self.durable.items():
-            with closing(broker.producers("ids")) as producers:
-                before = broker.memory_mib()
+            with closing(start_producers(broker, "ids")) as producers:
+                before = memory_mib(broker)
                 producers.run(600, count)
-                self.record(name, {f"{count:,} transactional ids, MiB": broker.memory_mib() - before})
+                self.record(name, {f"{count:,} transactional ids, MiB": memory_mib(broker) - before})
 
     def transactions(self, mode: str, title: str) -> None:
-        def run(broker: SingleBroker, producers: Generator) -> Figures:
+        def run(broker: Brokers, producers: Generator) -> Figures:
             before = broker.cpu()
             figures = producers.run(self.options.seconds, sys.maxsize)
             cpu_us = (broker.cpu() - before) * 1e6 / figures["count"]
             return {f"Transactions/s, {title}": figures["count"] / figures["seconds"], f"CPU µs/transaction, {title}": cpu_us}
 
         with ExitStack() as cleanup:
-            clients = {name: cleanup.enter_context(closing(broker.producers(mode))) for name, broker in self.brokers.items()}
+            clients = {name: cleanup.enter_context(closing(start_producers(broker, mode))) for name, broker in self.brokers.items()}
             for name, producers in clients.items():
                 producers.run(self.warm_seconds(name, 0.5), sys.maxsize)
             self.alternate({name: partial(run, self.brokers[name], producers) for name, producers in clients.items()})
 
     def fetches(self) -> None:
-        def run(broker: SingleBroker, connection: Connection, passes: list[list[bytes]], seconds: float) -> Figures:
+        def run(broker: Brokers, connection: Connection, passes: list[list[bytes]], seconds: float) -> Figures:
             """The isolation levels take turns, so that both see the same machine."""
             cpu, size, deadline = [0.0, 0.0], [0, 0], time.monotonic() + seconds
             while time.monotonic() < deadline:
@@ -117,7 +103,7 @@ class Comparison:
         with ExitStack() as cleanup:
             runs: dict[str, Callable[[], Figures]] = {}
             for name, broker in self.durable.items():
-                with closing(broker.producers("version-2", "backlog", 4, 16)) as producers:
+                with closing(start_producers(broker, "version-2", "backlog", 4, 16)) as producers:
                     producers.run(600, BACKLOG_TRANSACTIONS // 10 if self.options.quick else BACKLOG_TRANSACTIONS)
                 connection = cleanup.enter_context(closing(Connection(broker.bootstrap)))
                 passes = [connection.fetch_requests(broker.topic(4, "backlog"), 4, level) for level in (False, True)]
@@ -126,7 +112,7 @@ class Comparison:
             self.alternate(runs)
 
     def members(self) -> None:
-        async def settle(broker: SingleBroker, interval_seconds: float | None = None) -> Figures:
+        async def settle(broker: Brokers, interval_seconds: float | None = None) -> Figures:
             group = Group(broker.bootstrap, broker.topic(GROUP_PARTITIONS), GROUP_PARTITIONS, MEMBERS, interval_seconds)
             before, started = broker.cpu(), time.monotonic()
             await group.settle(join_seconds=2)
@@ -135,7 +121,7 @@ class Comparison:
             await group.leave()
             return figures
 
-        def run(broker: SingleBroker) -> Figures:
+        def run(broker: Brokers) -> Figures:
             return asyncio.run(settle(broker))
 
         for name, broker in self.durable.items():
@@ -151,31 +137,18 @@ def markdown(table: Table, contestants: list[str]) -> str:
     for row, runs in table.items():
         medians = {name: statistics.median(values) for name, values in runs.items()}
         cells = {name: report.number(medians.get(name)) for name in contestants}
-        if medians.get("kafka") and "%" not in row:
-            cells |= {name: f"{cells[name]} (**{value / medians['kafka']:.2f}**)" for name, value in medians.items() if name != "kafka"}
+        if "%" not in row:
+            cells |= {name: report.with_ratios(cells[name], runs[name], runs) for name in ("hanzo", "never") if name in runs}
         lines.append(f"| {row} | {' | '.join(cells.values())} |")
     return "\n".join(lines)
 
 
-def conditions(options: argparse.Namespace) -> str:
-    commit = options.commit or ("unknown" if options.binary else output("git", "-C", ROOT, "describe", "--always", "--dirty").strip())
-    kafka = next((KAFKA / "lib").glob("kafka-clients-*.jar")).stem.removeprefix("kafka-clients-")
-    parts = [time.strftime("%Y-%m-%d"), f"{len(CPUS)} cores", f"commit {commit}", *options.set, f"Apache Kafka {kafka}"]
-    return f"{', '.join(parts)}, medians of {options.rounds} runs (memory: one). In parentheses is the **ratio to Kafka**."
-
-
-def main(options: argparse.Namespace, release: Path) -> None:
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    programs = Programs((options.binary or release / "hanzo-stream").resolve(), (options.light or release / "light").resolve())
-    settings = {"hanzo": tuple(options.set), "never": (*NEVER, *options.set), "kafka": ()}
-    contestants = options.contestants.split(",") if options.contestants else list(settings)
-    if unknown := set(contestants) - set(settings):
-        raise SystemExit(f"compare: no contestant {', '.join(unknown)}: choose from {', '.join(settings)}")
+def main(contestants: Contestants) -> None:
+    options, names = contestants.options, contestants.names
     with ExitStack() as cleanup:
         brokers = {}
-        for name in contestants:
-            broker = SingleBroker(programs, None if name == "kafka" else programs.hanzo, 1, settings[name])
-            brokers[name] = cleanup.enter_context(closing(broker))
+        for name in names:
+            broker = brokers[name] = cleanup.enter_context(closing(contestants.brokers(name, SETUP)))
             broker.start()
             with closing(Connection(broker.bootstrap)) as connection:
                 connection.create_internal_topics()
@@ -185,7 +158,8 @@ def main(options: argparse.Namespace, release: Path) -> None:
         comparison.transactions("version-2", "version 2")
         comparison.fetches()
         comparison.members()
-    content = f"{conditions(options)}\n\n{markdown(comparison.table, contestants)}\n\n{METHOD}"
+    caption = f"{contestants.conditions(names)} (memory: one run).\nCells: median{report.legend(names)}."
+    content = f"{caption}\n\n{markdown(comparison.table, names)}\n\n{METHOD}"
     print(content)
     if options.write:
-        report.replace_section("coordinators", TITLE, content)
+        document.replace_section("coordinators", TITLE, content)

@@ -1,40 +1,53 @@
 // librdkafka clients that stay connected between runs.
 //
-//   rdkafka_load EVENTS_FILE BOOTSTRAP CLIENT...
-//     produce,TOPIC,PARTITIONS,EVENTS_PER_SECOND    rate 0 is flat out
+//   rdkafka_load EVENTS_FILE BOOTSTRAP ARGUMENT...
+//     produce,TOPIC,PARTITIONS,EVENTS_PER_SECOND    rate 0 is flat out; -1 sends an event when a group has consumed the last
 //     group,TOPIC,MEMBERS,FETCH_MIN_BYTES           a consumer group; latency is then end to end
-//     read,TOPIC,PARTITIONS,0                       each run reads on from where the last one stopped
+//     read,TOPIC,PARTITIONS,FROM_START              each run reads on from where the last one stopped
+//     connect,-,0,0                                 new clients in turn; latency is from connect() to a Metadata response
+//     KEY=VALUE                                     a librdkafka setting for the clients after it
+//     @FILE                                         JSON envelopes (standard.py) for the clients after it, instead of EVENTS_FILE
+//   rdkafka_load --version
 //
 // Prints "ready". Each input line "SECONDS EVENTS" starts a run that ends at either limit and prints one JSON object.
 // A failed delivery ends the process with status 1.
 
+#include <errno.h>
 #include <inttypes.h>
 #include <librdkafka/rdkafka.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
 enum { EVENT_BYTES = 1000, EVENTS = 4096, CLIENTS_MAX = 32, SAMPLES_MAX = 1 << 22, TIMEOUT_MS = 120000, POLL_EVENTS = 1000 };
+// An envelope starts with {"id":"<time in hexadecimal>","team_id":"<key>".
+enum { ID_AT = 7, ID_BYTES = 16, KEY_AT = 36, KEY_BYTES = 8 };
 
 typedef struct {
     char kind[16], topic[250];
     int count, parameter;
+    char **argument;
+    const char *envelopes;
     rd_kafka_t *handle;
     rd_kafka_topic_t *topic_handle;
     rd_kafka_topic_partition_list_t *positions;
+    void *(*run)(void *);
     pthread_t thread;
     int64_t sent;
-    _Atomic int64_t completed;
+    _Atomic int64_t completed, connected_us;
     _Atomic int assigned_members;
 } Client;
 
 static Client clients[CLIENTS_MAX], *clients_end = clients;
-static char events[EVENTS][EVENT_BYTES];
-static const char *bootstrap;
+static const char *events, *bootstrap;
+static char **arguments;
+static sem_t consumed;
 static bool is_end_to_end;
 static int64_t start_us, end_us, events_max;
 static _Atomic int64_t run_events, sample_count;
@@ -58,17 +71,35 @@ static int64_t now_us(void) {
     return now.tv_sec * INT64_C(1000000) + now.tv_nsec / 1000;
 }
 
-// The first eight bytes of an event are the time at which it was produced.
-static void sample(const rd_kafka_message_t *message) {
-    int64_t produced_us, index = sample_count++;
-    memcpy(&produced_us, message->payload, sizeof produced_us);
-    samples_us[index % SAMPLES_MAX] = now_us() - produced_us;
+static const char *read_events(const char *path) {
+    char *content = malloc(EVENTS * EVENT_BYTES);
+    FILE *file = fopen(path, "r");
+    require(content && file && fread(content, EVENT_BYTES, EVENTS, file) == EVENTS, "cannot read the events");
+    fclose(file);
+    return content;
+}
+
+static void sample_since(int64_t since_us) { samples_us[sample_count++ % SAMPLES_MAX] = now_us() - since_us; }
+
+// The time at which an event was produced is in its first eight bytes, or is the id of an envelope.
+static void sample(const Client *client, const rd_kafka_message_t *message) {
+    int64_t produced_us;
+    require(message->len == EVENT_BYTES, "consumed a record that was not produced, such as a dead letter");
+    if (client->envelopes) produced_us = strtoll((const char *)message->payload + ID_AT, NULL, 16);
+    else memcpy(&produced_us, message->payload, sizeof produced_us);
+    sample_since(produced_us);
+}
+
+static int on_connect(int socket, const struct sockaddr *address, int length, const char *id, void *argument) {
+    Client *client = argument;
+    if (!client->connected_us) client->connected_us = now_us();
+    return connect(socket, address, length) && errno != EINPROGRESS ? errno : 0;
 }
 
 static void on_delivery(rd_kafka_t *handle, const rd_kafka_message_t *message, void *client) {
     check(message->err);
     ((Client *)client)->completed++;
-    if (!is_end_to_end) sample(message);
+    if (!is_end_to_end) sample(client, message);
 }
 
 static void on_rebalance(rd_kafka_t *handle, rd_kafka_resp_err_t event, rd_kafka_topic_partition_list_t *partitions, void *client) {
@@ -84,7 +115,11 @@ static rd_kafka_t *create(Client *client, const char **settings) {
     require(!rd_kafka_conf_set(conf, "bootstrap.servers", bootstrap, problem, sizeof problem), problem);
     require(!rd_kafka_conf_set(conf, "log_level", "3", problem, sizeof problem), problem);
     for (; *settings; settings += 2) require(!rd_kafka_conf_set(conf, settings[0], settings[1], problem, sizeof problem), problem);
+    for (char **text = arguments, key[100]; text < client->argument; text++)
+        if (**text != '@' && strchr(*text, '=') && sscanf(*text, "%99[^=]", key) == 1)
+            require(!rd_kafka_conf_set(conf, key, strchr(*text, '=') + 1, problem, sizeof problem), problem);
     rd_kafka_conf_set_opaque(conf, client);
+    if (is(client, "connect")) rd_kafka_conf_set_connect_cb(conf, on_connect);
     if (is(client, "produce")) rd_kafka_conf_set_dr_msg_cb(conf, on_delivery);
     if (is(client, "group")) rd_kafka_conf_set_rebalance_cb(conf, on_rebalance);
     rd_kafka_t *handle = rd_kafka_new(is(client, "produce") ? RD_KAFKA_PRODUCER : RD_KAFKA_CONSUMER, conf, problem, sizeof problem);
@@ -95,9 +130,17 @@ static rd_kafka_t *create(Client *client, const char **settings) {
 static void send_event(Client *client, int32_t partition) {
     char event[EVENT_BYTES], key[32];
     int64_t produced_us = now_us();
-    memcpy(event, events[client->sent % EVENTS], EVENT_BYTES);
-    memcpy(event, &produced_us, sizeof produced_us);
-    int key_bytes = sprintf(key, "team-%" PRId64, client->sent++ % 100003);
+    memcpy(event, (client->envelopes ? client->envelopes : events) + client->sent % EVENTS * EVENT_BYTES, EVENT_BYTES);
+    int key_bytes = KEY_BYTES;
+    if (client->envelopes) {
+        sprintf(event + ID_AT, "%0*" PRIx64, ID_BYTES, produced_us);
+        event[ID_AT + ID_BYTES] = '"';
+        memcpy(key, event + KEY_AT, KEY_BYTES);
+    } else {
+        memcpy(event, &produced_us, sizeof produced_us);
+        key_bytes = sprintf(key, "team-%" PRId64, client->sent % 100003);
+    }
+    client->sent++;
     if (rd_kafka_produce(client->topic_handle, partition, RD_KAFKA_MSG_F_COPY, event, EVENT_BYTES, key, key_bytes, NULL))
         check(rd_kafka_last_error());
 }
@@ -118,6 +161,33 @@ static void *produce(void *argument) {
     return NULL;
 }
 
+static void *produce_one_at_a_time(void *argument) {
+    Client *client = argument;
+    while (sem_trywait(&consumed) == 0) continue;
+    do {
+        send_event(client, 0);
+        require(!sem_timedwait(&consumed, &(struct timespec){time(NULL) + TIMEOUT_MS / 1000, 0}), "an event was not consumed");
+        while (client->completed < client->sent) rd_kafka_poll(client->handle, 1);
+        run_events++;
+    } while (now_us() < end_us);
+    return NULL;
+}
+
+static void *connect_repeatedly(void *argument) {
+    Client *client = argument;
+    do {
+        const struct rd_kafka_metadata *metadata;
+        client->connected_us = 0;
+        rd_kafka_t *handle = create(client, (const char *[]){NULL});
+        check(rd_kafka_metadata(handle, false, NULL, &metadata, TIMEOUT_MS));
+        sample_since(client->connected_us);
+        rd_kafka_metadata_destroy(metadata);
+        rd_kafka_destroy(handle);
+        run_events++;
+    } while (now_us() < end_us);
+    return NULL;
+}
+
 static void *consume_in_group(void *argument) {
     Client *client = argument;
     char group[300], min_bytes[16];
@@ -132,8 +202,9 @@ static void *consume_in_group(void *argument) {
         rd_kafka_message_t *message = rd_kafka_consumer_poll(handle, 1000);
         if (!message) continue;
         check(message->err);
-        sample(message);
+        sample(client, message);
         client->completed++;
+        sem_post(&consumed);
         rd_kafka_message_destroy(message);
     }
     return NULL;
@@ -163,19 +234,27 @@ static void start(Client *client) {
     if (is(client, "produce")) {
         client->handle = create(client, (const char *[]){"acks", "all", "enable.idempotence", "true", "compression.type", "lz4",
                                                          "batch.size", "16384", "linger.ms", "5", NULL});
+        client->run = client->parameter < 0 ? produce_one_at_a_time : produce;
         client->topic_handle = rd_kafka_topic_new(client->handle, client->topic, NULL);
         for (int partition = 0; partition < client->count; partition++) send_event(client, partition);
     } else if (is(client, "group")) {
         is_end_to_end = true;
         for (int member = 0; member < client->count; member++) pthread_create(&client->thread, NULL, consume_in_group, client);
+    } else if (is(client, "connect")) {
+        client->run = connect_repeatedly;
     } else {
-        // By default a full local queue pauses fetching for a second, which would be most of the run.
-        client->handle =
-            create(client, (const char *[]){"group.id", "reader", "enable.auto.commit", "false", "fetch.queue.backoff.ms", "1", NULL});
+        // By default a full local queue pauses fetching for a second, which would be most of the run. Before 2.2, that pause is
+        // fixed, so the queue must never fill.
+        const char *short_pause[] = {"group.id", "reader", "enable.auto.commit", "false", "fetch.queue.backoff.ms", "1", NULL};
+        const char *long_queue[] = {"group.id", "reader", "enable.auto.commit", "false", "queued.min.messages", "10000000",
+                                    "queued.max.messages.kbytes", "2000000", NULL};
+        client->handle = create(client, rd_kafka_version() >= 0x02020000 ? short_pause : long_queue);
+        client->run = read_backlog;
         client->positions = rd_kafka_topic_partition_list_new(client->count);
         for (int partition = 0; partition < client->count; partition++) {
             int64_t first, *next = &rd_kafka_topic_partition_list_add(client->positions, client->topic, partition)->offset;
             check(rd_kafka_query_watermark_offsets(client->handle, client->topic, partition, &first, next, TIMEOUT_MS));
+            if (client->parameter) *next = first;
         }
     }
 }
@@ -200,9 +279,9 @@ static void run(double seconds) {
     start_us = now_us();
     end_us = start_us + seconds * 1e6;
     for (Client *client = clients; client < clients_end; client++)
-        if (client->handle) pthread_create(&client->thread, NULL, is(client, "produce") ? produce : read_backlog, client);
+        if (client->run) pthread_create(&client->thread, NULL, client->run, client);
     for (Client *client = clients; client < clients_end; client++)
-        if (client->handle) pthread_join(client->thread, NULL);
+        if (client->run) pthread_join(client->thread, NULL);
     double elapsed = (now_us() - start_us) / 1e6;
     await_groups();
     size_t count = sample_count < SAMPLES_MAX ? sample_count : SAMPLES_MAX;
@@ -212,13 +291,21 @@ static void run(double seconds) {
 }
 
 int main(int argc, char **argv) {
-    require(argc > 3 && argc - 3 <= CLIENTS_MAX, "usage: rdkafka_load EVENTS_FILE BOOTSTRAP CLIENT...");
-    FILE *file = fopen(argv[1], "r");
-    require(file && fread(events, sizeof events, 1, file) == 1, "cannot read the events");
+    if (argc == 2 && strcmp(argv[1], "--version") == 0) return puts(rd_kafka_version_str()) < 0;
+    require(argc > 3, "usage: rdkafka_load EVENTS_FILE BOOTSTRAP ARGUMENT...");
+    events = read_events(argv[1]);
     bootstrap = argv[2];
+    arguments = argv + 3;
+    sem_init(&consumed, 0, 0);
     setlinebuf(stdout);
-    for (char **text = argv + 3; *text; text++) {
+    const char *envelopes = NULL;
+    for (char **text = arguments; *text; text++) {
+        if (**text == '@') envelopes = read_events(*text + 1);
+        if (**text == '@' || strchr(*text, '=')) continue;
+        require(clients_end < clients + CLIENTS_MAX, "too many clients");
         Client *client = clients_end++;
+        client->argument = text;
+        client->envelopes = envelopes;
         require(sscanf(*text, "%15[^,],%249[^,],%d,%d", client->kind, client->topic, &client->count, &client->parameter) == 4, *text);
         if (is(client, "produce")) start(client);
     }

@@ -5,7 +5,8 @@ import statistics
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from .loads import LOADS, Rows
+from .loads import LOADS
+from .target import Rows
 
 # By contestant.
 Runs = dict[str, list[Rows]]
@@ -27,16 +28,11 @@ class Result:
         (directory / f"{self.name}.json").write_text(json.dumps(asdict(self), indent=1))
 
     def rows(self) -> list[str]:
-        return list(next(iter(self.runs.values()))[0])
+        return list(dict.fromkeys(row for runs in self.runs.values() for run in runs for row in run))
 
     def values(self, contestant: str, row: str, figure: str) -> list[float]:
-        return [run[row][figure] for run in self.runs.get(contestant, []) if figure in run[row]]
+        return [run[row][figure] for run in self.runs.get(contestant, []) if figure in run.get(row, {})]
 
     def median(self, contestant: str, row: str, figure: str) -> float | None:
         values = self.values(contestant, row, figure)
         return statistics.median(values) if values else None
-
-    def ratio(self, row: str, figure: str) -> float | None:
-        """Of hanzo-stream to Kafka."""
-        ours, kafka = self.median("hanzo", row, figure), self.median("kafka", row, figure)
-        return ours / kafka if ours is not None and kafka else None

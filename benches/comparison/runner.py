@@ -1,9 +1,6 @@
 """Runs the chosen loads against the chosen contestants in interleaved rounds, and saves each load's results."""
 
-import argparse
-import fnmatch
 import os
-import signal
 import sys
 import time
 from collections.abc import Callable
@@ -12,35 +9,16 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from . import report
-from .brokers import CPUS, DELAY_US, Brokers, pin
-from .clients import BUILD, KAFKA, ROOT, Generator, Programs, output, python_package
-from .loads import LOADS, NEVER, Load, Rows, Target, produce
+from . import document, report, security
+from .brokers import CPUS, DELAY_US, Brokers
+from .clients import Generator, rdkafka_versions
+from .contestants import Contestants, turns
+from .loads import LOADS, Load, produce
 from .results import Result, Runs
+from .target import Client, Rows, Target
 
-CONTESTANTS = ("hanzo", "never", "baseline", "kafka")
 STOLEN_SHARE_MAX, ATTEMPTS = 0.05, 3
 T = TypeVar("T")
-
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    group = parser.add_argument_group("the default table")
-    group.add_argument("--loads", type=load_names, default="*", help=f"names or patterns, separated by commas: {', '.join(LOADS)}")
-    group.add_argument("--contestants", help=f"of {','.join(CONTESTANTS)}; default: hanzo, kafka, and baseline if given")
-    group.add_argument("--baseline", type=Path, metavar="BINARY", help="an earlier hanzo-stream to measure in the same run")
-    group.add_argument("--binary", type=Path, help="measure this hanzo-stream; run neither cargo nor the Kafka installer")
-    group.add_argument("--light", type=Path, metavar="BINARY", help="benches/light, if it is not in target/release")
-    group.add_argument("--commit", help="the commit that --binary was built from")
-    group.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a broker setting of the measured build")
-    group.add_argument("--results", type=Path, default=BUILD / "results", metavar="DIR", help="where each load's runs are saved")
-    group.add_argument("--report", action="store_true", help="measure nothing: print, or --write, the saved results")
-
-
-def load_names(text: str) -> list[str]:
-    patterns = text.split(",")
-    if unknown := [pattern for pattern in patterns if not fnmatch.filter(LOADS, pattern)]:
-        raise argparse.ArgumentTypeError(f"no load matches {', '.join(unknown)}")
-    return [name for name in LOADS if any(fnmatch.fnmatch(name, pattern) for pattern in patterns)]
 
 
 def say(text: str) -> None:
@@ -68,15 +46,9 @@ def undisturbed(run: Callable[[], T]) -> T:
 class Runner:
     """hanzo-stream starts afresh for each load. Kafka and the Java client keep running, so that they warm up only once."""
 
-    def __init__(self, options: argparse.Namespace, release: Path) -> None:
-        self.options = options
-        self.programs = Programs((options.binary or release / "hanzo-stream").resolve(), (options.light or release / "light").resolve())
-        self.binaries = {"hanzo": self.programs.hanzo, "never": self.programs.hanzo, "kafka": None}
-        if options.baseline:
-            self.binaries["baseline"] = options.baseline.resolve()
-        self.contestants = options.contestants.split(",") if options.contestants else [name for name in self.binaries if name != "never"]
-        if unknown := set(self.contestants) - set(self.binaries):
-            raise SystemExit(f"compare: no contestant {', '.join(unknown)}: choose from hanzo, never, kafka and, with --baseline, baseline")
+    def __init__(self, contestants: Contestants) -> None:
+        self.contestants, self.options = contestants, contestants.options
+        self.warm_clients: set[Client] = set()
         self.kafka: Brokers | None = None
         self.java: Generator | None = None
 
@@ -85,67 +57,62 @@ class Runner:
             if running:
                 running.close()
         self.java = self.kafka = None
+        self.warm_clients.clear()
 
-    def run(self, load: Load) -> Runs:
-        runs: Runs = {name: [] for name in self.contestants}
-        turns = [name for number in range(self.options.rounds) for name in self.contestants[:: -1 if number % 2 else 1]]
-        if not load.connect:
+    def run(self, load: Load, names: list[str]) -> Runs:
+        runs: Runs = {name: [] for name in names}
+        if not (load.connect and load.has_kafka):
             self.close()
-            for name in turns:
+        if not load.connect:
+            for name in turns(names, self.options.rounds):
                 runs[name].append(self._measure_start(name, load))
             return runs
         with ExitStack() as cleanup:
-            brokers = {name: self._running(name, load, cleanup) for name in self.contestants}
+            brokers = {name: self._running(name, load, cleanup) for name in names}
             had_java = self.java is not None
-            clients = {name: load.connect(Target(brokers[name], cleanup, self._java)) for name in brokers}
+            clients = {name: load.connect(Target(brokers[name], cleanup, self._java, load.client, self.options.quick)) for name in brokers}
             if self.java and not had_java:
-                clients[turns[0]](self.options.warm_seconds / 5)
+                clients[names[0]](self.options.warm_seconds / 5)
             for name, run in clients.items():
-                run(self.options.warm_seconds / 10)
+                run(max(0.2, self.options.warm_seconds / (10 if name == "kafka" else 40)))
                 # Only now: the JIT compiler and the creation of topics are not what is measured.
                 brokers[name].sync_control[DELAY_US] = load.sync_delay_us
-                for process in brokers[name].processes:
-                    pin(process.pid, load.cpus)
-            for name in turns:
+                brokers[name].pin(load.cpus)
+            for name in turns(names, self.options.rounds):
                 runs[name].append(undisturbed(partial(clients[name], self.options.seconds)))
         return runs
 
-    def conditions(self) -> str:
-        options = self.options
-        commit = options.commit or ("unknown" if options.binary else output("git", "-C", ROOT, "describe", "--always", "--dirty").strip())
-        kafka = next((KAFKA / "lib").glob("kafka-clients-*.jar")).stem.removeprefix("kafka-clients-")
-        wheel = python_package("confluent_kafka-*.dist-info").stem.removeprefix("confluent_kafka-")
-        parts = [time.strftime("%Y-%m-%d"), f"{len(CPUS)} cores", f"commit {commit}", *options.set, f"Apache Kafka {kafka}"]
-        parts += [f"baseline `{options.baseline.name}`"] if options.baseline else []
-        return ", ".join([*parts, f"librdkafka of confluent-kafka {wheel}", f"medians of {options.rounds} runs of {options.seconds:g} s"])
-
-    def _brokers(self, name: str, load: Load) -> Brokers:
-        settings = (*load.settings, *(NEVER if name == "never" else ()), *(() if name == "baseline" else self.options.set))
-        return Brokers(self.programs, self.binaries[name], load.nodes, settings)
-
     def _running(self, name: str, load: Load, cleanup: ExitStack) -> Brokers:
         if name != "kafka":
-            brokers = cleanup.enter_context(closing(self._brokers(name, load)))
-            brokers.start(load.cpus)
+            brokers = cleanup.enter_context(closing(self.contestants.brokers(name, load.setup)))
+            self._start(brokers, load.cpus)
             return brokers
-        if not self.kafka or len(self.kafka.processes) != load.nodes:
+        if not self.kafka or self.kafka.setup.nodes != load.setup.nodes:
             self.close()
-            self.kafka = self._brokers(name, load)
-            self.kafka.start()
-            self._warm_up(self.kafka)
+            self.kafka = self.contestants.brokers(name, load.setup)
+            self._start(self.kafka, CPUS)
         self.kafka.sync_control[DELAY_US] = 0
-        for process in self.kafka.processes:
-            pin(process.pid, CPUS)
+        self.kafka.pin(CPUS)
+        if (client := Client(is_secure=load.client.is_secure)) not in self.warm_clients:
+            # The second listener shares most of its code with the first.
+            self._warm_up(self.kafka, client, self.options.warm_seconds / (2 if self.warm_clients else 1))
+            self.warm_clients.add(client)
         return self.kafka
 
-    def _warm_up(self, kafka: Brokers) -> None:
-        """Half of --warm-seconds with consumers, then flat out: for the other half, and on while throughput still rises."""
-        step = self.options.warm_seconds / 10
+    def _start(self, brokers: Brokers, cpus: frozenset[int]) -> None:
+        brokers.start(cpus)
+        if brokers.setup.users:
+            resources = ["--topic", "events_", "--group", "events_", "--group", "reader", "--prefixed"]
+            brokers.admin("acls", "add", "--principal", f"User:{security.USER}", "--producer", "--consumer", *resources)
+
+    def _warm_up(self, kafka: Brokers, client: Client, seconds: float) -> None:
+        """Half of the time with consumers, then flat out: for the other half, and on while throughput still rises."""
+        step = seconds / 10
         with ExitStack() as cleanup:
-            topic = kafka.topic(16, "warm_up")
-            Target(kafka, cleanup, self._java).rdkafka(f"produce,{topic},16,5000", f"group,{topic},4,1").run(5 * step, sys.maxsize)
+            topic = kafka.new_topic(16)
+            Target(kafka, cleanup, self._java, client).rdkafka(f"produce,{topic},16,5000", f"group,{topic},4,1").run(5 * step, sys.maxsize)
         with ExitStack() as cleanup:
-            run = produce(16, 0, Target(kafka, cleanup, self._java))
+            run = produce(16, 0, Target(kafka, cleanup, self._java, client))
             rates: list[float] = []
             while len(rates) < 5 or (len(rates) < 15 and max(rates[-2:]) > 1.05 * max(rates[:-2])):
                 rates.append(run(step)[""]["mb_per_second"])
@@ -157,30 +124,32 @@ class Runner:
 
     def _measure_start(self, name: str, load: Load) -> Rows:
         os.sync()
-        with closing(self._brokers(name, load)) as brokers:
+        with closing(self.contestants.brokers(name, load.setup)) as brokers:
             start_ms = brokers.start()
             time.sleep(self.options.seconds)
             return {"": {"start_ms": start_ms, "idle_mib": brokers.resident_mib()}}
 
 
-def main(options: argparse.Namespace, release: Path) -> None:
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    failed = []
-    with closing(Runner(options, release)) as runner:
-        conditions = runner.conditions()
+def main(contestants: Contestants) -> None:
+    options, failed, results = contestants.options, [], []
+    with closing(Runner(contestants)) as runner:
         for name in [] if options.report else options.loads:
-            started = time.monotonic()
+            load, started = LOADS[name], time.monotonic()
+            if not (names := [one for one in contestants.names if one != "kafka" or load.has_kafka]):
+                continue
             try:
-                result = Result(name, conditions, runner.run(LOADS[name]))
+                result = Result(name, contestants.conditions(names, rdkafka_versions()), runner.run(load, names))
             except (RuntimeError, OSError) as error:
                 say(f"{name} failed: {error}")
                 failed.append(name)
                 continue
+            results.append(result)
             result.save(options.results)
             say(f"{name} took {time.monotonic() - started:.0f} s\n{report.details(result)}")
-    saved = [result for result in Result.saved(options.results) if result.name not in failed]
-    print(report.tables([result for result in saved if result.name in options.loads]))
+    if options.report:
+        results = [result for result in Result.saved(options.results) if result.name in options.loads]
+    print(document.markdown(report.tables(results, [])))
     if failed:
         raise SystemExit(f"compare: no results for {', '.join(failed)}; the other loads are saved")
     if options.write:
-        report.write(saved)
+        report.write(results)

@@ -50,7 +50,7 @@ def test_a_broker_that_only_exits_2_fails_the_authorization_tests(tmp_path):
 
 @pytest.mark.parametrize(
     ("tool", "path", "status"),
-    [("ruff", "tests/new.py", 1), ("ruff", "benches/new", 1), ("ruff", "benches/compare", 0)]
+    [("ruff", "tests/new.py", 1), ("ruff", "benches/new", 1), ("ruff", "benches/validation", 0)]
     + [("mypy", "benches/new", 1), ("mypy", "tests/new.py", 0)],
 )
 def test_new_python_files_are_checked(tmp_path, tool, path, status):

@@ -1,0 +1,46 @@
+"""Who is measured, in which order, and under which conditions."""
+
+import argparse
+import os
+import time
+from dataclasses import replace
+from pathlib import Path
+
+from .brokers import CPUS, NEVER, Brokers, Setup
+from .clients import KAFKA, ROOT, Programs, output
+
+RELEASE = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "release"
+
+
+def turns(names: list[str], rounds: int) -> list[str]:
+    """Each round reverses the order."""
+    return [name for number in range(rounds) for name in names[:: -1 if number % 2 else 1]]
+
+
+class Contestants:
+    def __init__(self, options: argparse.Namespace) -> None:
+        self.options = options
+        self.programs = Programs((options.binary or RELEASE / "hanzo-stream").resolve(), (options.light or RELEASE / "light").resolve())
+        self.binaries = {"hanzo": self.programs.hanzo, "never": self.programs.hanzo, "kafka": None}
+        if options.baseline:
+            self.binaries["baseline"] = options.baseline.resolve()
+        default = [name for name in self.binaries if name != "never" or options.coordinators]
+        self.names: list[str] = options.contestants.split(",") if options.contestants else default
+        if unknown := set(self.names) - set(self.binaries):
+            raise SystemExit(f"compare: no contestant {', '.join(unknown)}: choose from hanzo, never, kafka and, with --baseline, baseline")
+
+    def brokers(self, name: str, setup: Setup) -> Brokers:
+        settings = (*setup.settings, *(NEVER if name == "never" else ()), *(() if name == "baseline" else self.options.set))
+        return Brokers(self.programs, self.binaries[name], replace(setup, settings=settings))
+
+    def conditions(self, names: list[str], *clients: str) -> str:
+        options = self.options
+        commit = options.commit or ("unknown" if options.binary else output("git", "-C", ROOT, "describe", "--always", "--dirty").strip())
+        parts = [time.strftime("%Y-%m-%d"), f"{len(CPUS)} cores", f"commit {commit}", *options.set]
+        if "kafka" in names:
+            parts.append(f"Apache Kafka {next((KAFKA / 'lib').glob('kafka-clients-*.jar')).stem.removeprefix('kafka-clients-')}")
+        if "baseline" in names:
+            path = options.baseline.absolute()
+            parts.append(f"baseline `{(path.parent if path.name == 'hanzo-stream' else path).name.removeprefix('released-')}`")
+        runs = "one run" if options.rounds == 1 else f"medians of {options.rounds} runs"
+        return ", ".join([*parts, *clients, f"{runs} of {options.seconds:g} s", *(["reduced sizes"] if options.quick else [])])
