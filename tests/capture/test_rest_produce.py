@@ -94,6 +94,46 @@ def test_json_is_stored_as_its_text(site, topic_name):
     assert site.metric("hanzo_rest_records_total", result="committed") == before + 3
 
 
+def test_escapes_in_json_keys_are_normalized(plain, topic_name):
+    topic = plain.topic(topic_name())
+    keys = {
+        r'"caf\u00e9"': '"café"',
+        '"café"': '"café"',
+        r'{"\u007a":1.10,"a":["\/\u000a\u0022\\","\ud83d","\ud83d\ude00"]}': r'{"z":1.10,"a":["/\n\"\\","\ud83d","😀"]}',
+    }
+    records = ",".join(f'{{"key":{key},"value":{key}}}' for key in keys)
+    assert plain.rest().ask("POST", f"/topics/{topic}", f'{{"records":[{records}]}}'.encode())[0] == 200
+    assert list(plain.stored(topic).values()) == [(stored.encode(), sent.encode()) for sent, stored in keys.items()]
+
+
+def test_schema_fields_may_be_null(plain, topic_name):
+    body = ONE | dict.fromkeys(("key_schema", "key_schema_id", "value_schema", "value_schema_id"))
+    assert plain.rest().ask("POST", f"/topics/{plain.topic(topic_name())}", body)[0] == 200
+
+
+def test_a_json_key_passes_the_key_check(site, topic_name):
+    topic = site.topic(topic_name(), config={"hanzo.validation": "reject", "hanzo.validation.key": "team_id"})
+    site.deployment.rest().register(f"{topic}-value", {"type": "object"})
+    results = site.produce(topic, [{"key": key, "value": {"team_id": 'té"'}} for key in ('té"', "other", ['té"'])])
+    assert [result["error_code"] for result in results] == [None, 1, 1]
+
+
+def test_a_key_makes_an_uncommitted_request_503(tmp_path):
+    site = Site(OneNode(tmp_path, {"hanzo.rest.fail.uncommitted": "true"}))
+    try:
+        site.deployment.start()
+        topic = site.topic("logs", 2)
+        first, second, missing = ({"value": encoded(os.urandom(50_000)), "partition": partition} for partition in range(3))
+        site.deployment.command("configs", "alter", "--client", "rest", "--set", "producer_byte_rate=1")
+        site.deployment.sync()
+        assert [site.produce(topic, [record])[0]["error_code"] for record in (missing, first)] == [1, None]
+        refusal = site.rest().refused("POST", f"/topics/{topic}", {"records": [missing, first]})
+        assert refusal == (503, 503, "no record was acknowledged: the produce quota is exceeded")
+        assert [result["error_code"] for result in site.produce(topic, [first, second])] == [2, None]
+    finally:
+        site.deployment.kill()
+
+
 def test_binary_keys_select_the_partition_of_kafka_clients(site, topic_name):
     topic, keys, expected = site.topic(topic_name(), 5), [bytes([255, number]) for number in range(40)], {}
     producer = Producer({**site.deployment.client(), "partitioner": "murmur2"})
@@ -156,6 +196,7 @@ REFUSED = {
     "empty": ({"records": []}, {}, 422, "records is empty"),
     "too many": ({"records": [{}] * 10_001}, {}, 422, "more than 10000 records"),
     "headers": ({"records": [{"value": 1, "headers": []}]}, {}, 422, "unknown field `headers`"),
+    "schema": (ONE | {"value_schema_id": 1}, {}, 422, "must be null"),
     "partition": ({"records": [{"partition": "0"}]}, {}, 422, "invalid type"),
     "base64": ({"records": [{"value": "AA=="}, {"key": "?"}]}, {"Content-Type": BINARY}, 422, "records[1].key is not a string in base64"),
     "too large": ({"records": [{"value": "x" * (4 << 20)}]}, {}, 413, "more than 4194304 bytes"),
@@ -173,7 +214,7 @@ def test_a_malformed_request_writes_nothing(plain, topic_name):
     assert plain.rest().refused("GET", f"/topics/{topic}")[:2] == (405, 405)
     assert plain.rest().refused("POST", f"/v3/topics/{topic}", ONE)[:2] == (404, 404)
     assert plain.produce(topic, ONE["records"])[0]["offset"] == 0
-    assert plain.metric("hanzo_rest_requests_total", status=422) == 6
+    assert plain.metric("hanzo_rest_requests_total", status=422) == 7
     plain.deployment.wait_for_coordinator("rest")
     assert plain.produce("__consumer_offsets", ONE["records"])[0]["error_code"] == 1
 

@@ -2,7 +2,7 @@
 //!
 //! - The caller is authenticated and authorized before its body is read.
 //! - Records are written by a Kafka client in the caller's name, so ACLs, quotas and validation apply as to any producer.
-//! - A response other than 200 means that no record was sent. A 200 has the outcome of each record.
+//! - A 200 has the outcome of each record. Any other response means that none was sent, except the 503 of `hanzo.rest.fail.uncommitted`.
 
 mod request;
 mod response;
@@ -54,6 +54,9 @@ pub trait RestBackend: Send + Sync + 'static {
         arrival: Arrival,
         topic: &str,
     ) -> impl Future<Output = Result<(Self::Session, Uuid), Refusal>> + Send;
+
+    /// `hanzo.rest.fail.uncommitted`
+    fn fails_uncommitted(&self) -> bool;
 
     /// The caller's principal.
     fn principal(&self, session: &Self::Session) -> String;
@@ -179,7 +182,11 @@ impl<B: RestBackend> Service<B> {
         let records = self.decode(format, body, &mut charge).await?;
         let (writer, charge) = (self.writer(&session, peer.address.ip(), topic_id), Arc::new(charge));
         let written = writer.write(topic, records, &charge, Instant::now() + Rest::COMMIT_WAIT_MAX).await;
-        written.map_err(|error| Refusal::of_write(topic, &error))
+        let outcomes = written.map_err(|error| Refusal::of_write(topic, &error))?;
+        match Refusal::of_uncommitted(&outcomes) {
+            Some(refusal) if self.backend.fails_uncommitted() => Err(refusal),
+            _ => Ok(outcomes),
+        }
     }
 
     async fn decode(&self, format: Format, body: Vec<u8>, charge: &mut Charge) -> Result<Vec<ProducerRecord>, Refusal> {

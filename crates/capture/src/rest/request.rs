@@ -41,6 +41,11 @@ pub(super) enum Format {
 struct Body<'a> {
     #[serde(borrow, deserialize_with = "bounded")]
     records: Vec<Object<Record<'a>>>,
+    // Generated clients send these as null.
+    key_schema: Option<IgnoredAny>,
+    key_schema_id: Option<IgnoredAny>,
+    value_schema: Option<IgnoredAny>,
+    value_schema_id: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -69,14 +74,20 @@ impl Format {
 
     /// The records of a body. One malformed record refuses them all.
     pub(super) fn decode(self, body: &[u8]) -> Result<Vec<ProducerRecord>, Refusal> {
-        let Object(Body { records }) = serde_json::from_slice(body).map_err(|error| {
-            let message: String = error.to_string().chars().take(MESSAGE_CHARACTERS_MAX).collect();
-            match error.classify() {
-                // The parser stops at the first wrong type, before it sees a syntax error.
-                Category::Data if serde_json::from_slice::<IgnoredAny>(body).is_ok() => Refusal::new(422, message),
-                _ => Refusal::new(400, format!("the body is not JSON: {message}")),
-            }
-        })?;
+        let Object(Body { records, key_schema, key_schema_id, value_schema, value_schema_id }) =
+            serde_json::from_slice(body).map_err(|error| {
+                let message: String = error.to_string().chars().take(MESSAGE_CHARACTERS_MAX).collect();
+                match error.classify() {
+                    // The parser stops at the first wrong type, before it sees a syntax error.
+                    Category::Data if serde_json::from_slice::<IgnoredAny>(body).is_ok() => Refusal::new(422, message),
+                    _ => Refusal::new(400, format!("the body is not JSON: {message}")),
+                }
+            })?;
+        if key_schema.or(key_schema_id).or(value_schema).or(value_schema_id).is_some() {
+            let message =
+                "key_schema, value_schema and their ids must be null; serialize the records and use the binary form";
+            return Err(Refusal::new(422, message));
+        }
         if records.is_empty() {
             return Err(Refusal::new(422, "records is empty"));
         }
@@ -91,6 +102,7 @@ impl Format {
                 raw.map(|raw| self.bytes(raw.get()).ok_or_else(not_base64)).transpose()
             };
             let (key, value) = (field("key", key)?, field("value", value)?);
+            let key = if self == Format::Json { key.map(normalize_escapes) } else { key };
             decoded.push(ProducerRecord { partition, key, value, ..ProducerRecord::default() });
         }
         Ok(decoded)
@@ -134,6 +146,27 @@ fn compact(json: &str) -> Vec<u8> {
         in_string || !byte.is_ascii_whitespace()
     });
     bytes
+}
+
+/// Leaves only the escapes that JSON requires, so that a key's partition does not depend on the client's encoder.
+fn normalize_escapes(json: Bytes) -> Bytes {
+    if !json.contains(&b'\\') {
+        return json;
+    }
+    let (mut output, mut rest) = (Vec::with_capacity(json.len()), &json[..]);
+    while let Some(start) = memchr::memchr(b'"', rest) {
+        let mut values = serde_json::Deserializer::from_slice(&rest[start..]).into_iter::<&RawValue>();
+        let Some(Ok(string)) = values.next() else { break };
+        output.extend_from_slice(&rest[..start]);
+        match serde_json::from_str::<String>(string.get()) {
+            Ok(text) => serde_json::to_writer(&mut output, &text).expect("a string can be written to memory"),
+            // UTF-8 cannot express a lone surrogate.
+            Err(_) => output.extend_from_slice(string.get().as_bytes()),
+        }
+        rest = &rest[start + string.get().len()..];
+    }
+    output.extend_from_slice(rest);
+    output.into()
 }
 
 fn bounded<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {

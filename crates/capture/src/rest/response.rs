@@ -14,7 +14,7 @@ const CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/vnd.kafk
 const NOT_RETRIABLE: u8 = 1;
 const RETRIABLE: u8 = 2;
 
-/// Why no record of a request was sent.
+/// Why a request fails as a whole.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refusal {
     /// An HTTP status, or one followed by two more digits.
@@ -65,6 +65,12 @@ impl Refusal {
             ErrorCode::TopicAuthorizationFailed => Refusal::forbidden(error.to_string()),
             _ => Refusal::new(503, error.to_string()),
         }
+    }
+
+    /// 503 if no record was committed, and a retry may commit one.
+    pub(super) fn of_uncommitted(outcomes: &[Outcome]) -> Option<Refusal> {
+        let error = outcomes.iter().filter_map(|outcome| outcome.as_ref().err()).find(|error| !is_permanent(error))?;
+        outcomes.iter().all(Result::is_err).then(|| Refusal::new(503, format!("no record was acknowledged: {error}")))
     }
 
     pub(super) fn response(&self) -> Response<Bytes> {

@@ -83,7 +83,7 @@ impl KeyCheck<'_> {
     pub(super) fn check(self, payload: &[u8], root: &JsonNode<'_>) -> Result<(), Violation> {
         let wanted = self.field.text(payload, root);
         let is_valid = match &wanted {
-            Some(text) => self.key == Some(text.as_bytes()),
+            Some(text) => self.key.is_some_and(|key| key == text.as_bytes() || is_json_string_of(key, text)),
             // An optional field may be missing. A misspelled one must not switch the check off.
             None => self.field.is_omitted(root) && self.field.is_declared(self.outline),
         };
@@ -98,6 +98,11 @@ impl KeyCheck<'_> {
         let message = format!("the record's key is {key} and this field is {wanted}; they have to be equal");
         Err(Violation::new(self.field.path.clone(), "", message))
     }
+}
+
+/// JSON serializers and REST produce write a key with its quotes.
+fn is_json_string_of(key: &[u8], text: &str) -> bool {
+    matches!(key, [b'"', .., b'"']) && serde_json::from_slice::<String>(key).is_ok_and(|key| key == text)
 }
 
 fn find<'a>(root: &JsonNode<'a>, way: &[String]) -> Option<JsonNode<'a>> {

@@ -68,6 +68,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.metrics.max.series",
     "hanzo.metrics.partition.labels",
     "hanzo.registry.listener",
+    "hanzo.rest.fail.uncommitted",
     "hanzo.rest.listener",
     "hanzo.set.aside.max.bytes",
     "hanzo.start.wait.ms",

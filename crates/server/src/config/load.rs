@@ -290,6 +290,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         registry_listener,
         capture,
         rest_listener,
+        rest_fails_uncommitted: reader.bool("hanzo.rest.fail.uncommitted")?,
         log_dirs: log_dirs(reader)?,
         topics: topic_settings(reader)?,
         offsets: offsets_settings(reader)?,

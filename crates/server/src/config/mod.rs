@@ -301,6 +301,8 @@ pub struct ServerConfig {
     pub capture: Option<CaptureSettings>,
     /// `hanzo.rest.listener`; none for off.
     pub rest_listener: Option<Endpoint>,
+    /// `hanzo.rest.fail.uncommitted`
+    pub rest_fails_uncommitted: bool,
     /// `hanzo.flush.policy`
     pub flush_policy: FlushPolicy,
     /// `hanzo.memory.bytes`

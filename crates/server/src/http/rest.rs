@@ -70,6 +70,10 @@ impl RestBackend for Backend {
         Ok((session, id.ok_or_else(|| Refusal::unknown_topic(topic))?))
     }
 
+    fn fails_uncommitted(&self) -> bool {
+        self.broker.config.rest_fails_uncommitted
+    }
+
     fn principal(&self, session: &Session) -> String {
         session.principal.to_string()
     }

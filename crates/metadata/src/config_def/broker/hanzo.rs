@@ -171,6 +171,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
             "In the container image the default is port 8081 on the host of `hanzo.http.listener`. If the port is in use, \
              the server does not start when this key is set, and warns when it is not (docs/registry.md).",
         ),
+    boolean("hanzo.rest.fail.uncommitted", "false")
+        .honoured()
+        .doc("Whether REST produce responds with 503 instead of 200 if no record was committed and a retry may help.")
+        .note("For clients that read only the status, such as Fluent Bit."),
     string("hanzo.rest.listener", "")
         .honoured()
         .doc("The address for produce over HTTP, with https:// before it for TLS; empty turns it off.")
