@@ -7,6 +7,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from lib.broker import wait_for
+from lib.capture import request
 from lib.rest import Rest
 
 CLOSED = {"type": "object", "properties": {"a": {"type": "string"}}, "additionalProperties": False}
@@ -39,6 +40,18 @@ def test_errors_have_the_numbers_that_clients_know(rest):
     ]:
         found = rest.refused(method, path, body)
         assert found[:2] == (status, code) and part in found[2], (method, path, found)
+
+
+def test_accept_selects_the_media_type(rest):
+    v1, unversioned, generic = "application/vnd.schemaregistry.v1+json", "application/vnd.schemaregistry+json", "application/json"
+    cases = {
+        generic: generic, unversioned: unversioned, "*/*": v1, "text/html": v1, f"{generic}, {v1}": v1, f"{generic}, */*": generic,
+        f"{v1}; q=0.5, Application/JSON; charset=utf-8": generic, f"{v1};q=0, application/*": unversioned,
+    }  # fmt: skip
+    for accept, expected in cases.items():
+        for path in ("/subjects", "/subjects/missing/versions"):
+            response = request(rest.url, path, None, rest.headers | {"Accept": accept}, "GET", rest.tls)
+            assert response.headers.get_all("Content-Type") == [expected], (accept, path)
 
 
 def test_java_and_its_habits(rest, deployment):

@@ -1,6 +1,6 @@
 //! Answers in the form that clients of the registry read.
 
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 use stream_schema::registry::RegistryError;
@@ -8,15 +8,13 @@ use stream_schema::registry::RegistryError;
 use super::RegistryRefusal;
 use crate::guard::challenge;
 
-const TYPE: HeaderValue = HeaderValue::from_static("application/vnd.schemaregistry.v1+json");
-
 pub(super) fn value(answer: &Value) -> Response {
     text(&answer.to_string())
 }
 
 /// A text that is JSON or a schema already.
 pub(super) fn text(body: &str) -> Response {
-    ([(header::CONTENT_TYPE, TYPE)], body.to_owned()).into_response()
+    body.to_owned().into_response()
 }
 
 pub(super) fn fail(error: &RegistryError) -> Response {

@@ -1,10 +1,11 @@
 //! The REST API of Confluent's schema registry.
 //!
-//! - Every answer is JSON, whatever `Accept` says: Java's clients ask for pages first. Errors are `{"error_code", "message"}`.
+//! - Every response is JSON; `Accept` only selects its media type. Errors are `{"error_code", "message"}`.
 //! - A body may have any type but those that a page of somebody else can have a browser send.
 //! - The caller is authenticated before its body is read. Only constants and the cluster id, which probes use, need no login.
 
 mod answer;
+mod media_type;
 pub(crate) mod query;
 mod routes;
 
@@ -16,7 +17,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{ConnectInfo, Request, State};
-use axum::http::{HeaderMap, Method, header};
+use axum::http::{HeaderMap, HeaderValue, Method, header};
 use axum::response::Response;
 use stream_schema::registry::{RegistryError, Request as Question};
 use tokio::sync::Semaphore;
@@ -98,6 +99,14 @@ pub(crate) fn router(registry: Arc<dyn SchemaRegistry>) -> Router {
 }
 
 async fn handle(State(site): State<Site>, ConnectInfo(peer): ConnectInfo<Peer>, request: Request) -> Response {
+    let content_type = media_type::negotiate(request.headers());
+    let mut response = respond(site, peer, request).await;
+    response.headers_mut().insert(header::CONTENT_TYPE, content_type);
+    response.headers_mut().append(header::VARY, HeaderValue::from_static("Accept"));
+    response
+}
+
+async fn respond(site: Site, peer: Peer, request: Request) -> Response {
     peer.ticket.asks_for(Resource::Schemas);
     let (parts, body) = request.into_parts();
     if let Err(error) = check_sender(&parts.method, &parts.headers) {
