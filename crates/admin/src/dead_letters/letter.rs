@@ -1,9 +1,11 @@
 //! A dead letter, as brokers write it (docs/validation.md): the invalid record, with its origin in headers.
+//! Consumers write their own without those headers, with the source topic as the key.
 
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
 use stream_client::{FetchedBatch, ProducerRecord};
 use stream_codec::batch::{RecordHeader, RecordView};
+use stream_types::limits::TOPIC_NAME_CHARS_MAX;
 
 use super::reason::kind;
 use crate::record::put;
@@ -12,6 +14,10 @@ use crate::record::put;
 const PREFIX: &str = "dead_letter.";
 /// How often the record was replayed. The broker copies it into the next dead letter, like every header of a record.
 const REPLAYS: &str = "dead_letter.replays";
+/// Capture's client id, and how its errors for an undecodable body begin. No header marks those.
+const CAPTURE_CLIENT_ID: &str = "insights-capture";
+const UNDECODABLE_ERRORS: [&str; 2] = ["the body is ", "the Content-Encoding "];
+const CONSUMER_ERROR: &str = "written by a consumer";
 
 /// A dead letter.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -31,6 +37,10 @@ pub struct Letter {
     pub user: String,
     pub client_id: String,
     pub replays: u32,
+    /// Whether the value is only the start of the record's.
+    pub is_truncated: bool,
+    /// Whether a consumer wrote it. The record's key is unknown then, and so is the form of the value.
+    pub is_from_consumer: bool,
     /// Set for idempotent producers.
     pub producer_id: Option<i64>,
     pub producer_epoch: Option<i16>,
@@ -76,10 +86,35 @@ impl Letter {
                 b"producer_epoch" => letter.producer_epoch = text().parse().ok(),
                 b"sequence" => letter.sequence = text().parse().ok(),
                 b"replays" => letter.replays = text().parse().unwrap_or(0),
+                b"original_bytes" => letter.is_truncated = true,
                 _ => {}
             }
         }
-        is_letter.then_some(letter)
+        if is_letter { Some(letter) } else { letter.of_consumer(&fetched.topic, &record.key?) }
+    }
+
+    /// `None` if the key does not name a source topic.
+    fn of_consumer(mut self, dead_letter_topic: &str, key: &[u8]) -> Option<Letter> {
+        let source = str::from_utf8(key).ok()?.trim_matches('"');
+        let is_name = (1..=TOPIC_NAME_CHARS_MAX).contains(&source.len())
+            && source.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+        // In the dead-letter topic of a single source, consumers usually keep the record's own key.
+        if !is_name || dead_letter_topic.strip_suffix(".dlq").is_some_and(|only| only != source) {
+            return None;
+        }
+        if self.error.is_empty() {
+            let error =
+                self.headers.iter().rfind(|header| header.key == "error").and_then(|header| header.value.as_deref());
+            self.error = error.map_or(CONSUMER_ERROR.into(), String::from_utf8_lossy).into_owned();
+        }
+        Some(Letter { topic: source.to_owned(), is_from_consumer: true, ..self })
+    }
+
+    /// Whether the value is a truncated event or an undecodable request body, instead of a record.
+    pub(super) fn is_damaged(&self) -> bool {
+        let is_body =
+            self.client_id == CAPTURE_CLIENT_ID && UNDECODABLE_ERRORS.iter().any(|start| self.error.starts_with(start));
+        self.is_truncated || is_body
     }
 
     /// The validation error, without this record's values.
@@ -207,7 +242,11 @@ mod tests {
     }
 
     #[test]
-    fn other_records_are_no_letters() {
-        assert_eq!(read(&[header("trace", "7"), header("dead_letter.replays", "1")]), None);
+    fn without_headers_the_key_names_the_source() {
+        let letter = read(&[header("trace", "7"), header("dead_letter.replays", "1")]).expect("a dead letter");
+        assert_eq!((letter.topic.as_str(), letter.is_from_consumer), ("usage", true));
+        for (topic, key) in [("dead_letter", ""), ("dead_letter", "no topic"), ("usage.dlq", "team_1")] {
+            assert_eq!(Letter::default().of_consumer(topic, key.as_bytes()), None, "{key}");
+        }
     }
 }

@@ -29,6 +29,10 @@ pub struct Plan {
     duplicates: u64,
     /// Left out, because they name an internal topic.
     internal: u64,
+    /// Left out as truncated events or undecodable bodies.
+    damaged: u64,
+    /// Left out, because consumers wrote them.
+    from_consumers: u64,
 }
 
 /// Which letters are due.
@@ -48,7 +52,10 @@ pub struct Due {
 impl Due {
     /// Whether a letter is sent.
     pub(super) fn has(&self, letter: &Letter) -> bool {
-        !holds_cluster_state(&letter.topic) && !self.choice.is_exhausted(letter) && !self.was_sent(letter)
+        !holds_cluster_state(&letter.topic)
+            && !letter.is_from_consumer
+            && !self.choice.needs_force(letter)
+            && !self.was_sent(letter)
     }
 
     fn was_sent(&self, letter: &Letter) -> bool {
@@ -86,12 +93,17 @@ impl Plan {
             self.internal += 1;
             return;
         }
+        if letter.is_from_consumer {
+            self.from_consumers += 1;
+            return;
+        }
         if due.was_sent(letter) {
             self.sent_before += 1;
             return;
         }
-        if due.choice.is_exhausted(letter) {
-            self.worn += 1;
+        if due.choice.needs_force(letter) {
+            let skipped = if letter.is_damaged() { &mut self.damaged } else { &mut self.worn };
+            *skipped += 1;
             return;
         }
         self.returned += u64::from(letter.replays > 0);
@@ -114,6 +126,14 @@ impl Plan {
             let worn = letters(self.worn);
             let flag = flag("; --force sends them again");
             notes += &format!("{worn} skipped: already replayed {REPLAYS_MAX} times{flag}\n");
+        }
+        if self.damaged > 0 {
+            let flag = flag("; --force sends them as they are");
+            notes += &format!("{} skipped: truncated or undecodable{flag}\n", letters(self.damaged));
+        }
+        if self.from_consumers > 0 {
+            let count = letters(self.from_consumers);
+            notes += &format!("{count} skipped: written by consumers, without the header dead_letter.topic\n");
         }
         if self.duplicates > 0 {
             notes += &format!("{} skipped: duplicates\n", letters(self.duplicates));
@@ -138,6 +158,8 @@ impl Plan {
             "sent_before": self.sent_before,
             "duplicates": self.duplicates,
             "internal": self.internal,
+            "damaged": self.damaged,
+            "from_consumers": self.from_consumers,
             "targets": self.topics,
         })
     }
@@ -206,7 +228,10 @@ impl Watch {
             let range = Range::between(starts, end(client, &letters).await?);
             let mut reader = Reader::new(client, &selection, &range, indicatif::ProgressBar::hidden()).await?;
             while let Some(letters) = reader.next().await? {
-                letters.iter().filter(|letter| letter.replays > 0).for_each(|letter| again.add(letter));
+                letters
+                    .iter()
+                    .filter(|letter| letter.replays > 0 && !letter.is_from_consumer)
+                    .for_each(|letter| again.add(letter));
             }
         }
         Ok(again)

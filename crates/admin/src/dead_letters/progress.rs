@@ -37,7 +37,7 @@ pub(super) struct Filter {
     /// Only letters that were written since then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) since: Option<i64>,
-    /// Also those that reached [`REPLAYS_MAX`].
+    /// Also those that reached [`REPLAYS_MAX`], and damaged ones.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) forced: bool,
 }
@@ -63,12 +63,12 @@ impl Filter {
         (self.topics.is_empty() || self.topics.contains(&letter.topic))
             && self.reason.as_deref().is_none_or(|reason| letter.has_reason(reason))
             && self.since.is_none_or(|since| letter.timestamp >= since)
-            && !self.is_exhausted(letter)
+            && !self.needs_force(letter)
     }
 
-    /// Whether a record was replayed too often for this filter.
-    pub(super) fn is_exhausted(&self, letter: &Letter) -> bool {
-        !self.forced && letter.replays >= REPLAYS_MAX
+    /// Whether this filter skips a dead letter that a forced one would send.
+    pub(super) fn needs_force(&self, letter: &Letter) -> bool {
+        !self.forced && (letter.replays >= REPLAYS_MAX || letter.is_damaged())
     }
 
     /// Whether it has every letter that the other one has.

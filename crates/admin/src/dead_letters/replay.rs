@@ -27,7 +27,7 @@ pub struct ReplayOptions {
     pub group: String,
     /// Also dead letters that were replayed before.
     pub again: bool,
-    /// Also records that were replayed three times.
+    /// Also records that were replayed three times, truncated events and undecodable bodies.
     pub force: bool,
 }
 

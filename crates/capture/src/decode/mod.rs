@@ -111,7 +111,7 @@ pub enum DecodeError {
     /// 400
     #[error("{reason}")]
     Malformed {
-        /// What is wrong.
+        /// Begins with "the body is" or "the Content-Encoding", by which a replay recognizes its dead letter.
         reason: String,
         /// If the token could be read, its team and the body as far as it was decoded.
         known: Option<(Arc<Team>, Bytes)>,

@@ -43,7 +43,8 @@ pub(crate) async fn run(arguments: ListArguments) -> Result<(), CliError> {
     if skipped_records > 0 {
         let topic = selection.topic();
         eprintln!(
-            "note: {skipped_records} records of topic '{topic}' are skipped: they have no header dead_letter.topic"
+            "note: {skipped_records} records of topic '{topic}' are skipped: they have no header dead_letter.topic, \
+             and their key is no source topic"
         );
     }
     if arguments.connection.is_json() {

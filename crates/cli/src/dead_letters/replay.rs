@@ -35,7 +35,7 @@ pub struct ReplayArguments {
     /// Also replay dead letters that were replayed before
     #[arg(long)]
     again: bool,
-    /// Also replay records that were already replayed three times
+    /// Also replay truncated events, undecodable bodies, and records that were already replayed three times
     #[arg(long)]
     force: bool,
     /// Only show what would be sent
