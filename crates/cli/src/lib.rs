@@ -19,6 +19,7 @@ mod error;
 mod groups;
 mod kafka_tools;
 mod man;
+mod offsets_csv;
 mod open_transactions;
 mod output;
 mod perf;

@@ -41,6 +41,9 @@ const READ_BYTES: usize = 64 * 1024;
 /// Pieces of standard input that wait for the producer.
 const PIECES_MAX: usize = 16;
 
+/// March 1973 in milliseconds, and the year 5138 in seconds.
+const LIKELY_SECONDS_MAX: i64 = 100_000_000_000;
+
 /// How long the quorum may take to show whether it has a leader.
 const QUORUM_MAX: Duration = Duration::from_secs(3);
 
@@ -131,6 +134,21 @@ fn batch_size(text: &str) -> Result<usize, String> {
     text.parse().ok().filter(|size| (1..=1 << 30).contains(size)).ok_or_else(|| "write 1 to 1073741824".to_owned())
 }
 
+/// How much of standard input the producer has taken.
+#[derive(Debug, Default)]
+struct InputPosition {
+    records: u64,
+    /// For each skipped empty line, the number of records before it.
+    skipped: Vec<u64>,
+}
+
+impl InputPosition {
+    /// Records and lines both count from 1.
+    fn line_of(&self, record: u64) -> u64 {
+        record + self.skipped.partition_point(|before| *before < record) as u64
+    }
+}
+
 /// What has been stored so far.
 #[derive(Clone, Debug, Default)]
 struct Stored {
@@ -160,14 +178,15 @@ impl Stored {
         }
     }
 
-    /// What became of standard input, of which `lines` were taken, if a part of it was refused.
-    fn refusal(&self, lines: u64, has_more: bool) -> Option<String> {
-        let others = match self.refused? {
+    /// What became of standard input, if a part of it was refused.
+    fn refusal(&self, input: &InputPosition, has_more: bool) -> Option<String> {
+        let ((first, last), lines) = (self.refused?, input.line_of(input.records));
+        let others = match (input.line_of(first), input.line_of(last)) {
             (first, last) if first == last => format!("the other one is line {first}"),
             (first, last) => format!("the others are in lines {first} to {last}"),
         };
         let more = if has_more { format!("; nothing after line {lines} was sent") } else { String::new() };
-        Some(format!("{} of {lines} records were stored; {others}{more}", self.records))
+        Some(format!("{} of {} records were stored; {others}{more}", self.records, input.records))
     }
 
     fn as_json(&self, topic: &str) -> Value {
@@ -209,8 +228,8 @@ pub(crate) async fn run(arguments: ProduceArguments) -> Result<(), CliError> {
     };
     let options = arguments.tuning.options();
     let mut producer = start(&client, options, on_delivery, &tried).await?;
-    let mut lines = 0;
-    let sent = send_lines(&arguments, &mut producer, &mut lines).await;
+    let mut input = InputPosition::default();
+    let sent = send_lines(&arguments, &mut producer, &mut input).await;
     let flushed = producer.flush().await.tried(tried);
     bar.finish_and_clear();
     let stored = stored.lock().clone();
@@ -219,7 +238,7 @@ pub(crate) async fn run(arguments: ProduceArguments) -> Result<(), CliError> {
     } else if std::io::stderr().is_terminal() {
         eprintln!("{} records, {} bytes to {topic}", stored.records, stored.bytes);
     }
-    if let Some(refusal) = stored.refusal(lines, sent.is_err()) {
+    if let Some(refusal) = stored.refusal(&input, sent.is_err()) {
         eprintln!("hanzo-stream: {refusal}");
     }
     match (sent, flushed) {
@@ -262,7 +281,11 @@ async fn has_no_controller(client: &Client) -> bool {
 }
 
 /// Sends standard input, and counts the lines that the producer took.
-async fn send_lines(arguments: &ProduceArguments, producer: &mut Producer, count: &mut u64) -> Result<(), CliError> {
+async fn send_lines(
+    arguments: &ProduceArguments,
+    producer: &mut Producer,
+    input: &mut InputPosition,
+) -> Result<(), CliError> {
     let headers: Vec<RecordHeader> = arguments
         .header
         .iter()
@@ -274,7 +297,12 @@ async fn send_lines(arguments: &ProduceArguments, producer: &mut Producer, count
     let mut pieces = read_standard_input();
     let mut lines = Lines::default();
     let start = Instant::now();
-    let mut ended = false;
+    // In plain text, an empty line is a record with an empty value.
+    let is_empty = |line: &[u8]| match arguments.format {
+        RecordFormat::Json => line.trim_ascii().is_empty(),
+        _ => line.is_empty() && arguments.key_separator.is_some(),
+    };
+    let (mut ended, mut has_warned) = (false, false);
     while !ended {
         match pieces.recv().await {
             Some(Ok(piece)) => lines.push(&piece),
@@ -285,16 +313,29 @@ async fn send_lines(arguments: &ProduceArguments, producer: &mut Producer, count
             }
         }
         while let Some(line) = lines.next() {
+            if is_empty(&line) {
+                input.skipped.push(input.records);
+                continue;
+            }
+            let number = input.line_of(input.records + 1);
             let mut record = record_of(&line, arguments).map_err(|problem| {
-                CliError::usage(format!("stopped before line {} of standard input: {problem}", *count + 1))
+                CliError::usage(format!("stopped before line {number} of standard input: {problem}"))
             })?;
+            if let Some(time) = record.timestamp.filter(|time| !has_warned && (1..LIKELY_SECONDS_MAX).contains(time)) {
+                has_warned = true;
+                eprintln!(
+                    "hanzo-stream: warning: line {number}: timestamp {time} is {}, so retention may delete the record \
+                     at once; timestamps are in milliseconds, not seconds",
+                    crate::time::format_second(time)
+                );
+            }
             record.partition = arguments.partition;
             record.headers.extend_from_slice(&headers);
             let tried = || format!("producing to topic '{}'", arguments.topic);
             producer.send(&arguments.topic, record).await.tried(tried)?;
-            *count += 1;
+            input.records += 1;
             if let Some(rate) = arguments.rate {
-                sleep_until(start + Duration::from_secs_f64(*count as f64 / f64::from(rate))).await;
+                sleep_until(start + Duration::from_secs_f64(input.records as f64 / f64::from(rate))).await;
             }
         }
     }

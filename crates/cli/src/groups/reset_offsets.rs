@@ -13,6 +13,7 @@ use stream_client::{Client, CommittedOffset, wall_millis};
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
+use crate::offsets_csv;
 use crate::output::{Rows, cell, escaped, print, print_json};
 use crate::text_file;
 use crate::time::{parse_duration, parse_moment};
@@ -179,15 +180,16 @@ fn parse_topic(text: &str) -> Result<(String, Option<Vec<i32>>), String> {
 fn offsets_of_file(path: &Path) -> Result<BTreeMap<(String, i32), i64>, CliError> {
     let text =
         text_file::read(path).map_err(|error| CliError::usage(format!("reading {}: {error}", path.display())))?;
-    parse_offsets(&text)
-        .map_err(|line| CliError::usage(format!("{}: line {line} is not TOPIC,PARTITION,OFFSET", path.display())))
+    parse_offsets(&text).map_err(|line| {
+        CliError::usage(format!("{}: {}", path.display(), offsets_csv::explain(&text, line, "TOPIC,PARTITION,OFFSET")))
+    })
 }
 
 /// The number of a line that is none, otherwise.
 fn parse_offsets(text: &str) -> Result<BTreeMap<(String, i32), i64>, usize> {
     let mut offsets = BTreeMap::new();
     for (number, line) in text.lines().enumerate() {
-        let fields: Vec<&str> = line.split(',').map(|field| field.trim().trim_matches('"')).collect();
+        let fields = offsets_csv::fields(line);
         match fields.as_slice() {
             [""] => {}
             [topic, partition, offset] => {

@@ -51,7 +51,7 @@ fn offsets(json: &Value) -> Result<Vec<(String, i32, i64)>, String> {
     let mut offsets: Vec<(String, i32, i64)> = Vec::new();
     for entry in json_file::list(json, "partitions")? {
         let (topic, partition) = json_file::topic_and_partition(entry)?;
-        let offset = entry.get("offset").and_then(Value::as_i64).ok_or("an entry has no offset")?;
+        let offset = json_file::integer("offset", json_file::member(entry, "offset")?)?;
         if offsets.iter().any(|(known, number, _)| *known == topic && *number == partition) {
             return Err(format!("Offset json file contains duplicate topic partitions: {topic}-{partition}"));
         }

@@ -22,12 +22,20 @@ pub(super) fn list<'a>(json: &'a Value, key: &str) -> Result<&'a [Value], String
 
 /// A topic and the number of a partition.
 pub(super) fn topic_and_partition(entry: &Value) -> Result<(String, i32), String> {
-    let topic = entry.get("topic").and_then(Value::as_str).ok_or("an entry has no topic")?;
-    let partition = entry.get("partition").and_then(number).ok_or("an entry has no partition")?;
-    Ok((topic.to_owned(), partition))
+    let topic = member(entry, "topic")?;
+    let topic = topic.as_str().ok_or_else(|| format!("topic {topic} is not a string"))?;
+    Ok((topic.to_owned(), integer("partition", member(entry, "partition")?)?))
 }
 
-/// A number of 32 bits.
-pub(super) fn number(value: &Value) -> Option<i32> {
-    value.as_i64().and_then(|number| i32::try_from(number).ok())
+pub(super) fn member<'a>(entry: &'a Value, key: &str) -> Result<&'a Value, String> {
+    entry.get(key).ok_or_else(|| format!("an entry has no {key}"))
+}
+
+/// `name` is for the error.
+pub(super) fn integer<T: TryFrom<i64>>(name: &str, value: &Value) -> Result<T, String> {
+    match value.as_i64() {
+        Some(number) => T::try_from(number).map_err(|_| format!("{name} {value} is out of range")),
+        None if value.is_string() => Err(format!("{name} {value} is a string; write a number without quotes")),
+        None => Err(format!("{name} {value} is not an integer")),
+    }
 }

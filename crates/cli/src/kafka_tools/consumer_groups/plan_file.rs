@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::ToolError;
-use crate::text_file;
+use crate::{offsets_csv, text_file};
 
 /// The new offsets of each group.
 pub(super) type Plan = BTreeMap<String, BTreeMap<(String, i32), i64>>;
@@ -13,13 +13,14 @@ pub(super) type Plan = BTreeMap<String, BTreeMap<(String, i32), i64>>;
 pub(super) fn read(file: &str, only: Option<&String>) -> Result<Plan, ToolError> {
     let unreadable = |_| ToolError::failed(format!("java.io.IOException: Unable to read file {file}"));
     let text = text_file::read(Path::new(file)).map_err(unreadable)?;
-    parse(&text, only).map_err(|(line, form)| ToolError::failed(format!("{file}: line {line} is not {form}")))
+    parse(&text, only)
+        .map_err(|(line, form)| ToolError::failed(format!("{file}: {}", offsets_csv::explain(&text, line, form))))
 }
 
 fn parse(text: &str, only: Option<&String>) -> Result<Plan, (usize, &'static str)> {
     let mut plan = Plan::new();
     for (number, line) in text.lines().enumerate() {
-        let fields: Vec<&str> = line.split(',').map(|field| field.trim().trim_matches('"')).collect();
+        let fields = offsets_csv::fields(line);
         let (group, rest) = match (only, fields.as_slice()) {
             (_, [""]) => continue,
             (Some(group), rest @ [_, _, _]) => (group.as_str(), rest),

@@ -30,8 +30,8 @@ fn partitions(json: &Value) -> Result<Vec<Replicas>, String> {
     let mut partitions = Vec::new();
     for entry in json_file::list(json, "partitions")? {
         let (topic, partition) = json_file::topic_and_partition(entry)?;
-        let replicas = json_file::list(entry, "replicas")?.iter().map(json_file::number);
-        let replicas = replicas.collect::<Option<Vec<i32>>>().ok_or("a replica that is no number")?;
+        let replicas = json_file::list(entry, "replicas")?.iter().map(|id| json_file::integer("replica", id));
+        let replicas = replicas.collect::<Result<Vec<i32>, _>>()?;
         let dirs = match entry.get("log_dirs") {
             None => vec![ANY_DIR.to_owned(); replicas.len()],
             Some(_) => {
