@@ -14,7 +14,7 @@ topics:
     partitions: 12
     replication: 3
     retention: 7d
-    key: org_id
+    key: /metadata/org_id
     schema: schemas/data-pipeline/data-raw.avsc
     references: [schemas/data-pipeline/metadata.avsc, schemas/data-pipeline/entity.avsc]
     compatibility: BACKWARD
@@ -22,7 +22,7 @@ topics:
     partitions: 12
     replication: 3
     retention: 7d
-    key: org_id
+    key: /metadata/org_id
     schema: schemas/data-pipeline/data-cleaned.avsc
     references: [schemas/data-pipeline/metadata.avsc, schemas/data-pipeline/entity.avsc]
     compatibility: BACKWARD
@@ -30,7 +30,7 @@ topics:
     partitions: 12
     replication: 3
     retention: 7d
-    key: org_id
+    key: /metadata/org_id
     schema: schemas/data-pipeline/data-processed.avsc
     references: [schemas/data-pipeline/metadata.avsc, schemas/data-pipeline/entity.avsc]
     compatibility: BACKWARD
@@ -38,7 +38,7 @@ topics:
     partitions: 12
     replication: 3
     retention: 7d
-    key: org_id
+    key: /metadata/org_id
     schema: schemas/data-pipeline/data-ready.avsc
     references: [schemas/data-pipeline/metadata.avsc, schemas/data-pipeline/entity.avsc]
     compatibility: BACKWARD
@@ -46,7 +46,7 @@ topics:
     partitions: 6
     replication: 3
     retention: 30d
-    key: org_id
+    key: /metadata/org_id
     schema: schemas/data-pipeline/alerts.avsc
     references: [schemas/data-pipeline/metadata.avsc, schemas/data-pipeline/entity.avsc]
     compatibility: BACKWARD
@@ -54,7 +54,7 @@ topics:
     partitions: 6
     replication: 3
     retention: 30d
-    key: org_id
+    key: /metadata/org_id
     schema: schemas/data-pipeline/config-changes.avsc
     references: [schemas/data-pipeline/metadata.avsc, schemas/data-pipeline/entity.avsc]
     compatibility: BACKWARD
@@ -70,7 +70,7 @@ topics:
     partitions: 6
     replication: 3
     retention: 90d
-    key: org_id
+    key: /metadata/org_id
     schema: schemas/data-pipeline/audit-events.avsc
     references: [schemas/data-pipeline/metadata.avsc, schemas/data-pipeline/entity.avsc]
     compatibility: BACKWARD

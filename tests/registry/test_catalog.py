@@ -167,6 +167,14 @@ def test_shared_types_refer_only_to_what_they_use(node):
     node.apply(CONFIG / "data-pipeline.yaml", "--only", "schemas")
 
 
+def test_the_data_pipeline_can_validate(node):
+    shutil.copytree(CONFIG / "schemas/data-pipeline", node.directory / "schemas/data-pipeline")
+    catalog = yaml.safe_load((CONFIG / "data-pipeline.yaml").read_text())
+    for topic in catalog["topics"].values():
+        topic |= {"validation": "dead_letter", "partitions": 1}
+    node.apply(node.write("pipeline.yaml", catalog), "--replication", "1")
+
+
 def test_unused_references_of_an_earlier_release_cause_no_new_version(node):
     references = []
     for subject, file in (("Buyer", "buyer"), ("Price", "price"), ("orders-value", "order")):
