@@ -93,6 +93,10 @@ KAFKA_MAX_WAIT_TIME=500ms
 KAFKA_PASSWORD=hunter2
 ";
 
+/// The advice to remove the key would get several brokers past the check against separate clusters.
+const REPLACE_ZOOKEEPER: &str = "belongs to ZooKeeper mode and joins no brokers here; if there are several, replace it \
+    with process.roles and controller.quorum.voters, or each becomes a separate cluster";
+
 /// A compose file of ZooKeeper's time; its own variable is filled in.
 const COMPOSE: &str = "
       KAFKA_BROKER_ID: 3
@@ -146,10 +150,7 @@ fn the_environments_of_the_documents_come_to_what_they_say() {
     check(AGENT, &[], &nothing_given);
     check(
         COMPOSE,
-        &[
-            "zookeeper.connect (environment variable KAFKA_ZOOKEEPER_CONNECT) belongs to ZooKeeper mode; metadata is kept by the \
-           controller quorum here, remove it",
-        ],
+        &[&format!("zookeeper.connect (environment variable KAFKA_ZOOKEEPER_CONNECT) {REPLACE_ZOOKEEPER}")],
         &[
             "broker.id=3 # environment variable KAFKA_BROKER_ID",
             "controller.listener.names=CONTROLLER # inferred from the names and ports of the listeners",
@@ -394,7 +395,7 @@ fn keys_that_are_not_needed_or_not_known_are_one_warning_each() {
         format!("made.up.by.me ({path} line 6) is not a known key"),
         format!("num.io.threads ({path} line 1) is a Kafka key that has no effect on this broker"),
         format!("num.partition ({path} line 5) is not a known key; did you mean num.partitions?"),
-        format!("zookeeper.connect ({path} line 2) {zookeeper}"),
+        format!("zookeeper.connect ({path} line 2) {REPLACE_ZOOKEEPER}"),
     ];
     assert_eq!(told, expected);
     assert_eq!(output.status.code(), Some(0));

@@ -27,6 +27,11 @@ pub enum Warning {
         /// Where it was given.
         given: Source,
     },
+    /// `zookeeper.connect`, while no key names the controller quorum.
+    ZooKeeperWithoutQuorum {
+        /// Where it was given.
+        given: Source,
+    },
     /// Kafka had the key once and does the same with another one now.
     Replaced {
         /// The key.
@@ -94,6 +99,11 @@ impl fmt::Display for Warning {
                     "{key} ({given}) belongs to ZooKeeper mode; metadata is kept by the controller quorum here, remove it"
                 )
             }
+            Warning::ZooKeeperWithoutQuorum { given } => write!(
+                f,
+                "zookeeper.connect ({given}) belongs to ZooKeeper mode and joins no brokers here; if there are several, replace it \
+                 with process.roles and controller.quorum.voters, or each becomes a separate cluster"
+            ),
             Warning::Replaced { key, given, instead } => {
                 write!(f, "{key} ({given}) has had no effect since Kafka 3.0; write {instead}")
             }
@@ -149,7 +159,9 @@ const REPLACED: &[(&str, &str)] = &[
 
 /// Goes through all keys that were given.
 pub(crate) fn classify(settings: &Settings) -> Vec<Warning> {
-    settings.iter().filter_map(|(key, setting)| warning(key, &setting.source)).collect()
+    let is_set = |key| settings.text(key).is_some_and(|text| !text.is_empty());
+    let has_quorum = is_set("controller.quorum.voters") || is_set("controller.quorum.bootstrap.servers");
+    settings.iter().filter_map(|(key, setting)| warning(key, &setting.source, has_quorum)).collect()
 }
 
 /// Whether a `KAFKA_X` variable is meant for a server: somebody knows the key, or it is a typing error away from one.
@@ -162,7 +174,7 @@ fn is_of_provider(key: &str) -> bool {
     key.strip_prefix(PROVIDERS).is_some_and(|rest| rest.starts_with('.'))
 }
 
-fn warning(key: &str, given: &Source) -> Option<Warning> {
+fn warning(key: &str, given: &Source, has_quorum: bool) -> Option<Warning> {
     // What asks for security was refused before; what is left of such keys says what Kafka does without them.
     if keys::is_honoured(key) || config_def::is_security_key(key) || is_of_provider(key) {
         return None;
@@ -174,6 +186,9 @@ fn warning(key: &str, given: &Source) -> Option<Warning> {
     match config_def::classify_key(key) {
         KeyClass::Honoured | KeyClass::Hanzo => None,
         KeyClass::NotNeeded => Some(Warning::NotNeeded { key: key_text, given }),
+        KeyClass::ZooKeeper if key == "zookeeper.connect" && !has_quorum => {
+            Some(Warning::ZooKeeperWithoutQuorum { given })
+        }
         KeyClass::ZooKeeper => Some(Warning::ZooKeeper { key: key_text, given }),
         KeyClass::Unknown(nearest) => Some(Warning::Unknown { key: key_text, given, nearest }),
     }
