@@ -3,6 +3,9 @@
 #
 #   hanzo-stream apply config/services.yaml
 #
+# These users log in with PLAIN or SCRAM. Either way, sasl.enabled.mechanisms must have a SCRAM mechanism, as it does by default
+# on brokers that load topics.yaml.
+#
 # With both files applied, --prune needs --only topics: each file would delete the users and ACLs of the other.
 
 naming:

@@ -72,9 +72,11 @@ def test_the_other_services_of_the_standard_get_users(production, monkeypatch):
         monkeypatch.setenv(f"{user}_PASSWORD", "bot-gateway-secret")
     production.command("apply", REPOSITORY / "config/services.yaml")
     topic, errors = production.create_topic("agent_rpc_metering"), []
-    producer = Producer(production.client("bot-gateway") | {"sasl.mechanism": "SCRAM-SHA-512"})
-    producer.produce(topic, b"{}", on_delivery=lambda error, _: errors.append(error))
-    assert producer.flush(60) == 0 and errors == [None]
+    for mechanism in ("SCRAM-SHA-512", "PLAIN"):
+        producer = Producer(production.client("bot-gateway") | {"sasl.mechanism": mechanism})
+        producer.produce(topic, b"{}", on_delivery=lambda error, _: errors.append(error))
+        assert producer.flush(60) == 0, mechanism
+    assert errors == [None, None]
 
 
 def test_a_lone_surrogate_is_valid_json(production, topic_name):

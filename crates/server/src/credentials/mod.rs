@@ -18,6 +18,7 @@ use stream_security::sasl::scram::{ITERATIONS_MIN, ScramCredential, ScramMechani
 use stream_security::sasl::server::{BearerLogin, ScramShape, TokenLogin, Users, made_up_salt};
 use stream_security::sasl::{BearerError, Mechanism};
 use stream_types::{Uuid, WallMillis};
+use tokio::sync::Semaphore;
 
 use crate::bearer_keys::BearerKeys;
 use crate::config::{ListenerSasl, ServerConfig};
@@ -37,6 +38,8 @@ pub(crate) struct Credentials {
     salt_key: Secret,
     bearer_keys: BearerKeys,
     tokens: Arc<DelegationTokens>,
+    /// Limits the key derivations of PLAIN logins to half of the CPUs.
+    pub(crate) derivations: Arc<Semaphore>,
 }
 
 /// The users of one listener, as one login sees them.
@@ -64,6 +67,9 @@ impl Credentials {
             salt_key,
             bearer_keys,
             tokens: Arc::clone(tokens),
+            derivations: Arc::new(Semaphore::new(
+                std::thread::available_parallelism().map_or(1, usize::from).div_ceil(2),
+            )),
         }
     }
 

@@ -20,6 +20,7 @@ use stream_security::sasl::Mechanism;
 use stream_security::sasl::server::{Exchange, Login, Refusal, Step};
 use stream_types::{Monotonic, limits};
 use stream_wire::api::ApiKey;
+use tokio::sync::oneshot;
 
 use super::connection::{ListenerInfo, Session};
 use super::service::Service;
@@ -45,6 +46,8 @@ enum Stage {
     Fresh,
     /// An exchange is under way; its messages come raw after SaslHandshake v0.
     Exchanging { exchange: Exchange, raw: bool },
+    /// Another thread has the exchange, and returns it here.
+    Detached(oneshot::Receiver<(Authentication, Session)>),
     /// Another mechanism was chosen than the one that the client is known by.
     OtherMechanism(String),
     /// The last answer is on its way.
@@ -67,6 +70,24 @@ struct Unknown(Arc<AtomicUsize>);
 impl Drop for Unknown {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// An exchange whose next step is too slow for the connection's thread.
+#[derive(Debug)]
+pub(crate) struct DetachedExchange {
+    authentication: Authentication,
+    session: Session,
+    result: oneshot::Sender<(Authentication, Session)>,
+}
+
+impl DetachedExchange {
+    /// Takes the step, and leaves its result for [`Authentication::reattach`].
+    pub(crate) fn step(mut self, service: &impl Service, message: &[u8]) -> Outcome {
+        let outcome = self.authentication.step(service, &mut self.session, message);
+        // The connection may have closed.
+        let _ = self.result.send((self.authentication, self.session));
+        outcome
     }
 }
 
@@ -118,6 +139,31 @@ impl Authentication {
         matches!(self.stage, Stage::Exchanging { raw: true, .. })
     }
 
+    /// Whether the next message is that of PLAIN.
+    pub(crate) fn expects_password(&self) -> bool {
+        matches!(&self.stage, Stage::Exchanging { exchange, .. } if exchange.mechanism() == Mechanism::Plain)
+    }
+
+    /// Continues with `exchange` on another thread. No request is accepted meanwhile.
+    pub(crate) fn detach(&mut self, session: &Session, exchange: Exchange) -> DetachedExchange {
+        let (result, receiver) = oneshot::channel();
+        let stage = Stage::Exchanging { exchange, raw: self.takes_raw_tokens() };
+        self.stage = Stage::Detached(receiver);
+        let authentication = Authentication { stage, began: self.began, known: self.known.take(), unknown: None };
+        DetachedExchange { authentication, session: session.clone(), result }
+    }
+
+    /// Applies the result of a detached step; false if there is none.
+    pub(crate) fn reattach(&mut self, session: &mut Session) -> bool {
+        let Stage::Detached(receiver) = &mut self.stage else { return false };
+        let Ok((done, done_session)) = receiver.try_recv() else { return false };
+        (self.stage, self.known, *session) = (done.stage, done.known, done_session);
+        if matches!(self.stage, Stage::Open) {
+            self.unknown = None;
+        }
+        true
+    }
+
     /// Whether the client has taken too long to say who it is.
     pub(crate) fn is_overdue(&self, now: Monotonic) -> bool {
         self.is_closed() && now.since(self.began) >= Duration::from_millis(limits::AUTHENTICATION_MILLIS)
@@ -138,7 +184,7 @@ impl Authentication {
             }
             Stage::Fresh => matches!(api, ApiKey::ApiVersions | ApiKey::SaslHandshake),
             Stage::Exchanging { .. } | Stage::OtherMechanism(_) => api == ApiKey::SaslAuthenticate,
-            Stage::Failed => false,
+            Stage::Detached(_) | Stage::Failed => false,
         };
         if is_expected { Ok(()) } else { Err(format!("unexpected {api} request before authentication")) }
     }

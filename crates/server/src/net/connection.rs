@@ -284,6 +284,9 @@ impl<S: Service> Connection<S> {
 
     /// Does all that can be done without waiting.
     fn advance(&mut self) -> Result<(), String> {
+        if self.authentication.reattach(&mut self.session) {
+            self.note_authentication();
+        }
         self.dispatch_frames()?;
         self.note_unfinished();
         self.note_parked();
@@ -327,16 +330,20 @@ impl<S: Service> Connection<S> {
             };
             let pending = self.service.begin(&mut self.session, &mut self.authentication, frame);
             self.queue.push(pending, received);
-            if self.authentication.is_closed() {
-                self.admitted.has_spoken();
-            } else {
-                self.admitted.is_client();
-                self.enter();
-            }
-            // The refusal is the last answer.
-            self.draining |= self.authentication.has_failed();
+            self.note_authentication();
         }
         Ok(())
+    }
+
+    fn note_authentication(&mut self) {
+        if self.authentication.is_closed() {
+            self.admitted.has_spoken();
+        } else {
+            self.admitted.is_client();
+            self.enter();
+        }
+        // The refusal is the last answer.
+        self.draining |= self.authentication.has_failed();
     }
 
     /// Puts the connection among the clients, once it is known whose it is. Other nodes of the quorum are none.

@@ -142,7 +142,8 @@ pub struct Exchange {
 
 #[derive(Debug)]
 enum State {
-    Plain,
+    /// With the mechanisms whose credentials also verify a password.
+    Plain(Vec<ScramMechanism>),
     Scram(scram::Scram),
     OAuthBearer(oauthbearer::OAuthBearer),
     Over,
@@ -152,11 +153,16 @@ impl Exchange {
     /// Waits for the first message.
     pub fn begin(mechanism: Mechanism) -> Exchange {
         let state = match mechanism {
-            Mechanism::Plain => State::Plain,
+            Mechanism::Plain => State::Plain(Vec::new()),
             Mechanism::Scram(mechanism) => State::Scram(scram::Scram::begin(mechanism)),
             Mechanism::OAuthBearer => State::OAuthBearer(oauthbearer::OAuthBearer::default()),
         };
         Exchange { mechanism, state }
+    }
+
+    /// PLAIN that also admits the users of these SCRAM mechanisms. Its step derives keys, which takes milliseconds.
+    pub fn plain_with_scram(scram: Vec<ScramMechanism>) -> Exchange {
+        Exchange { mechanism: Mechanism::Plain, state: State::Plain(scram) }
     }
 
     /// How it is done.
@@ -167,7 +173,7 @@ impl Exchange {
     /// Takes a message of the client.
     pub fn step(&mut self, message: &[u8], context: &Context<'_>) -> Step {
         let step = match &mut self.state {
-            State::Plain => plain::check(message, context),
+            State::Plain(scram) => plain::check(message, scram, context),
             State::Scram(scram) => scram.step(message, context),
             State::OAuthBearer(bearer) => bearer.step(message, context),
             State::Over => Err(Refusal::malformed("a message after the end of the exchange")),

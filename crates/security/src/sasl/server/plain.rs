@@ -1,6 +1,7 @@
 //! PLAIN (RFC 4616): one message, `authzid NUL user NUL password`.
 
-use super::{Context, Login, OTHER_AUTHORIZATION_ID, Refusal, Step, Users};
+use super::{Context, Login, OTHER_AUTHORIZATION_ID, Refusal, Step, Users, check_password};
+use crate::sasl::scram::ScramMechanism;
 use crate::secret::{Secret, same_secret};
 
 /// Compared with the guess where there is no such user.
@@ -15,8 +16,8 @@ pub(super) fn is_password(users: &dyn Users, user: &str, guess: &[u8]) -> bool {
     fits(users.password(user)) | fits(users.password_as_java(user))
 }
 
-/// Checks the message.
-pub(super) fn check(message: &[u8], context: &Context<'_>) -> Result<Step, Refusal> {
+/// Checks the message. A user without a configured password needs a credential for one of `scram`.
+pub(super) fn check(message: &[u8], scram: &[ScramMechanism], context: &Context<'_>) -> Result<Step, Refusal> {
     let tokens: Vec<&[u8]> = message.split(|byte| *byte == 0).collect();
     let [authorization_id, user, password] = tokens[..] else {
         let found = tokens.len();
@@ -31,8 +32,22 @@ pub(super) fn check(message: &[u8], context: &Context<'_>) -> Result<Step, Refus
     if password.is_empty() {
         return Err(Refusal::credentials(user, "Authentication failed: password not specified"));
     }
-    if !is_password(context.users, user, password) {
-        return Err(Refusal::told(Some(user), "Authentication failed: Invalid username or password".to_owned()));
+    let users = context.users;
+    let is_stored_for = |mechanisms: &[ScramMechanism]| {
+        users.password(user).is_none() && mechanisms.iter().any(|mechanism| users.scram(*mechanism, user).is_some())
+    };
+    // Keys are derived for every name, so that the time does not reveal which users exist.
+    let is_valid = is_password(users, user, password)
+        || (!scram.is_empty()
+            && check_password(user, password, users, context.salt_key).is_ok()
+            && is_stored_for(scram));
+    if !is_valid {
+        let mut refusal = Refusal::told(Some(user), "Authentication failed: Invalid username or password".to_owned());
+        if is_stored_for(ScramMechanism::ALL) && !is_stored_for(scram) {
+            refusal.reason =
+                "PLAIN accepts a SCRAM user only if sasl.enabled.mechanisms has its SCRAM mechanism".to_owned();
+        }
+        return Err(refusal);
     }
     if !authorization_id.is_empty() && authorization_id != user.as_bytes() {
         return Err(Refusal::told(Some(user), OTHER_AUTHORIZATION_ID.to_owned()));
