@@ -6,10 +6,13 @@
 """
 
 import os
+import struct
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Consumer
 
 from conftest import broker_class
 from lib.apache_kafka import version
@@ -235,3 +238,45 @@ def test_limits_reject_a_member_and_create_no_group(request, router, fields, err
     assert error_name(response.error_code) == error
     assert response.error_message
     assert error_name(group.describe().error_code) == "GROUP_ID_NOT_FOUND"
+
+
+def test_a_mislabelled_subscription_protects_only_the_offsets_of_its_topics(router):
+    """kafka-go and @platformatic/kafka write version 0 and label it 1."""
+    router.create_topic("unsubscribed", 1)
+    group = BareGroup(router, "mislabelled", "events")
+    joined = group.classic_join(metadata=struct.pack(">hih6si", 1, 1, 6, b"events", -1))
+    assert group.classic_sync(joined.member_id, joined.generation_id, [0, 1]).error_code == 0
+    topics = [{"name": name, "partitions": [{"partition_index": 0}]} for name in ("events", "unsubscribed")]
+    response = group.ask("OffsetDelete", 0, group_id=group.name, topics=topics)
+    errors = {topic.name: error_name(topic.partitions[0].error_code) for topic in response.topics}
+    assert errors == {"events": "GROUP_SUBSCRIBED_TO_TOPIC", "unsubscribed": "NONE"}
+
+
+def test_librdkafka_joins_again_after_unsubscribing_during_a_revocation(request, own_broker):
+    if request.config.getoption("--kafka"):
+        pytest.skip("Apache Kafka returns INVALID_REQUEST, which is fatal to the client")
+    broker = own_broker(SETTINGS | {"group.consumer.heartbeat.interval.ms": "200", "group.consumer.min.heartbeat.interval.ms": "200"})
+    broker.start()
+    settings = {"bootstrap.servers": broker.bootstrap, "group.id": "hasty", "group.protocol": "consumer", "client.rack": "east"}
+    with Router.of_address(broker.bootstrap) as router, closing(Consumer(settings)) as consumer:
+        for topic in "abc":
+            router.create_topic(topic, 1)
+        group = BareGroup(router, "hasty", "a")
+
+        def poll() -> set[str]:
+            message = consumer.poll(0.3)
+            assert message is None, message.error()
+            return {partition.topic for partition in consumer.assignment()}
+
+        def is_subscribed() -> bool:
+            # The client ignores a subscription until it has read the response to its leaving.
+            if not group.describe().members:
+                consumer.subscribe(["a", "c"], on_revoke=lambda *_: None)
+            return poll() == {"a", "c"}
+
+        consumer.subscribe(["a", "b"])
+        wait_for(lambda: poll() == {"a", "b"}, 60, "the first assignment")
+        consumer.subscribe(["b", "c"], on_revoke=lambda *_: consumer.unsubscribe())
+        wait_for(lambda: "a" not in poll() and not group.describe().members, 60, "the member leaves")
+        wait_for(is_subscribed, 60, "the last assignment")
+        assert [member.rack_id for member in group.describe().members] == ["east"]

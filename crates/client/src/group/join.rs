@@ -103,11 +103,12 @@ impl GroupConsumer {
         };
         let mut members = Vec::new();
         for member in &joined.members {
-            let subscription = ConsumerProtocolSubscription::from_member(member.metadata.clone()).map_err(malformed)?;
+            let subscribed =
+                ConsumerProtocolSubscription::topics_of_member(member.metadata.clone()).map_err(malformed)?;
             members.push(Member {
                 id: member.member_id.to_string(),
                 instance_id: member.group_instance_id.as_ref().map(|id| id.to_string()),
-                topics: subscription.topics.iter().map(|topic| topic.to_string()).collect(),
+                topics: subscribed.iter().map(|topic| topic.to_string()).collect(),
             });
         }
         let mut topics: Vec<&str> = members.iter().flat_map(|member| &member.topics).map(String::as_str).collect();

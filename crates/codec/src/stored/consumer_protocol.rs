@@ -33,6 +33,13 @@ impl ConsumerProtocolSubscription {
     pub fn from_member(bytes: Bytes) -> Result<Self, DecodeError> {
         from_member(bytes)
     }
+
+    /// The subscribed topics. As in Kafka, every version is read as 0: kafka-go and @platformatic/kafka label that version as 1.
+    pub fn topics_of_member(bytes: Bytes) -> Result<Vec<Str>, DecodeError> {
+        let mut decoder = Decoder::new(bytes);
+        decoder.i16()?;
+        Self::decode(&mut decoder, 0).map(|subscription| subscription.topics)
+    }
 }
 
 impl ConsumerProtocolAssignment {

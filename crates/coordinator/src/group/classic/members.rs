@@ -202,8 +202,7 @@ impl<Token> ClassicGroup<Token> {
         let protocol = self.protocol_name.as_ref()?;
         for member in self.members.values() {
             let metadata = member.metadata(protocol)?.clone();
-            let subscription = ConsumerProtocolSubscription::from_member(metadata).ok()?;
-            topics.extend(subscription.topics.iter().map(Str::detached));
+            topics.extend(ConsumerProtocolSubscription::topics_of_member(metadata).ok()?.iter().map(Str::detached));
         }
         Some(topics)
     }

@@ -13,6 +13,11 @@ pub(super) fn validate(
     settings: &ConsumerSettings,
     record_bytes_max: usize,
 ) -> Result<(), Rejection> {
+    if is_heartbeat_after_leaving(request) {
+        let message =
+            "The member has not joined. It must join with its rebalance timeout, subscription and owned partitions.";
+        return Err(Rejection::new(ErrorCode::UnknownMemberId, message));
+    }
     if let Some(problem) = malformed(request) {
         return Err(Rejection::new(ErrorCode::InvalidRequest, problem));
     }
@@ -24,6 +29,16 @@ pub(super) fn validate(
         return Err(Rejection::new(ErrorCode::UnsupportedAssignor, message));
     }
     check_sizes(request, record_bytes_max)
+}
+
+/// librdkafka 2.16 does not return to its initial state if it unsubscribes during a revocation. Its next subscription comes in an
+/// ordinary heartbeat of epoch 0, which also lacks the instance id, rack and assignor. INVALID_REQUEST would be fatal to it.
+fn is_heartbeat_after_leaving(request: &ConsumerHeartbeat) -> bool {
+    request.member_epoch == JOIN_EPOCH
+        && !request.member_id.is_empty()
+        && !request.group_id.is_empty()
+        && request.rebalance_timeout_ms.is_none()
+        && request.owned.is_none()
 }
 
 fn malformed(request: &ConsumerHeartbeat) -> Option<&'static str> {
