@@ -1,13 +1,23 @@
 //! DescribeConfigs: every key with its value, where the value comes from, and what else would give it one.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::canonical::canonical;
 use super::effective::topic_value;
 use super::key::{ConfigKey, ConfigSource, ConfigType, Scope};
 use super::resolve::{Found, OWN, StaticConfig, broker_synonyms, layers};
 use super::{broker_keys, client_metrics_keys, group_keys, topic_keys};
 use crate::image::{ConfigResource, ConfigResourceType, MetadataImage};
+
+/// Broker keys outside of Kafka's table: it knows no default for them, and lists them only while they are set.
+const LISTED_ONLY_IF_SET: [&str; 4] = [
+    "follower.replication.throttled.rate",
+    "leader.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+    SUPER_USERS,
+];
+/// Sensitive, as in Kafka: it names the accounts that are worth attacking.
+const SUPER_USERS: &str = "super.users";
 
 /// One key of a resource as DescribeConfigs answers it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -62,11 +72,11 @@ pub fn describe_topic_values(
         }
         let mut synonyms = Vec::new();
         if let Some(value) = own.get(key.name) {
-            synonyms.push(synonym(key, key.name, value, ConfigSource::DynamicTopic));
+            synonyms.push(synonym(key, key.name, &canonical(key, value), ConfigSource::DynamicTopic));
         }
         synonyms.extend(found_synonyms(key, layers(image, config, key.name, key.synonyms)));
         let value = topic_value(image, config, own, key);
-        entries.push(entry(key, key.name, value.map(Cow::into_owned), false, synonyms));
+        entries.push(entry(key, key.name, value.map(|value| canonical(key, &value)), false, synonyms));
     }
     entries
 }
@@ -76,12 +86,18 @@ pub fn describe_topic_values(
 pub fn describe_broker(image: &MetadataImage, config: &StaticConfig) -> Vec<ConfigEntry> {
     let mut entries = Vec::new();
     for key in broker_keys() {
-        let found: Vec<Found<'_>> = layers(image, config, key.name, broker_synonyms(key)).collect();
-        if key.internal && found.iter().all(|found| found.source == ConfigSource::Default) {
+        let has_no_default = LISTED_ONLY_IF_SET.contains(&key.name);
+        let mut found: Vec<Found<'_>> = layers(image, config, key.name, broker_synonyms(key)).collect();
+        found.retain(|found| !has_no_default || found.source != ConfigSource::Default);
+        if (key.internal || has_no_default) && found.iter().all(|found| found.source == ConfigSource::Default) {
             continue;
         }
-        // Another unit's key does not give this key a value of its own: Kafka shows it as null.
-        let value = found.iter().find(|found| found.name == key.name).map(|found| found.value.to_owned());
+        let value = match key.name {
+            "broker.id" | "node.id" => Some(config.node_id().to_string()),
+            // Another unit's key does not give this key a value of its own: Kafka shows it as null.
+            name => found.iter().find(|found| found.name == name).map(|found| canonical(key, found.value)),
+        };
+        let key = &ConfigKey { kind: if key.name == SUPER_USERS { ConfigType::Password } else { key.kind }, ..*key };
         entries.push(entry(key, key.name, value, key.live_scope() == Scope::ReadOnly, found_synonyms(key, found)));
     }
     describe_unlisted(image, config, &mut entries);
@@ -133,7 +149,7 @@ pub fn describe_group(image: &MetadataImage, config: &StaticConfig, group: &str)
     for key in group_keys() {
         let mut synonyms = Vec::new();
         if let Some(value) = own.and_then(|own| own.get(key.name)) {
-            synonyms.push(synonym(key, key.name, value, ConfigSource::Group));
+            synonyms.push(synonym(key, key.name, &canonical(key, value), ConfigSource::Group));
         }
         let found: Vec<Found<'_>> = layers(image, config, key.name, key.synonyms).collect();
         let inherited = found.first().map(|found| found.value.to_owned());
@@ -143,7 +159,7 @@ pub fn describe_group(image: &MetadataImage, config: &StaticConfig, group: &str)
         }
         let stored = own.and_then(|own| own.get(key.name)).cloned();
         let value = stored.or(inherited).or_else(|| key.default.map(str::to_owned));
-        entries.push(entry(key, key.name, value, false, synonyms));
+        entries.push(entry(key, key.name, value.map(|value| canonical(key, &value)), false, synonyms));
     }
     entries
 }

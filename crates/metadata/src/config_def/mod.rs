@@ -6,6 +6,7 @@
 
 mod address_counts;
 mod broker;
+mod canonical;
 mod classify;
 mod client_metrics;
 mod consumer;
