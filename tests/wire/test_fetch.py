@@ -21,11 +21,12 @@ def append(connection: Connection, topic: str, *batches: Batch, partition: int =
 
 
 def request(topic: str | dict, offset: int = 0, partitions: tuple[int, ...] = (0,), partition_max_bytes: int = 1 << 20, **fields) -> dict:
-    """The fields of a Fetch; `current_leader_epoch` goes to the partition, other names to the request."""
+    """The fields of a Fetch; the two epochs go to the partition, other names to the request."""
     epoch = fields.pop("current_leader_epoch", -1)
+    last_epoch = fields.pop("last_fetched_epoch", -1)
     rows = [
         {
-            "partition": partition, "current_leader_epoch": epoch, "fetch_offset": offset, "last_fetched_epoch": -1,
+            "partition": partition, "current_leader_epoch": epoch, "fetch_offset": offset, "last_fetched_epoch": last_epoch,
             "log_start_offset": -1, "partition_max_bytes": partition_max_bytes,
         }
         for partition in partitions
@@ -229,3 +230,14 @@ def test_the_end_of_an_epoch_that_nobody_knows(connection, make_topic, epoch):
     answer = connection.ask("OffsetForLeaderEpoch", 3, replica_id=-1, topics=[{"topic": topic, "partitions": rows}])
     ((found,),) = [topic.partitions for topic in answer.topics]
     assert (found.error_code, found.leader_epoch, found.end_offset) == (0, -1, -1)
+
+
+def test_a_consumer_that_names_its_last_epoch_learns_where_the_log_diverges(connection, make_topic):
+    topic = make_topic()
+    append(connection, topic, Batch([b"a"]), Batch([b"b"]))
+    same = fetch(connection, topic, 1, last_fetched_epoch=0)
+    assert (same.error_code, same.diverging_epoch, len(read_batches(same.records))) == (0, None, 1)
+    ahead = fetch(connection, topic, 5, last_fetched_epoch=0, max_wait_ms=600_000)
+    assert (ahead.error_code, ahead.diverging_epoch.epoch, ahead.diverging_epoch.end_offset) == (0, 0, 2)
+    assert fetch(connection, topic, 1, last_fetched_epoch=3).error_code == OFFSET_OUT_OF_RANGE
+    assert fetch(connection, topic, 5, last_fetched_epoch=0, current_leader_epoch=3).error_code == UNKNOWN_LEADER_EPOCH

@@ -11,7 +11,7 @@
 //!   `replica.selector.class` asks for it (KIP-392).
 //! - v7: sessions (KIP-227); v9: leader epoch checks; v13: topics by id.
 //! - A follower reads to the end of the log, and by what it asks for says what it holds. v12: where its log is another one, it is told
-//!   how far the two are the same (KIP-595's diverging epoch).
+//!   how far the two are the same (KIP-595's diverging epoch). So is a consumer that sends its last fetched epoch.
 //! - Who is above `consumer_byte_rate` gets an empty answer that says how long to pause (KIP-219).
 //! - What is not cached and trusted is read and verified on a thread that may wait for the disk, and sent from memory then.
 //! - Consumers read tiered records through `remote`; a follower gets OFFSET_MOVED_TO_TIERED_STORAGE for them (KIP-405).
@@ -19,6 +19,7 @@
 //! - An empty partition has an empty record set, never a null one (librdkafka 2.0.2).
 
 mod closest;
+mod diverging;
 mod following;
 mod readable;
 mod remote;
@@ -66,7 +67,7 @@ static COLD_FETCHES: Semaphore = Semaphore::const_new(limits::COLD_FETCHES_MAX);
 struct Wanted {
     asked: Asked,
     partition: Result<Arc<Partition>, ErrorCode>,
-    /// Where a follower's log parts from this broker's.
+    /// Where the client's log diverges from this broker's.
     diverging: Option<EpochEnd>,
     /// Whom a consumer is to ask instead.
     closest: Option<NodeId>,
@@ -215,8 +216,10 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<Plan, 
             Wanted { asked, partition, diverging: None, closest: None, is_slowed: false, must_wait: false };
         match speaker {
             Some(speaker) => wanted_here.hear(broker, speaker),
-            None if is_spread => wanted_here.closest = closest(broker, &image, &wanted_here, &rack),
-            None => {}
+            None => {
+                wanted_here.check_last_fetched_epoch();
+                wanted_here.closest = is_spread.then(|| closest(broker, &image, &wanted_here, &rack)).flatten();
+            }
         }
         wanted.push(wanted_here);
     }
