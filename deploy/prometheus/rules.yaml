@@ -37,6 +37,13 @@ groups:
           summary: "{{ $value }} partitions led by {{ $labels.instance }} are under min ISR and reject acks=all"
           action: "`hanzo-stream cluster status` names the brokers that are not in sync. Bring them back, and stop no other broker."
 
+      - alert: KafkaUncleanLeaderElection
+        expr: sum by (job, namespace) (increase(kafka_unclean_leader_elections_total[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "An unclean leader election may have lost committed records"
+          action: "`hanzo-stream cluster status` names the partitions. A replica that returns sets the lost records aside; keep its disk."
+
       - alert: KafkaFencedBrokers
         expr: max by (job, namespace) (kafka_fenced_brokers) > 0
         for: 5m

@@ -26,6 +26,13 @@ impl<Token> Group<Token> {
         }
     }
 
+    pub(super) fn member_count(&self) -> usize {
+        match self {
+            Group::Classic(group) => group.members.len(),
+            Group::Consumer(group) => group.member_count(),
+        }
+    }
+
     /// By name or by regular expression.
     pub(super) fn is_subscribed_to(&self, topic: &str) -> bool {
         match self {

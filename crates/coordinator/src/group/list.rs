@@ -55,6 +55,11 @@ impl<Token> Groups<Token> {
         self.groups.iter().map(|(group_id, group)| (group_id, group.generation()))
     }
 
+    /// Each group with its number of members; for metrics.
+    pub fn member_counts(&self) -> impl Iterator<Item = (&Str, usize)> {
+        self.groups.iter().map(|(group_id, group)| (group_id, group.member_count()))
+    }
+
     /// Members that wait for the answer to their JoinGroup, and to their SyncGroup; for metrics.
     pub fn waiting_members(&self) -> (usize, usize) {
         let members = || self.groups.values().filter_map(Group::as_classic).flat_map(|group| group.members.values());

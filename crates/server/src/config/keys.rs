@@ -65,6 +65,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.log.format",
     "hanzo.log.level",
     "hanzo.memory.bytes",
+    "hanzo.metrics.exporter.names",
     "hanzo.metrics.max.series",
     "hanzo.metrics.partition.labels",
     "hanzo.registry.listener",

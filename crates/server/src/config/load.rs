@@ -328,6 +328,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
 
 fn metrics_settings(reader: Reader<'_>) -> Result<MetricsSettings, ConfigError> {
     Ok(MetricsSettings {
+        exporter_names: reader.bool("hanzo.metrics.exporter.names")?,
         partition_labels: reader.bool("hanzo.metrics.partition.labels")?,
         series_max: usize::try_from(reader.long("hanzo.metrics.max.series")?).unwrap_or(usize::MAX),
     })

@@ -113,6 +113,8 @@ pub struct MetricsSettings {
     pub partition_labels: bool,
     /// `hanzo.metrics.max.series`
     pub series_max: usize,
+    /// `hanzo.metrics.exporter.names`
+    pub exporter_names: bool,
 }
 
 /// How log lines are written.

@@ -38,6 +38,15 @@ impl GroupCoordinator {
         whole
     }
 
+    /// Each group with its number of members. Blocks: not for tasks.
+    pub(crate) fn member_counts(&self) -> BTreeMap<Box<str>, usize> {
+        let parts = self.inspect(|shards| {
+            let counts = shards.machines().flat_map(|machine| machine.member_counts());
+            counts.map(|(group, count)| ((&**group).into(), count)).collect::<Vec<_>>()
+        });
+        parts.into_iter().flatten().collect()
+    }
+
     /// Each group with its generation, which every rebalance increases. Blocks: not for tasks.
     pub(crate) fn generations(&self) -> Vec<(Box<str>, i32)> {
         let parts = self.inspect(|shards| {

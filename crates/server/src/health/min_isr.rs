@@ -32,6 +32,11 @@ pub(crate) fn is_under_min_isr(
         && partition.isr.len() < min_insync_replicas(image, &broker.static_config, topic)
 }
 
+/// Whether one replica less in the ISR would stop acks=all. As in Kafka, that holds for every partition with a single replica.
+pub(crate) fn is_at_min_isr(partition: &PartitionImage, min_insync_replicas: usize) -> bool {
+    partition.isr.len() == min_insync_replicas.min(partition.replicas.len())
+}
+
 pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
     let partitions = partitions(broker, image);
     if partitions.is_empty() {

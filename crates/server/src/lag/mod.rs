@@ -133,11 +133,16 @@ pub(crate) fn by_group(lags: &[GroupLag]) -> BTreeMap<Arc<str>, Option<Backlog>>
 
 /// The total of each group in each topic.
 pub(crate) fn by_topic(lags: &[GroupLag]) -> Vec<GroupLag> {
+    let mut committed = BTreeMap::new();
+    for lag in lags {
+        let sum: &mut i64 = committed.entry((&lag.group, &lag.topic)).or_default();
+        *sum = sum.saturating_add(lag.committed);
+    }
     let topics = totals(lags, |lag| (&lag.group, &lag.topic)).into_iter().map(|((group, topic), backlog)| GroupLag {
         group: group.clone(),
         topic: topic.clone(),
         partition: None,
-        committed: 0,
+        committed: committed[&(group, topic)],
         backlog,
     });
     topics.collect()

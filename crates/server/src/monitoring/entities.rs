@@ -31,6 +31,9 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     let blockers = state.open_transactions.iter();
     let blockers = blockers.filter(|blocker| settings.partition_labels || topics.insert(&blocker.partition.topic));
     write_open_transactions(&mut series, &blockers.collect::<Vec<_>>());
+    if let Some(exporters) = &state.exporters {
+        exporters.write(&mut series, metrics, state, &partitions);
+    }
     series.finish();
 }
 
@@ -56,7 +59,9 @@ fn write_topics(series: &mut Series<'_>, metrics: &Metrics, state: &ClusterState
     let help = "Bytes fetched by consumers, by topic (one-minute moving rate).";
     family("kafka_topic_bytes_out_per_second", help, |rates| rates.bytes_out);
     let family = ("kafka_topic_partitions", Kind::Gauge, "Partitions of a topic.");
-    series.family(family, state.topics.iter(), |family, (topic, partitions)| {
+    // kafka_exporter has the same name, and its dashboards add the samples up.
+    let is_reported_here = state.exporters.is_none() || state.active_controller;
+    series.family(family, state.topics.iter().filter(|_| is_reported_here), |family, (topic, partitions)| {
         family.integer(&[("topic", topic)], *partitions as u64);
     });
 }
@@ -64,17 +69,18 @@ fn write_topics(series: &mut Series<'_>, metrics: &Metrics, state: &ClusterState
 fn write_partitions(series: &mut Series<'_>, partitions: &[PartitionState]) {
     let mut family = |name, help, value: fn(&PartitionState) -> i64| {
         series.family((name, Kind::Gauge, help), partitions.iter(), |family, state| {
-            let number = state.partition.map(|partition| partition.to_string());
-            match &number {
-                Some(number) => family.signed(&[("topic", &state.topic), ("partition", number)], value(state)),
-                None => family.signed(&[("topic", &state.topic)], value(state)),
-            }
+            family.of_partition(&[("topic", &state.topic)], state.partition, value(state) as f64);
         });
     };
     family("kafka_log_size_bytes", "Bytes of the partition's segments on this broker.", |p| p.size_bytes as i64);
     family("kafka_log_segments", "Segments of the partition on this broker.", |p| p.segment_count as i64);
     family("kafka_log_start_offset", "The partition's log start offset.", |p| p.log_start);
     family("kafka_high_watermark", "The offset after the partition's last committed record.", |p| p.high_watermark);
+    let help = "Committed offsets that this follower lacks. No sample without lag.";
+    let behind = partitions.iter().filter_map(|state| Some((state, state.follower_lag.filter(|lag| *lag > 0)?)));
+    series.family(("kafka_follower_lag", Kind::Gauge, help), behind, |family, (state, lag)| {
+        family.of_partition(&[("topic", &state.topic)], state.partition, lag as f64);
+    });
 }
 
 /// What identifies a transaction is in values, not in labels: each transaction would start new series.

@@ -110,6 +110,14 @@ impl Family<'_> {
         self.families.push(sample);
     }
 
+    /// A value with these labels and `partition`, unless it is that of a whole topic.
+    pub(super) fn of_partition(&mut self, labels: &[(&str, &str)], partition: Option<i32>, value: f64) {
+        match partition {
+            Some(number) => self.sample(&[labels, &[("partition", &number.to_string())]].concat(), value),
+            None => self.sample(labels, value),
+        }
+    }
+
     /// A whole number with its labels.
     pub(super) fn integer(&mut self, labels: &[(&str, &str)], value: u64) {
         self.sample(labels, value as f64);

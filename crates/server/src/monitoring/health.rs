@@ -9,8 +9,8 @@ use crate::health::{coordinators, min_isr};
 /// Each is 0 in a healthy cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct HealthGauges {
-    under_min_isr_partitions: usize,
-    fenced_brokers: usize,
+    pub(super) under_min_isr_partitions: usize,
+    pub(super) fenced_brokers: usize,
     stuck_coordinators: usize,
 }
 

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::families::{Family, Kind};
+use super::families::Kind;
 use super::series::Series;
 use crate::config::MetricsSettings;
 use crate::lag::{self, Backlog, GroupLag};
@@ -47,34 +47,54 @@ pub(crate) struct LagMetrics {
     totals: Vec<(Arc<str>, u64)>,
     /// The number of partitions whose lag is unknown, by group.
     unknown: BTreeMap<Arc<str>, u64>,
+    /// The same with one row for each group and topic, where kafka_exporter's sums are needed beside the partitions.
+    topics: Option<Box<LagMetrics>>,
+    /// The number of rows after the last cut.
+    kept: usize,
 }
 
 impl LagMetrics {
     /// From pages of whole groups.
     pub(super) fn of(pages: impl Iterator<Item = Vec<GroupLag>>, settings: MetricsSettings) -> LagMetrics {
         let rows = Vec::with_capacity(START_BYTES / size_of::<GroupLag>());
-        let (mut metrics, mut kept) = (LagMetrics { rows, ..LagMetrics::default() }, settings.series_max);
-        for page in pages {
-            metrics.add(page, settings.partition_labels);
-            if metrics.rows.len().saturating_sub(kept) > kept / 4 {
-                metrics.keep_largest(settings.series_max);
-                kept = kept.max(metrics.rows.len());
-            }
-        }
+        let topics = (settings.exporter_names && settings.partition_labels).then(Box::default);
+        let mut metrics = LagMetrics { rows, topics, ..LagMetrics::default() };
+        pages.for_each(|page| metrics.add(page, settings));
+        metrics.topics.iter_mut().for_each(|topics| topics.keep_largest(settings.series_max));
         metrics.keep_largest(settings.series_max);
         metrics.totals.sort_unstable_by(|(a, a_lag), (b, b_lag)| (b_lag, a).cmp(&(a_lag, b)));
         metrics
     }
 
-    fn add(&mut self, page: Vec<GroupLag>, by_partition: bool) {
+    fn add(&mut self, page: Vec<GroupLag>, settings: MetricsSettings) {
         for row in page.iter().filter(|row| row.backlog.is_none()) {
             *self.unknown.entry(Arc::clone(&row.group)).or_default() += 1;
         }
         self.totals.extend(lag::by_group(&page).into_iter().filter_map(|(group, total)| Some((group, total?.lag))));
-        for row in if by_partition { page } else { lag::by_topic(&page) } {
+        self.topics.iter_mut().for_each(|topics| topics.add_rows(lag::by_topic(&page), settings.series_max));
+        self.add_rows(if settings.partition_labels { page } else { lag::by_topic(&page) }, settings.series_max);
+    }
+
+    fn add_rows(&mut self, rows: Vec<GroupLag>, max: usize) {
+        for row in rows {
             count(&mut self.counts, &row, usize::MAX);
             self.rows.push(row);
         }
+        let kept = self.kept.max(max);
+        if self.rows.len().saturating_sub(kept) > kept / 4 {
+            self.keep_largest(max);
+            self.kept = kept.max(self.rows.len());
+        }
+    }
+
+    /// The kept rows with their lags, the largest first, and the number of all rows with a known lag.
+    pub(super) fn lags(&self) -> (impl Iterator<Item = (&GroupLag, u64)>, usize) {
+        (self.rows.iter().filter_map(|row| Some((row, row.backlog?.lag))), self.counts[0])
+    }
+
+    /// Has one row for each group and topic, if `hanzo.metrics.exporter.names` is set.
+    pub(super) fn by_topic(&self) -> &LagMetrics {
+        self.topics.as_deref().unwrap_or(self)
     }
 
     /// Keeps the rows that are among the first `max` of some family.
@@ -91,7 +111,7 @@ impl LagMetrics {
         for ((name, help, value), total) in FAMILIES.into_iter().zip(self.counts) {
             let known = self.rows.iter().filter_map(|row| Some((row, value(row.backlog?)?)));
             series.part_of_family((name, Kind::Gauge, help), total, known, |family, (row, value)| {
-                write_row(family, row, value)
+                family.of_partition(&[("group", &row.group), ("topic", &row.topic)], row.partition, value);
             });
         }
         let help = "Partitions in which the group's lag is unknown, because no leader responded.";
@@ -113,13 +133,6 @@ fn count(counts: &mut [usize; FAMILIES.len()], row: &GroupLag, max: usize) -> bo
     is_shown
 }
 
-fn write_row(family: &mut Family<'_>, row: &GroupLag, value: f64) {
-    match row.partition.map(|partition| partition.to_string()) {
-        Some(number) => family.sample(&[("group", &row.group), ("topic", &row.topic), ("partition", &number)], value),
-        None => family.sample(&[("group", &row.group), ("topic", &row.topic)], value),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -136,7 +149,10 @@ mod tests {
                 backlog,
             }]
         };
-        let metrics = LagMetrics::of((0..10_000).map(page), MetricsSettings { partition_labels: true, series_max: 2 });
+        let metrics = LagMetrics::of(
+            (0..10_000).map(page),
+            MetricsSettings { partition_labels: true, series_max: 2, exporter_names: false },
+        );
         let groups: Vec<&str> = metrics.rows.iter().map(|row| &*row.group).collect();
         assert_eq!((groups, metrics.counts), (vec!["9999", "9998", "2", "1"], [10_000, 0, 0, 0, 3]));
         assert!(metrics.rows.capacity() <= 100 && metrics.totals.len() == 10_000);

@@ -37,6 +37,13 @@ pub(super) fn write(families: &mut Families) {
     }
 }
 
+/// The bytes that this process has read from disks, and written to them.
+pub(super) fn disk_bytes() -> Option<(u64, u64)> {
+    let text = fs::read_to_string("/proc/self/io").ok()?;
+    let field = |name| text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
+    field("read_bytes:").zip(field("write_bytes:"))
+}
+
 fn sample(mut family: Family<'_>, value: f64) {
     family.sample(&[], value);
 }

@@ -137,7 +137,7 @@ fn percentiles(before: &mut Vec<u64>, counts: Vec<u64>) -> [f32; 2] {
 }
 
 /// Between the bounds of a bucket its durations are taken as evenly spread.
-fn percentile(counts: &[u64], part: f64) -> f32 {
+pub(super) fn percentile(counts: &[u64], part: f64) -> f32 {
     let rank = counts.iter().sum::<u64>() as f64 * part;
     let (mut below, mut from) = (0.0, 0.0);
     for (count, to) in counts.iter().zip(LATENCY_BOUNDS) {

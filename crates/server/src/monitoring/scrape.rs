@@ -6,9 +6,11 @@ use std::sync::atomic::Ordering;
 use stream_store::read::ReadStats;
 
 use super::backup::BackupMetrics;
+use super::exporter_names::ExporterState;
 use super::families::{Families, Kind};
 use super::health::HealthGauges;
 use super::lag::LagMetrics;
+use super::replication::ReplicationGauges;
 use super::store::StoreMetrics;
 use super::tiering::TieringMetrics;
 use super::{entities, process, remote_reads};
@@ -29,6 +31,9 @@ pub(crate) struct ClusterState {
     pub(crate) brokers: usize,
     /// Unhealthy states.
     pub(crate) health: HealthGauges,
+    pub(crate) replication: ReplicationGauges,
+    /// None without `hanzo.metrics.exporter.names`.
+    pub(crate) exporters: Option<ExporterState>,
     /// Errors and lag of the object store.
     pub(crate) store: StoreMetrics,
     /// Downloads from tiered storage.
@@ -114,6 +119,9 @@ pub(crate) struct PartitionState {
     pub(crate) log_start: i64,
     /// The offset after its last committed record.
     pub(crate) high_watermark: i64,
+    pub(crate) log_end: i64,
+    /// None unless this broker follows.
+    pub(crate) follower_lag: Option<u64>,
 }
 
 /// A log directory.
@@ -155,6 +163,7 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     write_traffic(families, metrics);
     write_cluster(families, state);
     state.health.write(families);
+    state.replication.write(families, &metrics.partition_changes);
     state.store.write(families);
     remote_reads::write(families, &state.remote_reads);
     state.backup.write(families);
@@ -365,7 +374,7 @@ mod tests {
     use crate::lag::{Backlog, GroupLag};
 
     fn scrape() -> String {
-        scrape_with(MetricsSettings { partition_labels: true, series_max: 100 })
+        scrape_with(MetricsSettings { partition_labels: true, series_max: 100, exporter_names: false })
     }
 
     fn scrape_with(settings: MetricsSettings) -> String {
@@ -416,6 +425,8 @@ mod tests {
                 segment_count: 1,
                 log_start: 0,
                 high_watermark: 2,
+                log_end: 2,
+                follower_lag: None,
             }],
             ..ClusterState::default()
         };
@@ -455,7 +466,7 @@ mod tests {
 
     #[test]
     fn without_partition_labels_topics_are_told_as_a_whole() {
-        let text = scrape_with(MetricsSettings { partition_labels: false, series_max: 100 });
+        let text = scrape_with(MetricsSettings { partition_labels: false, series_max: 100, exporter_names: false });
         for line in [
             "kafka_consumer_group_lag{group=\"billing\",topic=\"llm_usage\"} 12",
             "kafka_consumer_group_lag_seconds{group=\"billing\",topic=\"llm_usage\"} 10.5",
@@ -470,7 +481,7 @@ mod tests {
 
     #[test]
     fn the_largest_lags_are_told_where_not_all_are() {
-        let text = scrape_with(MetricsSettings { partition_labels: true, series_max: 1 });
+        let text = scrape_with(MetricsSettings { partition_labels: true, series_max: 1, exporter_names: false });
         let lags: Vec<&str> = text.lines().filter(|line| line.starts_with("kafka_consumer_group_lag{")).collect();
         assert_eq!(lags, ["kafka_consumer_group_lag{group=\"billing\",topic=\"llm_usage\",partition=\"1\"} 7"]);
         let left_out = "hanzo_metrics_series_left_out{family=\"kafka_consumer_group_lag\"} 2";

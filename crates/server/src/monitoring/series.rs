@@ -49,6 +49,11 @@ impl<'a> Series<'a> {
         }
     }
 
+    /// For families whose labels come from fixed lists.
+    pub(super) fn unlimited(&mut self) -> &mut Families {
+        self.families
+    }
+
     /// Writes what was left out.
     pub(super) fn finish(self) {
         let help = "Samples omitted from this scrape because of hanzo.metrics.max.series, by family.";

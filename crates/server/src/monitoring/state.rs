@@ -8,8 +8,10 @@ use stream_quorum::QuorumStatus;
 use stream_types::{NodeId, Offset};
 
 use super::backup::BackupMetrics;
+use super::exporter_names::ExporterState;
 use super::health::HealthGauges;
 use super::lag::LagMetrics;
+use super::replication::ReplicationGauges;
 use super::scrape::{ClusterState, LogDirState, MemoryUse, PartitionState, QuorumState};
 use super::store::StoreMetrics;
 use super::tiering::TieringMetrics;
@@ -54,6 +56,8 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         ..ClusterState::default()
     };
     add_partitions(&mut state, broker, &image);
+    state.replication = ReplicationGauges::take(broker, &image, &state.partitions);
+    state.exporters = ExporterState::take(broker, &image, state.active_controller);
     let mut census = broker.groups.census();
     state.groups = std::mem::take(&mut census.states).into_iter().collect();
     state.waiting = waiting(broker, &census);
@@ -135,6 +139,8 @@ fn add_partitions(state: &mut ClusterState, broker: &Broker, image: &MetadataIma
             segment_count: size.segment_count,
             log_start: reader.log_start().get(),
             high_watermark: reader.high_watermark().get(),
+            log_end: reader.log_end().get(),
+            follower_lag: partition.follower_lag(),
         });
     }
     state.partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
@@ -152,6 +158,8 @@ pub(super) fn partitions_by_topic(partitions: &[PartitionState]) -> Vec<Partitio
         whole.segment_count += partition.segment_count;
         whole.log_start += partition.log_start;
         whole.high_watermark += partition.high_watermark;
+        whole.log_end += partition.log_end;
+        whole.follower_lag = whole.follower_lag.max(partition.follower_lag);
     }
     topics.into_values().collect()
 }

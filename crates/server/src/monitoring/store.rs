@@ -21,6 +21,10 @@ impl StoreMetrics {
         }
     }
 
+    pub(super) fn errors_of(&self, task: Task) -> u64 {
+        self.errors.iter().find(|(known, _)| *known == task).map_or(0, |(_, count)| *count)
+    }
+
     pub(super) fn write(&self, families: &mut Families) {
         let help = "Failed operations on the object store, by task.";
         let mut family = families.family("hanzo_store_errors_total", Kind::Counter, help);

@@ -8,18 +8,18 @@ use crate::broker::Broker;
 
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct TieringMetrics {
-    topics: BTreeMap<String, TopicFigures>,
+    pub(super) topics: BTreeMap<String, TopicFigures>,
     /// `None` without tiered storage.
-    uploaded_bytes: Option<u64>,
+    pub(super) uploaded_bytes: Option<u64>,
     deleted_objects: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
-struct TopicFigures {
-    bytes: u64,
-    segments: u64,
-    lag_bytes: u64,
-    lag_segments: u64,
+pub(super) struct TopicFigures {
+    pub(super) bytes: u64,
+    pub(super) segments: u64,
+    pub(super) lag_bytes: u64,
+    pub(super) lag_segments: u64,
 }
 
 impl TieringMetrics {

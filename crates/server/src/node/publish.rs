@@ -21,6 +21,7 @@ use crate::broker::Broker;
 use crate::config::ConnectionLimits;
 use crate::controller::Published;
 use crate::partitions::{Partition, TopicPartitions, TopicSettings, WorkerEvent};
+use crate::telemetry::partition_changes::Roles;
 
 /// The task that applies committed images.
 #[derive(Debug)]
@@ -78,6 +79,7 @@ impl Publisher {
         }
         remote_ranges::follow(&self.broker, &before, image);
         if !before.shares_topics_with(image) {
+            self.broker.metrics.partition_changes.count(&before, &changes, roles(&self.broker));
             self.remove_gone(image, &changes).await;
             let opening = self.change_partitions(image, &changes);
             let strays = self.opened(opening, true).await;
@@ -318,6 +320,13 @@ impl Publisher {
                 }
             }
         }
+    }
+}
+
+fn roles(broker: &Broker) -> Roles {
+    Roles {
+        registered_broker: (broker.broker_epoch() >= 0).then(|| broker.node_id()),
+        is_active_controller: broker.controller.status().leader == Some(broker.node_id()),
     }
 }
 

@@ -11,7 +11,7 @@ use stream_log::{CheckRules, Cut, Log, LogError, LogReader, SyncWork};
 use stream_partition::{
     Answered, Assignment, Effects, FollowError, OpenPlan, Pace, Relocation, RemoteStart, Replica, Unsynced,
 };
-use stream_replica::{EpochEnd, FetchPosition};
+use stream_replica::{EpochEnd, FetchAnswer, FetchPosition};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Now, TopicPartition, Uuid};
 
 use super::append::Producing;
@@ -51,6 +51,8 @@ pub(crate) struct Partition {
     pub(super) route: AppendRoute,
     /// Whether the worker knows that there is something to be synced soon.
     syncs_soon: AtomicBool,
+    /// From the leader's last Fetch response.
+    leader_high_watermark: AtomicI64,
 }
 
 impl Deref for Partition {
@@ -92,6 +94,7 @@ impl Partition {
             is_slow_follower: AtomicBool::new(is_slow_follower),
             route: AppendRoute::default(),
             syncs_soon: AtomicBool::new(false),
+            leader_high_watermark: AtomicI64::new(0),
         }
     }
 
@@ -246,8 +249,18 @@ impl Partition {
         let followed = writer.follow(context.clock.now(), answered, |end| log_dirs.write_end(self, end));
         self.report_set_aside(writer.log());
         drop(writer);
+        if let FetchAnswer::Records { high_watermark, .. } = answered.answer {
+            self.leader_high_watermark.store(high_watermark.get(), Memory::Relaxed);
+        }
         let (pace, effects) = followed?;
         Ok((pace, self.carry_out(effects)))
+    }
+
+    /// The committed offsets that this replica lacks, if it is a follower.
+    pub(crate) fn follower_lag(&self) -> Option<u64> {
+        let committed = self.leader_high_watermark.load(Memory::Relaxed);
+        let log_end = self.reader().filter(|_| self.is_following())?.log_end();
+        Some(u64::try_from(committed.saturating_sub(log_end.get())).unwrap_or(0))
     }
 
     /// Restarts a follower's log with the state from the object store; whether it could be done now. Waits for the disk, and holds up

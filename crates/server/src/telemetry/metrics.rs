@@ -12,6 +12,7 @@ use stream_security::sasl::Mechanism;
 use stream_types::ErrorCode;
 use stream_wire::api::{API_TABLE, ApiKey};
 
+use super::partition_changes::PartitionChanges;
 use super::rate::OneMinuteRate;
 
 /// What the broker counts.
@@ -34,6 +35,7 @@ pub(crate) struct Metrics {
     pub(crate) waiting_fetches: AtomicUsize,
     /// How long syncs of logs took.
     pub(crate) flushes: Arc<Latency>,
+    pub(crate) partition_changes: PartitionChanges,
 }
 
 /// Records and bytes of one topic. Partitions keep a handle, so that counting takes no look-up.
@@ -42,6 +44,8 @@ pub(crate) struct TopicTraffic {
     messages_in: AtomicU64,
     bytes_in: AtomicU64,
     bytes_out: AtomicU64,
+    appends: AtomicU64,
+    reads: AtomicU64,
     rates: Rates,
 }
 
@@ -88,6 +92,7 @@ pub(crate) const LATENCY_BOUNDS: [f64; 14] =
 pub(crate) struct Latency {
     counts: [AtomicU64; LATENCY_BOUNDS.len() + 1],
     nanos: AtomicU64,
+    rates: [OneMinuteRate; LATENCY_BOUNDS.len() + 1],
 }
 
 #[derive(Debug)]
@@ -103,6 +108,8 @@ pub(crate) struct LatencyCount {
     pub(crate) counts: Vec<u64>,
     /// The sum of all (seconds).
     pub(crate) seconds: f64,
+    /// For each of `counts`, its one-minute rate per hour: the distribution of the recent durations.
+    pub(crate) recent: Vec<u64>,
 }
 
 impl Metrics {
@@ -121,6 +128,7 @@ impl Metrics {
             rates: Rates::default(),
             waiting_fetches: AtomicUsize::new(0),
             flushes: Arc::default(),
+            partition_changes: PartitionChanges::default(),
         }
     }
 
@@ -193,6 +201,8 @@ impl Metrics {
         for traffic in self.topics.read().values() {
             traffic.rates.tick(traffic.count());
         }
+        self.apis.iter().filter_map(|api| api.latency.get()).for_each(|latency| latency.tick());
+        self.flushes.tick();
     }
 
     /// Calls [`Metrics::tick`] for as long as it is polled.
@@ -226,6 +236,12 @@ impl Metrics {
     pub(crate) fn topics(&self) -> Vec<(Box<str>, TrafficCount, RateValues)> {
         let topics = self.topics.read();
         topics.iter().map(|(name, traffic)| (name.clone(), traffic.count(), traffic.rates.values())).collect()
+    }
+
+    /// Every topic with the appends and the consumers' reads of its partitions.
+    pub(crate) fn topic_requests(&self) -> Vec<(Box<str>, u64, u64)> {
+        let topics = self.topics.read();
+        topics.iter().map(|(name, traffic)| (name.clone(), load(&traffic.appends), load(&traffic.reads))).collect()
     }
 
     /// The one-minute rates.
@@ -296,7 +312,12 @@ impl Latency {
 
     /// What was counted so far.
     pub(crate) fn count(&self) -> LatencyCount {
-        LatencyCount { counts: self.counts.iter().map(load).collect(), seconds: load(&self.nanos) as f64 / 1e9 }
+        let recent = self.rates.iter().map(|rate| (rate.per_second() * 3600.0) as u64).collect();
+        LatencyCount { counts: self.counts.iter().map(load).collect(), seconds: load(&self.nanos) as f64 / 1e9, recent }
+    }
+
+    fn tick(&self) {
+        self.rates.iter().zip(&self.counts).for_each(|(rate, count)| rate.tick(load(count)));
     }
 }
 
@@ -305,11 +326,13 @@ impl TopicTraffic {
     pub(crate) fn produced(&self, messages: u64, bytes: u64) {
         add(&self.messages_in, messages);
         add(&self.bytes_in, bytes);
+        add(&self.appends, 1);
     }
 
     /// Counts bytes of batches that were sent to a consumer.
     pub(crate) fn fetched(&self, bytes: u64) {
         add(&self.bytes_out, bytes);
+        add(&self.reads, 1);
     }
 
     fn count(&self) -> TrafficCount {

@@ -3,5 +3,6 @@
 mod line_limit;
 pub mod logging;
 pub(crate) mod metrics;
+pub(crate) mod partition_changes;
 mod rate;
 mod standard_error;

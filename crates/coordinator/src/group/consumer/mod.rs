@@ -184,6 +184,10 @@ impl ConsumerGroup {
         ConsumerGroup { id: group_id.detached(), durable: Durable::default(), soft: Soft::default() }
     }
 
+    pub(super) fn member_count(&self) -> usize {
+        self.durable.members.len()
+    }
+
     pub(super) fn has_members(&self) -> bool {
         !self.durable.members.is_empty()
     }

@@ -156,6 +156,9 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("How much memory requests, responses and caches share; a quarter of the machine or container if not set.")
         .note("The server needs some memory in addition (docs/production.md)."),
+    boolean("hanzo.metrics.exporter.names", "false")
+        .honoured()
+        .doc("Whether `/metrics` also has the names of kafka_exporter and of the JMX exporter, for existing dashboards and alerts."),
     long("hanzo.metrics.max.series", "20000")
         .from(1)
         .honoured()
