@@ -3,15 +3,20 @@
 //! The allocator keeps what a thread has freed for that thread. On the pool's threads, each would keep the memory of a whole computation.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use stream_types::panics;
 use tokio::runtime::Handle;
 
-/// After this wait a computation runs on its caller's thread: the one before it is probably waiting for a broker that is down.
-const TURN_WAIT_MAX: Duration = Duration::from_secs(2);
+/// After this wait a computation runs on its caller's thread, if one waits for another broker: that broker is probably down.
+const TURN_WAIT: Duration = Duration::from_secs(2);
+/// Otherwise the CPU is busy, and running at the same time would only take more memory. That is put off for so many waits.
+const TURN_WAITS_MAX: usize = 10;
+
+static AWAITING_BROKERS: AtomicUsize = AtomicUsize::new(0);
 
 /// The first capacity of a buffer that may grow large. A smaller one may reuse a block of another thread, and then grows in that thread's
 /// memory.
@@ -38,7 +43,7 @@ impl LargeWork {
 
     /// Runs `work` with the caller's runtime and scope of panics. Blocks: not for tasks.
     pub(crate) fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let Some(mut turn) = self.thread.try_lock_for(TURN_WAIT_MAX) else { return work() };
+        let Some(mut turn) = self.await_turn() else { return work() };
         if turn.is_none() {
             let (jobs, queued) = mpsc::channel::<Job>();
             let thread = std::thread::Builder::new().name(self.name.to_owned());
@@ -58,6 +63,24 @@ impl LargeWork {
     pub(crate) fn run_if<T: Send + 'static>(&self, is_large: bool, work: impl FnOnce() -> T + Send + 'static) -> T {
         if is_large { self.run(work) } else { work() }
     }
+
+    fn await_turn(&self) -> Option<MutexGuard<'_, Option<mpsc::Sender<Job>>>> {
+        for _ in 0..TURN_WAITS_MAX {
+            let turn = self.thread.try_lock_for(TURN_WAIT);
+            if turn.is_some() || AWAITING_BROKERS.load(Ordering::Relaxed) > 0 {
+                return turn;
+            }
+        }
+        None
+    }
+}
+
+/// Blocks until other brokers have responded. Meanwhile other computations may overtake this one.
+pub(crate) fn await_brokers<T>(responses: impl Future<Output = T>) -> T {
+    AWAITING_BROKERS.fetch_add(1, Ordering::Relaxed);
+    let responses = Handle::current().block_on(responses);
+    AWAITING_BROKERS.fetch_sub(1, Ordering::Relaxed);
+    responses
 }
 
 #[cfg(test)]

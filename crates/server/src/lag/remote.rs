@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use stream_rpc::{CallError, Lane, NodeRequest, Route, json_content};
 use stream_types::{ErrorCode, NodeId};
 use stream_wire::node_message::MessageKind;
-use tokio::runtime::Handle;
 
 use super::backlog::{Backlog, Position, measure};
 use super::{Lag, Measurement, WAITED_MAX};
@@ -48,7 +47,7 @@ impl Measurement<'_> {
         };
         add(&local, measure(lag, &local, self.started));
         let started = context.clock.monotonic();
-        let responses = Handle::current().block_on(responses);
+        let responses = crate::large_work::await_brokers(responses);
         self.waited += context.clock.monotonic().since(started);
         for (node, (BacklogsRequest(positions), response)) in nodes.into_iter().zip(responses) {
             match response {

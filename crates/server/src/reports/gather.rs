@@ -13,7 +13,6 @@ use stream_metadata::{MetadataImage, TopicImage};
 use stream_types::panics::isolated;
 use stream_types::{NodeId, PartitionIndex};
 use stream_wire::node_message::MessageKind;
-use tokio::runtime::Handle;
 use tokio::time::timeout_at;
 
 use super::{Query, Report, Viewer, report};
@@ -67,7 +66,7 @@ pub(crate) fn gather_from(viewer: &Viewer, query: &Query, is_wanted: impl Fn(Nod
     let reports = BTreeMap::from_iter(own);
     let mut gathered = Reports { image, reports, failures: BTreeMap::new(), fenced: BTreeMap::new() };
     for (node, is_fenced, deadline, task) in pending {
-        let result = match Handle::current().block_on(async { timeout_at(deadline, task).await }) {
+        let result = match crate::large_work::await_brokers(async { timeout_at(deadline, task).await }) {
             Ok(joined) => joined.unwrap_or_else(|error| Err(io::Error::other(error))),
             Err(_) => Err(forwarding::timed_out()),
         };
