@@ -397,6 +397,8 @@ impl<S: Service> Connection<S> {
             self.service.metrics().answered(api, elapsed);
             self.note_answer(api, &answer);
         }
+        let produce_latency = (received.api == Some(ApiKey::Produce)).then_some(elapsed);
+        self.transport.ack.completed(!matches!(answer, Answer::Silence), produce_latency);
         self.log.answered(&self.session, received, &answer, elapsed.as_micros());
         match answer {
             Answer::Respond(response) => {
@@ -527,7 +529,7 @@ impl<S: Service> Connection<S> {
         let waits_for_queue = take_answers || self.queue.is_beginning();
         let has_unsent = self.has_unsent();
         let memory = self.service.memory();
-        let Transport { read, write, layer } = &mut self.transport;
+        let Transport { read, write, layer, ack } = &mut self.transport;
         tokio::select! {
             biased;
             next = self.queue.next(take_answers), if waits_for_queue => match next {
@@ -535,7 +537,7 @@ impl<S: Service> Connection<S> {
                 None => Event::Begun,
             },
             _ = write.writable(), if has_unsent => Event::Writable,
-            read = transport::read(read, layer, self.input.buffer_for_read()), if may_read && !needs_slot && !memory_full => Event::Read(read),
+            read = transport::read(read, layer, ack, self.input.buffer_for_read()), if may_read && !needs_slot && !memory_full => Event::Read(read),
             slot = memory.large_frame_slot(), if needs_slot => Event::LargeFrameSlot(slot),
             () = memory.freed(), if memory_full => Event::MemoryFreed,
             () = tokio::task::yield_now(), if frame_waits && may_dispatch => Event::FrameWaits,

@@ -11,6 +11,7 @@ mod memory;
 mod muter;
 mod newcomers;
 mod output;
+mod quick_ack;
 mod request_log;
 mod request_order;
 mod response_queue;

@@ -1,7 +1,9 @@
 //! The two halves of one client's socket, plain or through TLS. What a client sent through either is the same to the
 //! connection; the plain one reads and writes the socket itself.
 
+use std::future::poll_fn;
 use std::io;
+use std::pin::pin;
 
 use bytes::BytesMut;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -10,6 +12,7 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 use super::output::Output;
+use super::quick_ack::QuickAck;
 use super::tls::TlsSession;
 
 /// What is between the socket and Kafka's frames.
@@ -27,12 +30,13 @@ pub(crate) struct Transport {
     pub(crate) read: OwnedReadHalf,
     pub(crate) write: OwnedWriteHalf,
     pub(crate) layer: Layer,
+    pub(crate) ack: QuickAck,
 }
 
 impl Transport {
     pub(crate) fn new(stream: TcpStream, layer: Layer) -> Transport {
         let (read, write) = stream.into_split();
-        Transport { read, write, layer }
+        Transport { read, write, layer, ack: QuickAck::default() }
     }
 
     /// Whether bytes that left the output wait in the layer for the socket.
@@ -59,10 +63,12 @@ impl Transport {
     /// # Errors
     /// When the peer is gone, or a promised file range cannot be read any more.
     pub(crate) fn write_some(&mut self, output: &mut Output) -> io::Result<usize> {
-        match &mut self.layer {
-            Layer::Plain => output.write_some(self.write.as_ref()),
-            Layer::Tls(session) => output.encrypt_some(session, self.write.as_ref()),
-        }
+        let written = match &mut self.layer {
+            Layer::Plain => output.write_some(self.write.as_ref())?,
+            Layer::Tls(session) => output.encrypt_some(session, self.write.as_ref())?,
+        };
+        self.ack.sent(written);
+        Ok(written)
     }
 
     /// Says good-bye where the layer has a word for it.
@@ -74,10 +80,23 @@ impl Transport {
     }
 }
 
-/// Reads into `buffer`; 0 at the end.
-pub(crate) async fn read(half: &mut OwnedReadHalf, layer: &mut Layer, buffer: &mut BytesMut) -> io::Result<usize> {
-    match layer {
-        Layer::Plain => half.read_buf(buffer).await,
-        Layer::Tls(session) => session.read(half, buffer).await,
-    }
+/// Reads into `buffer`, which holds at most an incomplete frame; 0 at the end.
+pub(crate) async fn read(
+    half: &mut OwnedReadHalf,
+    layer: &mut Layer,
+    ack: &mut QuickAck,
+    buffer: &mut BytesMut,
+) -> io::Result<usize> {
+    poll_fn(|context| {
+        let read = match layer {
+            Layer::Plain => pin!(half.read_buf(buffer)).poll(context),
+            Layer::Tls(session) => session.poll_read(context, half, ack, buffer),
+        };
+        match read.is_ready() {
+            true => ack.received(),
+            false => ack.before_waiting(half.as_ref(), !buffer.is_empty()),
+        }
+        read
+    })
+    .await
 }

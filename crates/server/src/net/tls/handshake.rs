@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::session::Socket;
 use super::turns::Turns;
 use super::{ListenerTls, TlsSession, principal};
-use crate::net::{Closer, Service};
+use crate::net::{Closer, Service, quick_ack};
 
 /// How long a client may take from its connection to the end of its handshake.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(limits::TLS_HANDSHAKE_SECONDS);
@@ -146,6 +146,9 @@ async fn finish(stream: &TcpStream, connection: &mut ServerConnection, turns: &A
                     // The alert tells the client why.
                     let _ = connection.write_tls(&mut Socket(stream));
                     return Err(Failure::Refused(error));
+                }
+                if !connection.wants_write() {
+                    quick_ack::acknowledge(stream);
                 }
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}

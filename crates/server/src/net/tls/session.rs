@@ -3,12 +3,17 @@
 
 use std::cell::RefCell;
 use std::io::{self, BufRead, IoSlice, Read, Write};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 use bytes::BytesMut;
 use rustls::ServerConnection;
 use stream_security::Principal;
+use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
+
+use crate::net::quick_ack::QuickAck;
 
 /// Encrypted bytes that wait for the socket before no more is encrypted (bytes).
 const OUTPUT_BYTES_MAX: usize = 128 * 1024;
@@ -41,44 +46,42 @@ impl TlsSession {
         TlsSession { connection, principal }
     }
 
-    /// Reads into `buffer`, waiting for the socket; 0 at the end. What was read is never lost when this is dropped.
-    pub(crate) async fn read(&mut self, socket: &OwnedReadHalf, buffer: &mut BytesMut) -> io::Result<usize> {
-        loop {
-            // What came behind the handshake is there already.
-            if let Some(bytes) = self.take_decrypted(buffer)? {
-                return Ok(bytes);
-            }
-            socket.readable().await?;
-            match self.receive(socket.as_ref(), buffer) {
-                Ok(Some(bytes)) => return Ok(bytes),
-                Ok(None) => {}
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                Err(error) => return Err(error),
-            }
+    /// Reads into `buffer`, within its room; 0 at the end.
+    pub(crate) fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+        socket: &mut OwnedReadHalf,
+        ack: &mut QuickAck,
+        buffer: &mut BytesMut,
+    ) -> Poll<io::Result<usize>> {
+        // What came behind the handshake is there already.
+        if let Some(bytes) = self.take_decrypted(buffer)? {
+            return Poll::Ready(Ok(bytes));
         }
-    }
-
-    /// Takes what the socket has, within the buffer's room. None while no record is whole.
-    fn receive(&mut self, socket: &TcpStream, buffer: &mut BytesMut) -> io::Result<Option<usize>> {
         let room = (buffer.capacity() - buffer.len()).max(1);
         with_scratch(room, |scratch| {
-            let count = socket.try_read(scratch)?;
-            if count == 0 {
-                return Ok(Some(0));
+            loop {
+                let mut encrypted = ReadBuf::new(scratch);
+                // Unlike `try_read`, this takes a short read as proof that the socket is empty, and saves the next system call.
+                ready!(Pin::new(&mut *socket).poll_read(context, &mut encrypted))?;
+                match self.decrypt(encrypted.filled(), buffer)? {
+                    Some(bytes) => return Poll::Ready(Ok(bytes)),
+                    None => ack.received_partial_record(),
+                }
             }
-            let before = buffer.len();
-            let mut encrypted = &scratch[..count];
-            let mut ended = false;
-            while !encrypted.is_empty() && !ended {
-                ended = self.connection.read_tls(&mut encrypted)? == 0;
-                self.connection
-                    .process_new_packets()
-                    .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-                ended |= self.take_decrypted(buffer)? == Some(0);
-            }
-            let taken = buffer.len() - before;
-            Ok((taken > 0 || ended).then_some(taken))
         })
+    }
+
+    /// None while no record is whole.
+    fn decrypt(&mut self, mut encrypted: &[u8], buffer: &mut BytesMut) -> io::Result<Option<usize>> {
+        let (before, mut ended) = (buffer.len(), encrypted.is_empty());
+        while !encrypted.is_empty() && !ended {
+            ended = self.connection.read_tls(&mut encrypted)? == 0;
+            self.connection.process_new_packets().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+            ended |= self.take_decrypted(buffer)? == Some(0);
+        }
+        let taken = buffer.len() - before;
+        Ok((taken > 0 || ended).then_some(taken))
     }
 
     /// Moves decrypted bytes to `buffer`; 0 when the peer said that it will send no more, none when there are none yet.
