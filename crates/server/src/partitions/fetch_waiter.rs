@@ -20,12 +20,39 @@ pub(crate) struct FetchWaiter {
     notify: Notify,
     min_bytes: u64,
     available_bytes: AtomicU64,
+    /// For an idle partition of a fetch session: where it reports, and with which number.
+    session: Option<(Arc<ChangedPartitions>, u64)>,
+}
+
+/// The idle partitions of one fetch session that have woken their waiters.
+#[derive(Debug, Default)]
+pub(crate) struct ChangedPartitions {
+    numbers: Mutex<Vec<u64>>,
+    notify: Notify,
+}
+
+impl ChangedPartitions {
+    pub(crate) fn take(&self) -> Vec<u64> {
+        std::mem::take(&mut self.numbers.lock())
+    }
+
+    /// Waits until there is one.
+    pub(crate) async fn any(&self) {
+        while self.numbers.lock().is_empty() {
+            self.notify.notified().await;
+        }
+    }
 }
 
 impl FetchWaiter {
     /// A waiter that [`FetchWaiter::count`] wakes at `min_bytes`.
     pub(crate) fn with_min_bytes(min_bytes: u64) -> FetchWaiter {
         FetchWaiter { min_bytes, ..FetchWaiter::default() }
+    }
+
+    /// A waiter that adds `number` to `changed` when it is woken.
+    pub(crate) fn reporting_to(changed: &Arc<ChangedPartitions>, number: u64) -> FetchWaiter {
+        FetchWaiter { session: Some((Arc::clone(changed), number)), ..FetchWaiter::default() }
     }
 
     /// Waits until some registered partition has news.
@@ -35,7 +62,9 @@ impl FetchWaiter {
 
     /// Says that a partition has news.
     pub(crate) fn wake(&self) {
-        self.notify.notify_one();
+        let Some((changed, number)) = &self.session else { return self.notify.notify_one() };
+        changed.numbers.lock().push(*number);
+        changed.notify.notify_one();
     }
 
     /// Adds bytes that the Fetch could read.

@@ -30,7 +30,7 @@ mod worker;
 
 pub(crate) use catch_up::SYNC_WAIT_MAX;
 pub(crate) use disk_space::{DiskSpace, Space};
-pub(crate) use fetch_waiter::{FetchWaiter, FetchWaiters};
+pub(crate) use fetch_waiter::{ChangedPartitions, FetchWaiter, FetchWaiters};
 pub(crate) use flusher::Flusher;
 pub(crate) use log_dirs::LogDirs;
 pub(crate) use other_replicas::OtherReplicas;

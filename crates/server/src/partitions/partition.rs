@@ -232,7 +232,13 @@ impl Partition {
         };
         let effects = writer.assign(now, assignment);
         drop(writer);
+        self.after_assignment(effects);
+    }
+
+    /// The leader may have forgotten how far its followers are, so their fetch sessions must not leave the partition idle.
+    pub(super) fn after_assignment(self: &Arc<Self>, effects: Effects<Producing>) {
         self.carry_out(effects);
+        self.follower_waiters.wake_all();
     }
 
     /// Takes in what the leader answered; what is to be synced then.

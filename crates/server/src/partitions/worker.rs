@@ -372,7 +372,7 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
         }
         WorkerEvent::Assign { partition, assignment } => {
             let effects = partition.writer().assign(context.clock.monotonic(), *assignment);
-            partition.carry_out(effects);
+            partition.after_assignment(effects);
         }
         WorkerEvent::Follow { partition, answered, log_dirs, reply } => {
             // A stopping broker follows nobody any more.

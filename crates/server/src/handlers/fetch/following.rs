@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use stream_metadata::MetadataImage;
 use stream_replica::{EpochEnd, FetchPosition};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset};
-use stream_wire::fetch::FetchPartition;
+use stream_wire::fetch::{FetchPartition, FetchRequest};
 
 use super::{Pass, Plan, Wanted, failed_data};
 use crate::broker::Broker;
@@ -23,6 +24,18 @@ pub(super) struct Follower {
 }
 
 impl Follower {
+    pub(super) fn new(image: &MetadataImage, node: NodeId, version: i16, body: &FetchRequest) -> Follower {
+        let registered = image.broker(node).map_or(-1, |broker| broker.epoch);
+        let broker_epoch = if version >= 15 { body.replica_state.replica_epoch } else { registered };
+        Follower { node, epochs: (broker_epoch, registered) }
+    }
+
+    /// Its broker epoch, if that is the registered one.
+    pub(super) fn known_epoch(self) -> Option<i64> {
+        let (epoch, registered) = self.epochs;
+        (epoch == registered).then_some(epoch)
+    }
+
     /// How long its Fetch may wait. Until its start is known here, what it says it holds counts for nothing, so it is to say it again soon.
     pub(super) fn wait_max(self) -> Duration {
         let (epoch, registered) = self.epochs;

@@ -21,6 +21,7 @@
 mod closest;
 mod diverging;
 mod following;
+mod idle;
 mod readable;
 mod remote;
 mod verify;
@@ -55,7 +56,7 @@ use crate::clients::Visit;
 use crate::clock;
 use crate::fetch_sessions::{Asked, SessionContext};
 use crate::net::{Answer, ListenerInfo, Pending, Session};
-use crate::partitions::{Partition, error_map};
+use crate::partitions::{ChangedPartitions, Partition, error_map};
 
 /// The first version that says who leads, to clients that looked elsewhere.
 const HINTS_VERSION: i16 = 16;
@@ -63,7 +64,7 @@ const HINTS_VERSION: i16 = 16;
 static COLD_FETCHES: Semaphore = Semaphore::const_new(limits::COLD_FETCHES_MAX);
 
 /// One partition that a client wants to read.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Wanted {
     asked: Asked,
     partition: Result<Arc<Partition>, ErrorCode>,
@@ -76,8 +77,14 @@ struct Wanted {
     must_wait: bool,
 }
 
+impl Wanted {
+    fn new(asked: Asked, partition: Result<Arc<Partition>, ErrorCode>) -> Wanted {
+        Wanted { asked, partition, diverging: None, closest: None, is_slowed: false, must_wait: false }
+    }
+}
+
 /// A Fetch with everything resolved.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Plan {
     responder: Responder,
     /// The one that was asked.
@@ -85,6 +92,10 @@ struct Plan {
     visit: Visit,
     session: SessionContext,
     wanted: Vec<Wanted>,
+    /// Changes of the session's other partitions, if it has idle ones.
+    idle: Option<Arc<ChangedPartitions>>,
+    /// Whether partitions may become idle: the follower is authorized, its registration is known, and it names topics by id.
+    skips_idle: bool,
     /// The broker that follows this one, if it is no consumer.
     follower: Option<NodeId>,
     bound: ReadBound,
@@ -176,11 +187,7 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<Plan, 
     let image = broker.image();
     let by_id = request.version() >= 13;
     let follower = follower(request.version(), &body);
-    let speaker = follower.map(|node| {
-        let registered = image.broker(node).map_or(-1, |broker| broker.epoch);
-        let broker_epoch = if request.version() >= 15 { body.replica_state.replica_epoch } else { registered };
-        Follower { node, epochs: (broker_epoch, registered) }
-    });
+    let speaker = follower.map(|node| Follower::new(&image, node, request.version(), &body));
     let bound = read_bound(follower, &body);
     let bytes_max = usize::try_from(body.max_bytes).unwrap_or(0).min(broker.config.network.fetch_bytes_max);
     let (session, client_id) = (&request.session, request.client_id.as_deref());
@@ -200,7 +207,9 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<Plan, 
     let now = broker.clock.monotonic();
     let replica = follower.filter(|node| readable.may_replicate() && image.broker(*node).is_some());
     let random = || clock::random_u64() as i32;
-    let (session, asked) = broker.fetch_sessions.open(now, request.version(), replica, random, body)?;
+    let (session, mut asked) = broker.fetch_sessions.open(now, request.version(), replica, random, body)?;
+    let broker_epoch = speaker.filter(|_| by_id && replica.is_some()).and_then(Follower::known_epoch);
+    let idle = idle::activate_due(broker, now, &session, broker_epoch, &mut asked);
     let mut wanted = Vec::with_capacity(asked.len());
     for asked in asked {
         let known = if by_id { image.topics().by_id(asked.topic_id) } else { image.topic(&asked.topic) };
@@ -212,8 +221,7 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<Plan, 
             None => Err(ErrorCode::UnknownTopicOrPartition),
             Some(known) => broker.partition(known, asked.partition.partition),
         };
-        let mut wanted_here =
-            Wanted { asked, partition, diverging: None, closest: None, is_slowed: false, must_wait: false };
+        let mut wanted_here = Wanted::new(asked, partition);
         match speaker {
             Some(speaker) => wanted_here.hear(broker, speaker),
             None => {
@@ -224,21 +232,21 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<Plan, 
         wanted.push(wanted_here);
     }
     let wait = wait.min(until_room(broker, now, &wanted)).min(speaker.map_or(Duration::MAX, Follower::wait_max));
-    let is_large = request.body.len() > limits::SMALL_FRAME_BYTES_MAX;
-    let responder = request.responder;
     Ok(Plan {
-        responder,
+        responder: request.responder,
         listener,
         visit: request.session.visit.clone(),
         session,
         wanted,
+        idle,
+        skips_idle: broker_epoch.is_some(),
         follower,
         bound,
         is_spread,
         bytes_max,
         bytes_min,
         wait,
-        is_large,
+        is_large: request.body.len() > limits::SMALL_FRAME_BYTES_MAX,
         quota,
     })
 }
@@ -414,10 +422,7 @@ impl Plan {
             Ok(throttle_time_ms) => throttle_time_ms,
             Err(empty) => return empty,
         };
-        let mut session = match &self.session {
-            SessionContext::Sessionless => None,
-            SessionContext::Full(session) | SessionContext::Incremental(session) => Some(session.lock()),
-        };
+        let mut session = self.session.lock();
         let incremental = matches!(self.session, SessionContext::Incremental(_));
         let mut responses: Vec<FetchableTopicResponse> = Vec::new();
         let mut leaders: Option<Leaders> = None;
@@ -443,6 +448,9 @@ impl Plan {
             }
             let is_news = session.as_mut().is_none_or(|session| session.is_news(&wanted.asked, &data));
             if incremental && !is_news {
+                if let Some((session, follower)) = session.as_mut().zip(self.follower).filter(|_| self.skips_idle) {
+                    wanted.make_idle(session, follower);
+                }
                 continue;
             }
             let Asked { topic, topic_id, .. } = &wanted.asked;

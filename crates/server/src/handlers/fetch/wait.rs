@@ -18,12 +18,13 @@ const MEMORY_CHECK: Duration = Duration::from_secs(1);
 impl Plan {
     /// Waits until enough bytes are there or the time is over.
     pub(super) async fn wait_for_bytes(
-        self: Arc<Plan>,
+        mut self: Arc<Plan>,
         broker: &Arc<Broker>,
         deadline: tokio::time::Instant,
     ) -> Answer {
         let began = deadline - self.wait;
         loop {
+            self.activate_changed(broker);
             let waiter = Arc::new(FetchWaiter::with_min_bytes(self.bytes_min as u64));
             // After the deadline any commit may be the one that is owed.
             let counts_bytes = self.follower.is_none() && self.bytes_min > 1 && !broker.clock.has_passed(deadline);
@@ -49,6 +50,7 @@ impl Plan {
             // Either way the next pass decides.
             tokio::select! {
                 _ = tokio::time::timeout_at(until, waiter.woken()) => {}
+                () = self.idle_change() => {}
                 () = broker.stopping.requested() => {}
                 () = RemoteWait::over(remote, broker) => {}
             }
@@ -58,7 +60,7 @@ impl Plan {
 
     /// Whether nothing is worth waiting for: the client does not want to, or it reads no partition, as when it leaves.
     pub(super) fn has_no_time(&self) -> bool {
-        self.wanted.is_empty() || self.wait.is_zero() && !self.is_owed()
+        self.wanted.is_empty() && self.idle.is_none() || self.wait.is_zero() && !self.is_owed()
     }
 
     /// Whether a record that is asked for was acknowledged, and will be there with the next sync.

@@ -9,16 +9,21 @@
 //! - The cache limits the number of sessions and their total of partitions. A full cache evicts sessions that were idle for
 //!   [`IDLE_BEFORE_EVICTION`], and for a follower any consumer's. Who finds no room fetches without a session.
 //! - A follower has one session: a new one replaces the one that it left behind when it reconnected.
+//! - A follower's Fetch skips the partitions in which nothing has happened (`idle`).
+
+mod idle;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use stream_codec::Str;
 use stream_types::{ErrorCode, Monotonic, NodeId, Uuid, limits};
 use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+
+use self::idle::IdlePartitions;
 
 /// Kafka's `min.incremental.fetch.session.eviction.ms`.
 const IDLE_BEFORE_EVICTION: Duration = Duration::from_secs(120);
@@ -55,6 +60,12 @@ struct Remembered {
     told: Option<(i64, i64, i64)>,
 }
 
+impl Remembered {
+    fn asked(&self) -> Asked {
+        Asked { topic: self.topic.name.clone(), topic_id: self.topic.id, partition: self.partition.clone() }
+    }
+}
+
 /// What one client reads.
 #[derive(Debug)]
 pub(crate) struct FetchSession {
@@ -63,7 +74,8 @@ pub(crate) struct FetchSession {
     next_epoch: i32,
     by_topic_id: bool,
     order: BTreeMap<u64, Remembered>,
-    /// Where in `order` each partition is.
+    idle: IdlePartitions,
+    /// Where in `order` or `idle` each partition is.
     places: HashMap<Arc<Topic>, HashMap<i32, u64>>,
     next_place: u64,
 }
@@ -72,7 +84,7 @@ pub(crate) struct FetchSession {
 pub(crate) type SharedSession = Arc<Mutex<FetchSession>>;
 
 /// How a Fetch stands to sessions.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) enum SessionContext {
     /// It has none.
     Sessionless,
@@ -80,6 +92,15 @@ pub(crate) enum SessionContext {
     Full(SharedSession),
     /// It goes on with one: only news is answered.
     Incremental(SharedSession),
+}
+
+impl SessionContext {
+    pub(crate) fn lock(&self) -> Option<MutexGuard<'_, FetchSession>> {
+        match self {
+            SessionContext::Sessionless => None,
+            SessionContext::Full(session) | SessionContext::Incremental(session) => Some(session.lock()),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -166,7 +187,7 @@ impl FetchSessions {
         FetchSessionStats { consumers: slots.by_id.len() - followers, followers, partitions, evictions, rejections }
     }
 
-    /// Finds, makes or ends the session that `request` is about, and says what it asks for in all. `follower` is a registered broker
+    /// Finds, makes or ends the session that `request` is about, and lists its partitions but the idle ones. `follower` is a registered broker
     /// that is authorized to replicate.
     ///
     /// # Errors
@@ -197,7 +218,8 @@ impl FetchSessions {
         }
         let session = self.find(now, id, follower)?;
         let all = session.lock().update(version, epoch, request)?;
-        self.resize(now, id, all.len())?;
+        let idle = session.lock().idle_count();
+        self.resize(now, id, all.len() + idle)?;
         Ok((SessionContext::Incremental(session), all))
     }
 
@@ -261,6 +283,7 @@ impl FetchSessions {
             next_epoch: 1,
             by_topic_id: version >= TOPIC_ID_VERSION,
             order: BTreeMap::new(),
+            idle: IdlePartitions::default(),
             places: HashMap::new(),
             next_place: 0,
         };
@@ -275,7 +298,7 @@ impl FetchSessions {
 }
 
 impl FetchSession {
-    /// Applies an incremental request; everything the session then asks for, in order.
+    /// Applies an incremental request; the partitions that are not idle, in order.
     fn update(&mut self, version: i16, epoch: i32, mut request: FetchRequest) -> Result<Vec<Asked>, ErrorCode> {
         if epoch != self.next_epoch {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
@@ -290,18 +313,14 @@ impl FetchSession {
         for asked in asked(request) {
             self.remember(&asked);
         }
-        let all = self.order.values().map(|Remembered { topic, partition, .. }| Asked {
-            topic: topic.name.clone(),
-            topic_id: topic.id,
-            partition: partition.clone(),
-        });
-        Ok(all.collect())
+        Ok(self.order.values().map(Remembered::asked).collect())
     }
 
     fn forget(&mut self, topic: &Topic, partitions: &[i32]) {
         let Some(places) = self.places.get_mut(topic) else { return };
         for place in partitions.iter().filter_map(|partition| places.remove(partition)) {
             self.order.remove(&place);
+            self.idle.remove(place);
         }
         if places.is_empty() {
             self.places.remove(topic);
@@ -319,6 +338,7 @@ impl FetchSession {
         let (topic, _) = self.places.get_key_value(&topic).expect("it was just found");
         let (topic, partition) = (Arc::clone(topic), asked.partition.clone());
         let places = self.places.get_mut(&*topic).expect("it was just found");
+        self.order.extend(places.get(&partition.partition).and_then(|place| Some((*place, self.idle.remove(*place)?))));
         if let Some(remembered) = places.get(&partition.partition).and_then(|place| self.order.get_mut(place)) {
             remembered.partition = partition;
             return;
