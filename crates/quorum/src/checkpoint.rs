@@ -58,7 +58,7 @@ impl Checkpoint {
         put_bytes(&mut out, cluster_id.as_bytes());
         members.encode(&mut out);
         out.put_slice(&data);
-        let checksum = crc32c::crc32c(&out[8..]);
+        let checksum = stream_codec::batch::crc32c(&out[8..]);
         out[4..8].copy_from_slice(&checksum.to_be_bytes());
         Checkpoint { id, cluster_id, members, data, encoded: out.freeze() }
     }
@@ -70,7 +70,7 @@ impl Checkpoint {
             return Err(Malformed::Value(u64::from(magic)));
         }
         let expected = reader.u32()?;
-        let found = crc32c::crc32c(&encoded[8..]);
+        let found = stream_codec::batch::crc32c(&encoded[8..]);
         if expected != found {
             return Err(Malformed::Checksum { expected, found });
         }

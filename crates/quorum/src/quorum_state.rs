@@ -37,7 +37,7 @@ impl QuorumState {
         let _ = writeln!(text, "term={}", self.term);
         let _ = writeln!(text, "vote={}", self.vote);
         let _ = writeln!(text, "commit={}", self.commit);
-        let checksum = crc32c::crc32c(text.as_bytes());
+        let checksum = stream_codec::batch::crc32c(text.as_bytes());
         let _ = writeln!(text, "crc={checksum:08x}");
         text
     }
@@ -45,7 +45,7 @@ impl QuorumState {
     pub(crate) fn decode(text: &str) -> Result<QuorumState, String> {
         let crc_at = text.rfind("crc=").ok_or("it has no checksum")?;
         let (body, crc) = text.split_at(crc_at);
-        let found = format!("crc={:08x}\n", crc32c::crc32c(body.as_bytes()));
+        let found = format!("crc={:08x}\n", stream_codec::batch::crc32c(body.as_bytes()));
         if crc != found {
             return Err("its checksum is wrong".to_owned());
         }

@@ -20,7 +20,14 @@ pub struct BodyFacts {
 
 /// CRC-32C, the checksum of batches and of snapshot files.
 pub fn crc32c(bytes: &[u8]) -> u32 {
-    crc32c::crc32c(bytes)
+    crc_fast::crc32_iscsi(bytes)
+}
+
+/// The CRC-32C of the bytes that have `checksum`, followed by `bytes`.
+pub fn crc32c_append(checksum: u32, bytes: &[u8]) -> u32 {
+    let mut digest = crc_fast::Digest::new_with_init_state(crc_fast::CrcAlgorithm::Crc32Iscsi, (!checksum).into());
+    digest.update(bytes);
+    digest.finalize() as u32
 }
 
 /// Checks that `batch`, a whole batch, has the checksum that its header says.
@@ -28,7 +35,7 @@ pub fn check_checksum(batch: &[u8], header: &BatchHeader) -> Result<(), BatchErr
     let Some(checksummed) = batch.get(CHECKSUMMED_AT..header.size()) else {
         return Err(BatchError::Truncated { needed: header.size(), available: batch.len() });
     };
-    let computed = crc32c::crc32c(checksummed);
+    let computed = crc32c(checksummed);
     if computed != header.crc {
         return Err(BatchError::ChecksumMismatch { stored: header.crc, computed });
     }

@@ -243,8 +243,8 @@ impl BatchHeader {
 
     /// Sets the stored checksum to that of this header's checksummed fields and `body`.
     pub fn seal(&mut self, body: &[u8]) {
-        let own = crc32c::crc32c(&self.to_bytes()[CHECKSUMMED_AT..]);
-        self.crc = crc32c::crc32c_append(own, body);
+        let own = super::crc32c(&self.to_bytes()[CHECKSUMMED_AT..]);
+        self.crc = super::crc32c_append(own, body);
     }
 }
 

@@ -186,7 +186,7 @@ fn read_line(source: &mut impl BufRead, head: &mut Vec<u8>) -> io::Result<Option
         }
         let end = buffer.iter().position(|byte| *byte == b'\n');
         let len = end.map_or(buffer.len(), |end| end + 1);
-        checksum = crc32c::crc32c_append(checksum, &buffer[..len]);
+        checksum = stream_codec::batch::crc32c_append(checksum, &buffer[..len]);
         head.extend_from_slice(&buffer[..len.min(HEAD_BYTES_MAX - head.len())]);
         source.consume(len);
         if end.is_some() {

@@ -177,7 +177,13 @@ impl Entry {
 
 impl Blob {
     pub(super) fn of(bytes: &[u8], backup: BackupId, number: u32, position: usize) -> Blob {
-        Blob { backup, number, position: position as u32, size: bytes.len() as u32, checksum: crc32c::crc32c(bytes) }
+        Blob {
+            backup,
+            number,
+            position: position as u32,
+            size: bytes.len() as u32,
+            checksum: stream_codec::batch::crc32c(bytes),
+        }
     }
 
     /// Its object, if a manifest of `writer` names it.
@@ -192,7 +198,7 @@ impl Blob {
 
     /// Checks what was read from there.
     pub fn verify(&self, bytes: &[u8]) -> Result<(), FormatError> {
-        if bytes.len() == self.size as usize && crc32c::crc32c(bytes) == self.checksum {
+        if bytes.len() == self.size as usize && stream_codec::batch::crc32c(bytes) == self.checksum {
             return Ok(());
         }
         Err(FormatError(format!("the checksum of its bytes from position {} is wrong", self.position)))

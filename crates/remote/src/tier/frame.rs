@@ -42,7 +42,7 @@ pub(super) fn seal(kind: &[u8; 4], write_body: impl FnOnce(&mut Vec<u8>)) -> (By
     let mut out = kind.to_vec();
     out.put_i16(VERSION);
     write_body(&mut out);
-    let checksum = crc32c::crc32c(&out);
+    let checksum = stream_codec::batch::crc32c(&out);
     out.put_u32(checksum);
     (out.into(), checksum)
 }
@@ -50,7 +50,7 @@ pub(super) fn seal(kind: &[u8; 4], write_body: impl FnOnce(&mut Vec<u8>)) -> (By
 /// A decoder of the body, and the checksum.
 pub(super) fn open(kind: &[u8; 4], object: &[u8]) -> Result<(Decoder, u32), FormatError> {
     let (content, stored) = object.split_last_chunk::<4>().ok_or(FormatError::Checksum)?;
-    let checksum = crc32c::crc32c(content);
+    let checksum = stream_codec::batch::crc32c(content);
     if checksum != u32::from_be_bytes(*stored) || content.is_empty() {
         return Err(FormatError::Checksum);
     }
