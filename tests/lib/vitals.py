@@ -36,6 +36,10 @@ class Vitals:
                 return int(line.split()[1]) * 1024 - self.resident
         raise AssertionError("the kernel does not say how much was resident at most")
 
+    def cpu_ticks(self) -> int:
+        """User and system time since the broker's start."""
+        return sum(map(int, Path(f"/proc/{self.pid}/stat").read_text().rsplit(")", 1)[1].split()[11:13]))
+
     def check(self, seconds: float = 2) -> None:
         """The same process, without a panic, and it answers within `seconds`."""
         assert self.broker.is_alive() and self.broker.pid == self.pid, f"the broker ended\n{self.broker.log_tail()}"

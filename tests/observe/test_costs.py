@@ -5,7 +5,6 @@ import os
 import re
 import struct
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 
@@ -91,9 +90,7 @@ def create_acls(connection: Connection, numbers: range) -> None:
 
 def test_a_change_costs_the_same_with_many_acls(own_node):
     node = own_node(AUTHORIZER)
-
-    def cpu_ticks() -> int:
-        return sum(map(int, Path(f"/proc/{node.brokers[1].pid}/stat").read_text().rsplit(")", 1)[1].split()[11:13]))
+    cpu_ticks = Vitals(node.brokers[1]).cpu_ticks
 
     def cost_of_changes(connection: Connection, first: int) -> int:
         before = cpu_ticks()

@@ -105,3 +105,39 @@ impl Drop for Watch {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use stream_types::NodeId;
+    use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
+
+    use super::*;
+    use crate::fetch_sessions::FetchSessions;
+
+    #[test]
+    fn all_partitions_are_visited_after_the_interval_and_for_another_registration() {
+        let topics = vec![FetchTopic { partitions: vec![FetchPartition::default()], ..FetchTopic::default() }];
+        let request = FetchRequest { session_epoch: 0, topics, ..FetchRequest::default() };
+        let (context, _) =
+            FetchSessions::new(1).open(Monotonic::default(), 15, Some(NodeId(2)), || 1, request).unwrap();
+        let mut session = context.lock().unwrap();
+        let steps = [
+            (0, Some(7), 1),
+            (999, Some(7), 0),
+            (1000, Some(7), 1),
+            (1001, Some(8), 1),
+            (1002, None, 1),
+            (1003, None, 1),
+        ];
+        for (millis, broker_epoch, expected) in steps {
+            if let Some((place, remembered)) = session.order.pop_first() {
+                session
+                    .idle
+                    .by_place
+                    .insert(place, (remembered, Watch { partition: Weak::new(), waiter: Arc::default() }));
+            }
+            let visited = session.activate_due(Monotonic::from_millis(millis), broker_epoch, Duration::from_secs(1));
+            assert_eq!(visited.len(), expected, "at {millis} ms");
+        }
+    }
+}
