@@ -7,7 +7,8 @@
 //!   voter: they would be those of an empty cluster. Any other node copies the log again, under a new directory id.
 //! - Directories with secrets are closed to other users of the machine.
 //! - A directory that this node had and does not find is missing: the empty place where its disk should be is left alone.
-//! - The cluster id is that of the directories; a new cluster takes the one that was given, or a random one.
+//! - The cluster id is that of the directories; a new cluster takes the one that was given, or a random one. A node that never
+//!   joined its cluster accepts another id.
 
 pub(crate) mod boot_id;
 pub(crate) mod file_id;
@@ -15,6 +16,7 @@ mod meta_properties;
 mod metadata_log;
 pub(crate) mod mount_id;
 mod permissions;
+mod unjoined;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -286,6 +288,9 @@ fn open_on(disk: &dyn Disk, wanted: &Wanted, new_id: &mut dyn FnMut() -> Uuid) -
     // Directories that have data are looked at before anything is made of an empty place.
     let (blank, filled): (Vec<_>, Vec<_>) = wanted.dirs.iter().partition(|dir| is_blank(disk, dir));
     let mut candidates = filled.into_iter().map(|dir| inspect(disk, dir)).collect::<Result<Vec<_>, _>>()?;
+    if holder.is_ok() {
+        unjoined::accept_cluster_id(disk, wanted, &known, &mut candidates)?;
+    }
     let cluster = check(wanted, &candidates)?;
     let metadata_index = holder?.unwrap_or(0);
     let is_there = |known: &KnownDir| candidates.iter().any(|candidate| candidate.directory_id() == Some(known.id));
@@ -336,20 +341,23 @@ fn open_on(disk: &dyn Disk, wanted: &Wanted, new_id: &mut dyn FnMut() -> Uuid) -
     Ok(DataDir { cluster_id, metadata_index, directory_id, log_dirs, missing, is_new, copies_metadata: copy.is_some() })
 }
 
-/// The id of the metadata log's directory is that of a voter, whose votes are lost. The other lines stay, because one may guard a journal.
+/// The id of the metadata log's directory is that of a voter, whose votes are lost.
 fn renew_id(disk: &dyn Disk, holder: &mut Candidate, id: Uuid) -> Result<(), DataDirError> {
     let Some(meta) = holder.meta.as_mut().filter(|meta| meta.directory_id.is_some()) else { return Ok(()) };
-    let path = holder.path.join(META_PROPERTIES);
-    let text = disk.read(&path, META_BYTES_MAX).map_err(unusable(&holder.path, "read meta.properties of"))?;
-    let text = String::from_utf8_lossy(&text);
-    let kept: String = text
-        .lines()
-        .filter(|line| !line.trim_start().starts_with("directory.id"))
-        .flat_map(|line| [line, "\n"])
-        .collect();
-    disk.replace(&path, format!("{kept}directory.id={id}\n").as_bytes()).map_err(unusable(&holder.path, "format"))?;
+    replace_property(disk, &holder.path, "directory.id", &id.to_string())?;
     meta.directory_id = Some(id);
     Ok(())
+}
+
+/// Changes one key of `meta.properties`. The other lines stay, because one may guard a journal.
+fn replace_property(disk: &dyn Disk, dir: &Path, key: &str, value: &str) -> Result<(), DataDirError> {
+    let path = dir.join(META_PROPERTIES);
+    let text = disk.read(&path, META_BYTES_MAX).map_err(unusable(dir, "read meta.properties of"))?;
+    let text = String::from_utf8_lossy(&text);
+    let kept: String =
+        text.lines().filter(|line| !line.trim_start().starts_with(key)).flat_map(|line| [line, "\n"]).collect();
+    let value = value.replace('\\', "\\\\");
+    disk.replace(&path, format!("{kept}{key}={value}\n").as_bytes()).map_err(unusable(dir, "format"))
 }
 
 /// Whether there is nothing of a node in this directory, which need not exist.

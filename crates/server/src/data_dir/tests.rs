@@ -83,6 +83,21 @@ fn a_given_cluster_id_is_taken_by_a_new_cluster_and_compared_by_an_old_one() {
 }
 
 #[test]
+fn only_a_node_that_never_joined_accepts_another_cluster_id() {
+    for (file, is_accepted) in
+        [("a/hanzo-metadata/ballast", true), ("a/hanzo-metadata/quorum-state", false), ("b/orders-0/x", false)]
+    {
+        let disk = Scratch::new("unjoined");
+        let wanted = |id: &str| Wanted { cluster_id: Some(id.to_owned()), has_peers: true, ..disk.wanted(&["a", "b"]) };
+        drop(open_wanted(&wanted("typo")).unwrap());
+        disk.write("a/hanzo-metadata/ballast", "");
+        disk.write(file, "content");
+        assert_eq!(open_wanted(&wanted("right")).is_ok(), is_accepted, "{file}");
+        assert_eq!(["a", "b"].map(|dir| disk.meta(dir).contains("cluster.id=right")), [is_accepted; 2], "{file}");
+    }
+}
+
+#[test]
 fn a_directory_of_another_node_is_refused() {
     let disk = Scratch::new("node");
     drop(disk.open(&["a"]).unwrap());

@@ -74,7 +74,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("The cluster's id for a data directory that has none yet.")
         .note(
-            "Any text; by default 22 random characters, as Kafka's own. An existing data directory must have this id."
+            "Any text; by default 22 random characters, as Kafka's own. A node that has joined a cluster must keep its id."
         ),
     string("hanzo.console", "on")
         .one_of(&["on", "read-only", "off"])
