@@ -37,7 +37,7 @@ def test_a_node_of_another_cluster(own_cluster):
     for number in (1, 2):
         cluster.brokers[number].settings["controller.quorum.voters"] = everybody.rpartition(",")[0]
     cluster.start(1, 2)
-    wait_until_said(stranger, "it belongs to cluster cluster-of-the-tests")
+    wait_until_said(stranger, "leads to another node than node 1 of cluster another")
 
 
 @pytest.mark.timeout(180)
@@ -93,7 +93,7 @@ def test_a_node_that_is_taken_for_another(own_cluster):
         broker.expect_complaint("does not belong to this cluster|waiting for a majority|cannot be reached")
     with pytest.raises(RuntimeError):
         cluster.start(3, 1)
-    assert [line for line in third.log_lines() if "it expects node 3 at this address, but node.id is 2 here" in line]
+    assert [line for line in cluster.brokers[1].log_lines() if f":{third.controller_port} leads to another node than node 3 of" in line]
 
 
 @pytest.mark.timeout(180)

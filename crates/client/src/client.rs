@@ -277,7 +277,7 @@ impl Client {
         }
         let wait = wait.max(Duration::from_millis(1));
         let config = self.config();
-        let connection = Arc::new(Connection::open(address, &config.client_id, &config.security, wait).await?);
+        let connection = Arc::new(Connection::open(address, None, &config.client_id, &config.security, wait).await?);
         self.inner.known.lock().connections.insert(address.to_owned(), Arc::clone(&connection));
         Ok(connection)
     }

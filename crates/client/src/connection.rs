@@ -14,7 +14,7 @@ use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use rustix::net::sockopt;
 use stream_codec::{DecodeError, Decoder, EncodeError, Message, Segment, Str};
-use stream_types::ErrorCode;
+use stream_types::{ErrorCode, NodeId};
 use stream_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use stream_wire::header::{RequestHeader, decode_response_header};
 use stream_wire::{ApiKey, Request, frame};
@@ -40,6 +40,8 @@ const ANSWER_SMALL_MAX: usize = 1 << 16;
 const QUEUED_FRAMES_MAX: usize = 64;
 /// The ApiVersions version that is asked first; old brokers answer in version 0 (KIP-511).
 const API_VERSIONS_VERSION: i16 = 3;
+/// The first ApiVersions in which a client names the node that it expects (KIP-1242).
+const IDENTITY_VERSION: i16 = 5;
 
 /// How much of a session's lifetime is used before another connection takes its place (percent).
 const SESSION_PERCENT_USED: u32 = 85;
@@ -55,6 +57,15 @@ type Writer = Box<dyn AsyncWrite + Send + Unpin>;
 /// Writes a request for a header. The request's type ends here, so that what sends requests is compiled once and not for
 /// each API.
 pub(crate) type Encode<'a> = &'a (dyn Fn(&RequestHeader) -> Result<Vec<Segment>, EncodeError> + Send + Sync);
+
+/// The node that a connection must reach.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NodeIdentity {
+    /// The node's cluster.
+    pub cluster_id: Arc<str>,
+    /// Its id in that cluster.
+    pub node_id: NodeId,
+}
 
 /// A connection and what its broker offers.
 #[derive(Debug)]
@@ -130,7 +141,8 @@ impl Drop for Connection {
 }
 
 impl Connection {
-    /// Dials, shakes hands, asks what the broker offers and authenticates, each within `wait`.
+    /// Dials, shakes hands, asks what the broker offers and authenticates, each within `wait`. Another node than the `expected` one
+    /// gets no credentials. A broker without KIP-1242 is not verified.
     ///
     /// Boxed, so that it is compiled here and not with each crate that calls.
     ///
@@ -138,15 +150,17 @@ impl Connection {
     /// When one of these fails.
     pub fn open<'a>(
         address: &'a str,
+        expected: Option<&'a NodeIdentity>,
         client_id: &'a str,
         security: &'a Security,
         wait: Duration,
     ) -> Pin<Box<dyn Future<Output = Result<Connection, ClientError>> + Send + 'a>> {
-        Box::pin(Connection::dial_and_log_in(address, client_id, security, wait))
+        Box::pin(Connection::dial_and_log_in(address, expected, client_id, security, wait))
     }
 
     async fn dial_and_log_in(
         address: &str,
+        expected: Option<&NodeIdentity>,
         client_id: &str,
         security: &Security,
         wait: Duration,
@@ -167,7 +181,7 @@ impl Connection {
             tasks,
             renewal: None,
         };
-        connection.offered = Offered::of(&connection.api_versions(wait).await?);
+        connection.offered = Offered::of(&connection.api_versions(expected, wait).await?);
         if let Some(sasl) = &security.sasl {
             let lifetime = authenticate(&connection, sasl, wait).await?;
             connection.renewal = lifetime.map(|lifetime| Instant::now() + lifetime * SESSION_PERCENT_USED / 100);
@@ -175,14 +189,19 @@ impl Connection {
         Ok(connection)
     }
 
-    async fn api_versions(&self, wait: Duration) -> Result<ApiVersionsResponse, ClientError> {
+    async fn api_versions(
+        &self,
+        expected: Option<&NodeIdentity>,
+        wait: Duration,
+    ) -> Result<ApiVersionsResponse, ClientError> {
         let request = ApiVersionsRequest {
             client_software_name: "hanzo-stream".into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
-            ..ApiVersionsRequest::default()
+            cluster_id: expected.map(|node| Str::from(&*node.cluster_id)),
+            node_id: expected.map_or(-1, |node| node.node_id.get()),
         };
         let encode = |header: &RequestHeader| frame::encode_request(header, &request);
-        let mut version = API_VERSIONS_VERSION;
+        let mut version = if expected.is_some() { IDENTITY_VERSION } else { API_VERSIONS_VERSION };
         let mut body = self.exchange(ApiKey::ApiVersions, version, &encode, wait).await?;
         // Every version begins with the error; a version that the broker does not know is answered in version 0.
         if body.rest().get(..2) == Some(&ErrorCode::UnsupportedVersion.code().to_be_bytes()[..]) {
@@ -190,6 +209,9 @@ impl Connection {
             body = self.exchange(ApiKey::ApiVersions, version, &encode, wait).await?;
         }
         let response = self.decode::<ApiVersionsRequest>(&mut body, version)?;
+        if let Some(expected) = expected.filter(|_| response.error_code == ErrorCode::RebootstrapRequired.code()) {
+            return Err(ClientError::WrongNode { address: self.address.clone(), expected: expected.clone() });
+        }
         ClientError::check(self.address.clone(), response.error_code, None)?;
         Ok(response)
     }

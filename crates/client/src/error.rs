@@ -5,6 +5,8 @@ use std::time::Duration;
 use stream_codec::{DecodeError, EncodeError};
 use stream_types::ErrorCode;
 
+use crate::connection::NodeIdentity;
+
 /// Why an operation failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ClientError {
@@ -17,6 +19,19 @@ pub enum ClientError {
         reason: String,
         /// What kind of failure it was.
         kind: std::io::ErrorKind,
+    },
+    /// Another node responded, and the connection was closed.
+    #[error(
+        "{address} leads to another node than node {} of cluster {}: DNS may still have an old address; if this lasts, compare the \
+         configured ids and addresses",
+        expected.node_id,
+        expected.cluster_id
+    )]
+    WrongNode {
+        /// What was dialled.
+        address: String,
+        /// The node that should be there.
+        expected: NodeIdentity,
     },
     /// The two sides do not agree on TLS: certificates, names, versions.
     #[error("TLS with {address} failed: {reason}")]
@@ -157,7 +172,13 @@ impl ClientError {
 
     /// Whether nobody could be reached, or nobody answered.
     pub fn is_unreachable(&self) -> bool {
-        matches!(self, ClientError::Connect { .. } | ClientError::Disconnected { .. } | ClientError::NoAnswer { .. })
+        matches!(
+            self,
+            ClientError::Connect { .. }
+                | ClientError::WrongNode { .. }
+                | ClientError::Disconnected { .. }
+                | ClientError::NoAnswer { .. }
+        )
     }
 
     /// Whether the machine answered that no process listens there.
@@ -169,7 +190,7 @@ impl ClientError {
     pub fn is_retriable(&self) -> bool {
         match self {
             ClientError::Connect { kind, .. } => *kind != std::io::ErrorKind::Unsupported,
-            ClientError::Disconnected { .. } => true,
+            ClientError::WrongNode { .. } | ClientError::Disconnected { .. } => true,
             ClientError::Refused { .. } => self.code().is_some_and(is_retriable),
             _ => false,
         }

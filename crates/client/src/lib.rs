@@ -55,7 +55,7 @@ pub use admin::transactions::{DescribedTransaction, ListedTransaction, Transacti
 pub use client::{Client, Target};
 pub use clock::wall_millis;
 pub use config::{ClientConfig, parse_bootstrap};
-pub use connection::Connection;
+pub use connection::{Connection, NodeIdentity};
 pub use consumer::{Consumer, ConsumerOptions, FetchedBatch, StartAt};
 pub use error::ClientError;
 pub use group::{GroupConsumer, GroupEvent, GroupLock, GroupOptions};

@@ -14,6 +14,7 @@ mod advance;
 mod decide;
 mod error;
 mod feature_gate;
+mod identity;
 mod sessions;
 mod snapshot;
 
@@ -32,6 +33,7 @@ use sessions::Sessions;
 use snapshot::Snapshots;
 
 pub use error::ControllerError;
+pub use identity::is_expected_node;
 pub use snapshot::SnapshotLimits;
 
 /// One node's part in the metadata quorum. `Token` is whatever the caller wants back with a reply.

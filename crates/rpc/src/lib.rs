@@ -20,3 +20,4 @@ pub use error::CallError;
 pub use pool::{ClientId, Lane, connect};
 pub use request::{Call, Content, KafkaRequest, NodeRequest, Peer, from_json, to_json};
 pub use router::{Route, Router, RouterSettings, leader_of};
+pub use stream_client::NodeIdentity;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_client::{ClientError, Connection, Security};
+use stream_client::{ClientError, Connection, NodeIdentity, Security};
 use stream_types::NodeId;
 use tokio::runtime::Handle;
 use tokio::sync::OnceCell;
@@ -72,25 +72,29 @@ impl ClientId {
 
 /// Opens a connection outside the pool: for a fetcher, and for probes that an open connection would deceive.
 ///
+/// Every connection between nodes is opened here. Each attempt resolves the name again and verifies the node that it reached.
+///
 /// # Errors
-/// If connecting, the TLS handshake or authentication fails, or takes longer than `timeout`.
+/// If connecting, the TLS handshake or authentication fails, or takes longer than `timeout`, or if another node responds.
 pub async fn connect(
     address: &str,
+    expected: &NodeIdentity,
     client_id: ClientId,
     security: &Security,
     timeout: Duration,
 ) -> Result<Connection, ClientError> {
-    Connection::open(address, client_id.name(), security, timeout).await
+    Connection::open(address, Some(expected), client_id.name(), security, timeout).await
 }
 
 #[derive(Debug)]
 pub(crate) struct Pool {
     /// Polls the connections. Callers may run on the threads for long requests, which poll no sockets.
     runtime: Handle,
+    cluster_id: Arc<str>,
     security: Security,
     shared: Mutex<BTreeMap<(NodeId, Lane), Arc<Attempt>>>,
-    /// By address.
-    idle: Mutex<BTreeMap<String, Vec<Connection>>>,
+    /// By node and address.
+    idle: Mutex<BTreeMap<(NodeId, String), Vec<Connection>>>,
 }
 
 /// One attempt to connect. All callers that arrive during it share its result, also a failure.
@@ -102,8 +106,8 @@ struct Attempt {
 
 impl Pool {
     /// Its connections will live on the current runtime.
-    pub(crate) fn new(security: Security) -> Pool {
-        Pool { runtime: Handle::current(), security, shared: Mutex::default(), idle: Mutex::default() }
+    pub(crate) fn new(cluster_id: Arc<str>, security: Security) -> Pool {
+        Pool { runtime: Handle::current(), cluster_id, security, shared: Mutex::default(), idle: Mutex::default() }
     }
 
     /// The lane's connection to `node`. It is replaced if it has ended, or if the node has another address.
@@ -115,7 +119,7 @@ impl Pool {
 
     /// A connection for the caller alone.
     pub(crate) async fn lease(&self, node: NodeId, address: &str, timeout: Duration) -> Result<Connection, CallError> {
-        let idle = self.idle.lock().get_mut(address).and_then(|idle| {
+        let idle = self.idle.lock().get_mut(&(node, address.to_owned())).and_then(|idle| {
             idle.retain(Connection::is_usable);
             idle.pop()
         });
@@ -126,10 +130,10 @@ impl Pool {
     }
 
     /// Takes back a leased connection that has no request in flight.
-    pub(crate) fn release(&self, address: String, connection: Connection) {
+    pub(crate) fn release(&self, node: NodeId, address: String, connection: Connection) {
         let mut idle = self.idle.lock();
         idle.retain(|_, connections| connections.iter().any(Connection::is_usable));
-        let connections = idle.entry(address).or_default();
+        let connections = idle.entry((node, address)).or_default();
         if connections.len() < IDLE_CONNECTIONS_MAX {
             connections.push(connection);
         }
@@ -137,7 +141,9 @@ impl Pool {
 
     pub(crate) async fn open(&self, node: NodeId, address: String, timeout: Duration) -> Result<Connection, CallError> {
         let security = self.security.clone();
-        let opening = self.runtime.spawn(async move { connect(&address, ClientId::Broker, &security, timeout).await });
+        let expected = NodeIdentity { cluster_id: Arc::clone(&self.cluster_id), node_id: node };
+        let opening =
+            self.runtime.spawn(async move { connect(&address, &expected, ClientId::Broker, &security, timeout).await });
         Ok(opening.await.map_err(|error| CallError::unreachable(node, error.to_string()))??)
     }
 

@@ -45,7 +45,8 @@ impl Router {
     /// Opens no connection yet. Must be called on the runtime that is to poll them.
     pub fn new(settings: RouterSettings, images: watch::Receiver<Arc<MetadataImage>>) -> Router {
         let RouterSettings { node_id, listener, security } = settings;
-        Router { node_id, listener: listener.into(), images, pool: Arc::new(Pool::new(security)) }
+        let pool = Arc::new(Pool::new(images.borrow().cluster_id().into(), security));
+        Router { node_id, listener: listener.into(), images, pool }
     }
 
     /// Calls `node` once.
@@ -147,7 +148,7 @@ impl Router {
             let connection = self.pool.lease(node, &address, limit).await?;
             let result = call.send(self.peer(&connection, limit)).await;
             if !matches!(result, Err(CallError::TimedOut | CallError::Unreachable(_))) {
-                self.pool.release(address, connection);
+                self.pool.release(node, address, connection);
             }
             result
         };

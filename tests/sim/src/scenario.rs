@@ -33,6 +33,7 @@ pub struct Scenario {
 pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "cluster", seeds: 40, run: run_cluster },
     Scenario { name: "elections", seeds: 400, run: run_elections },
+    Scenario { name: "addresses", seeds: 20, run: run_addresses },
     Scenario { name: "backup", seeds: 40, run: crate::backup::run },
     Scenario { name: "broker", seeds: 400, run: run_broker },
     Scenario { name: "archive", seeds: 100, run: crate::archive::run },
@@ -101,6 +102,11 @@ fn run_cluster(seed: u64, trace: &mut Trace) -> Checked {
 
 fn run_elections(seed: u64, trace: &mut Trace) -> Checked {
     Cluster::new(seed, cluster::Config::of_elections()).run(trace)
+}
+
+fn run_addresses(seed: u64, trace: &mut Trace) -> Checked {
+    let config = cluster::Config { storm_millis: 60_000, ..cluster::Config::of_seed(0) };
+    Cluster::new(seed, config).with_reused_addresses(seed).run(trace)
 }
 
 fn run_broker(seed: u64, trace: &mut Trace) -> Checked {

@@ -14,6 +14,7 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("votes-are-not-written", "elections", 400),
     ("entries-of-the-metadata-log-are-not-synced", "cluster", 40),
     ("metadata-is-answered-before-its-commit", "cluster", 20),
+    ("any-node-is-the-expected-one", "addresses", 20),
     ("groups-are-answered-before-the-commit", "broker", 60),
     ("what-is-written-counts-as-synced", "broker", 60),
     ("written-during-a-sync", "broker", 60),

@@ -71,6 +71,11 @@ fn a_quorum_that_only_elects_keeps_its_promises() {
 }
 
 #[test]
+fn a_quorum_heals_when_addresses_are_reused() {
+    assert_reached(&run("addresses"), ["address/reached-itself", "address/reached-another-node", "quorum/elected"]);
+}
+
+#[test]
 fn a_broker_keeps_its_promises() {
     assert_reached(&run("broker"), broker::OUTCOMES.iter().copied());
 }

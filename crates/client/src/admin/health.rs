@@ -5,16 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::{Value, json};
 use stream_types::ErrorCode;
-use stream_wire::api_versions::ApiVersionsRequest;
 use stream_wire::node_message::{MessageKind, NodeMessageRequest};
 
 use crate::client::Client;
 use crate::connection::Connection;
 use crate::error::ClientError;
 use crate::metadata::Broker;
-
-/// The first ApiVersions in which a client names the node that it means (KIP-1242).
-const IDENTITY_VERSION: i16 = 5;
 
 /// One cause of trouble, or a note for the operator.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -129,20 +125,6 @@ impl Connection {
         let response = self.call(&request, 0, wait).await?;
         ClientError::check(self.address().to_owned(), response.error_code, None)?;
         Ok(response.content)
-    }
-
-    /// Whether the other end is this node of this cluster.
-    ///
-    /// # Errors
-    /// As [`Connection::call`].
-    pub async fn is_node(&self, cluster_id: &str, node_id: i32, wait: Duration) -> Result<bool, ClientError> {
-        let request = ApiVersionsRequest {
-            client_software_name: "hanzo-stream".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
-            cluster_id: Some(cluster_id.into()),
-            node_id,
-        };
-        Ok(self.call(&request, IDENTITY_VERSION, wait).await?.error_code == 0)
     }
 }
 

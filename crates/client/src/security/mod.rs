@@ -89,6 +89,13 @@ impl Security {
         self
     }
 
+    /// The same without a SASL login, which is enough for ApiVersions.
+    #[must_use]
+    pub fn without_sasl(mut self) -> Security {
+        self.sasl = None;
+        self
+    }
+
     /// The certificate that is presented to servers, if there is one.
     pub fn certificate(&self) -> Option<CertificateFacts> {
         certificate_facts(&self.tls.as_ref()?.certificate()?)

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::{PeerListener, PeerSettings};
 use crate::pool::CONNECT_TIMEOUT;
-use crate::{ClientId, connect};
+use crate::{ClientId, NodeIdentity, connect};
 
 const VERSION: i16 = 0;
 /// Bytes that may be queued for one node. Raft resends what is dropped.
@@ -30,12 +30,16 @@ struct Reachability {
     was_reached: bool,
     failing_since: Option<Instant>,
     is_missed: bool,
+    met_wrong_node: bool,
 }
 
 impl Reachability {
-    /// A node that rejects this one has started.
+    /// A node that rejects this one has started. Another node at its address is logged even if it is missed already.
     fn note_error(&mut self, error: &ClientError) {
         self.was_reached |= matches!(error, ClientError::Tls { .. } | ClientError::Authentication { .. });
+        if matches!(error, ClientError::WrongNode { .. }) && !std::mem::replace(&mut self.met_wrong_node, true) {
+            (self.was_reached, self.is_missed) = (true, false);
+        }
     }
 
     /// Records an attempt. Returns whether the node is reachable, if that is to be logged.
@@ -43,6 +47,7 @@ impl Reachability {
         if is_reached {
             self.was_reached = true;
             self.failing_since = None;
+            self.met_wrong_node = false;
             return std::mem::take(&mut self.is_missed).then_some(true);
         }
         let since = *self.failing_since.get_or_insert(now);
@@ -85,6 +90,7 @@ pub(super) struct Link {
     from: NodeId,
     from_address: String,
     to: NodeId,
+    cluster_id: Arc<str>,
     address: String,
     security: Security,
     queue: Mutex<Queue>,
@@ -100,6 +106,7 @@ impl Link {
             from: settings.node_id,
             from_address: settings.own_address.clone(),
             to,
+            cluster_id: Arc::clone(&settings.cluster_id),
             address,
             security: settings.security.clone(),
             queue: Mutex::default(),
@@ -127,7 +134,8 @@ impl Link {
     }
 
     async fn connect(&self) -> Result<Connection, ClientError> {
-        connect(&self.address, ClientId::Node, &self.security, CONNECT_TIMEOUT).await
+        let expected = NodeIdentity { cluster_id: Arc::clone(&self.cluster_id), node_id: self.to };
+        connect(&self.address, &expected, ClientId::Node, &self.security, CONNECT_TIMEOUT).await
     }
 
     /// Reports a refused connection, so that the controller need not wait for the node's session to expire.

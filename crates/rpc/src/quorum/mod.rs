@@ -46,6 +46,8 @@ pub trait PeerListener: Send + Sync {
 pub struct PeerSettings {
     /// This node.
     pub node_id: NodeId,
+    /// Its cluster.
+    pub cluster_id: Arc<str>,
     /// The address of its controller listener; empty if it has none.
     pub own_address: String,
     /// `controller.quorum.voters`

@@ -11,6 +11,7 @@
 
 use std::sync::Arc;
 
+use stream_controller::is_expected_node;
 use stream_types::{ErrorCode, NodeId};
 use stream_wire::api::{API_TABLE, ApiKey};
 use stream_wire::api_versions::{
@@ -54,7 +55,9 @@ fn check(cluster_id: &str, node_id: NodeId, version: i16, body: &ApiVersionsRequ
         None if body.node_id == NO_NODE => ErrorCode::None,
         Some(_) if body.node_id == NO_NODE => ErrorCode::InvalidRequest,
         None => ErrorCode::InvalidRequest,
-        Some(wanted) if wanted.as_str() == cluster_id && body.node_id == node_id.get() => ErrorCode::None,
+        Some(wanted) if is_expected_node((cluster_id, node_id), (wanted.as_str(), NodeId(body.node_id))) => {
+            ErrorCode::None
+        }
         Some(_) => ErrorCode::RebootstrapRequired,
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_client::Finding;
+use stream_client::{ClientError, Finding};
 use stream_metadata::MetadataImage;
 use stream_rpc::{Call, CallError, Peer, address_of};
 use stream_types::{ErrorCode, Monotonic, NodeId};
@@ -41,11 +41,11 @@ pub(crate) async fn findings(broker: &Arc<Broker>, wait: Duration) -> Vec<Findin
     for other in image.unfenced_brokers().map(|other| other.id).filter(|other| *other != broker.node_id()) {
         let (broker, image) = (Arc::clone(broker), Arc::clone(&image));
         checks.spawn(async move {
-            let check = Check { cluster_id: image.cluster_id().to_owned(), node: other };
-            let reason = match broker.router.probe(other, wait, &check).await {
+            let reason = match broker.router.probe(other, wait, &Check).await {
                 Ok(reason) => reason?.to_owned(),
                 Err(_) if address(&broker, &image, other).is_none() => "it advertises no such listener".to_owned(),
                 Err(CallError::TimedOut) => "it does not respond".to_owned(),
+                Err(CallError::Unreachable(ClientError::WrongNode { .. })) => "another node responds there".to_owned(),
                 Err(error) => error.to_string(),
             };
             Some(finding(&broker, &image, other, &reason))
@@ -61,19 +61,13 @@ fn address(broker: &Broker, image: &MetadataImage, other: NodeId) -> Option<Stri
     address_of(image, other, &broker.config.inter_broker_listener_name).ok()
 }
 
-/// Whether the other end is the broker that it should be, and serves this one. The response is the reason why not.
-struct Check {
-    cluster_id: String,
-    node: NodeId,
-}
+/// Whether the other end serves this broker. The response is the reason why not.
+struct Check;
 
 impl Call for Check {
     type Response = Option<&'static str>;
 
     async fn send(&self, peer: Peer<'_>) -> Result<Self::Response, CallError> {
-        if !peer.connection.is_node(&self.cluster_id, self.node.get(), peer.timeout).await? {
-            return Ok(Some("another node responds there"));
-        }
         // A broker's listener checks ClusterAction, and then rejects this kind as unknown.
         match peer.node_message(MessageKind::QuorumStatus, Bytes::new()).await {
             Err(CallError::Unsupported) => Ok(None),

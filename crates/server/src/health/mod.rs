@@ -9,6 +9,7 @@ mod credentials;
 mod damage;
 pub(crate) mod duplicate_broker;
 mod feature_level;
+mod growth;
 mod hung_disk;
 pub(crate) mod inter_broker;
 mod journal;

@@ -4,7 +4,8 @@
 //! - It is unfenced, and in the ISR of each of its partitions that has a leader, unless a reassignment adds or removes it.
 //! - From then on it stays ready: the failure of another node must not take this one out of service.
 //! - A node with an empty metadata log whose id no voter knows is ready while it waits, because the nodes that it waits for may be
-//!   started only then.
+//!   started only then. Not so if its cluster id may be a typo: the running broker would be restarted with it, and exit.
+//! - After a restart with more voters, it waits for those that are running to join.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,6 +15,7 @@ use stream_metadata::{MetadataImage, PartitionImage};
 use stream_quorum::QuorumStatus;
 use stream_types::{NodeId, Offset};
 
+use super::growth;
 use super::known_nodes::{self, Known};
 use crate::broker::Broker;
 use crate::tasks;
@@ -26,6 +28,8 @@ const ASK_VOTERS_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, Default)]
 pub(crate) struct StartProgress {
     is_unknown: AtomicBool,
+    has_mismatch: AtomicBool,
+    have_voters_joined: AtomicBool,
     is_serving: AtomicBool,
     is_in_quorum: AtomicBool,
     is_ready: AtomicBool,
@@ -38,7 +42,11 @@ impl StartProgress {
         if !broker.controller.started_alone() {
             let (broker, progress) = (Arc::clone(broker), Arc::clone(&progress));
             tasks::spawn_draining("readiness", async move {
-                tokio::join!(progress.ask_voters(&broker), progress.wait_until_ready(&broker));
+                let growth = async {
+                    Box::pin(growth::wait_for_new_voters(&broker)).await;
+                    progress.have_voters_joined.store(true, Ordering::Release);
+                };
+                tokio::join!(growth, progress.ask_voters(&broker), progress.wait_until_ready(&broker));
             });
         }
         progress
@@ -65,7 +73,9 @@ impl StartProgress {
             self.is_unknown.store(false, Ordering::Release);
         }
         let is_unfenced = image.broker(node).is_some_and(|own| own.epoch == broker.broker_epoch() && own.is_active());
-        let obstacle = if !is_serving {
+        let obstacle = if !is_serving && self.has_mismatch.load(Ordering::Acquire) {
+            mismatch(broker)
+        } else if !is_serving {
             "the quorum is being joined and the logs are being recovered".to_owned()
         } else if has_old_vote {
             "this node has a new disk and no vote in the metadata quorum yet".to_owned()
@@ -75,6 +85,8 @@ impl StartProgress {
             "this broker is still fenced".to_owned()
         } else if broker.config.roles.broker && behind > 0 {
             format!("this broker is not in the ISR of {behind} of its partitions yet")
+        } else if !self.have_voters_joined.load(Ordering::Acquire) {
+            "the new voters have not joined yet".to_owned()
         } else {
             self.is_ready.store(true, Ordering::Release);
             return None;
@@ -86,11 +98,18 @@ impl StartProgress {
     async fn ask_voters(&self, broker: &Arc<Broker>) {
         let is_empty = || broker.controller.status().log_end_offset <= Offset::ZERO;
         while is_empty() {
-            match known_nodes::ask_voters(broker).await {
+            let known = known_nodes::ask_voters(broker).await;
+            let had_mismatch = self.has_mismatch.swap(known == Known::Mismatch, Ordering::AcqRel);
+            match known {
                 // Admitted meanwhile: the response may be about this very process.
                 _ if !is_empty() => return,
                 Known::Yes => return self.is_unknown.store(false, Ordering::Release),
-                Known::No => self.is_unknown.store(true, Ordering::Release),
+                Known::Mismatch if had_mismatch => {}
+                Known::Mismatch => {
+                    self.is_unknown.store(false, Ordering::Release);
+                    tracing::warn!("{}", mismatch(broker));
+                }
+                Known::No | Known::NoCluster => self.is_unknown.store(true, Ordering::Release),
                 Known::Undecided => {}
             }
             if !broker.stopping.sleep(ASK_VOTERS_INTERVAL).await {
@@ -114,6 +133,14 @@ impl StartProgress {
             self.obstacle(broker);
         }
     }
+}
+
+fn mismatch(broker: &Broker) -> String {
+    format!(
+        "the voters of cluster {} cannot be reached, and another node responds in the place of one: compare hanzo.cluster.id \
+         (clusterId of the Helm chart) with the id that `hanzo-stream cluster status` prints",
+        broker.image().cluster_id()
+    )
 }
 
 /// How often the quorum lists a node: twice until its new disk has replaced the vote of its old one.

@@ -45,15 +45,25 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
             notes.push(Finding::note("lost-records", &*topic.name, message));
         }
     }
-    awaited.into_iter().map(|(replica, partitions)| awaited_replica(image, replica, partitions)).chain(notes).collect()
+    let has_controller = broker.controller.status().leader.is_some();
+    awaited
+        .into_iter()
+        .map(|(replica, partitions)| awaited_replica(image, replica, partitions, has_controller))
+        .chain(notes)
+        .collect()
 }
 
-fn awaited_replica(image: &MetadataImage, replica: NodeId, partitions: Vec<String>) -> Finding {
+fn awaited_replica(image: &MetadataImage, replica: NodeId, partitions: Vec<String>, has_controller: bool) -> Finding {
     let is_running = image.broker(replica).is_some_and(|broker| broker.is_active());
     let remedy = if is_running { "repair its disk" } else { "start it" };
+    // Without a controller no election is possible, and the broker may be running and merely unable to register.
+    let advice = if has_controller {
+        format!("{remedy}, or accept their loss with 'hanzo-stream cluster elect-leaders --unclean --all-topics'")
+    } else {
+        "it can return once a majority of the voters is connected".to_owned()
+    };
     let message = format!(
-        "waiting for broker {replica}, which may have the latest records of {}; {remedy}, or accept their loss with \
-         'hanzo-stream cluster elect-leaders --unclean --all-topics'",
+        "waiting for broker {replica}, which may have the latest records of {}; {advice}",
         abridge(&partitions)
     );
     Finding::problem("awaited-replica", replica.to_string(), message).with_partitions(partitions)

@@ -21,7 +21,7 @@ use crate::replication::{FetchSettings, Replication};
 use crate::tasks;
 
 /// How the other nodes are reached, and this one by them.
-pub(super) fn peer_settings(config: &ServerConfig) -> PeerSettings {
+pub(super) fn peer_settings(config: &ServerConfig, cluster_id: &str) -> PeerSettings {
     let addresses: BTreeMap<NodeId, String> =
         config.quorum_voters.iter().map(|voter| (voter.node_id, voter.endpoint.to_string())).collect();
     let own_address = addresses.get(&config.node_id).cloned().unwrap_or_default();
@@ -29,6 +29,7 @@ pub(super) fn peer_settings(config: &ServerConfig) -> PeerSettings {
     PeerSettings {
         listener: listener.map(|listener| (listener.name.clone(), listener.protocol)).unwrap_or_default(),
         node_id: config.node_id,
+        cluster_id: cluster_id.into(),
         own_address,
         addresses,
         security: config.cluster.controller_security.clone(),
@@ -43,12 +44,14 @@ pub(super) fn router_settings(config: &ServerConfig) -> RouterSettings {
 /// Following others, with the partitions whose in-sync replicas are to be looked at.
 pub(super) fn replication(
     config: &ServerConfig,
+    cluster_id: &str,
     clock: Clock,
     log_dirs: &Arc<LogDirs>,
     disk_space: &Arc<DiskSpace>,
 ) -> (Replication, mpsc::Receiver<Arc<Partition>>) {
     let settings = FetchSettings {
         node_id: config.node_id,
+        cluster_id: cluster_id.into(),
         broker_epoch: Arc::new(AtomicI64::new(-1)),
         listener: config.inter_broker_listener_name.clone(),
         security: config.cluster.broker_security.clone(),

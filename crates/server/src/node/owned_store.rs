@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use stream_remote::backup::MANIFESTS;
-use stream_rpc::{CallError, ClientId, Peer};
+use stream_rpc::{CallError, ClientId, NodeIdentity, Peer};
 use stream_store::{Store, StoreError};
 use stream_types::NodeId;
 use stream_wire::node_message::MessageKind;
@@ -77,10 +77,12 @@ async fn has_cluster(config: &ServerConfig) -> bool {
     for voter in config.quorum_voters.iter().filter(|voter| voter.node_id != config.node_id) {
         let (node, address) = (config.node_id, voter.endpoint.to_string());
         let (security, cluster_id) = (config.cluster.controller_security.clone(), config.cluster_id.clone());
+        let voter =
+            NodeIdentity { cluster_id: cluster_id.as_deref().unwrap_or_default().into(), node_id: voter.node_id };
         requests.spawn(async move {
             let (cluster_id, mut is_logged) = (Bytes::from(cluster_id.unwrap_or_default()), false);
             let ask = async || {
-                let connection = stream_rpc::connect(&address, ClientId::Node, &security, REQUEST_MAX).await?;
+                let connection = stream_rpc::connect(&address, &voter, ClientId::Node, &security, REQUEST_MAX).await?;
                 let peer = Peer { connection: &connection, sender: node, timeout: REQUEST_MAX };
                 peer.node_message(MessageKind::Voters, cluster_id.clone()).await
             };

@@ -171,7 +171,8 @@ fn assemble(
     data_dir: &DataDir,
 ) -> Result<(Arc<Broker>, mpsc::Receiver<Arc<Partition>>), StartError> {
     let (config, clock, shared) = (&context.config, context.clock, || Arc::clone(context));
-    let (replication, to_review) = others::replication(config, clock, &context.log_dirs, &context.disk_space);
+    let (replication, to_review) =
+        others::replication(config, &data_dir.cluster_id, clock, &context.log_dirs, &context.disk_space);
     let (metrics, memory) = (Metrics::new(), memory(config));
     let workers = start_workers(config, clock, disk, &metrics, memory.budget(), cores)?;
     let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
@@ -261,7 +262,10 @@ async fn start_maintenance(
 async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result<Option<Option<RegisterBroker>>, StartError> {
     tokio::select! {
         registration = register::register(broker, data_dir) => registration.map(Some),
-        () = stop::while_waiting(broker) => Ok(None),
+        () = stop::signal_while_waiting(broker) => {
+            stop::before_joining(broker).await;
+            Ok(None)
+        }
     }
 }
 
@@ -434,7 +438,7 @@ fn start_controller(
         image,
         static_config: Arc::clone(static_config),
         clock,
-        peers: others::peer_settings(config),
+        peers: others::peer_settings(config, &data_dir.cluster_id),
         session_timeout: config.cluster.session_timeout,
         snapshot_limits: config.cluster.snapshot_limits,
         published,

@@ -81,15 +81,19 @@ impl StopSignals {
     }
 }
 
-/// Ends a node that still waits for the others of its cluster, when it is asked to: nobody works with it yet.
-pub(super) async fn while_waiting(broker: &Arc<Broker>) {
+/// Waits for a signal to a node that still waits for the others of its cluster.
+pub(super) async fn signal_while_waiting(broker: &Arc<Broker>) {
     if broker.controller.started_alone() {
         return std::future::pending().await;
     }
     match StopSignals::catch() {
         Ok(signals) => signals.wait(std::future::pending(), false).await,
-        Err(_) => return std::future::pending().await,
+        Err(_) => std::future::pending().await,
     }
+}
+
+/// Ends such a node. Its registration must be abandoned first, or it would fail with the controller.
+pub(super) async fn before_joining(broker: &Broker) {
     let controller = broker.controller.clone();
     // A panic in the controller has aborted the process already.
     let _ = tokio::task::spawn_blocking(move || controller.stop()).await;

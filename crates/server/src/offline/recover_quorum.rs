@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal};
 
-use stream_client::ClientError;
+use stream_client::{ClientError, NodeIdentity};
 use stream_metadata::restore::{incomplete_without, skip_ahead, without_brokers};
 use stream_rpc::{CallError, join_address};
 use stream_types::{NodeId, WallMillis};
@@ -84,7 +84,9 @@ fn running_voters(config: &ServerConfig, node: &StoppedNode, voters: &[NodeId]) 
     };
     let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return Vec::new() };
     let is_running = |id: &NodeId| {
-        let response = address(*id).map(|address| runtime.block_on(known_nodes::ask(node.id(), config, &address)));
+        let voter = NodeIdentity { cluster_id: node.image.cluster_id().into(), node_id: *id };
+        let response =
+            address(*id).map(|address| runtime.block_on(known_nodes::ask(node.id(), config, &address, &voter)));
         // With --data-dir alone, the command has no credentials.
         matches!(
             response,

@@ -10,7 +10,7 @@ use stream_client::{ClientError, Connection};
 use stream_log::LogError;
 use stream_partition::{Answered, FollowError, Pace};
 use stream_replica::{EpochEnd, FetchAnswer, FetchPosition};
-use stream_rpc::ClientId;
+use stream_rpc::{ClientId, NodeIdentity};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, planted};
 use stream_wire::fetch::{FetchRequest, FetchResponse, PartitionData};
 use tokio::sync::{Notify, oneshot};
@@ -138,7 +138,9 @@ impl Fetcher {
 
     /// Fetches on one connection, until it ends or there are partitions that cannot wait for its next answer.
     async fn fetch_from(&self, address: &str) -> Result<(), ClientError> {
-        let connection = stream_rpc::connect(address, ClientId::Follower, &self.settings.security, DIAL_MAX).await?;
+        let leader = NodeIdentity { cluster_id: Arc::clone(&self.settings.cluster_id), node_id: self.leader };
+        let connection =
+            stream_rpc::connect(address, &leader, ClientId::Follower, &self.settings.security, DIAL_MAX).await?;
         let (mut partitions, mut version) = self.partitions();
         let mut asked = Asked::begin(&partitions);
         let mut was_full = false;

@@ -45,6 +45,8 @@ type Following = (NodeId, Arc<Partition>);
 pub(crate) struct FetchSettings {
     /// This broker.
     pub(crate) node_id: NodeId,
+    /// Its cluster.
+    pub(crate) cluster_id: Arc<str>,
     /// `inter.broker.listener.name`
     pub(crate) listener: String,
     /// The epoch of this broker's registration; -1 before.

@@ -3,6 +3,7 @@
 //! Commands of many kinds, each aiming at one named outcome, go to nodes while faults strike; then everything heals,
 //! all nodes have to come to the same image, and once more after the power failed everywhere.
 
+mod addresses;
 pub(crate) mod alone;
 mod network;
 pub(crate) mod oracle;
@@ -27,6 +28,7 @@ use crate::random::{Random, Stream};
 use crate::schedule::Schedule;
 use crate::trace::Trace;
 use crate::violation::{Checked, Violation, promise};
+use addresses::Addresses;
 use network::Network;
 pub use network::NetworkFaults;
 use oracle::{Oracle, Promise};
@@ -145,6 +147,8 @@ pub struct Cluster {
     config: Config,
     members: BTreeMap<NodeId, Member>,
     network: Network,
+    /// Without them, every message reaches the node that it is for.
+    addresses: Option<Addresses>,
     schedule: Schedule<Event>,
     oracle: Oracle,
     /// What was decided and has not left its node, by the number of the command.
@@ -183,6 +187,7 @@ impl Cluster {
             config,
             members,
             network: Network::default(),
+            addresses: None,
             schedule: Schedule::new(Random::new(seed, Stream::Scheduler)),
             oracle: Oracle::default(),
             promises: BTreeMap::new(),
@@ -195,6 +200,13 @@ impl Cluster {
             workload_random: Random::new(seed, Stream::Workload),
             machine_random: Random::new(seed, Stream::Machines),
         }
+    }
+
+    /// Nodes get another address at each start, and DNS answers are cached for up to 5 or 30 seconds.
+    #[must_use]
+    pub fn with_reused_addresses(self, seed: u64) -> Cluster {
+        let ttl_max = if seed.is_multiple_of(2) { 5_000 } else { 30_000 };
+        Cluster { addresses: Some(Addresses::new(seed, ttl_max)), ..self }
     }
 
     /// Runs the storm, the calm after it, a power loss everywhere, and the calm after that.
@@ -392,6 +404,9 @@ impl Cluster {
         let member = self.members.get_mut(&node).expect("only members crash");
         member.controller = None;
         member.disk.crash(loss);
+        if let Some(addresses) = &mut self.addresses {
+            addresses.release(node);
+        }
         trace.note(format_args!("{} power of {node} failed, {loss:?}", self.millis));
         trace.outcome("disk/power-loss");
         let down = self.disk_random.below(self.config.down_max);
@@ -411,6 +426,9 @@ impl Cluster {
                 let image = MetadataImage::empty(CLUSTER);
                 let controller = QuorumController::new(opened, image, static_config, self.config.snapshot_entries);
                 member.controller = Some(controller);
+                if let Some(addresses) = &mut self.addresses {
+                    addresses.assign(node);
+                }
                 self.advance(node, trace)?;
                 self.schedule_tick(node);
                 Ok(())
@@ -485,7 +503,11 @@ impl Cluster {
             self.release(node, parked.token, parked.index, &parked.reply, trace)?;
         }
         for (to, bytes) in turn.messages {
-            self.send(node, to, &bytes);
+            let reached =
+                self.addresses.as_mut().map_or(Some(to), |addresses| addresses.route(node, to, millis, trace));
+            if let Some(reached) = reached {
+                self.send(node, reached, &bytes);
+            }
         }
         Ok(())
     }
