@@ -3,6 +3,7 @@
 #   kubectl apply -f deploy/kubernetes/adopt.yaml -n hanzo
 #   kubectl logs job/hanzo-stream-adopt -n hanzo --follow
 # Without --dry-run it adopts the volume; with --undo it returns the volume to Kafka (docs/moving-from-kafka.md).
+# A Job is immutable: run the changed one with `kubectl replace --force` instead of `kubectl apply`.
 apiVersion: batch/v1
 kind: Job
 metadata:

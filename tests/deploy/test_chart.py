@@ -112,10 +112,46 @@ def test_replicas_are_spread_and_disrupted_one_at_a_time(preset, rule):
     assert only(made, "PodDisruptionBudget")["spec"] == {"maxUnavailable": 1, "selector": spec["selector"]}
 
 
+def test_the_usual_values_reach_the_pod():
+    made = objects(
+        "image.registry=registry.example,image.digest=sha256:1,image.pullSecrets={a},imagePullSecrets[0].name=b,nodeSelector.disk=ssd",
+        "tolerations[0].key=kafka,priorityClassName=high,podLabels.team=data,podAnnotations.note=x,serviceAccount.name=stream",
+        "podSecurityContext.runAsUser=null,podSecurityContext.fsGroup=7,containerSecurityContext.runAsUser=8,rest.enabled=true",
+        "extraVolumes[0].name=extra,extraVolumeMounts[0].name=extra,initContainers[0].name=init,sidecars[0].name=side",
+        "replicaCount=3,clusterId=a,affinity.nodeAffinity.any=rule,topologySpreadConstraints[0].maxSkew=2",
+    )
+    template = only(made, "StatefulSet")["spec"]["template"]
+    pod, (broker, sidecar) = template["spec"], template["spec"]["containers"]
+    expected = {
+        "imagePullSecrets": [{"name": "b"}, {"name": "a"}], "nodeSelector": {"disk": "ssd"}, "tolerations": [{"key": "kafka"}],
+        "priorityClassName": "high", "serviceAccountName": "stream", "volumes": [{"name": "extra"}], "initContainers": [{"name": "init"}],
+        "topologySpreadConstraints": [{"maxSkew": 2}],
+    }  # fmt: skip
+    assert {key: pod[key] for key in expected} == expected and set(pod["affinity"]) == {"nodeAffinity", "podAntiAffinity"}
+    assert (template["metadata"]["labels"]["team"], template["metadata"]["annotations"]) == ("data", {"note": "x"})
+    assert (pod["securityContext"].get("runAsUser"), pod["securityContext"]["fsGroup"], broker["securityContext"]["runAsUser"]) == (None, 7, 8)
+    assert broker["image"] == "registry.example/hanzoai/stream@sha256:1" and sidecar == {"name": "side"}
+    assert {"name": "extra"} in broker["volumeMounts"] and "preStop" in broker["lifecycle"]
+    assert only(objects("podSecurityContext.enabled=false"), "StatefulSet")["spec"]["template"]["spec"]["securityContext"] == {}
+
+
+def test_only_unknown_values_get_a_warning():
+    assert "WARNING" not in helm("config.a=1,nodeSelector.a=b,global.other=1").stdout
+    assert "no effect: nodeSelectors, sasl.client.user\n" in helm("nodeSelectors.a=b,sasl.client.user=a").stdout
+
+
+def test_the_reused_values_of_an_older_release_get_the_defaults():
+    newer = """global serviceAccount minReadySeconds terminationGracePeriodSeconds podSecurityContext containerSecurityContext podLabels affinity
+        topologySpreadConstraints image.pullSecrets listeners.client.containerPort listeners.controller listeners.extra sasl.extraUsers
+        sasl.interbroker.passwordKey sasl.controller.passwordKey podManagementPolicy"""
+    settings = [*SECURED[:-1], "replicaCount=3,clusterId=a"]
+    assert objects(*settings, *(f"{key}=null" for key in newer.split())) == objects(*settings)
+
+
 def test_the_plain_manifests_are_those_of_the_chart():
     shown = (KUBERNETES / "plain/hanzo-stream.yaml").read_text().replace("hanzo-stream/", "")
     plain = list(yaml.safe_load_all(shown))
-    made = yaml.safe_load_all(helm().stdout.replace("orders", "hanzo-stream"))
+    made = yaml.safe_load_all(helm("podManagementPolicy=OrderedReady").stdout.replace("orders", "hanzo-stream"))
     assert sorted(plain, key=str) == sorted(made, key=str), "run deploy/kubernetes/render-plain"
 
 

@@ -1,15 +1,54 @@
-# Names are those of Bitnami's kafka chart where it has the same thing.
+# Names are those of Bitnami's kafka chart where it has the same thing. The notes warn of any value that is not listed here.
 
 image:
+  registry: ""              # put before the repository
   repository: hanzoai/stream
   tag: ""                   # the chart's appVersion
+  digest: ""                # sha256:..., instead of the tag
   pullPolicy: IfNotPresent
+  pullSecrets: []           # names of Secrets
+imagePullSecrets: []        # the same, as other charts call it
+
+global:
+  imageRegistry: ""
+  imagePullSecrets: []
 
 # Every pod is a broker and a voter: use 1, 3 or 5. More than one needs Kubernetes 1.28.
 # To grow an installed release, follow "Helm" in docs/kubernetes.md.
 replicaCount: 1
 clusterId: ""               # required with several replicas: any text for a new cluster, else what `cluster status` prints
 clusterDomain: cluster.local
+scaleDownFrom: 0            # the current replicaCount: confirms that half of the brokers or more are decommissioned
+
+# The pause between two pods of a rollout, in which DNS and the clients learn the restarted pod's address. At least the TTL of your DNS.
+minReadySeconds: 30
+podManagementPolicy: ""     # that of the installed StatefulSet, else Parallel
+terminationGracePeriodSeconds: 60
+
+podLabels: {}
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+affinity: {}                # a podAntiAffinity here replaces the preset
+topologySpreadConstraints: []
+priorityClassName: ""
+serviceAccount:
+  name: ""                  # an existing account
+
+# These meet the Pod Security level "restricted". On OpenShift, which assigns the ids, set podSecurityContext.enabled=false.
+podSecurityContext:
+  enabled: true
+  runAsNonRoot: true
+  runAsUser: 1001
+  runAsGroup: 0
+  fsGroup: 1001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+containerSecurityContext:
+  enabled: true
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
 
 podAntiAffinityPreset: hard # one broker per node: hard, soft or ""
 
@@ -25,22 +64,37 @@ pdb:
 # Keys of server.properties, such as log.retention.hours: "24". Numbers in quotes: YAML makes 1e+06 of a million.
 config: {}
 
-# Variables of the container, as in its manifest.
+# As in a pod's manifest.
 extraEnvVars: []
+extraVolumes: []
+extraVolumeMounts: []
+initContainers: []
+sidecars: []
 
 listeners:
   client:
     protocol: PLAINTEXT     # or SASL_PLAINTEXT, SSL, SASL_SSL
+    containerPort: 9092
+  controller:
+    containerPort: 9094
+  # A second pair of listeners, which the brokers serve but do not connect to. For a change of the protocol (docs/kubernetes.md).
+  extra:
+    protocol: ""
+    clientPort: 9093
+    controllerPort: 9095
 
 sasl:
   client:
     users: []               # SASL user names
   interbroker:
     user: inter_broker_user
+    passwordKey: inter-broker-password
   controller:
     user: controller_user
+    passwordKey: controller-password
+  extraUsers: {}            # user name: key of its password; for a change of the brokers' password (docs/kubernetes.md)
   # Its key client-passwords has the passwords of client.users in the same order, separated by commas.
-  # Several replicas also need the keys inter-broker-password and controller-password.
+  # Several replicas also need the two keys named by passwordKey.
   existingSecret: ""
 
 tls:

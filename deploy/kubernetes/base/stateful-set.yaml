@@ -9,6 +9,8 @@ spec:
   # For more, apply ../overlays/grow-to-three: with this environment a second pod refuses to start.
   replicas: 1
   podManagementPolicy: Parallel
+  # The pause between two pods of a rollout, in which DNS and the clients learn the restarted pod's address. At least the TTL of your DNS.
+  minReadySeconds: 30
   selector:
     matchLabels:
       app: insights-kafka

@@ -28,6 +28,14 @@ spec:
               kubernetes.io/metadata.name: monitoring
       ports:
         - {protocol: TCP, port: 8080}
+    # Controllers. Also with one replica: the pods of a larger release need it until they have stopped.
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: hanzo-stream
+              app.kubernetes.io/instance: hanzo-stream
+      ports:
+        - {protocol: TCP, port: 9094}
 ---
 apiVersion: v1
 kind: Service
@@ -72,6 +80,8 @@ metadata:
 spec:
   serviceName: hanzo-stream
   replicas: 1
+  podManagementPolicy: OrderedReady
+  minReadySeconds: 30
   selector:
     matchLabels:
       app.kubernetes.io/name: hanzo-stream
@@ -79,19 +89,20 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: hanzo-stream
         app.kubernetes.io/instance: hanzo-stream
+        app.kubernetes.io/name: hanzo-stream
     spec:
       terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1001
-        runAsGroup: 0
         fsGroup: 1001
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsGroup: 0
+        runAsNonRoot: true
+        runAsUser: 1001
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: kafka
           image: "hanzoai/stream:0.4.0"
@@ -107,7 +118,7 @@ spec:
             - {name: KAFKA_CFG_CONTROLLER_QUORUM_VOTERS, value: "0@hanzo-stream-0:9094"}
             - {name: KAFKA_CFG_LISTENERS, value: "CLIENT://:9092,CONTROLLER://localhost:9094"}
             - {name: KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, value: "CLIENT:PLAINTEXT,CONTROLLER:PLAINTEXT"}
-            - {name: KAFKA_CFG_CONTROLLER_LISTENER_NAMES, value: CONTROLLER}
+            - {name: KAFKA_CFG_CONTROLLER_LISTENER_NAMES, value: "CONTROLLER"}
             - {name: KAFKA_CFG_INTER_BROKER_LISTENER_NAME, value: CLIENT}
             - {name: KAFKA_CFG_HANZO_HTTP_LISTENER, value: ":8080"}
           resources:
@@ -131,8 +142,10 @@ spec:
             timeoutSeconds: 5
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /bitnami/kafka}
   volumeClaimTemplates:

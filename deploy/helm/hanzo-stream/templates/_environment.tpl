@@ -1,31 +1,41 @@
 {{/* The broker's environment. Kubernetes expands $(NAME) from the variables above it. */}}
 
 {{- define "hanzo-stream.env.cluster" -}}
-{{- $protocol := .Values.listeners.client.protocol -}}
+{{- $replicated := include "hanzo-stream.replicated" . }}
+{{- $pairs := include "hanzo-stream.listeners" . | fromYamlArray }}
+{{- $main := first $pairs }}
+{{- $listeners := list }}
+{{- $protocols := list }}
+{{- $controllers := list }}
+{{- range $pairs }}
+{{- $listeners = append $listeners (printf "%s://:%v" .client.name .client.port) }}
+{{- $listeners = append $listeners (printf "%s://%s:%v" .controller.name (empty $replicated | ternary "localhost" "") .controller.port) }}
+{{- $protocols = append $protocols (printf "%s:%s" .client.name .protocol) }}
+{{- $protocols = append $protocols (printf "%s:%s" .controller.name (empty $replicated | ternary "PLAINTEXT" .protocol)) }}
+{{- $controllers = append $controllers .controller.name }}
+{{- end -}}
 - {name: KAFKA_CFG_PROCESS_ROLES, value: "broker,controller"}
-{{- if include "hanzo-stream.replicated" . }}
+{{- if $replicated }}
 {{- $count := int .Values.replicaCount }}
 {{- $voters := list }}
 {{- range until $count }}
-{{- $voters = append $voters (printf "%d@%s-%d.%s:9094" . $.Release.Name . (include "hanzo-stream.domain" $)) }}
+{{- $voters = append $voters (printf "%d@%s-%d.%s:%v" . $.Release.Name . (include "hanzo-stream.domain" $) $main.controller.port) }}
 {{- end }}
 - name: KAFKA_CFG_NODE_ID
   valueFrom:
     fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
 - {name: KAFKA_CFG_CONTROLLER_QUORUM_VOTERS, value: {{ join "," $voters | quote }}}
-- {name: KAFKA_CFG_LISTENERS, value: "CLIENT://:9092,CONTROLLER://:9094"}
-- {name: KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, value: "CLIENT:{{ $protocol }},CONTROLLER:{{ $protocol }}"}
 - {name: KAFKA_CFG_DEFAULT_REPLICATION_FACTOR, value: "{{ min $count 3 }}"}
 - {name: KAFKA_CFG_MIN_INSYNC_REPLICAS, value: "{{ sub (min $count 3) 1 }}"}
 {{- else }}
 - {name: KAFKA_CFG_NODE_ID, value: "0"}
 # By the pod's name, so that a pod added with `kubectl scale` refuses to form a second cluster.
-- {name: KAFKA_CFG_CONTROLLER_QUORUM_VOTERS, value: "0@{{ .Release.Name }}-0:9094"}
-- {name: KAFKA_CFG_LISTENERS, value: "CLIENT://:9092,CONTROLLER://localhost:9094"}
-- {name: KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, value: "CLIENT:{{ $protocol }},CONTROLLER:PLAINTEXT"}
+- {name: KAFKA_CFG_CONTROLLER_QUORUM_VOTERS, value: "0@{{ .Release.Name }}-0:{{ $main.controller.port }}"}
 {{- end }}
-- {name: KAFKA_CFG_CONTROLLER_LISTENER_NAMES, value: CONTROLLER}
-- {name: KAFKA_CFG_INTER_BROKER_LISTENER_NAME, value: CLIENT}
+- {name: KAFKA_CFG_LISTENERS, value: {{ join "," $listeners | quote }}}
+- {name: KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, value: {{ join "," $protocols | quote }}}
+- {name: KAFKA_CFG_CONTROLLER_LISTENER_NAMES, value: {{ join "," $controllers | quote }}}
+- {name: KAFKA_CFG_INTER_BROKER_LISTENER_NAME, value: {{ $main.client.name }}}
 {{- with .Values.clusterId }}
 - {name: KAFKA_KRAFT_CLUSTER_ID, value: {{ quote . }}}
 {{- end }}
@@ -58,27 +68,35 @@
 {{- $users := join "," .Values.sasl.client.users }}
 {{- $metrics := include "hanzo-stream.metricsSecret" . -}}
 - {name: KAFKA_CFG_SASL_ENABLED_MECHANISMS, value: "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"}
-{{- if $metrics }}
-- name: CLIENT_PASSWORDS
+{{- $passwords := "" }}
+{{- range $index, $user := keys (.Values.sasl.extraUsers | default dict) | sortAlpha }}
+{{- with get $.Values.sasl.extraUsers $user }}
+- name: EXTRA_PASSWORD_{{ $index }}
   valueFrom:
-    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: client-passwords}
+    secretKeyRef: {name: {{ $.Values.sasl.existingSecret }}, key: {{ . }}}
+{{- $users = printf "%s,%s" $users $user }}
+{{- $passwords = printf "%s,$(EXTRA_PASSWORD_%d)" $passwords $index }}
+{{- end }}
+{{- end }}
+{{- if $metrics }}
 - name: METRICS_USER
   valueFrom:
     secretKeyRef: {name: {{ $metrics }}, key: username}
 - name: METRICS_PASSWORD
   valueFrom:
     secretKeyRef: {name: {{ $metrics }}, key: password}
-- {name: KAFKA_CLIENT_USERS, value: {{ printf "%s,$(METRICS_USER)" $users | quote }}}
-- {name: KAFKA_CLIENT_PASSWORDS, value: "$(CLIENT_PASSWORDS),$(METRICS_PASSWORD)"}
 - {name: KAFKA_CFG_HANZO_HTTP_METRICS_USERS, value: "$(METRICS_USER)"}
-{{- else }}
-- {name: KAFKA_CLIENT_USERS, value: {{ quote $users }}}
-- name: KAFKA_CLIENT_PASSWORDS
-  valueFrom:
-    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: client-passwords}
-{{- if .Values.metrics.serviceMonitor.enabled }}
+{{- $users = print $users ",$(METRICS_USER)" }}
+{{- $passwords = print $passwords ",$(METRICS_PASSWORD)" }}
+{{- else if .Values.metrics.serviceMonitor.enabled }}
 - {name: KAFKA_CFG_HANZO_HTTP_METRICS_AUTH, value: open}
 {{- end }}
+- {name: KAFKA_CLIENT_USERS, value: {{ quote $users }}}
+- name: {{ if not $passwords }}KAFKA_{{ end }}CLIENT_PASSWORDS
+  valueFrom:
+    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: client-passwords}
+{{- with $passwords }}
+- {name: KAFKA_CLIENT_PASSWORDS, value: "$(CLIENT_PASSWORDS){{ . }}"}
 {{- end }}
 {{- if include "hanzo-stream.replicated" . }}
 - {name: KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL, value: SCRAM-SHA-256}
@@ -86,11 +104,11 @@
 - {name: KAFKA_INTER_BROKER_USER, value: {{ quote .Values.sasl.interbroker.user }}}
 - name: KAFKA_INTER_BROKER_PASSWORD
   valueFrom:
-    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: inter-broker-password}
+    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: {{ .Values.sasl.interbroker.passwordKey | default "inter-broker-password" }}}
 - {name: KAFKA_CONTROLLER_USER, value: {{ quote .Values.sasl.controller.user }}}
 - name: KAFKA_CONTROLLER_PASSWORD
   valueFrom:
-    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: controller-password}
+    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: {{ .Values.sasl.controller.passwordKey | default "controller-password" }}}
 {{- end }}
 {{- end }}
 

@@ -3,13 +3,34 @@ app.kubernetes.io/name: hanzo-stream
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{/* These three are "true" or empty. */}}
+{{/* The listeners, as YAML. Brokers connect to the first pair. They find each other's listener by its name, so a port keeps its name. */}}
+{{- define "hanzo-stream.listeners" -}}
+{{- $all := .Values.listeners }}
+{{- $pairs := list (list "" $all.client.protocol ($all.client.containerPort | default 9092) (($all.controller).containerPort | default 9094)) }}
+{{- with ($all.extra).protocol }}
+{{- $pairs = append $pairs (list "-2" . ($all.extra.clientPort | default 9093) ($all.extra.controllerPort | default 9095)) }}
+{{- end }}
+{{- range $pairs }}
+{{- $client := int (index . 2) }}
+{{- $controller := int (index . 3) }}
+- protocol: {{ index . 1 }}
+  suffix: "{{ index . 0 }}"
+  client: {name: CLIENT{{ if ne $client 9092 }}{{ $client }}{{ end }}, port: {{ $client }}}
+  controller: {name: CONTROLLER{{ if ne $controller 9094 }}{{ $controller }}{{ end }}, port: {{ $controller }}}
+{{- end }}
+{{- end }}
+
+{{- define "hanzo-stream.clientPort" -}}
+{{ (include "hanzo-stream.listeners" . | fromYamlArray | first).client.port }}
+{{- end }}
+
+{{/* These three are "true" or empty. The first two hold if any listener uses it. */}}
 {{- define "hanzo-stream.tls" -}}
-{{ if has .Values.listeners.client.protocol (list "SSL" "SASL_SSL") }}true{{ end }}
+{{ if contains "SSL" (include "hanzo-stream.listeners" .) }}true{{ end }}
 {{- end }}
 
 {{- define "hanzo-stream.sasl" -}}
-{{ if has .Values.listeners.client.protocol (list "SASL_PLAINTEXT" "SASL_SSL") }}true{{ end }}
+{{ if contains "SASL" (include "hanzo-stream.listeners" .) }}true{{ end }}
 {{- end }}
 
 {{- define "hanzo-stream.replicated" -}}
@@ -27,21 +48,28 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 
 {{/* The secret with the login of Prometheus; empty if it needs none. */}}
 {{- define "hanzo-stream.metricsSecret" -}}
-{{- if and .Values.metrics.serviceMonitor.enabled (eq .Values.listeners.client.protocol "SASL_SSL") -}}
+{{- if and .Values.metrics.serviceMonitor.enabled (include "hanzo-stream.sasl" .) (include "hanzo-stream.tls" .) -}}
 {{ .Values.metrics.serviceMonitor.existingSecret | default (printf "%s-metrics" .Release.Name) }}
 {{- end }}
 {{- end }}
 
 {{- define "hanzo-stream.validate" -}}
-{{- $protocol := .Values.listeners.client.protocol }}
-{{- if not (has $protocol (list "PLAINTEXT" "SSL" "SASL_PLAINTEXT" "SASL_SSL")) }}
-{{- fail (printf "listeners.client.protocol=%v: give PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL" $protocol) }}
+{{- $ports := list }}
+{{- range include "hanzo-stream.listeners" . | fromYamlArray }}
+{{- $value := printf "listeners.%s.protocol=%v" (empty .suffix | ternary "client" "extra") .protocol }}
+{{- if not (has .protocol (list "PLAINTEXT" "SSL" "SASL_PLAINTEXT" "SASL_SSL")) }}
+{{- fail (print $value ": give PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL") }}
 {{- end }}
-{{- if and (include "hanzo-stream.tls" .) (not .Values.tls.existingSecret) }}
-{{- fail (printf "listeners.client.protocol=%s needs a certificate: set tls.existingSecret" $protocol) }}
+{{- if and (contains "SSL" .protocol) (not $.Values.tls.existingSecret) }}
+{{- fail (print $value " needs a certificate: set tls.existingSecret") }}
 {{- end }}
-{{- if and (include "hanzo-stream.sasl" .) (not (and .Values.sasl.existingSecret .Values.sasl.client.users)) }}
-{{- fail (printf "listeners.client.protocol=%s needs users: set sasl.client.users and sasl.existingSecret" $protocol) }}
+{{- if and (contains "SASL" .protocol) (not (and $.Values.sasl.existingSecret $.Values.sasl.client.users)) }}
+{{- fail (print $value " needs users: set sasl.client.users and sasl.existingSecret") }}
+{{- end }}
+{{- $ports = concat $ports (list .client.port .controller.port) }}
+{{- end }}
+{{- if ne (len $ports) (len (uniq $ports)) }}
+{{- fail (printf "the listeners have the ports %v: give each its own" $ports) }}
 {{- end }}
 {{- if or .Values.replicas (.Values.controller).replicaCount }}
 {{- fail "the number of brokers is called replicaCount in this chart" }}
@@ -69,7 +97,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- fail (printf "config.%s must be a single value: with --set, put a backslash before each dot of the key" $key) }}
 {{- end }}
 {{- end }}
-{{- if and .Values.rest.enabled (eq $protocol "SASL_PLAINTEXT") }}
+{{- if and .Values.rest.enabled (include "hanzo-stream.sasl" .) (not (include "hanzo-stream.tls" .)) }}
 {{- fail "rest.enabled needs SASL_SSL instead of SASL_PLAINTEXT: the route accepts passwords only over TLS" }}
 {{- end }}
 {{- if and .Values.capture.enabled (not (and .Values.capture.tokens (kindIs "map" .Values.capture.tokens))) }}
@@ -79,7 +107,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- if and (not .url) (or .tieredStorage .archiveUrl .endpoint .existingSecret) }}
 {{- fail "the objectStore values need a bucket: set objectStore.url" }}
 {{- end }}
-{{- if and .url (not (or .existingSecret .serviceAccountName)) }}
+{{- if and .url (not (or .existingSecret .serviceAccountName ($.Values.serviceAccount).name)) }}
 {{- fail "objectStore.url needs credentials: set objectStore.existingSecret or objectStore.serviceAccountName" }}
 {{- end }}
 {{- end }}

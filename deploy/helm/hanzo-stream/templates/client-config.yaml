@@ -11,7 +11,7 @@ data:
   client.properties: |
     config.providers=env
     config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
-    bootstrap.servers=${env:POD_NAME}.{{ include "hanzo-stream.domain" . }}:9092
+    bootstrap.servers=${env:POD_NAME}.{{ include "hanzo-stream.domain" . }}:{{ include "hanzo-stream.clientPort" . }}
     security.protocol={{ .Values.listeners.client.protocol }}
     {{- if $speaksTls }}
     schema.registry.url=https://${env:POD_NAME}.{{ include "hanzo-stream.domain" . }}:8081

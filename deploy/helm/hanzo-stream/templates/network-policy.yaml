@@ -13,7 +13,9 @@ spec:
     - from:
         - podSelector: {}
       ports:
-        - {protocol: TCP, port: 9092}
+        {{- range include "hanzo-stream.listeners" . | fromYamlArray }}
+        - {protocol: TCP, port: {{ .client.port }}}
+        {{- end }}
         - {protocol: TCP, port: 8080}
         - {protocol: TCP, port: 8081}
         {{- if .Values.rest.enabled }}
@@ -34,11 +36,12 @@ spec:
               kubernetes.io/metadata.name: {{ .Values.networkPolicy.metricsNamespace }}
       ports:
         - {protocol: TCP, port: 8080}
-    {{- if include "hanzo-stream.replicated" . }}
+    # Controllers. Also with one replica: the pods of a larger release need it until they have stopped.
     - from:
         - podSelector:
             matchLabels: {{- include "hanzo-stream.labels" . | nindent 14 }}
       ports:
-        - {protocol: TCP, port: 9094}
-    {{- end }}
+        {{- range include "hanzo-stream.listeners" . | fromYamlArray }}
+        - {protocol: TCP, port: {{ .controller.port }}}
+        {{- end }}
 {{- end }}

@@ -9,9 +9,11 @@ spec:
   publishNotReadyAddresses: true
   selector: {{- include "hanzo-stream.labels" . | nindent 4 }}
   ports:
-    - {name: kafka, port: 9092, targetPort: kafka}
+    {{- range include "hanzo-stream.listeners" . | fromYamlArray }}
+    - {name: kafka{{ .suffix }}, port: {{ .client.port }}, targetPort: kafka{{ .suffix }}}
+    {{- if include "hanzo-stream.replicated" $ }}
+    - {name: controller{{ .suffix }}, port: {{ .controller.port }}, targetPort: controller{{ .suffix }}}
+    {{- end }}
+    {{- end }}
     - {name: http, port: 8080, targetPort: http}
     - {name: registry, port: 8081, targetPort: registry}
-    {{- if include "hanzo-stream.replicated" . }}
-    - {name: controller, port: 9094, targetPort: controller}
-    {{- end }}

@@ -1,9 +1,12 @@
 {{- include "hanzo-stream.validate" . }}
+{{- include "hanzo-stream.validateUpgrade" . }}
 {{- $speaksTls := include "hanzo-stream.tls" . }}
 {{- $logsIn := include "hanzo-stream.sasl" . }}
-{{- $replicated := include "hanzo-stream.replicated" . }}
 {{- /* Logins for metrics and the console need TLS. */}}
 {{- $https := and $speaksTls $logsIn }}
+{{- with include "hanzo-stream.unknownValues" . }}
+# WARNING: {{ . }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -12,57 +15,36 @@ metadata:
 spec:
   serviceName: {{ .Release.Name }}
   replicas: {{ int .Values.replicaCount }}
-  {{- if $replicated }}
-  # After a full stop no pod is ready before a majority runs.
-  podManagementPolicy: Parallel
-  {{- end }}
+  podManagementPolicy: {{ include "hanzo-stream.podManagementPolicy" . }}
+  minReadySeconds: {{ hasKey .Values "minReadySeconds" | ternary .Values.minReadySeconds 30 }}
   selector:
     matchLabels: {{- include "hanzo-stream.labels" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "hanzo-stream.labels" . | nindent 8 }}
+      labels: {{- merge (include "hanzo-stream.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
-      terminationGracePeriodSeconds: {{ if .Values.diagnosticMode.enabled }}1{{ else }}60{{ end }}
-      {{- with .Values.objectStore.serviceAccountName }}
+      terminationGracePeriodSeconds: {{ if .Values.diagnosticMode.enabled }}1{{ else }}{{ .Values.terminationGracePeriodSeconds | default 60 }}{{ end }}
+      {{- with .Values.objectStore.serviceAccountName | default (.Values.serviceAccount).name }}
       serviceAccountName: {{ . }}
       {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1001
-        runAsGroup: 0
-        fsGroup: 1001
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
-      {{- if and $replicated .Values.podAntiAffinityPreset }}
-      affinity:
-        podAntiAffinity:
-          {{- if eq .Values.podAntiAffinityPreset "hard" }}
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{- include "hanzo-stream.labels" . | nindent 18 }}
-          {{- else }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {{- include "hanzo-stream.labels" . | nindent 20 }}
-          {{- end }}
+      securityContext: {{- include "hanzo-stream.podSecurityContext" . | nindent 8 }}
+      {{- with include "hanzo-stream.pullSecrets" . }}
+      imagePullSecrets: {{- nindent 8 . }}
       {{- end }}
-      {{- with .Values.rack.topologyKey }}
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: {{ . }}
-          whenUnsatisfiable: DoNotSchedule
-          labelSelector:
-            matchLabels: {{- include "hanzo-stream.labels" $ | nindent 14 }}
+      {{- with include "hanzo-stream.scheduling" . }}
+      {{- nindent 6 . }}
+      {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers: {{- toYaml . | nindent 8 }}
       {{- end }}
       containers:
         - name: kafka
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: {{ include "hanzo-stream.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           {{- if .Values.diagnosticMode.enabled }}
           command: [sleep, infinity]
@@ -77,7 +59,12 @@ spec:
             {{- end }}
           {{- end }}
           ports:
-            - {name: kafka, containerPort: 9092}
+            {{- range include "hanzo-stream.listeners" . | fromYamlArray }}
+            - {name: kafka{{ .suffix }}, containerPort: {{ .client.port }}}
+            {{- if include "hanzo-stream.replicated" $ }}
+            - {name: controller{{ .suffix }}, containerPort: {{ .controller.port }}}
+            {{- end }}
+            {{- end }}
             - {name: http, containerPort: 8080}
             - {name: registry, containerPort: 8081}
             {{- if .Values.rest.enabled }}
@@ -85,9 +72,6 @@ spec:
             {{- end }}
             {{- if .Values.capture.enabled }}
             - {name: capture, containerPort: 3000}
-            {{- end }}
-            {{- if $replicated }}
-            - {name: controller, containerPort: 9094}
             {{- end }}
           env:
             {{- include "hanzo-stream.env.cluster" . | nindent 12 }}
@@ -130,11 +114,14 @@ spec:
             httpGet: {path: /readyz, port: http{{ if $https }}, scheme: HTTPS{{ end }}}
             periodSeconds: 5
             timeoutSeconds: 5
+          {{- if or .Values.capture.enabled .Values.rest.enabled }}
+          # The pod gets requests until every proxy has removed its endpoint.
+          lifecycle:
+            preStop:
+              exec: {command: [sleep, "10"]}
           {{- end }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          {{- end }}
+          securityContext: {{- include "hanzo-stream.containerSecurityContext" . | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /bitnami/kafka}
             {{- if $speaksTls }}
@@ -143,8 +130,17 @@ spec:
             {{- if or $speaksTls $logsIn }}
             - {name: client, mountPath: /etc/hanzo-stream/client, readOnly: true}
             {{- end }}
-      {{- if or $speaksTls $logsIn .Values.persistence.existingClaim }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+        {{- with .Values.sidecars }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- if or $speaksTls $logsIn .Values.persistence.existingClaim .Values.extraVolumes }}
       volumes:
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         {{- if or $speaksTls $logsIn }}
         - name: client
           configMap: {name: {{ .Release.Name }}-client}

@@ -12,6 +12,7 @@ spec:
       labels:
         app: insights-capture
     spec:
+      terminationGracePeriodSeconds: 40
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -48,6 +49,10 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # The pod gets requests until every proxy has removed its endpoint.
+          lifecycle:
+            preStop:
+              exec: {command: [sleep, "10"]}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -1,0 +1,52 @@
+{{/* Parts of the pod. `helm upgrade --reuse-values` of an older release lacks the newer values, so their defaults are repeated here. */}}
+
+{{- define "hanzo-stream.image" -}}
+{{- with (.Values.global).imageRegistry | default .Values.image.registry }}{{ . }}/{{ end }}{{ .Values.image.repository }}
+{{- with .Values.image.digest }}@{{ . }}{{ else }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ end }}
+{{- end }}
+
+{{- define "hanzo-stream.pullSecrets" -}}
+{{- $secrets := list }}
+{{- range list (.Values.global).imagePullSecrets .Values.imagePullSecrets .Values.image.pullSecrets | compact }}
+{{- range kindIs "slice" . | ternary . (list .) }}
+{{- $secrets = append $secrets (kindIs "map" . | ternary . (dict "name" .)) }}
+{{- end }}
+{{- end }}
+{{- with $secrets }}{{ uniq . | toYaml }}{{ end }}
+{{- end }}
+
+{{/* Takes a security context of the values, and its default. */}}
+{{- define "hanzo-stream.securityContext" -}}
+{{- $context := first . | default dict }}
+{{- if not (hasKey $context "enabled") }}{{ $context = mergeOverwrite (fromYaml (last .)) $context }}{{ end }}
+{{- dig "enabled" true $context | ternary (omit $context "enabled") dict | toYaml }}
+{{- end }}
+
+{{- define "hanzo-stream.podSecurityContext" -}}
+{{- $default := "{runAsNonRoot: true, runAsUser: 1001, runAsGroup: 0, fsGroup: 1001, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}" }}
+{{- include "hanzo-stream.securityContext" (list .Values.podSecurityContext $default) }}
+{{- end }}
+
+{{- define "hanzo-stream.containerSecurityContext" -}}
+{{- $default := "{allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}" }}
+{{- include "hanzo-stream.securityContext" (list .Values.containerSecurityContext $default) }}
+{{- end }}
+
+{{/* The fields that place the pod; empty if there are none. */}}
+{{- define "hanzo-stream.scheduling" -}}
+{{- $selector := dict "matchLabels" (include "hanzo-stream.labels" . | fromYaml) }}
+{{- $affinity := .Values.affinity | default dict | deepCopy }}
+{{- if and (include "hanzo-stream.replicated" .) .Values.podAntiAffinityPreset (not $affinity.podAntiAffinity) }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector }}
+{{- $hard := dict "requiredDuringSchedulingIgnoredDuringExecution" (list $term) }}
+{{- $soft := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term)) }}
+{{- $_ := set $affinity "podAntiAffinity" (eq .Values.podAntiAffinityPreset "hard" | ternary $hard $soft) }}
+{{- end }}
+{{- $spread := .Values.topologySpreadConstraints | default list }}
+{{- with .Values.rack.topologyKey }}
+{{- $spread = append $spread (dict "maxSkew" 1 "topologyKey" . "whenUnsatisfiable" "DoNotSchedule" "labelSelector" $selector) }}
+{{- end }}
+{{- $fields := merge (dict "affinity" $affinity "topologySpreadConstraints" $spread) (pick .Values "nodeSelector" "tolerations" "priorityClassName") }}
+{{- range $name, $value := $fields }}{{ if not $value }}{{ $_ := unset $fields $name }}{{ end }}{{ end }}
+{{- with $fields }}{{ toYaml . }}{{ end }}
+{{- end }}

@@ -1,0 +1,43 @@
+{{/* The keys of values.yaml, which a template cannot read, by their parent. The keys of other maps are the user's. */}}
+{{- define "hanzo-stream.knownValues" -}}
+"": [image, imagePullSecrets, global, enabled, replicaCount, clusterId, clusterDomain, scaleDownFrom, minReadySeconds, podManagementPolicy,
+  terminationGracePeriodSeconds, podLabels, podAnnotations, nodeSelector, tolerations, affinity, topologySpreadConstraints,
+  priorityClassName, serviceAccount, podSecurityContext, containerSecurityContext, podAntiAffinityPreset, rack, pdb, config, extraEnvVars,
+  extraVolumes, extraVolumeMounts, initContainers, sidecars, listeners, sasl, tls, schemaRegistry, capture, rest, objectStore,
+  diagnosticMode, persistence, resources, networkPolicy, metrics]
+image.: [registry, repository, tag, digest, pullPolicy, pullSecrets]
+serviceAccount.: [name]
+rack.: [topologyKey, names]
+pdb.: [create, maxUnavailable]
+listeners.: [client, controller, extra]
+listeners.client.: [protocol, containerPort]
+listeners.controller.: [containerPort]
+listeners.extra.: [protocol, clientPort, controllerPort]
+sasl.: [client, interbroker, controller, extraUsers, existingSecret]
+sasl.client.: [users]
+sasl.interbroker.: [user, passwordKey]
+sasl.controller.: [user, passwordKey]
+tls.: [existingSecret]
+schemaRegistry.: [serviceName]
+capture.: [enabled, tokens, topic, trustedProxies]
+rest.: [enabled]
+objectStore.: [url, endpoint, region, existingSecret, serviceAccountName, archiveUrl, tieredStorage, backupIntervalMs]
+diagnosticMode.: [enabled]
+persistence.: [size, storageClass, existingClaim]
+networkPolicy.: [enabled, metricsNamespace, ingressNamespace]
+metrics.: [serviceMonitor]
+metrics.serviceMonitor.: [enabled, existingSecret]
+{{- end }}
+
+{{/* A warning, or empty. */}}
+{{- define "hanzo-stream.unknownValues" -}}
+{{- $unknown := list }}
+{{- range $parent, $known := include "hanzo-stream.knownValues" . | fromYaml }}
+{{- $values := $.Values }}
+{{- range splitList "." $parent | compact }}{{ $values = get $values . | default dict }}{{ end }}
+{{- range $key, $_ := $values }}
+{{- if not (has $key $known) }}{{ $unknown = append $unknown (print $parent $key) }}{{ end }}
+{{- end }}
+{{- end }}
+{{- with $unknown }}these values are unknown to this chart and have no effect: {{ join ", " . }}{{ end }}
+{{- end }}
