@@ -74,6 +74,13 @@ class Hosts:
     def address(self, number: int) -> str:
         return f"{self.net}.{number}"
 
+    def readdress(self, number: int, address: str) -> None:
+        """Replaces the host's address, also with one that another host had."""
+        _ip("-n", self.host(number), "-4", "address", "flush", "dev", "eth0")
+        _ip("-n", self.host(number), "address", "add", f"{address}/24", "dev", "eth0")
+        for other in self.numbers:
+            _ip("-n", self.host(other), "neighbour", "flush", "to", address)
+
     def unplug(self, number: int) -> None:
         """Nobody reaches the host, and it reaches nobody."""
         _ip("-n", self.switch, "link", "set", f"port{number}", "down")

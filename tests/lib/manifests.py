@@ -1,5 +1,6 @@
 """The Kubernetes manifests of deploy/, put together by kustomize as `kubectl apply -k` would."""
 
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -46,3 +47,11 @@ def container(objects: list[dict], kind: str = "StatefulSet") -> dict:
 def environment(objects: list[dict]) -> dict[str, str]:
     """The variables with their values in the manifest; those that come from elsewhere are left out."""
     return {entry["name"]: entry["value"] for entry in container(objects)["env"] if "value" in entry}
+
+
+def documented(heading: str, page: str = "kubernetes") -> list[str]:
+    """The commands in the code blocks of a section of the manual."""
+    section = (REPOSITORY / f"docs/{page}.md").read_text().split(f"# {heading}\n")[1].split("\n#")[0]
+    commands = re.findall(r"^ {4,}(\S.*)$", section.replace("\\\n", ""), re.MULTILINE)
+    assert commands, heading
+    return commands

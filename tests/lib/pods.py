@@ -1,12 +1,17 @@
 """Rendered manifests, run without Kubernetes: each pod is the image of lib/image.py in its own network namespace, clients in another.
 
 Variables, arguments, mounts, probes and DNS names come from the manifests. NetworkPolicies are evaluated, not enforced.
+A pod gets a new address at each start, which the other pods learn late.
 """
 
 import base64
+import itertools
 import os
 import re
 import subprocess
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from lib import secrets
@@ -17,6 +22,8 @@ from lib.image import Pod, entry_point
 from lib.manifests import container, only
 
 CLIENT = 4
+DNS_LAG_SECONDS = 1
+_host_numbers = itertools.cycle(range(101, 255))
 
 
 def secret(name: str, data: dict[str, bytes]) -> dict:
@@ -98,9 +105,17 @@ class PodNetwork:
         self.directory, self.image, self.hosts = directory, image, hosts
         self.pods: dict[int, NetworkedPod] = {}
         self._names = directory / "hosts"
+        self._addresses: dict[int, str] = {}
+        self._reserved: dict[int, str] = {}
+        self._own_entries: dict[Path, str] = {}
+        self._dns_lock = threading.RLock()
+        self._updates: list[threading.Timer] = []
+        self._is_stale = False
         self.publish({})
 
     def close(self) -> None:
+        for update in self._updates:
+            update.cancel()
         for pod in self.pods.values():
             pod.kill()
         assert not secrets.leaks(self.logs().splitlines())
@@ -110,12 +125,42 @@ class PodNetwork:
         return "\n".join(f"--- {pod.name}\n{pod.log()}" for pod in self.pods.values())
 
     def address(self, ordinal: int) -> str:
-        return self.hosts.address(ordinal + 1)
+        return self._addresses[ordinal]
 
     def publish(self, names: dict[str, int]) -> None:
-        """Replaces DNS, for the client and for pods that start later."""
-        lines = [f"{self.address(ordinal)} {name}\n" for name, ordinal in names.items()]
-        self._names.write_text("".join(["127.0.0.1 localhost\n", *lines]))
+        """Replaces the names in DNS, without a lag."""
+        self._records = names
+        self._names.write_text(self._zone())
+        self._update_pods()
+
+    @contextmanager
+    def stale_names(self) -> Iterator[None]:
+        """Pods get the old answers until the block ends."""
+        self._is_stale = True
+        yield
+        self._is_stale = False
+        self._update_pods()
+
+    def swap_addresses(self, one: int, other: int) -> None:
+        """These stopped pods get each other's address at their next start."""
+        self._reserved = {one: self.address(other), other: self.address(one)}
+        for ordinal, address in self._reserved.items():
+            self.hosts.readdress(ordinal + 1, address)
+
+    def _zone(self) -> str:
+        lines = [f"{self.address(ordinal)} {name}\n" for name, ordinal in self._records.items() if ordinal in self._addresses]
+        return "".join(["127.0.0.1 localhost\n", *lines])
+
+    def _update_pods(self) -> None:
+        with self._dns_lock:
+            if not self._is_stale:
+                self._cached_zone = self._zone()
+            for root in self._own_entries:
+                self._write_hosts(root)
+
+    def _write_hosts(self, root: Path) -> None:
+        (root / "etc/hosts.new").write_text(self._own_entries[root] + self._cached_zone)
+        (root / "etc/hosts.new").replace(root / "etc/hosts")
 
     def run(self, ordinal: int, name: str, variables: dict[str, str], arguments: list[str] | None = None) -> NetworkedPod:
         """Starts a container under its full name, in place of the one with that ordinal."""
@@ -123,8 +168,16 @@ class PodNetwork:
             assert old.stop() == 0, old.log()
         secrets.plant({}, variables)
         self.pods[ordinal] = pod = NetworkedPod(self._root(ordinal), variables, name.partition(".")[0])
-        (pod.root / "etc/hosts").write_text(f"{self.address(ordinal)} {name} {pod.name}\n{self._names.read_text()}")
+        address = self._reserved.pop(ordinal, None) or f"{self.hosts.net}.{next(_host_numbers)}"
+        self.hosts.readdress(ordinal + 1, address)
+        with self._dns_lock:
+            self._addresses[ordinal] = address
+            self._own_entries[pod.root] = f"{address} {name} {pod.name}\n"
+            self._write_hosts(pod.root)
+        self._names.write_text(self._zone())
         pod.launch(self.hosts.host(ordinal + 1), arguments)
+        self._updates.append(threading.Timer(DNS_LAG_SECONDS, self._update_pods))
+        self._updates[-1].start()
         return pod
 
     def apply(self, objects: list[dict], *ordinals: int, arguments: list[str] | None = None) -> None:
@@ -140,7 +193,7 @@ class PodNetwork:
             assert service["spec"]["selector"].items() <= spec["template"]["metadata"]["labels"].items()
             assert all(ports[port["targetPort"]] == port["port"] for port in service["spec"]["ports"])
             names[service["metadata"]["name"]] = spec["replicas"] - 1
-        self.publish({f"{short}.hanzo.svc{end}": ordinal for short, ordinal in names.items() for end in ("", ".cluster.local")})
+        self._records = {f"{short}.hanzo.svc{end}": ordinal for short, ordinal in names.items() for end in ("", ".cluster.local")}
         for ordinal in ordinals or range(spec["replicas"]):
             _mount(objects, self._root(ordinal))
             full_name = f"{name}-{ordinal}.{spec['serviceName']}.hanzo.svc.cluster.local"
@@ -152,14 +205,16 @@ class PodNetwork:
         _mount(objects, self._root(ordinal), kind)
         return self.run(ordinal, name, _variables(objects, name, ordinal, kind), container(objects, kind)["args"])
 
-    def wait_until_ready(self, scheme: str = "http") -> None:
-        """As a kubelet, which checks no certificate."""
+    def wait_until_ready(self, scheme: str = "http", *ordinals: int) -> None:
+        """Until DNS is current and these pods, or all, are ready. A kubelet checks no certificate."""
 
         def is_ready(ordinal: int) -> bool:
             assert self.pods[ordinal].is_alive(), self.logs()
             return self.curl(f"{scheme}://{self.address(ordinal)}:8080/readyz", "--insecure")[0] == 200
 
-        wait_for(lambda: all(map(is_ready, self.pods)), 60, self.logs, every=0.1)
+        while self._updates:
+            self._updates.pop().join()
+        wait_for(lambda: all(map(is_ready, ordinals or self.pods)), 120, self.logs, every=0.1)
 
     def client(self, *command: str | Path, stdin: str = "", pod: int | None = None) -> subprocess.CompletedProcess[str]:
         """Runs a program of this machine in the client's namespace, or in a pod's, where a port-forward ends."""
