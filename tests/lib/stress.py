@@ -61,6 +61,14 @@ def pause(pid: int, seconds: float) -> bool:
     return False
 
 
+def resume_nsenter(pids: list[int]) -> None:
+    """`nsenter --pid` stops itself when its child is stopped, and does not continue with it."""
+    for pid in pids:
+        with suppress(ProcessLookupError, FileNotFoundError):
+            if status(pid)["Name"] == "nsenter" and is_stopped(pid):
+                os.kill(pid, signal.SIGCONT)
+
+
 @contextmanager
 def busy_loops() -> Iterator[None]:
     """One for each CPU."""
@@ -83,6 +91,7 @@ def run_with_pauses(command: list[str], chance: random.Random) -> tuple[int, int
                     return tests.wait(chance.uniform(0, GAP_SECONDS_MAX)), pauses
                 seconds = PAUSE_SECONDS_MIN * (PAUSE_SECONDS_MAX / PAUSE_SECONDS_MIN) ** chance.random()
                 pauses += pause(chance.choice([tests.pid, *descendants(tests.pid)]), seconds)
+                resume_nsenter(descendants(tests.pid))
         except BaseException:
             # As Ctrl-C: pytest stops its brokers.
             tests.send_signal(signal.SIGINT)
