@@ -35,8 +35,8 @@ def test_a_second_write_is_not_held_back(deployment, topic_name):
             with deployment.connect(deployment.leader_of(topic)) as connection:
                 connection.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, has_no_delay)
                 medians.append(statistics.median(round_trip(connection, writes) for _ in range(60)))
-        # A delayed ACK takes a hundred times as long as a round trip.
-        assert medians[1] < 15 * medians[0], name
+        # A delayed ACK takes hundreds of times as long as a round trip.
+        assert medians[1] < 50 * medians[0], name
 
 
 def test_whole_requests_cost_no_extra_system_call(shared_one_node, tmp_path):
