@@ -14,12 +14,23 @@ use crate::secret::{Secret, same_secret};
 /// # Errors
 /// Why it is not, for the log; the caller says no more than that.
 pub fn check_password(user: &str, password: &[u8], users: &dyn Users, salt_key: &Secret) -> Result<Login, Refusal> {
+    check_password_for(ScramMechanism::ALL, user, password, users, salt_key)
+}
+
+/// As [`check_password`], with only the credentials of these mechanisms, the weakest first.
+pub(super) fn check_password_for(
+    mechanisms: &[ScramMechanism],
+    user: &str,
+    password: &[u8],
+    users: &dyn Users,
+    salt_key: &Secret,
+) -> Result<Login, Refusal> {
     let login = Login { user: user.to_owned(), expires: None, by_delegation_token: false };
     if is_password(users, user, password) {
         return Ok(login);
     }
     let mut has_stronger = false;
-    for &mechanism in ScramMechanism::ALL.iter().rev() {
+    for &mechanism in mechanisms.iter().rev() {
         let (stored, decoy) = (users.scram(mechanism, user), decoy(mechanism, user, users, salt_key));
         let is_match = is_credential_of(mechanism, stored.as_ref().unwrap_or(&decoy), password);
         // Only the user's strongest credential counts.
@@ -89,6 +100,13 @@ mod tests {
                 false
             }
         }
+    }
+
+    #[test]
+    fn the_credential_of_a_disabled_mechanism_does_not_count() {
+        let check = |enabled| check_password_for(&[enabled], "scram", b"scram-secret", &Two, &Secret::new("key"));
+        assert!(check(ScramMechanism::Sha256).is_ok());
+        assert!(check(ScramMechanism::Sha512).is_err());
     }
 
     #[test]

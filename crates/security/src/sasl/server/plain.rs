@@ -1,6 +1,7 @@
 //! PLAIN (RFC 4616): one message, `authzid NUL user NUL password`.
 
-use super::{Context, Login, OTHER_AUTHORIZATION_ID, Refusal, Step, Users, check_password};
+use super::password::check_password_for;
+use super::{Context, Login, OTHER_AUTHORIZATION_ID, Refusal, Step, Users};
 use crate::sasl::scram::ScramMechanism;
 use crate::secret::{Secret, same_secret};
 
@@ -39,7 +40,7 @@ pub(super) fn check(message: &[u8], scram: &[ScramMechanism], context: &Context<
     // Keys are derived for every name, so that the time does not reveal which users exist.
     let is_valid = is_password(users, user, password)
         || (!scram.is_empty()
-            && check_password(user, password, users, context.salt_key).is_ok()
+            && check_password_for(scram, user, password, users, context.salt_key).is_ok()
             && is_stored_for(scram));
     if !is_valid {
         let mut refusal = Refusal::told(Some(user), "Authentication failed: Invalid username or password".to_owned());
