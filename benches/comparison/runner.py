@@ -125,6 +125,12 @@ class Runner:
     def _measure_start(self, name: str, load: Load) -> Rows:
         os.sync()
         with closing(self.contestants.brokers(name, load.setup)) as brokers:
+            if brokers.binary:
+                # The resident set depends on how the binary came into the page cache. Load it as after a reboot.
+                with open(brokers.binary, "rb") as binary:
+                    os.posix_fadvise(binary.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+                brokers.start()
+        with closing(self.contestants.brokers(name, load.setup)) as brokers:
             start_ms = brokers.start()
             time.sleep(self.options.seconds)
             return {"": {"start_ms": start_ms, "idle_mib": brokers.resident_mib()}}
