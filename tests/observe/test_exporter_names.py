@@ -33,7 +33,7 @@ def wait_for_sums(prometheus: Prometheus, expected: dict[str, float]) -> None:
 
 @pytest.mark.timeout(400)
 def test_sums_are_right_and_a_dead_broker_fires_the_under_replicated_alert(own_production, tmp_path):
-    cluster = own_production(ON)
+    cluster = own_production(ON | {"group.consumer.session.timeout.ms": "600000", "group.consumer.max.session.timeout.ms": "600000"})
     cluster.start()
     # Broker 4 is no voter, has a replica of each partition, and is the preferred leader of one.
     cluster.create_topic("events", 3, replicas=3, config={"min.insync.replicas": "2"}, avoid=1)

@@ -69,7 +69,9 @@ fn metrics(repository: &Repository) -> Vec<Offence> {
     let mut in_code = BTreeSet::new();
     for file in &repository.files {
         let exports = file.path.starts_with("crates/http/src/") || file.path.starts_with("crates/server/src/");
-        if exports && file.path.ends_with(".rs") {
+        // docs/moving-from-kafka.md has these, and tests/observe/test_exporter_names.py compares them.
+        let is_alias = file.path.contains("/monitoring/exporter_names/");
+        if exports && !is_alias && file.path.ends_with(".rs") {
             in_code.extend(literals(file).into_iter().filter(|name| is_metric(name)));
         }
     }
