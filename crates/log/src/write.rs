@@ -138,10 +138,9 @@ impl Log {
 
     fn write(&mut self, pieces: &[Piece], is_trusted: bool) -> Result<(), AppendError> {
         let position = self.active.segment.size();
-        let path = self.active.segment.log_path();
         let file = self.activate().map_err(|error| self.write_failed(error))?;
         if self.sync_before_write {
-            let synced = file.sync_data().context("sync", &path);
+            let synced = file.sync_data().context("sync", &self.active.segment.log_path());
             synced.map_err(|error| self.sync_failed(&error))?;
             self.sync_before_write = false;
         }
@@ -158,6 +157,7 @@ impl Log {
             }
             return Ok(());
         };
+        let path = self.active.segment.log_path();
         if is_no_space(&error) {
             self.sync_before_write = true;
             let cut = crate::delete::trim(&*file, position).context("truncate a torn append of", &path);
