@@ -39,6 +39,17 @@ pub(super) struct Span {
     pub(super) is_time_replaced: bool,
 }
 
+impl EventKind {
+    /// The largest envelope in bytes, and the fault of a larger one.
+    fn size_limit(self) -> (usize, Fault) {
+        if self == EventKind::Ai {
+            (AI_ENVELOPE_BYTES_MAX, Fault::AI_TOO_LARGE)
+        } else {
+            (ENVELOPE_BYTES_MAX, Fault::TOO_LARGE)
+        }
+    }
+}
+
 impl EnvelopeWriter {
     pub(super) fn new(head: &RequestHead, document: &Document<'_>, team: &Team) -> EnvelopeWriter {
         let time_of = |value: Option<&RawValue>| timestamp::of_value(value?, head.arrival_ms);
@@ -71,7 +82,7 @@ impl EnvelopeWriter {
 
     pub(super) fn write(&mut self, event: &RawValue, output: &mut Vec<u8>) -> Span {
         let (fields, start) = (Fields::of(event, self.kind), output.len());
-        let bytes_max = if self.kind == EventKind::Ai { AI_ENVELOPE_BYTES_MAX } else { ENVELOPE_BYTES_MAX };
+        let (bytes_max, too_large) = self.kind.size_limit();
         // Merging person properties takes memory for each key.
         let is_too_large = event.get().len() > bytes_max
             || fields.person.iter().flatten().any(|value| value.get().len() > ENVELOPE_BYTES_MAX);
@@ -112,8 +123,7 @@ impl EnvelopeWriter {
         if memchr::memchr2(b'\n', b'\r', envelope).is_some() {
             envelope.iter_mut().filter(|byte| matches!(byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
         }
-        let fault =
-            if is_too_large || envelope.len() > bytes_max { Some(Fault::TOO_LARGE) } else { fields.fault(event) };
+        let fault = if is_too_large || envelope.len() > bytes_max { Some(too_large) } else { fields.fault(event) };
         Span { fault, is_time_replaced: replaced_time.is_some(), value: start..output.len(), id }
     }
 

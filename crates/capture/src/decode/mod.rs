@@ -103,6 +103,7 @@ pub struct Fault {
 
 impl Fault {
     pub(crate) const TOO_LARGE: Fault = Fault { path: "", message: "the event has more than 1000000 bytes" };
+    pub(crate) const AI_TOO_LARGE: Fault = Fault { path: "", message: "the AI event is too large" };
 }
 
 /// Why a request has no events.

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_client::{ProducerRecord, partition_for_key};
+use stream_client::{ClientError, ProducerRecord, partition_for_key};
 use stream_types::ErrorCode;
 use stream_types::panics::isolated_fn;
 use tokio::time::{Instant, timeout};
@@ -68,7 +68,7 @@ impl Service {
                 self.accepted_requests.fetch_add(1, Ordering::Relaxed);
                 match protocol {
                     Protocol::First => Ok(r#"{"status":1}"#.into()),
-                    Protocol::Second => self.charged(results(&events, kind)).map_err(|error| self.no_memory(error)),
+                    Protocol::Second => self.charged(results(&events)).map_err(|error| self.no_memory(error)),
                 }
             }
             Err(DecodeError::Malformed { reason, known }) => {
@@ -163,7 +163,7 @@ impl Service {
                 Ok(_) => {}
                 Err(error) if error.is_rejection() => {
                     let may_shrink = kind == EventKind::Ai && error.code() != ErrorCode::InvalidRecord;
-                    event.fault = Some(if may_shrink { Fault::TOO_LARGE } else { REJECTED });
+                    event.fault = Some(if may_shrink { Fault::AI_TOO_LARGE } else { REJECTED });
                     letters.push(DeadLetter { value: event.value.clone(), path: "", error: error.to_string().into() });
                 }
                 Err(error) => return Err(self.not_committed(&error)),
@@ -195,7 +195,10 @@ impl Service {
 
     fn not_committed(&self, error: &WriteError) -> Refusal {
         use ErrorCode::{NetworkException, RequestTimedOut, ThrottlingQuotaExceeded};
-        let may_be_load = matches!(error.code(), NetworkException | RequestTimedOut | ThrottlingQuotaExceeded);
+        let cannot_connect = matches!(error, WriteError::Client(error) if error.code().is_none()
+            && !matches!(**error, ClientError::NoAnswer { .. } | ClientError::Disconnected { .. }));
+        let may_be_load =
+            !cannot_connect && matches!(error.code(), NetworkException | RequestTimedOut | ThrottlingQuotaExceeded);
         let failure = if may_be_load { &self.overload } else { &self.events.failure };
         failure.report(format!("{} cannot write to topic {}: {error}", self.principal, self.config.topic));
         Refusal::unavailable()
@@ -208,7 +211,7 @@ impl Service {
 }
 
 /// The response of the second protocol. No message of a fault needs escaping.
-fn results(events: &[Event], kind: EventKind) -> Vec<u8> {
+fn results(events: &[Event]) -> Vec<u8> {
     let mut response = br#"{"results":{"#.to_vec();
     for (index, event) in events.iter().enumerate() {
         if index > 0 {
@@ -218,8 +221,7 @@ fn results(events: &[Event], kind: EventKind) -> Vec<u8> {
         match event.fault {
             None => response.extend_from_slice(br#":{"result":"ok"}"#),
             Some(fault) => {
-                let message =
-                    if kind == EventKind::Ai && fault == Fault::TOO_LARGE { AI_EVENT_TOO_BIG } else { fault.message };
+                let message = if fault == Fault::AI_TOO_LARGE { AI_EVENT_TOO_BIG } else { fault.message };
                 response.extend_from_slice(format!(r#":{{"result":"drop","details":"{message}"}}"#).as_bytes());
             }
         }
