@@ -61,7 +61,7 @@ pub(crate) async fn run(arguments: DescribeArguments) -> Result<(), CliError> {
     as_rows(&entries, arguments.docs).print_or(if arguments.key.is_empty() {
         "every key has its default; --all shows them"
     } else {
-        "there is no such key; --all lists the keys"
+        "there is no such key, or it has no value; --all lists the keys"
     })
 }
 
