@@ -16,7 +16,7 @@ def append(router: Router, partition: Partition) -> None:
     topics = [{"name": partition.topic, "partition_data": [{"index": partition.number, "records": RECORD}]}]
 
     def attempt() -> str:
-        response = router.ask(partition, "Produce", 9, acks=-1, timeout_ms=40_000, topic_data=topics)
+        response = router.ask(partition, "Produce", 9, acks=-1, timeout_ms=25_000, topic_data=topics)
         return error_name(response.responses[0].partition_responses[0].error_code)
 
     assert router.retry(attempt, {"NOT_LEADER_OR_FOLLOWER"}) == "NONE"
@@ -42,7 +42,7 @@ def test_an_idle_partition_replicates_records_deletions_and_a_new_epoch(own_clus
             append(router, idle)
             let_it_become_idle()
             with cluster.connect(leader) as connection:
-                assert delete_records(connection, idle.topic, number) == (0, number)
+                assert delete_records(connection, idle.topic, number, timeout_ms=25_000) == (0, number)
             let_it_become_idle()
 
 

@@ -67,8 +67,8 @@ def end_offset(connection: Connection, topic: str, partition: int = 0) -> int:
     return result.offset
 
 
-def delete_records(connection: Connection, topic: str, offset: int, partition: int = 0) -> tuple[int, int]:
+def delete_records(connection: Connection, topic: str, offset: int, partition: int = 0, timeout_ms: int = 10_000) -> tuple[int, int]:
     """The error code, and where the log starts."""
     wanted = [{"name": topic, "partitions": [{"partition_index": partition, "offset": offset}]}]
-    (answer,) = connection.ask("DeleteRecords", 2, topics=wanted, timeout_ms=10_000).topics
+    (answer,) = connection.ask("DeleteRecords", 2, topics=wanted, timeout_ms=timeout_ms).topics
     return answer.partitions[0].error_code, answer.partitions[0].low_watermark

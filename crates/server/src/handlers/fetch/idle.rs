@@ -21,7 +21,8 @@ pub(super) fn activate_due(
     asked: &mut Vec<Asked>,
 ) -> Option<Arc<ChangedPartitions>> {
     let (mut session, cluster) = (session.lock()?, &broker.config.cluster);
-    let interval = cluster.replica_lag_max.min(cluster.session_timeout) / VISITS_PER_TIMEOUT;
+    let interval =
+        cluster.replica_lag_max.min(cluster.session_timeout).saturating_sub(cluster.fetch_wait) / VISITS_PER_TIMEOUT;
     asked.extend(session.activate_due(now, broker_epoch, interval));
     session.idle_changes()
 }
