@@ -13,6 +13,7 @@ from lib.control_plane import INSTALL, UPGRADE, ControlPlane, resource
 from lib.manifests import KUBERNETES, container, documented, only, render, render_secured
 from lib.pods import PodNetwork, admitted_ports, secret, tls_secret
 
+pytestmark = pytest.mark.timeout(1500)
 _namespaces = itertools.count()
 
 
@@ -181,6 +182,7 @@ def test_growth_with_a_typo_in_the_cluster_id_and_shrinking(kube, network):
         network.apply(release.objects, 0)
         wait_for(lambda: "new voters" in network.curl(f"http://{network.address(0)}:8080/readyz")[1], 120, network.logs, every=0.2)
     network.wait_until_ready()
+    release.wait_for_brokers(3)
     release.run(reassign)
     release.helm(finish)
     release.wait_for_three_voters()
