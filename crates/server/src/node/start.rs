@@ -228,11 +228,13 @@ async fn join_and_serve(
     let health =
         http::start(http_sockets.console, &broker, registry::url(http_sockets.registry.as_ref(), &broker.config));
     let listeners = others::meet(&broker, listeners);
+    // A node of a cluster catches signals while it registers. One that comes just after that must not be lost.
+    let signals = (!broker.controller.started_alone()).then(StopSignals::catch);
     let Some(registration) = register(&broker, &data_dir).await? else { return Ok(()) };
     let (publishing, maintenance) = start_maintenance(&broker, publishing).await?;
     start_writing(&broker).await?;
     // From here on somebody may see that it serves and is ready, and stop it.
-    let signals = StopSignals::catch().map_err(cannot("catch SIGTERM"))?;
+    let signals = signals.unwrap_or_else(StopSignals::catch).map_err(cannot("catch SIGTERM"))?;
     broker.credentials.start(&broker.stopping);
     others::join(&broker, &data_dir, registration, to_review).await;
     health.set_serving();
