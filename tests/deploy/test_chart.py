@@ -135,6 +135,13 @@ def test_the_usual_values_reach_the_pod():
     assert only(objects("podSecurityContext.enabled=false"), "StatefulSet")["spec"]["template"]["spec"]["securityContext"] == {}
 
 
+def test_labels_and_selectors_are_strings_whatever_they_look_like():
+    made = objects("nodeSelector.kafka=true,podLabels.v=1,podAnnotations.scrape=true,tolerations[0].value=true")
+    template = only(made, "StatefulSet")["spec"]["template"]
+    assert (template["metadata"]["labels"]["v"], template["metadata"]["annotations"]) == ("1", {"scrape": "true"})
+    assert (template["spec"]["nodeSelector"], template["spec"]["tolerations"]) == ({"kafka": "true"}, [{"value": "true"}])
+
+
 def test_only_unknown_values_get_a_warning():
     assert "WARNING" not in helm("config.a=1,nodeSelector.a=b,global.other=1").stdout
     assert "no effect: nodeSelectors, sasl.client.user\n" in helm("nodeSelectors.a=b,sasl.client.user=a").stdout

@@ -46,7 +46,16 @@
 {{- with .Values.rack.topologyKey }}
 {{- $spread = append $spread (dict "maxSkew" 1 "topologyKey" . "whenUnsatisfiable" "DoNotSchedule" "labelSelector" $selector) }}
 {{- end }}
-{{- $fields := merge (dict "affinity" $affinity "topologySpreadConstraints" $spread) (pick .Values "nodeSelector" "tolerations" "priorityClassName") }}
+{{- $fields := merge (dict "affinity" $affinity "topologySpreadConstraints" $spread) (pick .Values "tolerations" "priorityClassName") }}
+{{- $_ := set $fields "nodeSelector" (include "hanzo-stream.strings" (.Values.nodeSelector | default dict) | fromYaml) }}
+{{- range .Values.tolerations }}{{ if not (kindIs "invalid" .value) }}{{ $_ := set . "value" (toString .value) }}{{ end }}{{ end }}
 {{- range $name, $value := $fields }}{{ if not $value }}{{ $_ := unset $fields $name }}{{ end }}{{ end }}
 {{- with $fields }}{{ toYaml . }}{{ end }}
+{{- end }}
+
+{{/* A map with every value as a string: `--set nodeSelector.kafka=true` makes a boolean, which the API server rejects. */}}
+{{- define "hanzo-stream.strings" -}}
+{{- $strings := dict }}
+{{- range $key, $value := . }}{{ if not (kindIs "invalid" $value) }}{{ $_ := set $strings $key (toString $value) }}{{ end }}{{ end }}
+{{- toYaml $strings }}
 {{- end }}

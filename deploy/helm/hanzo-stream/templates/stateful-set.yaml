@@ -21,9 +21,9 @@ spec:
     matchLabels: {{- include "hanzo-stream.labels" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- merge (include "hanzo-stream.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      labels: {{- merge (include "hanzo-stream.labels" . | fromYaml) (.Values.podLabels | default dict) | include "hanzo-stream.strings" | nindent 8 }}
       {{- with .Values.podAnnotations }}
-      annotations: {{- toYaml . | nindent 8 }}
+      annotations: {{- include "hanzo-stream.strings" . | nindent 8 }}
       {{- end }}
     spec:
       terminationGracePeriodSeconds: {{ if .Values.diagnosticMode.enabled }}1{{ else }}{{ .Values.terminationGracePeriodSeconds | default 60 }}{{ end }}
