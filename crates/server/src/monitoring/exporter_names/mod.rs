@@ -104,7 +104,7 @@ fn leaderships(broker: &Broker, image: &MetadataImage, is_active_controller: boo
                 is_preferred: partition.leader == partition.replicas.first().copied(),
                 is_under_replicated: partition.is_under_replicated(),
                 is_under_min_isr: is_under_min_isr(broker, image, &topic.name, partition),
-                is_at_min_isr: is_at_min_isr(partition, min_isr),
+                is_at_min_isr: partition.leader.is_some() && is_at_min_isr(partition, min_isr),
                 offsets: log.map(|log| (log.log_start().get(), log.high_watermark().get())),
             });
         }
