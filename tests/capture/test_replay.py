@@ -25,6 +25,7 @@ def test_only_intact_records_are_replayed_unless_forced(shared_one_node):
     bodies = [(b"{", "identity"), (b"{\xff", "identity"), (b"?", "identity"), (b"{}", "gzip"), (b"{}", "compress")]
     for body, encoding in bodies:
         assert request(url, V1, body, {"Authorization": f"Bearer {TOKEN}", "Content-Encoding": encoding}).status == 400
+    assert "does not validate records" in node.command("dead-letters", "replay", "--topic", TOPIC, "--dry-run")
     replayed = run("replay")
     assert events.ids() == [intact["uuid"]]
     assert (replayed["damaged"], replayed["from_consumers"]) == (1 + len(bodies), 2)

@@ -188,7 +188,8 @@ pub(super) async fn destinations(
             |key: &str| configs.iter().find(|config| config.name == key).and_then(|config| config.value.clone());
         let destination = Destination {
             partitions: topic.partitions.len() as i32,
-            validates: value("hanzo.validation").map(|value| value != "off"),
+            // The key is listed only where it is set.
+            validates: (!configs.is_empty()).then(|| value("hanzo.validation").is_some_and(|value| value != "off")),
             letters: value("hanzo.dead.letter.topic").map(|letters| letters.replace("{topic}", name)),
         };
         destinations.insert(name.clone(), destination);
