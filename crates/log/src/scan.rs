@@ -107,12 +107,8 @@ impl Scanner {
         if self.position < self.buffer_at || self.position + len as u64 > buffer_end {
             let wanted = (len.max(self.chunk) as u64).min(self.end - self.position) as usize;
             self.buffer.resize(wanted.max(self.buffer.len()), 0);
-            // The buffer may end with the first part of this batch, which is not read again.
-            let kept =
-                if self.position < self.buffer_at { 0 } else { buffer_end.saturating_sub(self.position) as usize };
-            self.buffer.copy_within(self.filled - kept..self.filled, 0);
-            (self.buffer_at, self.filled) = (self.position, kept);
-            self.filled += read_up_to(&*self.file, &mut self.buffer[kept..wanted], self.position + kept as u64)?;
+            (self.buffer_at, self.filled) = (self.position, 0);
+            self.filled = read_up_to(&*self.file, &mut self.buffer[..wanted], self.position)?;
         }
         let start = (self.position - self.buffer_at) as usize;
         let end = self.filled.min(start + len);

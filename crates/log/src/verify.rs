@@ -18,8 +18,6 @@ use crate::segment::Segment;
 
 /// A read passes over empty segments only, and they are rare.
 const SEGMENTS_SEARCHED: usize = 4;
-/// A chunk of this size is still in the CPU's second-level cache when its checksums are computed.
-const CHUNK_BYTES: usize = 256 * 1024;
 
 thread_local! {
     /// Kept between calls: a new buffer has to be zeroed and faulted in.
@@ -77,7 +75,7 @@ impl LogReader {
         len: usize,
     ) -> Result<EmptyControlBatches, RangeError> {
         let (bounds, end) = (self.bounds_of(offset, file), position + len as u64);
-        let mut scanner = Scanner::new(Arc::clone(file), position, end, CHUNK_BYTES.min(len));
+        let mut scanner = Scanner::new(Arc::clone(file), position, end, WALK_CHUNK_BYTES.min(len));
         scanner.swap_buffer(BUFFER.take());
         let mut empty = EmptyControlBatches::new();
         let verified = self.verify_batches(&mut scanner, file, bounds.as_ref(), &mut empty);

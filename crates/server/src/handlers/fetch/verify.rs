@@ -53,9 +53,8 @@ impl Plan {
 
 /// Whether a range can be sent without reading it first.
 pub(super) fn is_trusted(FileRange { file, position, len }: &FileRange) -> bool {
-    let has_trust = || file.trusted().is_some_and(|trusted| trusted.contains(*position..position + *len as u64));
-    // Probes of a range that is read anyway would only disturb the kernel's read-ahead. One that misses revokes the trust.
-    has_trust() && file.is_resident(*position, *len) && has_trust()
+    file.is_resident(*position, *len)
+        && file.trusted().is_some_and(|trusted| trusted.contains(*position..position + *len as u64))
 }
 
 /// Verified batches in memory, with placeholders for the empty control batches.
