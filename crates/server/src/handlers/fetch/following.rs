@@ -10,7 +10,6 @@ use stream_wire::fetch::{FetchPartition, FetchRequest};
 
 use super::{Pass, Plan, Wanted, failed_data};
 use crate::broker::Broker;
-use crate::fetch_sessions::SessionContext;
 use crate::partitions::Partition;
 
 /// The controller tells all brokers of a start at about the same time.
@@ -69,13 +68,10 @@ impl Plan {
 
     /// Whether a follower that answers consumers does not know yet how far they may read.
     fn has_committed_more(&self) -> bool {
-        let (SessionContext::Full(session) | SessionContext::Incremental(session)) = &self.session else {
-            return false;
-        };
         if !self.is_spread || self.follower.is_none() {
             return false;
         }
-        let mut session = session.lock();
+        let Some(mut session) = self.session.lock() else { return false };
         self.wanted.iter().any(|wanted| {
             let reader = wanted.partition.as_ref().ok().and_then(|partition| partition.reader());
             reader.is_some_and(|reader| session.told_less(&wanted.asked, reader.high_watermark().get()))
