@@ -18,6 +18,12 @@ pub const TRANSACTION_VERSION: &str = "transaction.version";
 /// Kafka's name of the version of the group protocols. Level 1 enables consumer groups (KIP-848).
 pub const GROUP_VERSION: &str = "group.version";
 
+/// Kafka's name of the version of share groups. Level 1 enables them (KIP-932), and level 2 their dead-letter queues (KIP-1191).
+pub const SHARE_VERSION: &str = "share.version";
+
+/// Kafka's name of the version of streams groups. Level 1 enables them (KIP-1071).
+pub const STREAMS_VERSION: &str = "streams.version";
+
 /// The version of everything that nodes of this broker exchange and store beyond Kafka's formats.
 pub const HANZO_VERSION: &str = "hanzo.version";
 
@@ -37,6 +43,8 @@ const FEATURES: &[(&str, i16, i16, i16)] = &[
     (HANZO_VERSION, 0, HANZO_VERSION_LATEST, HANZO_VERSION_LATEST),
     (TRANSACTION_VERSION, 0, 2, 2),
     (GROUP_VERSION, 0, 1, 1),
+    (SHARE_VERSION, 0, 2, 2),
+    (STREAMS_VERSION, 0, 1, 1),
 ];
 
 /// Whether every node supports safe recovery. Until then nothing may be written or sent that release 2ddb31d cannot read.
@@ -83,12 +91,29 @@ pub fn are_consumer_groups_enabled(image: &MetadataImage) -> bool {
     image.features().get(GROUP_VERSION).is_some_and(|level| *level >= 1)
 }
 
+/// Whether every node can serve share groups (KIP-932).
+pub fn are_share_groups_enabled(image: &MetadataImage) -> bool {
+    image.features().get(SHARE_VERSION).is_some_and(|level| *level >= 1)
+}
+
+/// Whether every node can write the dead letters of share groups (KIP-1191).
+pub fn are_share_dead_letters_enabled(image: &MetadataImage) -> bool {
+    image.features().get(SHARE_VERSION).is_some_and(|level| *level >= 2)
+}
+
+/// Whether every node can coordinate streams groups (KIP-1071).
+pub fn are_streams_groups_enabled(image: &MetadataImage) -> bool {
+    image.features().get(STREAMS_VERSION).is_some_and(|level| *level >= 1)
+}
+
 /// The features that an upgraded cluster has not enabled yet, by name.
 pub fn disabled(image: &MetadataImage) -> Vec<&'static str> {
     let enabled = [
         (HANZO_VERSION, are_identity_checks_enabled(image)),
         (TRANSACTION_VERSION, are_transactions_enabled(image)),
         (GROUP_VERSION, are_consumer_groups_enabled(image)),
+        (SHARE_VERSION, are_share_dead_letters_enabled(image)),
+        (STREAMS_VERSION, are_streams_groups_enabled(image)),
     ];
     enabled.into_iter().filter_map(|(name, is_enabled)| (!is_enabled).then_some(name)).collect()
 }
@@ -99,6 +124,7 @@ pub fn required_hanzo_version(name: &str, level: i16) -> i16 {
     match name {
         HANZO_VERSION => level,
         TRANSACTION_VERSION | GROUP_VERSION if level > 0 => RECOVERY_LEVEL,
+        SHARE_VERSION | STREAMS_VERSION if level > 0 => IDENTITY_LEVEL,
         _ => 0,
     }
 }
@@ -110,6 +136,8 @@ pub fn downgrade_obstacle(name: &str, level: i16) -> Option<&'static str> {
         (TRANSACTION_VERSION, 1) => None,
         (TRANSACTION_VERSION, _) => Some("open transactions would never end, and older releases serve aborted records"),
         (GROUP_VERSION, _) => Some("consumer groups would lose their members and assignments"),
+        (SHARE_VERSION, _) => Some("share groups would lose their positions or their dead letters"),
+        (STREAMS_VERSION, _) => Some("streams groups would lose their members and tasks"),
         _ => Some("metadata would be lost"),
     }
 }

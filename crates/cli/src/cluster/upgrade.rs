@@ -20,7 +20,8 @@ Examples:
       enables its features; nodes cannot be rolled back afterwards";
 
 /// What the command raises. `metadata.version` stays as it is.
-const FEATURES: [&str; 3] = ["hanzo.version", "transaction.version", "group.version"];
+const FEATURES: [&str; 5] =
+    ["hanzo.version", "transaction.version", "group.version", "share.version", "streams.version"];
 const TRIED: &str = "upgrading the cluster";
 /// How long a refusal is retried: the controller may not yet have heard a node that has just started.
 const RETRY_MAX: Duration = Duration::from_secs(2);

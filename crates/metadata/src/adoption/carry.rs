@@ -12,7 +12,7 @@ use stream_types::{NodeId, PartitionIndex, TopicPartition, Uuid};
 use super::KafkaMetadata;
 use crate::config_def::{KeyClass, classify_key, topic_key};
 use crate::error::MetadataError;
-use crate::features::{self, GROUP_VERSION, TRANSACTION_VERSION};
+use crate::features::{self, GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION};
 use crate::image::{ConfigResourceType, MetadataImage, PartitionImage, TopicImage};
 use crate::record::MetadataRecord;
 
@@ -156,10 +156,12 @@ impl Adoption {
                 None => self.changed.push(format!("feature {name} {level} is off: this broker does not have it")),
             }
         }
-        // Kafka before 4.0 has neither. Its clients will switch protocols, which can keep `--undo` waiting.
+        // Kafka before 4.0 has none of these. Its clients will switch protocols, which can keep `--undo` waiting.
         for ours in &levels {
             let name = ours.name.as_str();
-            if [TRANSACTION_VERSION, GROUP_VERSION].contains(&name) && !image.features().contains_key(name) {
+            if [TRANSACTION_VERSION, GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION].contains(&name)
+                && !image.features().contains_key(name)
+            {
                 self.changed.push(format!("feature {name} 0 becomes {}", ours.feature_level));
             }
         }

@@ -19,7 +19,7 @@ use super::KafkaMetadata;
 use super::carry::list;
 use super::read::{DynamicQuorum, KRAFT_VERSION, SNAPSHOT_FOOTER, SNAPSHOT_HEADER, VOTERS};
 use crate::error::MetadataError;
-use crate::features::{GROUP_VERSION, METADATA_VERSION, TRANSACTION_VERSION};
+use crate::features::{GROUP_VERSION, METADATA_VERSION, SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION};
 use crate::image::{ConfigResourceType, MetadataImage, register_broker};
 use crate::record::MetadataRecord;
 
@@ -147,7 +147,7 @@ impl WayBack {
             }
             self.records.push(FeatureLevelRecord { name: name.as_str().into(), feature_level: level }.into());
         }
-        for name in [TRANSACTION_VERSION, GROUP_VERSION] {
+        for name in [TRANSACTION_VERSION, GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION] {
             if image.features().contains_key(name) && self.feature_level(name) == 0 {
                 self.changed.push(format!("feature {name} is 0 again"));
             }

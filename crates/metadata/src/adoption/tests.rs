@@ -234,7 +234,9 @@ fn without_kafkas_old_log_every_release_can_read_the_new_one() {
         [
             "feature metadata.version 30 becomes 19",
             "feature transaction.version is 0 again",
-            "feature group.version is 0 again"
+            "feature group.version is 0 again",
+            "feature share.version is 0 again",
+            "feature streams.version is 0 again"
         ]
     );
     let registered = RegisterBrokerRecord { broker_id: 4, broker_epoch: 9, ..Default::default() };

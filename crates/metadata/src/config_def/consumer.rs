@@ -1,4 +1,4 @@
-//! The settings of consumer groups that a group may override, within the bounds that the broker sets.
+//! The membership settings that a group may override, within the bounds that the broker sets.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -30,15 +30,25 @@ pub fn effective_consumer_group_config(
     config: &StaticConfig,
     own: &BTreeMap<String, String>,
 ) -> ConsumerGroupConfig {
-    let number = |name| match own_number(own, name) {
+    effective_membership_config(image, config, own, "consumer")
+}
+
+/// The same for a type of group whose keys begin with `prefix`: `consumer`, `share` or `streams`.
+pub fn effective_membership_config(
+    image: &MetadataImage,
+    config: &StaticConfig,
+    own: &BTreeMap<String, String>,
+    prefix: &str,
+) -> ConsumerGroupConfig {
+    let number = |name| match own_number(own, prefix, name) {
         Some(value) => {
-            let bounds = bounds(image, config, name);
+            let bounds = bounds(image, config, prefix, name);
             value.min(*bounds.end()).max(*bounds.start())
         }
-        None => config.effective_number(image, &format!("group.consumer.{name}")).unwrap_or(0),
+        None => config.effective_number(image, &format!("group.{prefix}.{name}")).unwrap_or(0),
     };
-    let offloads = own.get("consumer.assignor.offload.enable").cloned();
-    let offloads = offloads.or_else(|| config.effective(image, "group.consumer.assignor.offload.enable"));
+    let offloads = own.get(&format!("{prefix}.assignor.offload.enable")).cloned();
+    let offloads = offloads.or_else(|| config.effective(image, &format!("group.{prefix}.assignor.offload.enable")));
     ConsumerGroupConfig {
         session_timeout_ms: number(SESSION_TIMEOUT),
         heartbeat_interval_ms: number(HEARTBEAT_INTERVAL),
@@ -53,29 +63,39 @@ pub(crate) fn check_group_relations(
     config: &StaticConfig,
     own: &BTreeMap<String, String>,
 ) -> Result<(), String> {
+    ["consumer", "share", "streams"].into_iter().try_for_each(|prefix| check_membership(image, config, own, prefix))
+}
+
+fn check_membership(
+    image: &MetadataImage,
+    config: &StaticConfig,
+    own: &BTreeMap<String, String>,
+    prefix: &str,
+) -> Result<(), String> {
     for name in [SESSION_TIMEOUT, HEARTBEAT_INTERVAL, ASSIGNMENT_INTERVAL] {
-        let bounds = bounds(image, config, name);
-        if own_number(own, name).is_some_and(|value| !bounds.contains(&value)) {
+        let bounds = bounds(image, config, prefix, name);
+        if own_number(own, prefix, name).is_some_and(|value| !bounds.contains(&value)) {
             let (min, max) = bounds.into_inner();
             return Err(format!(
-                "consumer.{name} must be from {min} to {max} (group.consumer.min.{name} and group.consumer.max.{name})"
+                "{prefix}.{name} must be from {min} to {max} (group.{prefix}.min.{name} and group.{prefix}.max.{name})"
             ));
         }
     }
-    let effective = effective_consumer_group_config(image, config, own);
-    let sets_either = own_number(own, SESSION_TIMEOUT).or(own_number(own, HEARTBEAT_INTERVAL)).is_some();
+    let effective = effective_membership_config(image, config, own, prefix);
+    let sets_either =
+        own_number(own, prefix, SESSION_TIMEOUT).or(own_number(own, prefix, HEARTBEAT_INTERVAL)).is_some();
     if sets_either && effective.session_timeout_ms <= effective.heartbeat_interval_ms {
-        return Err(format!("consumer.{SESSION_TIMEOUT} must be greater than consumer.{HEARTBEAT_INTERVAL}"));
+        return Err(format!("{prefix}.{SESSION_TIMEOUT} must be greater than {prefix}.{HEARTBEAT_INTERVAL}"));
     }
     Ok(())
 }
 
-fn own_number(own: &BTreeMap<String, String>, name: &str) -> Option<i64> {
-    whole_number(own.get(&format!("consumer.{name}"))?)
+fn own_number(own: &BTreeMap<String, String>, prefix: &str, name: &str) -> Option<i64> {
+    whole_number(own.get(&format!("{prefix}.{name}"))?)
 }
 
-fn bounds(image: &MetadataImage, config: &StaticConfig, name: &str) -> RangeInclusive<i64> {
-    let bound = |end| config.effective_number(image, &format!("group.consumer.{end}.{name}"));
+fn bounds(image: &MetadataImage, config: &StaticConfig, prefix: &str, name: &str) -> RangeInclusive<i64> {
+    let bound = |end| config.effective_number(image, &format!("group.{prefix}.{end}.{name}"));
     bound("min").unwrap_or(0)..=bound("max").unwrap_or(i64::MAX)
 }
 

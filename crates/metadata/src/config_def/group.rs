@@ -30,6 +30,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("share.assignment.interval.ms", "1000")
         .from(0)
         .synonyms(&[same("group.share.assignment.interval.ms")])
+        .honoured()
         .doc("The shortest time between two assignments that the broker computes for the share group."),
     boolean("share.assignor.offload.enable", "true")
         .synonyms(&[same("group.share.assignor.offload.enable")])
@@ -45,6 +46,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("share.heartbeat.interval.ms", "5000")
         .from(1)
         .synonyms(&[same("group.share.heartbeat.interval.ms")])
+        .honoured()
         .doc("How often members of the share group send a heartbeat."),
     string("share.isolation.level", "read_uncommitted")
         .one_of(&["read_committed", "read_uncommitted"])
@@ -62,6 +64,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("share.session.timeout.ms", "45000")
         .from(1)
         .synonyms(&[same("group.share.session.timeout.ms")])
+        .honoured()
         .doc("The session timeout of the share group's members."),
     long("streams.acceptable.recovery.lag", "10000")
         .from(0)

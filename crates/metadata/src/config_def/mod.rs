@@ -22,7 +22,7 @@ mod validate;
 
 pub use address_counts::{address_counts, locked_out};
 pub use classify::{KeyClass, ZOOKEEPER_KEYS, classify_key, is_security_key};
-pub use consumer::{ConsumerGroupConfig, effective_consumer_group_config};
+pub use consumer::{ConsumerGroupConfig, effective_consumer_group_config, effective_membership_config};
 pub use describe::{
     ConfigEntry, ConfigSynonym, describe_broker, describe_client_metrics, describe_default_broker, describe_group,
     describe_topic, describe_topic_values,

@@ -25,6 +25,9 @@ pub struct GrowInternalTopics {
     /// `transaction.state.log.replication.factor`. An older broker sends none, and an older controller ignores it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transactions_replication_factor: Option<usize>,
+    /// `share.coordinator.state.topic.replication.factor`, likewise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub share_replication_factor: Option<usize>,
     /// Whether partitions grow that have several replicas already. An older controller ignores it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub includes_replicated: bool,
@@ -35,6 +38,7 @@ impl GrowInternalTopics {
         broker_count.min(match &*topic.name {
             SCHEMAS_TOPIC => SCHEMAS_REPLICATION_FACTOR,
             "__transaction_state" => self.transactions_replication_factor.unwrap_or(self.replication_factor),
+            "__share_group_state" => self.share_replication_factor.unwrap_or(self.replication_factor),
             _ => self.replication_factor,
         })
     }
@@ -61,6 +65,7 @@ impl InternalTopicGrowth {
             command: GrowInternalTopics {
                 replication_factor,
                 transactions_replication_factor: None,
+                share_replication_factor: None,
                 includes_replicated: false,
             },
             seen_brokers: image.brokers().map(|broker| broker.id).filter(|id| Some(*id) != joining).collect(),
@@ -72,6 +77,13 @@ impl InternalTopicGrowth {
     #[must_use]
     pub fn with_transactions(mut self, replication_factor: usize) -> InternalTopicGrowth {
         self.command.transactions_replication_factor = Some(replication_factor);
+        self
+    }
+
+    /// Gives `__share_group_state` a replication factor of its own.
+    #[must_use]
+    pub fn with_share_state(mut self, replication_factor: usize) -> InternalTopicGrowth {
+        self.command.share_replication_factor = Some(replication_factor);
         self
     }
 

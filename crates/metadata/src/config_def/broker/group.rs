@@ -103,6 +103,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("group.share.assignment.interval.ms", "1000")
         .from(0)
         .cluster_wide()
+        .honoured()
         .doc("The shortest time between two assignments that the broker computes for a share group."),
     boolean("group.share.assignor.offload.enable", "true")
         .cluster_wide()
@@ -117,7 +118,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
     string("group.share.dlq.manager.class.name", "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager")
         .internal()
         .doc("The class that writes dead letters of share groups."),
-    int("group.share.heartbeat.interval.ms", "5000").from(1).doc("How often members of share groups send a heartbeat."),
+    int("group.share.heartbeat.interval.ms", "5000")
+        .from(1)
+        .honoured()
+        .doc("How often members of share groups send a heartbeat."),
     int("group.share.initialize.retry.interval.ms", "30000")
         .from(1)
         .low()
@@ -125,12 +129,14 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How long to wait before setting up a share group's state is retried."),
     int("group.share.max.assignment.interval.ms", "15000")
         .from(0)
+        .honoured()
         .doc("The maximum that a share group may set as its assignment interval."),
     int("group.share.max.delivery.count.limit", "10")
         .range(5, 25)
         .doc("The maximum that a share group may set as its delivery limit."),
     int("group.share.max.heartbeat.interval.ms", "15000")
         .from(1)
+        .honoured()
         .doc("The maximum that a share group may set as its heartbeat interval."),
     int("group.share.max.partition.max.record.locks", "4000")
         .range(2_000, 10_000)
@@ -140,17 +146,20 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("The maximum that a share group may set as its lock duration."),
     int("group.share.max.session.timeout.ms", "60000")
         .from(1)
+        .honoured()
         .doc("The maximum that a share group may set as its session timeout."),
     int("group.share.max.share.sessions", "2000").from(1).doc("How many share sessions the broker keeps."),
-    int("group.share.max.size", "200").range(1, 1_000).doc("How many members a share group can have."),
+    int("group.share.max.size", "200").range(1, 1_000).honoured().doc("How many members a share group can have."),
     int("group.share.min.assignment.interval.ms", "0")
         .from(0)
+        .honoured()
         .doc("The minimum that a share group may set as its assignment interval."),
     int("group.share.min.delivery.count.limit", "2")
         .range(2, 5)
         .doc("The minimum that a share group may set as its delivery limit."),
     int("group.share.min.heartbeat.interval.ms", "5000")
         .from(1)
+        .honoured()
         .doc("The minimum that a share group may set as its heartbeat interval."),
     int("group.share.min.partition.max.record.locks", "100")
         .range(100, 2_000)
@@ -160,6 +169,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("The minimum that a share group may set as its lock duration."),
     int("group.share.min.session.timeout.ms", "45000")
         .from(1)
+        .honoured()
         .doc("The minimum that a share group may set as its session timeout."),
     int("group.share.partition.max.record.locks", "2000")
         .range(100, 10_000)
@@ -170,7 +180,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("group.share.record.lock.duration.ms", "30000")
         .range(1_000, 3_600_000)
         .doc("How long a record is delivered before a share group may hand it to another member."),
-    int("group.share.session.timeout.ms", "45000").from(1).doc("The session timeout of share group members."),
+    int("group.share.session.timeout.ms", "45000")
+        .from(1)
+        .honoured()
+        .doc("The session timeout of share group members."),
     long("group.streams.acceptable.recovery.lag", "10000")
         .from(0)
         .internal()
@@ -296,6 +309,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How much is read at a time when the state of share groups is loaded."),
     int("share.coordinator.snapshot.update.records.per.snapshot", "500")
         .range(0, 500)
+        .honoured()
         .doc("How many changes a share group writes before it writes its whole state."),
     int("share.coordinator.state.topic.compression.codec", "0")
         .high()
@@ -303,28 +317,34 @@ pub(super) static KEYS: &[ConfigKey] = &[
     short("share.coordinator.state.topic.min.isr", "2")
         .from(1)
         .high()
+        .honoured()
         .doc("How many replicas of the share state topic must be in sync."),
     int("share.coordinator.state.topic.num.partitions", "50")
         .from(1)
         .high()
+        .honoured()
         .doc("How many partitions the share state topic has."),
     int("share.coordinator.state.topic.prune.interval.ms", "300000")
         .from(1)
         .low()
         .internal()
+        .honoured()
         .doc("How often old state of share groups is deleted."),
     short("share.coordinator.state.topic.replication.factor", "3")
         .from(1)
         .high()
+        .honoured()
         .doc("How many replicas the share state topic has."),
     int("share.coordinator.state.topic.segment.bytes", "104857600")
         .from(1)
         .high()
+        .honoured()
         .doc("How large segments of the share state topic grow."),
     int("share.coordinator.threads", "1").from(1).doc("How many threads run the share coordinator."),
     int("share.coordinator.write.timeout.ms", "5000")
         .from(1)
         .high()
+        .honoured()
         .doc("How long a write of the share coordinator waits for the replicas."),
     int("share.fetch.purgatory.purge.interval.requests", "1000")
         .doc("The purge interval of the share fetch purgatory, in requests."),

@@ -40,6 +40,7 @@ pub(crate) fn command(words: &[&str], image: &MetadataImage) -> Command {
             validate_only,
         }),
         "internal" => Command::GrowInternalTopics(GrowInternalTopics {
+            share_replication_factor: None,
             transactions_replication_factor: None,
             replication_factor: number(rest[0]),
             includes_replicated: rest.contains(&"replicated"),
