@@ -1,11 +1,12 @@
 //! Coordinators over the partitions of their topic.
 //!
-//! A [`Machine`], [`Groups`] or [`transaction::Transactions`], is asked to handle commands, answers with records and replies, and changes durably only
+//! A [`Machine`], [`Groups`], [`share_state::ShareStates`] or [`transaction::Transactions`], is asked to handle commands, answers with records and replies, and changes durably only
 //! where records are replayed. [`Shards`] runs machines over the partitions that a broker leads: it knows which offsets their
 //! records get, which replies wait for them, and when a partition has to be read again.
 
 pub mod group;
 pub mod re2;
+pub mod share_state;
 pub mod transaction;
 
 mod assignor;
@@ -38,12 +39,14 @@ pub use group::consumer::command::{
 pub use group::consumer::metadata::{ClusterMetadata, ConsumerSettings};
 pub use group::consumer::regex::TopicRegex;
 pub use group::logs_truncated::TruncatedLog;
+pub use group::namespace::GroupType;
 pub use group::producers::TxnGuard;
 pub use group::reply::{
     CommitReply, CommittedTopic, DeleteOffsetsReply, DescribeReply, DescribedMember, FetchReply, FetchedPartition,
     FetchedTopic, GroupReply, JoinMember, JoinReply, LeaveReply, LeftMember, ListedGroup, PartitionResult, SyncReply,
     TopicResults,
 };
+pub use group::share::command as share;
 pub use load::{Load, LoadError, LoadId};
 pub use machine::Machine;
 pub use marker::{TxnMarker, TxnProducer};

@@ -1,10 +1,9 @@
 //! What the machine wants done.
 
-use std::convert::Infallible;
-
 use bytes::Bytes;
 
 use crate::group::reply::GroupReply;
+use crate::share::StateJob;
 use crate::{TxnMarker, TxnProducer};
 
 /// A record for a coordinator's topic in Kafka's format, ready to append.
@@ -30,7 +29,7 @@ impl CoordinatorRecord {
 /// answered here comes back in a later step.
 #[derive(Debug)]
 #[must_use]
-pub struct Step<Token, Reply = GroupReply, Request = Infallible> {
+pub struct Step<Token, Reply = GroupReply, Request = StateJob> {
     /// To append, in this order.
     pub records: Vec<CoordinatorRecord>,
     /// To answer once the records are committed.

@@ -17,6 +17,7 @@ pub mod limits;
 pub mod panics;
 pub mod planted;
 pub mod recovery;
+pub mod share;
 
 pub use archive::ArchiveProgress;
 pub use error_code::ErrorCode;

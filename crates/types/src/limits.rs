@@ -86,6 +86,11 @@ pub const TAIL_CACHE_BYTES_PER_PARTITION_MAX: usize = 4 * 1024 * 1024;
 pub const PRODUCER_BATCHES_REMEMBERED: usize = 5;
 /// Longest transactional id (bytes), as in Kafka: its record counts it with 16 bits.
 pub const TRANSACTIONAL_ID_BYTES_MAX: usize = i16::MAX as usize;
+/// The id of a share group (bytes). Every record of its state repeats it.
+pub const SHARE_GROUP_ID_BYTES_MAX: usize = 1024;
+/// Stored offset ranges of one share partition.
+pub const SHARE_STATE_RANGES_MAX: usize = 32_768;
+
 /// Memory of one partition of `__transaction_state` above which it takes no new id (bytes): some 110,000 ids of 40 bytes.
 pub const TRANSACTIONAL_IDS_BYTES_PER_PARTITION_MAX: usize = 32 * 1024 * 1024;
 /// The same, above which its transactions take no further partitions (bytes).

@@ -1,8 +1,9 @@
 //! Server-side assignors (KIP-848): pure functions from subscriptions and the previous assignment to the next assignment.
 //!
-//! Every partition of a subscribed topic goes to exactly one member that subscribes to the topic.
+//! In a consumer group, every partition of a subscribed topic goes to exactly one member that subscribes to the topic.
 
 mod range;
+pub(crate) mod simple;
 #[cfg(test)]
 mod tests;
 mod uniform;

@@ -4,17 +4,27 @@ use stream_codec::Str;
 
 use super::classic::{ClassicGroup, GroupState};
 use super::consumer::ConsumerGroup;
-use super::list::{CLASSIC, CONSUMER};
+use super::namespace::GroupType;
 use super::reply::ListedGroup;
+use super::share::ShareGroup;
 use super::{CONSUMER_PROTOCOL_TYPE, Groups};
 
 #[derive(Debug)]
 pub(super) enum Group<Token> {
     Classic(Box<ClassicGroup<Token>>),
     Consumer(Box<ConsumerGroup>),
+    Share(Box<ShareGroup<Token>>),
 }
 
 impl<Token> Group<Token> {
+    pub(super) fn group_type(&self) -> GroupType {
+        match self {
+            Group::Classic(_) => GroupType::Classic,
+            Group::Consumer(_) => GroupType::Consumer,
+            Group::Share(_) => GroupType::Share,
+        }
+    }
+
     pub(super) fn as_classic(&self) -> Option<&ClassicGroup<Token>> {
         if let Group::Classic(group) = self { Some(group) } else { None }
     }
@@ -23,6 +33,7 @@ impl<Token> Group<Token> {
         match self {
             Group::Classic(group) => group.state != GroupState::Empty,
             Group::Consumer(group) => group.has_members(),
+            Group::Share(group) => group.member_count() > 0,
         }
     }
 
@@ -30,6 +41,7 @@ impl<Token> Group<Token> {
         match self {
             Group::Classic(group) => group.members.len(),
             Group::Consumer(group) => group.member_count(),
+            Group::Share(group) => group.member_count(),
         }
     }
 
@@ -38,6 +50,8 @@ impl<Token> Group<Token> {
         match self {
             Group::Classic(group) => group.is_subscribed_to(topic),
             Group::Consumer(group) => group.is_subscribed_to(topic),
+            // It has no committed offsets that a subscription would protect.
+            Group::Share(_) => false,
         }
     }
 
@@ -46,15 +60,18 @@ impl<Token> Group<Token> {
         match self {
             Group::Classic(group) => group.generation,
             Group::Consumer(group) => group.rebalances(),
+            // A new assignment stops no member.
+            Group::Share(_) => 0,
         }
     }
 
     pub(super) fn listed(&self, group_id: &Str) -> ListedGroup {
-        let (group_type, protocol_type, state) = match self {
-            Group::Classic(group) => (CLASSIC, group.protocol_type.clone().unwrap_or_default(), group.state.name()),
-            Group::Consumer(group) => (CONSUMER, Str::from_static(CONSUMER_PROTOCOL_TYPE), group.state()),
+        let (protocol_type, state) = match self {
+            Group::Classic(group) => (group.protocol_type.clone().unwrap_or_default(), group.state.name()),
+            Group::Consumer(group) => (Str::from_static(CONSUMER_PROTOCOL_TYPE), group.state()),
+            Group::Share(group) => (Str::from_static(GroupType::Share.name()), group.state()),
         };
-        let (state, group_type) = (Str::from_static(state), Str::from_static(group_type));
+        let (state, group_type) = (Str::from_static(state), Str::from_static(self.group_type().name()));
         ListedGroup { group_id: group_id.clone(), protocol_type, state, group_type }
     }
 }

@@ -21,6 +21,10 @@ pub enum GroupCommand {
     StoreAssignment(crate::ComputedAssignment),
     /// State and members of the consumer group with this id.
     DescribeConsumer(Str),
+    /// A command to the share group with this id.
+    Share(Str, Box<crate::share::ShareCommand>),
+    /// The type of the group with this id.
+    TypeOf(Str),
     /// Store offsets.
     CommitOffsets(CommitOffsets),
     /// Take the guard for a transactional commit, before the transaction is verified.
@@ -56,7 +60,8 @@ impl GroupCommand {
             GroupCommand::ConsumerHeartbeat(heartbeat) => {
                 1 + heartbeat.topics.as_ref().map_or(0, Vec::len) + heartbeat.owned.as_ref().map_or(0, Vec::len)
             }
-            GroupCommand::DescribeConsumer(_) => 1,
+            GroupCommand::DescribeConsumer(_) | GroupCommand::TypeOf(_) => 1,
+            GroupCommand::Share(_, command) => command.weight(),
             GroupCommand::StoreAssignment(_) => usize::MAX,
             GroupCommand::Leave(leave) => leave.members.len(),
             GroupCommand::CommitOffsets(commit) => commit.topics.iter().map(|topic| topic.partitions.len()).sum(),
@@ -291,7 +296,7 @@ pub struct DescribeGroup {
 pub struct ListGroups {
     /// `Empty`, `Stable`, ... (KIP-518).
     pub states: Vec<Str>,
-    /// `classic` or `consumer` (KIP-848).
+    /// Names of [`GroupType`](crate::GroupType)s (KIP-848).
     pub types: Vec<Str>,
 }
 

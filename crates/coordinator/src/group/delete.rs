@@ -4,6 +4,7 @@ use stream_types::{ErrorCode, Now};
 
 use super::reply::GroupReply;
 use super::{Group, Groups};
+use crate::share::ShareChange;
 use crate::{DeleteGroup, Step, record};
 
 impl<Token> Groups<Token> {
@@ -23,6 +24,9 @@ impl<Token> Groups<Token> {
                     self.remove_group(&delete.group_id);
                 }
                 Group::Consumer(_) => self.delete_consumer_group(now, &delete.group_id, step),
+                Group::Share(_) => {
+                    return self.change_share_group(now, &delete.group_id, ShareChange::DeleteGroup, token, step);
+                }
             }
         }
         step.replies.push((token, GroupReply::Delete(error)));

@@ -1,7 +1,7 @@
 //! DescribeGroups 0 to 6: state and members of a group.
 //!
 //! - What members said and were given is told of a stable group only.
-//! - A group that is not there, or is a consumer group, is `Dead`; version 6 adds GROUP_ID_NOT_FOUND (KIP-1043).
+//! - A group that is not there, or is of another type, is `Dead`; version 6 adds GROUP_ID_NOT_FOUND (KIP-1043).
 
 use bytes::Bytes;
 use stream_codec::Str;
@@ -21,7 +21,7 @@ impl<Token> Groups<Token> {
         let reply = match self.groups.get(&describe.group_id) {
             Some(Group::Classic(group)) => group.describe(),
             _ if !describe.unknown_is_error => dead(&describe),
-            Some(Group::Consumer(_)) => not_found(format!("Group {} is not a classic group.", describe.group_id)),
+            Some(_) => not_found(format!("Group {} is not a classic group.", describe.group_id)),
             None => not_found(format!("Group {} not found.", describe.group_id)),
         };
         step.replies.push((token, GroupReply::Describe(reply)));

@@ -45,6 +45,8 @@ impl<Token> Groups<Token> {
             match self.groups[&group_id] {
                 Group::Classic(_) => self.expire_classic_group(now, &group_id, step),
                 Group::Consumer(_) => self.expire_consumer_group(now, &group_id, step),
+                // As in Kafka, it stays until it is deleted.
+                Group::Share(_) => {}
             }
         }
         self.schedule_expiry(now, self.config.offsets_retention_check_interval);

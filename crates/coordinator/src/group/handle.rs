@@ -22,8 +22,10 @@ impl<Token> Groups<Token> {
             offsets: Offsets::default(),
             producers: Producers::new(seed),
             foreign: BTreeSet::new(),
+            superseded: BTreeSet::new(),
             groups: BTreeMap::new(),
             consumer: ConsumerProtocol::default(),
+            share: share::ShareProtocol::default(),
             timers: Timers::default(),
             retention: Retention::default(),
             record_bytes_max: usize::MAX,
@@ -51,7 +53,7 @@ impl<Token> Groups<Token> {
         Some(transition(group, &mut context))
     }
 
-    /// The classic group, made if the id is free. `None` if it is a consumer group's.
+    /// The classic group, made if the id is free. `None` if it is another type's.
     pub(super) fn group_or_new(&mut self, now: Now, group_id: &Str) -> Option<&mut ClassicGroup<Token>> {
         if !self.groups.contains_key(group_id) {
             self.insert_classic_group(ClassicGroup::new(group_id.detached(), now.wall));
@@ -74,7 +76,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
     type Command = GroupCommand;
     type Reply = GroupReply;
     type Token = Token;
-    type Request = std::convert::Infallible;
+    type Request = crate::share::StateJob;
 
     /// Records of kinds that this coordinator does not know, or knows but does not serve, are passed over: they stay in the log.
     fn replay(&mut self, offset: Offset, key: &Bytes, value: Option<&Bytes>) -> Result<(), CoordinatorError> {
@@ -100,7 +102,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
 
     fn loaded(&mut self, now: Now) -> Step<Token> {
         let mut step = self.restore_groups(now);
-        self.activate_consumer_groups(now, &mut step);
+        self.activate_groups(now, &mut step);
         step
     }
 
@@ -124,14 +126,20 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
         // The feature may have been enabled since the load. Activation can write records, which must not join a transaction.
         if matches!(
             command,
-            GroupCommand::ConsumerHeartbeat(_) | GroupCommand::DescribeConsumer(_) | GroupCommand::List(_)
+            GroupCommand::ConsumerHeartbeat(_)
+                | GroupCommand::DescribeConsumer(_)
+                | GroupCommand::List(_)
+                | GroupCommand::Share(..)
+                | GroupCommand::TypeOf(_)
         ) {
-            self.activate_consumer_groups(now, &mut step);
+            self.activate_groups(now, &mut step);
         }
         match command {
             GroupCommand::ConsumerHeartbeat(heartbeat) => self.consumer_heartbeat(now, *heartbeat, token, &mut step),
             GroupCommand::StoreAssignment(computed) => self.store_assignment(now, computed, token, &mut step),
             GroupCommand::DescribeConsumer(group_id) => self.describe_consumer_group(&group_id, token, &mut step),
+            GroupCommand::Share(group_id, command) => self.handle_share(now, &group_id, *command, token, &mut step),
+            GroupCommand::TypeOf(group_id) => step.replies.push((token, GroupReply::TypeOf(self.type_of(&group_id)))),
             GroupCommand::Join(join) => self.join(now, join, token, &mut step),
             GroupCommand::Sync(sync) => self.sync(now, sync, token, &mut step),
             GroupCommand::Heartbeat(heartbeat) => self.heartbeat(now, heartbeat, token, &mut step),
@@ -173,6 +181,10 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
                 | TimerKey::ConsumerRebalance { group_id, member_id } => {
                     self.remove_consumers(now, &group_id, &[member_id], &mut step);
                 }
+                TimerKey::ShareSession { group_id, member_id } => {
+                    self.expire_share_member(now, &group_id, &member_id, &mut step);
+                }
+                TimerKey::ShareState { group_id } => self.retry_state_job(now, &group_id, &mut step),
                 TimerKey::Retention => self.expire_offsets(now, &mut step),
             }
         }

@@ -9,17 +9,17 @@ use stream_types::{Offset, PartitionIndex, ProducerId, Uuid};
 
 use super::reply::{GroupReply, ListedGroup};
 use super::{Group, GroupState, Groups, consumer};
-use crate::{ListGroups, Step};
-
-pub(super) const CLASSIC: &str = "classic";
-pub(super) const CONSUMER: &str = "consumer";
+use crate::{GroupType, ListGroups, Step};
 
 impl ListGroups {
     /// What `self` lets through, asked with as few words as there are states and types: a client may send any number.
     #[must_use]
     pub fn shortened(self) -> ListGroups {
         let states = [&GroupState::ALL.map(GroupState::name)[..], &consumer::REBALANCE_STATES].concat();
-        ListGroups { states: shortened(self.states, &states), types: shortened(self.types, &[CLASSIC, CONSUMER]) }
+        ListGroups {
+            states: shortened(self.states, &states),
+            types: shortened(self.types, &GroupType::ALL.map(GroupType::name)),
+        }
     }
 }
 

@@ -4,13 +4,15 @@
 //! Soft, changed by commands and lost with the shard: who waits for which answer, deadlines, rebalances under way, and
 //! the members as of the newest record that was *proposed*. When an append fails the shard is dropped and rebuilt.
 //!
-//! `classic/` and `consumer/` hold the two types of `any_group::Group`, which share one namespace and the offsets.
+//! Each type of `any_group::Group` has a folder. All share one `namespace`, and all but share groups have committed offsets.
 
 pub mod command;
 pub mod consumer;
 pub mod logs_truncated;
+pub mod namespace;
 pub mod producers;
 pub mod reply;
+pub mod share;
 
 mod any_group;
 mod classic;
@@ -62,11 +64,14 @@ pub struct Groups<Token> {
     offsets: Offsets,
     /// Durable: the producers of transactional offsets.
     producers: Producers,
-    /// Durable: groups with metadata of a kind that this coordinator only keeps (KIP-932, KIP-1071).
+    /// Durable: the ids of share and streams groups, also while their feature is off, and of groups that cannot be read.
     foreign: BTreeSet<Str>,
+    /// Until activation: those of them whose newest record is a classic group's.
+    superseded: BTreeSet<Str>,
     /// The groups that requests see.
     groups: BTreeMap<Str, Group<Token>>,
     consumer: ConsumerProtocol,
+    share: share::ShareProtocol,
     timers: Timers,
     retention: Retention,
     /// What key and value of a record may take together; more does not fit into the log.

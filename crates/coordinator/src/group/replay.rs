@@ -23,6 +23,7 @@ impl<Token> Groups<Token> {
     ) -> Result<(), DecodeError> {
         const OFFSET_COMMITS_AND_CLASSIC_GROUPS: std::ops::RangeInclusive<i16> = 0..=2;
         if !OFFSET_COMMITS_AND_CLASSIC_GROUPS.contains(&record_type(key)?) {
+            self.share.replay(key, value);
             // A consumer group in a format that this release cannot read is kept like the other foreign ones.
             if !self.consumer.replay(key, value) || value.is_none() {
                 self.note_foreign_group(key, value.is_some());
@@ -40,6 +41,7 @@ impl<Token> Groups<Token> {
             GroupRecord::GroupMetadata(key, value) => match value {
                 Some(value) => {
                     self.consumer.note_classic_group(&key.group);
+                    self.superseded.extend(self.foreign.get(&key.group).cloned());
                     self.stored.insert(key.group.detached(), detached(*value));
                 }
                 None => {
@@ -70,6 +72,7 @@ impl<Token> Groups<Token> {
 
     fn note_foreign_group(&mut self, key: &Bytes, exists: bool) {
         let Some(group_id) = foreign_group_id(key) else { return };
+        self.superseded.remove(&group_id);
         if exists {
             self.foreign.insert(group_id.detached());
         } else {

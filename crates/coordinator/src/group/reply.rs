@@ -21,6 +21,10 @@ pub enum GroupReply {
     StoreAssignment,
     /// To `DescribeConsumer`.
     DescribeConsumer(Result<crate::DescribedConsumerGroup, crate::Rejection>),
+    /// To `Share`.
+    Share(Result<crate::share::ShareReply, crate::Rejection>),
+    /// To `TypeOf`.
+    TypeOf(Option<crate::GroupType>),
     /// To `CommitOffsets`.
     CommitOffsets(CommitReply),
     /// To `GuardTransaction`.
@@ -252,6 +256,6 @@ pub struct ListedGroup {
     pub protocol_type: Str,
     /// As in [`DescribeReply::state`] or [`DescribedConsumerGroup::state`](crate::DescribedConsumerGroup::state).
     pub state: Str,
-    /// `classic` or `consumer`.
+    /// The name of its [`GroupType`](crate::GroupType).
     pub group_type: Str,
 }

@@ -14,6 +14,10 @@ pub(crate) enum TimerKey {
     ConsumerSession { group_id: Str, member_id: Str },
     /// A member of a consumer group has not revoked its partitions, joined or synced in time.
     ConsumerRebalance { group_id: Str, member_id: Str },
+    /// A member of a share group was silent for too long.
+    ShareSession { group_id: Str, member_id: Str },
+    /// A share group's request to the share coordinator is retried.
+    ShareState { group_id: Str },
     /// Old offsets are looked for.
     Retention,
 }

@@ -17,7 +17,7 @@ use super::{ClassicGroup, GroupState, Member};
 use crate::group::reply::{GroupReply, JoinReply};
 use crate::group::{Context, Groups, milliseconds};
 use crate::record::TEXT_BYTES_MAX;
-use crate::{GroupConfig, JoinGroup, JoinProtocol, Step};
+use crate::{GroupConfig, GroupType, JoinGroup, JoinProtocol, Step};
 
 /// How long a member that was in no generation yet may wait for one.
 const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
@@ -36,7 +36,9 @@ impl<Token> Groups<Token> {
         }
         let is_new_group = self.classic_group(&join.group_id).is_none();
         if is_new_group {
-            let error = if !join.member_id.is_empty() {
+            let error = if self.type_of(&join.group_id) == Some(GroupType::Share) {
+                Some(ErrorCode::InconsistentGroupProtocol)
+            } else if !join.member_id.is_empty() {
                 Some(ErrorCode::UnknownMemberId)
             } else if join.protocol_type.is_empty() || join.protocols.is_empty() {
                 Some(ErrorCode::InconsistentGroupProtocol)

@@ -86,7 +86,8 @@ pub struct Rejection {
 }
 
 impl Rejection {
-    pub(super) fn new(error: ErrorCode, message: impl Into<String>) -> Rejection {
+    /// The message is a sentence.
+    pub fn new(error: ErrorCode, message: impl Into<String>) -> Rejection {
         Rejection { error, message: message.into() }
     }
 }

@@ -22,7 +22,7 @@ impl<Token> Groups<Token> {
     pub(in crate::group) fn describe_consumer_group(&self, group_id: &Str, token: Token, step: &mut Step<Token>) {
         let reply = match (self.consumer_group(group_id), &self.consumer.metadata) {
             (Some(group), Some(metadata)) => Ok(group.durable.describe(group_id, &**metadata)),
-            _ => Err(self.not_a_consumer_group(group_id)),
+            _ => Err(self.group_not_found(group_id)),
         };
         step.replies.push((token, GroupReply::DescribeConsumer(reply)));
     }

@@ -54,7 +54,7 @@ impl<Token> Groups<Token> {
         match group {
             Some(group) => group.durable.check_heartbeat(&request, &settings)?,
             None if request.member_epoch == JOIN_EPOCH => {}
-            None => return Err(self.not_a_consumer_group(&request.group_id)),
+            None => return Err(self.group_not_found(&request.group_id)),
         }
         if request.member_epoch < JOIN_EPOCH {
             return Ok(ConsumerHeartbeatReply::Accepted(self.leave_consumer_group(now, &request, step)));
@@ -76,11 +76,6 @@ impl<Token> Groups<Token> {
         }
         let accepted = self.transition(now, &request.group_id, step, |transition| transition.heartbeat(&request));
         Ok(ConsumerHeartbeatReply::Accepted(accepted))
-    }
-
-    pub(super) fn not_a_consumer_group(&self, group_id: &str) -> Rejection {
-        let problem = if self.groups.contains_key(group_id) { "is a classic group" } else { "not found" };
-        Rejection::new(ErrorCode::GroupIdNotFound, format!("Group {group_id} {problem}."))
     }
 }
 

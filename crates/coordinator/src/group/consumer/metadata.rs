@@ -31,6 +31,11 @@ pub trait ClusterMetadata: fmt::Debug + Send + Sync {
 
     /// The settings that apply to a group.
     fn settings(&self, group_id: &str) -> Arc<ConsumerSettings>;
+
+    /// The settings that apply to a share group; `None` until share groups are enabled.
+    fn share_settings(&self, _group_id: &str) -> Option<crate::share::ShareSettings> {
+        None
+    }
 }
 
 /// The broker's `group.consumer.*` settings, with a group's own `consumer.*` values in their place.

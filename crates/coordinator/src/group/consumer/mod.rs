@@ -46,6 +46,8 @@ use metadata::ClusterMetadata;
 use transition::Transition;
 
 pub(super) use describe::REBALANCE_STATES;
+pub(super) use transition::as_millis;
+pub(super) use validate::check_member_size;
 
 /// The member epoch of a heartbeat that joins.
 const JOIN_EPOCH: i32 = 0;

@@ -117,6 +117,6 @@ pub(super) fn rebalance_key(group_id: &Str, member_id: &Str) -> TimerKey {
     TimerKey::ConsumerRebalance { group_id: group_id.clone(), member_id: member_id.clone() }
 }
 
-pub(super) fn as_millis(duration: Duration) -> i32 {
+pub(in crate::group) fn as_millis(duration: Duration) -> i32 {
     i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
 }

@@ -79,7 +79,7 @@ fn check_sizes(request: &ConsumerHeartbeat, record_bytes_max: usize) -> Result<(
 }
 
 /// Whether a member with these texts and `other_bytes` more can be stored.
-pub(super) fn check_member_size<'a>(
+pub(in crate::group) fn check_member_size<'a>(
     texts: impl Iterator<Item = &'a Str>,
     other_bytes: usize,
     record_bytes_max: usize,

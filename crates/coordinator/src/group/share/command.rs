@@ -1,0 +1,149 @@
+//! Commands, replies and settings of share groups.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use stream_codec::Str;
+use stream_types::share::StateOperation;
+use stream_types::{ErrorCode, Offset, Uuid};
+
+use crate::assignor::TopicPartition;
+use crate::{AcceptedHeartbeat, AssignedTopic};
+
+/// Why a cluster that was upgraded from an older release rejects share groups.
+pub const DISABLED: &str = "Share groups are not enabled on this cluster. Run `hanzo-stream cluster upgrade`.";
+
+/// The broker's `group.share.*` settings, with a group's own `share.*` values in their place.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ShareSettings {
+    /// `session.timeout.ms`
+    pub session_timeout: Duration,
+    /// `heartbeat.interval.ms`
+    pub heartbeat_interval: Duration,
+    /// `assignment.interval.ms`: the shortest time between two target assignments.
+    pub assignment_interval: Duration,
+    /// `max.size` (members).
+    pub size_max: usize,
+}
+
+/// A command to one share group.
+#[derive(Clone, PartialEq, Debug)]
+pub enum ShareCommand {
+    /// A member joins, stays or leaves.
+    Heartbeat(ShareHeartbeat),
+    /// State and members.
+    Describe,
+    /// The partitions that have state.
+    ListTopics,
+    /// The reply waits for the share coordinator. While another change is under way it is COORDINATOR_LOAD_IN_PROGRESS.
+    Change(ShareChange),
+    /// The response to a [`StateJob`].
+    JobEnded(JobOutcome),
+}
+
+/// A field that is `None` has not changed since the member's last heartbeat.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct ShareHeartbeat {
+    /// Made by the client.
+    pub member_id: Str,
+    /// 0 joins, and -1 leaves.
+    pub member_epoch: i32,
+    /// The client's rack.
+    pub rack_id: Option<Str>,
+    /// From the request's header.
+    pub client_id: Str,
+    /// The client's address as Kafka prints it.
+    pub client_host: Str,
+    /// The subscribed topics.
+    pub topics: Option<Vec<Str>>,
+}
+
+/// A change of the state of a group's partitions.
+#[derive(Clone, PartialEq, Debug)]
+pub enum ShareChange {
+    /// Creates what is missing of the group and of its state in this topic.
+    Subscribe(Uuid),
+    /// The same, but only if the group has the topic already.
+    Repair(Uuid),
+    /// Sets start offsets of an empty group, which is created if it is missing.
+    Reset(BTreeMap<TopicPartition, Offset>),
+    /// Deletes the state of an empty group in these topics.
+    DeleteTopics(Vec<Uuid>),
+    /// Deletes an empty group. The reply is that of DeleteGroups.
+    DeleteGroup,
+}
+
+/// The result of a [`ShareCommand`].
+#[derive(Clone, PartialEq, Debug)]
+pub enum ShareReply {
+    /// To `Heartbeat`.
+    Heartbeat(AcceptedHeartbeat),
+    /// To `Describe`.
+    Described(DescribedShareGroup),
+    /// To `ListTopics`, sorted by name.
+    Topics(Vec<AssignedTopic>),
+    /// To the others.
+    Done,
+}
+
+/// What a group needs from the share coordinator.
+#[derive(Clone, PartialEq, Debug)]
+pub struct StateJob {
+    /// The group.
+    pub group_id: Str,
+    /// Initializations and deletions.
+    pub operations: BTreeMap<TopicPartition, StateOperation>,
+}
+
+/// How a [`StateJob`] ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum JobOutcome {
+    /// Every operation is committed.
+    Committed,
+    /// Some state has this epoch, which the group has not passed: the group was lost, or restored from an older backup than its state.
+    Fenced(i32),
+    /// Any of the operations may have taken effect.
+    Failed(ErrorCode),
+}
+
+/// A share group for its administrator.
+#[derive(Clone, PartialEq, Debug)]
+pub struct DescribedShareGroup {
+    /// `Empty` or `Stable`.
+    pub state: &'static str,
+    /// Increases when members, subscriptions, topics or start offsets change.
+    pub group_epoch: i32,
+    /// The group epoch for which the target assignment was computed.
+    pub assignment_epoch: i32,
+    /// Sorted by id.
+    pub members: Vec<DescribedShareMember>,
+}
+
+/// A member of a share group for its administrator.
+#[derive(Clone, PartialEq, Debug)]
+pub struct DescribedShareMember {
+    /// Its id.
+    pub member_id: Str,
+    /// The client's rack.
+    pub rack_id: Option<Str>,
+    /// The target epoch that it has reached.
+    pub member_epoch: i32,
+    /// From its request header.
+    pub client_id: Str,
+    /// Its address.
+    pub client_host: Str,
+    /// The subscribed topics.
+    pub topics: Vec<Str>,
+    /// The partitions that it fetches.
+    pub assignment: Vec<AssignedTopic>,
+}
+
+impl ShareCommand {
+    pub(crate) fn weight(&self) -> usize {
+        match self {
+            ShareCommand::Heartbeat(heartbeat) => 1 + heartbeat.topics.as_ref().map_or(0, Vec::len),
+            ShareCommand::Describe | ShareCommand::ListTopics => 1,
+            ShareCommand::Change(_) | ShareCommand::JobEnded(_) => usize::MAX,
+        }
+    }
+}

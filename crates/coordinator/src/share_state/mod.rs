@@ -1,0 +1,141 @@
+//! The share coordinator (KIP-932): the state of the share partitions in one partition of `__share_group_state`.
+//!
+//! The state of a key is its newest snapshot with the updates that follow it. The topic is not compacted: what lies before the oldest
+//! of these snapshots is deleted.
+//!
+//! - Initialization sets the state epoch, a read sets the leader epoch, and a write changes neither.
+//! - Within a state epoch the start offset rises and a finished record stays finished, unless the data partition loses records.
+
+mod maintain;
+mod operate;
+mod ranges;
+mod record;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use stream_types::share::{ShareKey, StateOperation, StateResult, StoredState, Truncation};
+use stream_types::{Monotonic, Now, Offset, PartitionIndex, Uuid, WallMillis};
+
+use crate::{CoordinatorError, Machine, Step};
+
+pub use ranges::apply;
+
+/// The last loss of records of each of some data partitions.
+pub type Truncations = BTreeMap<(Uuid, PartitionIndex), Truncation>;
+
+/// A command to one shard.
+#[derive(Clone, PartialEq, Debug)]
+pub enum StateCommand {
+    /// A request about one share partition.
+    Operate(ShareKey, StateOperation),
+    /// Drops the state of records that were lost.
+    LogsTruncated(Arc<Truncations>),
+    /// Deletes the state of these deleted topics, and writes snapshots if that makes much of the log redundant.
+    Snapshot(Arc<BTreeSet<Uuid>>),
+}
+
+/// The reply to a [`StateCommand`].
+#[derive(Clone, PartialEq, Debug)]
+pub enum StateReply {
+    /// To `Operate` and `LogsTruncated`.
+    Result(StateResult),
+    /// To `Snapshot`: a load needs no record before this offset.
+    RedundantBefore(Offset),
+}
+
+/// The share partitions of one partition of `__share_group_state`.
+#[derive(Debug)]
+pub struct ShareStates<Token> {
+    entries: BTreeMap<ShareKey, Entry>,
+    /// After the last record that was replayed.
+    log_end: Offset,
+    updates_per_snapshot: u32,
+    record_bytes_max: usize,
+    token: PhantomData<fn(Token)>,
+}
+
+#[derive(Clone, PartialEq, Debug)]
+struct Entry {
+    state: StoredState,
+    /// The time of the initialization or the last reset.
+    created: WallMillis,
+    snapshot_epoch: i32,
+    snapshot_offset: Offset,
+    /// Since the snapshot.
+    update_count: u32,
+}
+
+impl<Token> ShareStates<Token> {
+    /// An empty machine. A key gets a snapshot after `updates_per_snapshot` updates.
+    pub fn new(updates_per_snapshot: u32) -> Self {
+        ShareStates {
+            entries: BTreeMap::new(),
+            log_end: Offset::ZERO,
+            updates_per_snapshot,
+            record_bytes_max: usize::MAX,
+            token: PhantomData,
+        }
+    }
+
+    /// Every share partition, sorted.
+    pub fn states(&self) -> impl Iterator<Item = (&ShareKey, &StoredState)> {
+        self.entries.iter().map(|(key, entry)| (key, &entry.state))
+    }
+}
+
+impl<Token: fmt::Debug> Machine for ShareStates<Token> {
+    type Command = StateCommand;
+    type Reply = StateReply;
+    type Token = Token;
+    type Request = Infallible;
+
+    fn replay(&mut self, offset: Offset, key: &Bytes, value: Option<&Bytes>) -> Result<(), CoordinatorError> {
+        self.replay_record(offset, key, value).map_err(|source| CoordinatorError::Undecodable { offset, source })?;
+        self.log_end = offset.plus(1);
+        Ok(())
+    }
+
+    fn loaded(&mut self, _: Now) -> Step<Token, StateReply, Infallible> {
+        Step::new()
+    }
+
+    fn handle(&mut self, now: Now, command: StateCommand, token: Token) -> Step<Token, StateReply, Infallible> {
+        // No key has more than one record in a step.
+        let mut step = Step { is_atomic: false, ..Step::new() };
+        let reply = match command {
+            StateCommand::Operate(key, operation) => {
+                StateReply::Result(self.operate(now.wall, &key, operation, &mut step.records))
+            }
+            StateCommand::LogsTruncated(truncations) => {
+                step.records = self.truncate(now.wall, &truncations);
+                StateReply::Result(Ok(None))
+            }
+            StateCommand::Snapshot(deleted_topics) => {
+                StateReply::RedundantBefore(self.snapshot_all(now.wall, &deleted_topics, &mut step.records))
+            }
+        };
+        step.replies.push((token, reply));
+        step
+    }
+
+    fn tick(&mut self, _: Now) -> Step<Token, StateReply, Infallible> {
+        Step::new()
+    }
+
+    fn next_deadline(&self) -> Option<Monotonic> {
+        None
+    }
+
+    fn limit_records(&mut self, bytes: usize) {
+        self.record_bytes_max = bytes;
+    }
+
+    fn can_reply_before_commit(_: &StateReply) -> bool {
+        false
+    }
+}
