@@ -36,6 +36,12 @@ pub enum Lane {
     Markers,
     /// Requests for a transaction coordinator, which can wait for markers.
     Verification,
+    /// Reads and writes of share state, which wait for their commit.
+    ShareState,
+    /// Requests for the start offsets of share groups.
+    ShareLag,
+    /// Requests for a share group's coordinator, which wait for share state.
+    ShareGroups,
     /// Long polls of `_schemas`.
     SchemaFetch,
     /// Registry requests for the leader of `_schemas`.

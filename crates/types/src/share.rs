@@ -123,6 +123,13 @@ impl fmt::Display for ShareKey {
     }
 }
 
+impl Truncation {
+    /// One that applies to state of any age, for a partition that has had no leader since.
+    pub fn of_all_state(end_offset: Offset) -> Truncation {
+        Truncation { end_offset, leader_epoch: LeaderEpoch(i32::MAX), timestamp: WallMillis(i64::MAX) }
+    }
+}
+
 impl DeliveryState {
     /// Kafka's acquired state (1) ends with its leader, and counts as available.
     pub fn from_code(code: i8) -> Option<DeliveryState> {

@@ -113,6 +113,12 @@ kinds! {
     6 Voters: Controller, ClusterAction, Exempt;
     /// A voter's wall clock, in milliseconds since 1970.
     7 Clock: Controller, ClusterAction, Exempt;
+    /// Operations on the state of share partitions, for their share coordinator.
+    40 ShareState: Broker, ClusterAction, Exempt;
+    /// A topic whose state a share group lacks, for the group's coordinator.
+    41 ShareSubscribe: Broker, ClusterAction, Exempt;
+    /// Share partitions whose state was reset or deleted, for their leaders.
+    42 ShareStateReset: Broker, ClusterAction, Exempt;
     /// A broker's findings for `cluster status`. The request has the time for its probes, in decimal milliseconds.
     64 Findings: Broker, DescribeCluster, Apply;
     /// Whether the sender has a vote or a replica.

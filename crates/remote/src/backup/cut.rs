@@ -46,7 +46,7 @@ pub struct Source {
 pub enum Contents {
     /// All of `__transaction_state`.
     Transactions,
-    /// All of `__consumer_offsets`, before the records that its offsets refer to.
+    /// All of `__consumer_offsets` and `__share_group_state`, before the records that their offsets refer to.
     Offsets,
     /// The records from this offset on.
     Records(Offset),

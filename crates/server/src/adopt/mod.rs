@@ -36,7 +36,7 @@ use carry_out::finish;
 pub(crate) use carry_out::found_quorum;
 pub(crate) use error::AdoptError;
 pub use report::ReportFormat;
-pub(crate) use state_topics::each_record;
+pub(crate) use state_topics::{each_record, read_share_states};
 use survey::Survey;
 use undo::Undo;
 

@@ -10,16 +10,22 @@ use stream_codec::stored::producer_snapshot::ProducerSnapshot;
 use stream_codec::stored::transaction::{TransactionLogKey, TransactionLogValue};
 use stream_codec::stored::{GroupRecord, decode_key, decode_versioned};
 use stream_codec::{Decoder, Message};
+use stream_coordinator::Machine;
+use stream_coordinator::share_state::ShareStates;
 use stream_log::disk::Disk;
 use stream_metadata::adoption::{Adoption, WayBack};
-use stream_metadata::features::{GROUP_VERSION, TRANSACTION_VERSION};
-use stream_types::{PartitionIndex, ProducerId, TopicPartition, limits};
+use stream_metadata::features::{GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION};
+use stream_types::share::DeliveryState;
+use stream_types::{Offset, PartitionIndex, ProducerId, TopicPartition, limits};
 
 use super::error::{AdoptError, io_error};
 use super::survey::KafkaDir;
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+const SHARE_STATE_TOPIC: &str = "__share_group_state";
+/// The share version that has the archiving state (KIP-1191).
+const DEAD_LETTER_VERSION: i16 = 2;
 /// Largest segment that is read (bytes).
 const SEGMENT_BYTES_MAX: usize = 2 * 1024 * 1024 * 1024;
 /// The control record that commits a transaction.
@@ -46,6 +52,8 @@ pub(crate) struct StateTopics {
     others: BTreeMap<String, Protocol>,
     /// The members of consumer groups (KIP-848), by group.
     members: BTreeMap<String, BTreeSet<String>>,
+    /// The share groups with a record whose dead letter may not be written yet.
+    archiving: BTreeSet<String>,
     transactional_ids: BTreeSet<String>,
     /// Transactions that are open, or not ended everywhere, by transactional id.
     open: BTreeMap<String, TransactionLogValue>,
@@ -61,6 +69,7 @@ impl StateTopics {
             match place.topic.as_str() {
                 OFFSETS_TOPIC => each_record(disk, path, |key, value| state.group_record(key, value))?,
                 TRANSACTIONS_TOPIC => each_record(disk, path, |key, value| state.transaction(key, value))?,
+                SHARE_STATE_TOPIC => state.share_states(disk, path)?,
                 _ => {}
             }
             if dir.clean {
@@ -101,18 +110,6 @@ impl StateTopics {
                 list(&hanging),
             ));
         }
-        let share = self.groups_of(Protocol::Share);
-        if !share.is_empty() {
-            adoption.not_carried.push(format!("the positions of share groups: {}", list(&share)));
-        }
-        let streams = self.groups_of(Protocol::Streams);
-        if !streams.is_empty() {
-            adoption.changed.push(format!(
-                "groups of the streams protocol, which this broker does not have, keep their offsets and have to use the \
-                 classic one: {}",
-                list(&streams),
-            ));
-        }
         if self.unreadable > 0 {
             adoption.not_carried.push(format!("{} records of coordinators that cannot be read", self.unreadable));
         }
@@ -120,6 +117,7 @@ impl StateTopics {
 
     /// Refuses what Kafka cannot continue at the feature levels that it gets back.
     pub(super) fn check_way_back(&self, way: &mut WayBack) {
+        self.check_share_and_streams_groups(way);
         let level = way.feature_level(TRANSACTION_VERSION);
         let too_new = self.open.iter().filter(|(_, open)| open.client_transaction_version >= EPOCH_BUMP_VERSION);
         let too_new: BTreeSet<String> = too_new.map(|(id, _)| id.clone()).collect();
@@ -147,6 +145,37 @@ impl StateTopics {
             way.changed
                 .push(format!("groups keep their offsets and have to use group.protocol=classic: {}", list(&empty)));
         }
+    }
+
+    fn check_share_and_streams_groups(&self, way: &mut WayBack) {
+        for (protocol, feature, name) in
+            [(Protocol::Share, SHARE_VERSION, "share"), (Protocol::Streams, STREAMS_VERSION, "streams")]
+        {
+            let groups = self.groups_of(protocol);
+            if way.feature_level(feature) == 0 && !groups.is_empty() {
+                way.refused.push(format!(
+                    "Kafka has {feature} 0, and there are {name} groups: {}; start hanzo-stream, delete them, and stop it again",
+                    list(&groups),
+                ));
+            }
+        }
+        let level = way.feature_level(SHARE_VERSION);
+        if (1..DEAD_LETTER_VERSION).contains(&level) && !self.archiving.is_empty() {
+            way.refused.push(format!(
+                "Kafka has {SHARE_VERSION} {level}, and share groups have unwritten dead letters: {}; start hanzo-stream, let \
+                 a consumer of each run until they are written, and stop it again",
+                list(&self.archiving),
+            ));
+        }
+    }
+
+    fn share_states(&mut self, disk: &dyn Disk, dir: &Path) -> Result<(), AdoptError> {
+        let (states, unreadable) = read_share_states(disk, dir)?;
+        let archiving =
+            states.states().filter(|(_, state)| state.ranges.iter().any(|it| it.state == DeliveryState::Archiving));
+        self.archiving.extend(archiving.map(|(key, _)| key.group_id.clone()));
+        self.unreadable += unreadable;
+        Ok(())
     }
 
     fn groups_of(&self, protocol: Protocol) -> BTreeSet<String> {
@@ -251,6 +280,15 @@ impl StateTopics {
             Err(_) => self.unreadable += 1,
         }
     }
+}
+
+/// Replays one partition of `__share_group_state`. Also returns how many of its records cannot be read.
+pub(crate) fn read_share_states(disk: &dyn Disk, dir: &Path) -> Result<(ShareStates<()>, u64), AdoptError> {
+    let (mut states, mut unreadable) = (ShareStates::new(0), 0);
+    each_record(disk, dir, |key, value| {
+        unreadable += u64::from(states.replay(Offset::ZERO, &key, value.as_ref()).is_err())
+    })?;
+    Ok((states, unreadable))
 }
 
 /// Hands out the records of a partition that count: those of transactions once they are committed.

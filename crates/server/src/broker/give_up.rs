@@ -35,6 +35,7 @@ impl Broker {
             });
             if !partitions.is_empty() {
                 self.groups.begin_anew(&partitions).await.map_err(GiveUpError::Groups)?;
+                self.share_state.partitions_emptied(&partitions).await.map_err(GiveUpError::Groups)?;
             }
         }
         let broker = Arc::clone(self);

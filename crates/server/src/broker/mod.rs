@@ -31,6 +31,7 @@ use crate::partitions::{Partition, Workers};
 use crate::quotas::ClientQuotas;
 use crate::registry::Schemas;
 use crate::replication::Replication;
+use crate::share_state::ShareState;
 use crate::store::StoreState;
 use crate::telemetry::metrics::Metrics;
 use crate::transactions::Transactions;
@@ -57,6 +58,7 @@ pub(crate) struct Broker {
     pub(crate) producer_ids: ProducerIds,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) group_metadata: Arc<GroupMetadata>,
+    pub(crate) share_state: Arc<ShareState>,
     pub(crate) transactions: Arc<Transactions>,
     pub(crate) lag: Lag,
     pub(crate) schemas: Arc<Schemas>,

@@ -1,12 +1,9 @@
 //! Whether new topics and groups are called as `hanzo.catalog.enforce` asks. What exists keeps its name.
 
-use stream_coordinator::{DescribeGroup, GroupCommand, GroupReply};
+use stream_coordinator::{GroupCommand, GroupReply};
 use stream_metadata::image::{SCHEMAS_TOPIC, is_internal_topic};
 
 use super::Broker;
-
-/// What a group is said to be that does not exist.
-const NO_GROUP: &str = "Dead";
 
 impl Broker {
     /// Whether somebody may create a topic of this name.
@@ -27,12 +24,9 @@ impl Broker {
 
     /// Whether a group of a [doubtful](Broker::doubts_group) name exists; the log says why it does not come into being.
     pub(crate) async fn admits_group(&self, name: &str) -> bool {
-        let consumer_group = self.groups.submit(name, GroupCommand::DescribeConsumer(name.into()));
-        let describe = DescribeGroup { group_id: name.into(), unknown_is_error: false };
-        let described = self.groups.submit(name, GroupCommand::Describe(describe)).wait().await;
+        let reply = self.groups.submit(name, GroupCommand::TypeOf(name.into())).wait().await;
         // Where nobody knows now, the request itself will hear why.
-        let is_new = matches!(described, Ok(GroupReply::Describe(reply)) if reply.state == *NO_GROUP)
-            && matches!(consumer_group.wait().await, Ok(GroupReply::DescribeConsumer(Err(_))));
+        let is_new = matches!(reply, Ok(GroupReply::TypeOf(None)));
         let problem = self.config.declared.name_rules.as_ref().and_then(|rules| rules.0.check_group(name).err());
         if let Some(problem) = problem.filter(|_| is_new) {
             tracing::warn!("a new group is rejected: {problem}");

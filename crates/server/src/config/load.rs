@@ -295,6 +295,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         topics: topic_settings(reader)?,
         offsets: offsets_settings(reader)?,
         transactions: transaction_settings(reader)?,
+        share_state: super::ShareStateSettings::read(reader)?,
         groups: group_settings(reader)?,
         network: connections_and_requests,
         sasl,
@@ -529,6 +530,6 @@ fn backup_interval(reader: Reader<'_>) -> Result<Option<Duration>, ConfigError> 
     Ok(Some(millis(reader, "hanzo.backup.interval.ms")?).filter(|interval| is_tiered && !interval.is_zero()))
 }
 
-fn millis(reader: Reader<'_>, key: &str) -> Result<Duration, ConfigError> {
+pub(super) fn millis(reader: Reader<'_>, key: &str) -> Result<Duration, ConfigError> {
     Ok(Duration::from_millis(u64::try_from(reader.long(key)?).unwrap_or(0)))
 }

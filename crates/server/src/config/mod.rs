@@ -35,6 +35,7 @@ mod rest;
 mod sasl;
 mod security;
 mod settings;
+mod share_state;
 mod ssl;
 mod store;
 #[cfg(test)]
@@ -44,6 +45,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub use share_state::ShareStateSettings;
 use stream_client::properties;
 pub use stream_metadata::SecurityProtocol;
 use stream_security::Secret;
@@ -269,6 +271,8 @@ pub struct ServerConfig {
     pub offsets: OffsetsSettings,
     /// Transactions.
     pub transactions: TransactionSettings,
+    /// The share coordinator.
+    pub share_state: ShareStateSettings,
     /// The group coordinator.
     pub groups: GroupSettings,
     /// Connections and requests.

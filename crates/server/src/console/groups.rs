@@ -114,6 +114,7 @@ fn uncommitted(pages: &Pages, reports: &Reports, group: &GroupReport, positions:
             topic_id: Uuid::ZERO,
             partition: PartitionIndex(*index),
             offset: Offset(i64::MAX),
+            is_share: false,
         }));
     }
     let ends = self::positions(reports, &begin_measurement(pages, reports).measure(assigned)).into_iter();

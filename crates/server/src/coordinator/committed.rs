@@ -4,6 +4,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use stream_codec::Str;
+use stream_coordinator::AssignedTopic;
+use stream_types::share::ShareKey;
 use stream_types::{Offset, PartitionIndex, ProducerId, TopicPartition, Uuid};
 
 use super::GroupCoordinator;
@@ -20,6 +22,30 @@ pub(crate) struct Committed {
     pub(crate) topic_id: Uuid,
     pub(crate) partition: PartitionIndex,
     pub(crate) offset: Offset,
+    /// A partition of a share group. Its offset is -1: the share coordinator has the start offset.
+    pub(crate) is_share: bool,
+}
+
+impl Committed {
+    pub(crate) fn of_share_group(group: &str, topics: &[AssignedTopic]) -> Vec<Committed> {
+        let (group, mut partitions) = (Arc::<str>::from(group), Vec::new());
+        for topic in topics {
+            let name = Arc::<str>::from(topic.name.as_str());
+            partitions.extend(topic.partitions.iter().map(|index| Committed {
+                group: Arc::clone(&group),
+                topic: Arc::clone(&name),
+                topic_id: topic.topic_id,
+                partition: PartitionIndex(*index),
+                offset: Offset::NONE,
+                is_share: true,
+            }));
+        }
+        partitions
+    }
+
+    pub(crate) fn share_key(&self) -> ShareKey {
+        ShareKey { group_id: self.group.to_string(), topic_id: self.topic_id, partition: self.partition }
+    }
 }
 
 impl GroupCoordinator {
@@ -28,6 +54,9 @@ impl GroupCoordinator {
         let (shard, group) = (self.partition_of(group), group.to_owned());
         let offsets = shard.and_then(|shard| {
             self.inspect_shard(shard.get(), move |machine| {
+                if let Ok(topics) = machine.share_topics(&group) {
+                    return Committed::of_share_group(&group, &topics);
+                }
                 let offsets = machine.committed_offsets_from(Bound::Included(&group));
                 copy(offsets.take_while(|(id, ..)| id.as_str() == group), usize::MAX)
             })
@@ -56,6 +85,29 @@ impl GroupCoordinator {
 
     /// Every offset, in pages of whole groups. A page is copied when it is requested. Blocks: not for tasks.
     pub(crate) fn offset_pages(&self) -> impl Iterator<Item = Vec<Committed>> {
+        self.committed_pages().chain(self.share_pages())
+    }
+
+    fn share_pages(&self) -> impl Iterator<Item = Vec<Committed>> + use<> {
+        let groups = self.inspect(|shards| {
+            let groups = shards
+                .machines()
+                .flat_map(|machine| machine.share_group_ids().map(|id| (id.clone(), machine.share_topics(id))));
+            groups.collect::<Vec<_>>()
+        });
+        let mut groups = groups.into_iter().flatten();
+        std::iter::from_fn(move || {
+            let mut page = Vec::new();
+            while page.len() < PAGE_OFFSETS
+                && let Some((group, topics)) = groups.next()
+            {
+                page.extend(Committed::of_share_group(&group, &topics.unwrap_or_default()));
+            }
+            (!page.is_empty()).then_some(page)
+        })
+    }
+
+    fn committed_pages(&self) -> impl Iterator<Item = Vec<Committed>> {
         let mut shards: Vec<i32> = self.led.lock().keys().copied().collect();
         // The last group that was copied of the last of these shards.
         let mut after: Option<Arc<str>> = None;
@@ -95,7 +147,7 @@ fn copy<'a>(
         }
         let topic = copied.last().and_then(|last| same(&last.topic, topic)).unwrap_or_else(|| topic.as_str().into());
         let group = same_group.unwrap_or_else(|| group.as_str().into());
-        copied.push(Committed { group, topic, topic_id, partition, offset });
+        copied.push(Committed { group, topic, topic_id, partition, offset, is_share: false });
     }
     copied
 }

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use stream_codec::Str;
+use stream_coordinator::share::ShareSettings;
 use stream_coordinator::{Assignor, ClusterMetadata, ConsumerSettings};
-use stream_metadata::config_def::{StaticConfig, effective_consumer_group_config};
+use stream_metadata::config_def::{StaticConfig, effective_consumer_group_config, effective_membership_config};
 use stream_metadata::{ConfigResourceType, MetadataImage, TopicChanges, TopicImage, features};
 use stream_types::Uuid;
 
@@ -30,6 +31,8 @@ struct Snapshot {
 
 #[derive(Debug)]
 struct AllSettings {
+    share_default: ShareSettings,
+    share_by_group: HashMap<String, ShareSettings>,
     default: Arc<ConsumerSettings>,
     /// Of the groups that have a configuration of their own.
     by_group: HashMap<String, Arc<ConsumerSettings>>,
@@ -97,6 +100,12 @@ impl ClusterMetadata for GroupMetadata {
         Some((topic.id, i32::try_from(topic.partition_count()).unwrap_or(i32::MAX)))
     }
 
+    fn share_settings(&self, group_id: &str) -> Option<ShareSettings> {
+        let snapshot = self.snapshot.load();
+        let settings = snapshot.settings.share_by_group.get(group_id).unwrap_or(&snapshot.settings.share_default);
+        features::are_share_groups_enabled(&snapshot.image).then_some(*settings)
+    }
+
     fn topic_name(&self, topic_id: Uuid) -> Option<Str> {
         self.snapshot.load().image.topics().by_id(topic_id).map(|topic| Str::from(&*topic.name))
     }
@@ -109,10 +118,14 @@ impl ClusterMetadata for GroupMetadata {
 
 impl AllSettings {
     fn new(image: &MetadataImage, config: &StaticConfig) -> AllSettings {
-        let groups = image.configs().iter().filter(|(resource, _)| resource.kind == ConfigResourceType::Group);
+        let groups = || image.configs().iter().filter(|(resource, _)| resource.kind == ConfigResourceType::Group);
         AllSettings {
+            share_default: share_settings(image, config, &BTreeMap::new()),
+            share_by_group: groups()
+                .map(|(resource, own)| (resource.name.clone(), share_settings(image, config, own)))
+                .collect(),
             default: settings(image, config, &BTreeMap::new()),
-            by_group: groups.map(|(resource, own)| (resource.name.clone(), settings(image, config, own))).collect(),
+            by_group: groups().map(|(resource, own)| (resource.name.clone(), settings(image, config, own))).collect(),
         }
     }
 }
@@ -145,6 +158,20 @@ fn settings(image: &MetadataImage, config: &StaticConfig, own: &BTreeMap<String,
         allows_downgrade: allows("downgrade"),
         regex_refresh_interval: millis(number("group.consumer.regex.refresh.interval.ms")),
     })
+}
+
+fn share_settings(image: &MetadataImage, config: &StaticConfig, own: &BTreeMap<String, String>) -> ShareSettings {
+    let group = effective_membership_config(image, config, own, "share");
+    let [session_timeout, interval, assignment_interval] =
+        [group.session_timeout_ms, group.heartbeat_interval_ms, group.assignment_interval_ms]
+            .map(|value| Duration::from_millis(value.unsigned_abs()));
+    let size_max = config.effective_number(image, "group.share.max.size").and_then(|size| usize::try_from(size).ok());
+    ShareSettings {
+        session_timeout,
+        heartbeat_interval: if interval < session_timeout { interval } else { session_timeout / 3 },
+        assignment_interval,
+        size_max: size_max.unwrap_or(usize::MAX),
+    }
 }
 
 fn assignor_names(image: &MetadataImage, config: &StaticConfig) -> Vec<String> {

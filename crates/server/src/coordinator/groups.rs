@@ -1,6 +1,5 @@
 //! The group coordinator.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use stream_codec::Str;
@@ -24,7 +23,7 @@ impl Kind for GroupKind {
     type Machine = Groups<ReplyTo<GroupReply>>;
     type Command = GroupCommand;
     type Reply = GroupReply;
-    type Request = Infallible;
+    type Request = stream_coordinator::share::StateJob;
 
     const TOPIC: &str = OFFSETS_TOPIC;
     const NAME: &str = "group";

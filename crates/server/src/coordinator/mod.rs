@@ -1,5 +1,5 @@
-//! The threads and timers of the group coordinator and the transaction coordinator: what lends `stream_coordinator::Shards` the
-//! partitions of `__consumer_offsets` and `__transaction_state` that this broker leads.
+//! The threads and timers of the group, transaction and share coordinators: what lends `stream_coordinator::Shards` the
+//! partitions of their topics that this broker leads.
 //!
 //! A shard, the machine of one partition, belongs to one of a few tasks, as a partition's log belongs to one of a few threads:
 //! shard number modulo owners. An owner's bounded mailbox takes a closed set of events (`owner::Event`); it takes all that
@@ -13,6 +13,7 @@ mod group_metadata;
 mod groups;
 mod mailbox;
 mod owner;
+mod share;
 #[cfg(test)]
 mod tests;
 mod transactions;
@@ -39,12 +40,15 @@ pub(crate) use committed::{Committed, PAGE_OFFSETS};
 pub(crate) use group_metadata::GroupMetadata;
 pub(crate) use groups::GroupCoordinator;
 pub(crate) use owner::Outgoing;
+pub(crate) use share::ShareCoordinator;
 pub(crate) use transactions::{TransactionCoordinator, TransactionKind};
 
 /// The topic whose partitions hold the groups.
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The topic whose partitions hold the transactional ids.
 pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+/// The topic whose partitions hold the state of share partitions.
+pub(crate) const SHARE_STATE_TOPIC: &str = "__share_group_state";
 
 const OWNERS_MAX: usize = 4;
 

@@ -3,17 +3,19 @@
 //! - The first request for a group creates `__consumer_offsets`, the first for a transactional id `__transaction_state`. The answer
 //!   leaves when its partitions are open, and is COORDINATOR_NOT_AVAILABLE, which clients retry, while that takes too long.
 //! - Needs Describe on each group or transactional id.
-//! - v1: key types; 0 is a group, 1 a transactional id. Coordinators of share groups (2, v6) do not exist: refused with a code
-//!   that clients do not retry, as are transactional ids until the cluster has transactions enabled.
+//! - v1: key types; 0 is a group, 1 a transactional id. Until the cluster has transactions enabled, those are refused with a code
+//!   that clients do not retry.
 //! - v4: several keys at once (KIP-699).
+//! - v6: key type 2, a share partition as `group:topicId:partition` (KIP-932). It needs ClusterAction.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::Str;
-use stream_coordinator::partition_for_group;
+use stream_coordinator::{partition_for_group, share};
+use stream_metadata::features::are_share_groups_enabled;
 use stream_security::acl::{Operation, ResourceType};
-use stream_types::{ErrorCode, PartitionIndex};
+use stream_types::{ErrorCode, PartitionIndex, Uuid};
 use stream_wire::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
 
 use super::list_answer::ListAnswer;
@@ -25,6 +27,7 @@ use crate::net::{Answer, Pending, Session};
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
+const SHARE: i8 = 2;
 /// Clients ask again after their own backoff.
 const CREATION_MAX: Duration = Duration::from_secs(5);
 
@@ -38,11 +41,14 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         Err(pending) => return pending,
     };
     let keys = if request.version() < 4 { vec![body.key] } else { body.coordinator_keys };
-    let is_transaction = body.key_type == TRANSACTION;
-    let internal = if is_transaction { InternalTopic::Transactions } else { InternalTopic::Offsets };
+    let internal = match body.key_type {
+        TRANSACTION => InternalTopic::Transactions,
+        SHARE => InternalTopic::ShareState,
+        _ => InternalTopic::Offsets,
+    };
     let topic = internal.name();
     let with_refusal = |key: Str| {
-        let refusal = refusal(broker, &request.session, body.key_type, &key);
+        let refusal = refusal(broker, request, body.key_type, &key);
         (key, refusal)
     };
     let keys: Vec<Key> = keys.into_iter().map(with_refusal).collect();
@@ -58,7 +64,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     })
 }
 
-fn refusal(broker: &Broker, session: &Session, key_type: i8, key: &str) -> Option<(ErrorCode, &'static str)> {
+fn refusal(broker: &Broker, request: &Request, key_type: i8, key: &str) -> Option<(ErrorCode, &'static str)> {
+    let session = &request.session;
     match key_type {
         GROUP if broker.may(session, Operation::Describe, ResourceType::Group, key) => None,
         GROUP => Some((ErrorCode::GroupAuthorizationFailed, "Group authorization failed.")),
@@ -67,8 +74,23 @@ fn refusal(broker: &Broker, session: &Session, key_type: i8, key: &str) -> Optio
             let may = broker.would_let(session, Operation::Describe, ResourceType::TransactionalId, key);
             Some((error, if may { transactional::DISABLED } else { "Transactional Id authorization failed." }))
         }
-        _ => Some((ErrorCode::InvalidRequest, "This broker coordinates consumer groups and transactions only.")),
+        SHARE if request.version() < 6 => Some((ErrorCode::InvalidRequest, "Share partitions need version 6.")),
+        SHARE if !broker.may_on_cluster(session, Operation::ClusterAction) => {
+            Some((ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed."))
+        }
+        SHARE if !is_share_key(key) => Some((ErrorCode::InvalidRequest, "The key is not group:topicId:partition.")),
+        SHARE if are_share_groups_enabled(&broker.image()) => None,
+        SHARE => Some((ErrorCode::UnsupportedVersion, share::DISABLED)),
+        _ => Some((ErrorCode::InvalidRequest, "The key type is unknown.")),
     }
+}
+
+/// A group id may contain colons (KAFKA-20183).
+fn is_share_key(key: &str) -> bool {
+    let mut parts = key.rsplitn(3, ':');
+    parts.next().is_some_and(|partition| partition.parse::<i32>().is_ok())
+        && parts.next().is_some_and(|topic_id| topic_id.parse::<Uuid>().is_ok())
+        && parts.next().is_some_and(|group_id| !group_id.is_empty())
 }
 
 fn find(broker: &Broker, session: &Session, topic: &str, (key, refusal): &Key) -> Coordinator {

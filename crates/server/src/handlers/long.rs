@@ -55,6 +55,7 @@ pub(super) fn is_long(broker: &Broker, request: &Request) -> bool {
         | ApiKey::OffsetCommit
         | ApiKey::OffsetFetch
         | ApiKey::OffsetForLeaderEpoch
+        | ApiKey::ShareGroupHeartbeat
         | ApiKey::SyncGroup
         | ApiKey::TxnOffsetCommit => frame_bytes > limits::QUICK_REQUEST_BYTES_MAX,
         _ => true,
@@ -84,6 +85,9 @@ fn answers_much(api: ApiKey) -> bool {
             | ApiKey::ConsumerGroupDescribe
             | ApiKey::DescribeLogDirs
             | ApiKey::DescribeProducers
+            | ApiKey::DescribeShareGroupOffsets
+            | ApiKey::ShareGroupDescribe
+            | ApiKey::ReadShareGroupState
             | ApiKey::DescribeTopicPartitions
             | ApiKey::DescribeTransactions
             | ApiKey::ListGroups

@@ -28,7 +28,7 @@ use stream_wire::metadata::{
 use super::request::Request;
 use crate::broker::Broker;
 use crate::controller::LEADERLESS_MAX;
-use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::coordinator::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::internal_topics::InternalTopic;
 use crate::net::{Pending, Session};
 
@@ -54,6 +54,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         let count = match &**name {
             OFFSETS_TOPIC => broker.config.offsets.num_partitions,
             TRANSACTIONS_TOPIC => broker.config.transactions.num_partitions,
+            SHARE_STATE_TOPIC => broker.config.share_state.num_partitions,
             _ => broker.config.topics.num_partitions,
         };
         count.unsigned_abs()
@@ -131,6 +132,7 @@ async fn create(broker: &Broker, names: Vec<Str>) {
     let topic = |name: &Str| match &**name {
         OFFSETS_TOPIC => InternalTopic::Offsets.settings(broker),
         TRANSACTIONS_TOPIC => InternalTopic::Transactions.settings(broker),
+        SHARE_STATE_TOPIC => InternalTopic::ShareState.settings(broker),
         name => broker.default_topic(name),
     };
     let topics = names.iter().map(topic).collect();

@@ -10,6 +10,7 @@ mod leaders;
 mod list_answer;
 mod long;
 mod request;
+mod share_groups;
 mod transactional;
 mod txn_offset_commit;
 
@@ -20,6 +21,7 @@ mod alter_client_quotas;
 mod alter_configs;
 mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
+mod alter_share_group_offsets;
 mod alter_user_scram_credentials;
 mod api_versions;
 mod consumer_group_describe;
@@ -31,6 +33,8 @@ mod create_topics;
 mod delete_acls;
 mod delete_groups;
 mod delete_records;
+mod delete_share_group_offsets;
+mod delete_share_group_state;
 mod delete_topics;
 mod describe_acls;
 mod describe_client_quotas;
@@ -41,6 +45,7 @@ mod describe_groups;
 mod describe_log_dirs;
 mod describe_producers;
 mod describe_quorum;
+mod describe_share_group_offsets;
 mod describe_topic_partitions;
 mod describe_transactions;
 mod describe_user_scram_credentials;
@@ -52,6 +57,7 @@ mod find_coordinator;
 mod heartbeat;
 mod incremental_alter_configs;
 mod init_producer_id;
+mod initialize_share_group_state;
 mod join_group;
 mod leave_group;
 mod list_config_resources;
@@ -67,15 +73,20 @@ mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
 mod quota_exemption;
+mod read_share_group_state;
+mod read_share_group_state_summary;
 mod remove_raft_voter;
 mod renew_delegation_token;
 mod sasl_authenticate;
 mod sasl_handshake;
+mod share_group_describe;
+mod share_group_heartbeat;
 mod sync_group;
 mod topic_problems;
 mod unregister_broker;
 mod unregister_controller;
 mod update_features;
+mod write_share_group_state;
 mod write_txn_markers;
 
 use std::net::{IpAddr, SocketAddr};
@@ -270,6 +281,16 @@ fn answer(broker: &Arc<Broker>, request: &Request) -> Pending {
         ApiKey::ListGroups => list_groups::handle(broker, request),
         ApiKey::DeleteGroups => delete_groups::handle(broker, request),
         ApiKey::OffsetDelete => offset_delete::handle(broker, request),
+        ApiKey::ShareGroupHeartbeat => share_group_heartbeat::handle(broker, request),
+        ApiKey::ShareGroupDescribe => share_group_describe::handle(broker, request),
+        ApiKey::DescribeShareGroupOffsets => describe_share_group_offsets::handle(broker, request),
+        ApiKey::AlterShareGroupOffsets => alter_share_group_offsets::handle(broker, request),
+        ApiKey::DeleteShareGroupOffsets => delete_share_group_offsets::handle(broker, request),
+        ApiKey::InitializeShareGroupState => initialize_share_group_state::handle(broker, request),
+        ApiKey::ReadShareGroupState => read_share_group_state::handle(broker, request),
+        ApiKey::WriteShareGroupState => write_share_group_state::handle(broker, request),
+        ApiKey::DeleteShareGroupState => delete_share_group_state::handle(broker, request),
+        ApiKey::ReadShareGroupStateSummary => read_share_group_state_summary::handle(broker, request),
         ApiKey::AlterClientQuotas => alter_client_quotas::handle(broker, request),
         ApiKey::AlterConfigs => alter_configs::handle(broker, request),
         ApiKey::CreateAcls => create_acls::handle(broker, request),

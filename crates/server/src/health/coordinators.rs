@@ -1,4 +1,4 @@
-//! Partitions of `__consumer_offsets` and `__transaction_state` that this broker leads but does not serve.
+//! Partitions of the coordinators' topics that this broker leads but does not serve.
 
 use std::time::Duration;
 
@@ -12,14 +12,20 @@ use crate::coordinator::{Coordinator, Kind};
 const STUCK_AFTER: Duration = Duration::from_secs(10);
 
 pub(crate) fn stuck(broker: &Broker) -> Vec<String> {
-    [stuck_in(broker, &broker.groups), stuck_in(broker, &broker.transactions.coordinator)].concat()
+    [
+        stuck_in(broker, &broker.groups),
+        stuck_in(broker, &broker.transactions.coordinator),
+        stuck_in(broker, &broker.share_state.coordinator),
+    ]
+    .concat()
 }
 
 pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     let groups = finding(broker, &broker.groups, "these groups can neither join nor commit");
     let transactions =
         finding(broker, &broker.transactions.coordinator, "these transactions can neither begin nor end");
-    groups.into_iter().chain(transactions).collect()
+    let share = finding(broker, &broker.share_state.coordinator, "these share groups can acknowledge nothing");
+    groups.into_iter().chain(transactions).chain(share).collect()
 }
 
 fn stuck_in<K: Kind>(broker: &Broker, coordinator: &Coordinator<K>) -> Vec<String> {

@@ -2,7 +2,9 @@
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
-use stream_metadata::features::{self, GROUP_VERSION, HANZO_VERSION, TRANSACTION_VERSION};
+use stream_metadata::features::{
+    self, GROUP_VERSION, HANZO_VERSION, SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION,
+};
 
 use crate::broker::Broker;
 
@@ -24,6 +26,8 @@ fn title<'a>(image: &MetadataImage, feature: &'a str) -> &'a str {
         HANZO_VERSION => "safe recovery",
         TRANSACTION_VERSION => "transactions",
         GROUP_VERSION => "group.protocol=consumer",
+        SHARE_VERSION => "share groups",
+        STREAMS_VERSION => "group.protocol=streams",
         other => other,
     }
 }

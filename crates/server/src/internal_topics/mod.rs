@@ -11,7 +11,7 @@ use stream_types::ErrorCode;
 
 use crate::context::Context;
 use crate::controller::LEADERLESS_MAX;
-use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::coordinator::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 
 pub(crate) use append::{append, submit};
 pub(crate) use append_on_leader::{AppendRequest, append_on_leader, serve_append};
@@ -21,6 +21,7 @@ pub(crate) use append_on_leader::{AppendRequest, append_on_leader, serve_append}
 pub(crate) enum InternalTopic<'a> {
     Offsets,
     Transactions,
+    ShareState,
     Schemas,
     /// `hanzo.audit.topic`
     Audit(&'a str),
@@ -48,6 +49,7 @@ impl<'a> InternalTopic<'a> {
         match name {
             OFFSETS_TOPIC => Some(InternalTopic::Offsets),
             TRANSACTIONS_TOPIC => Some(InternalTopic::Transactions),
+            SHARE_STATE_TOPIC => Some(InternalTopic::ShareState),
             _ if context.config.audit_topic.as_deref() == Some(name) => Some(InternalTopic::Audit(name)),
             SCHEMAS_TOPIC => Some(InternalTopic::Schemas),
             _ => None,
@@ -58,6 +60,7 @@ impl<'a> InternalTopic<'a> {
         match self {
             InternalTopic::Offsets => OFFSETS_TOPIC,
             InternalTopic::Transactions => TRANSACTIONS_TOPIC,
+            InternalTopic::ShareState => SHARE_STATE_TOPIC,
             InternalTopic::Schemas => SCHEMAS_TOPIC,
             InternalTopic::Audit(name) | InternalTopic::DeadLetters { name, .. } => name,
         }
@@ -65,7 +68,7 @@ impl<'a> InternalTopic<'a> {
 
     pub(crate) fn writers(self) -> Writers {
         match self {
-            InternalTopic::Offsets | InternalTopic::Transactions => Writers::Coordinator,
+            InternalTopic::Offsets | InternalTopic::Transactions | InternalTopic::ShareState => Writers::Coordinator,
             InternalTopic::Audit(_) => Writers::Brokers,
             // Another registry's topic can be copied into `_schemas`.
             InternalTopic::Schemas | InternalTopic::DeadLetters { .. } => Writers::BrokersAndClients,
@@ -76,6 +79,7 @@ impl<'a> InternalTopic<'a> {
         match self {
             InternalTopic::Offsets => settings::offsets(context),
             InternalTopic::Transactions => settings::transactions(context),
+            InternalTopic::ShareState => settings::share_state(context),
             InternalTopic::Schemas => settings::schemas(context),
             InternalTopic::Audit(name) => settings::audit(context, name),
             InternalTopic::DeadLetters { name, source } => settings::dead_letters(context, name, source),

@@ -7,7 +7,7 @@ use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_types::PartitionIndex;
 
 use crate::context::Context;
-use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::coordinator::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 
 /// Room for the headers that a dead letter has in addition to its record (bytes).
 const DEAD_LETTER_HEADERS_BYTES: i32 = 64 * 1024;
@@ -30,6 +30,20 @@ pub(super) fn transactions(context: &Context) -> NewTopic {
     ];
     let topic = NewTopic::new(TRANSACTIONS_TOPIC, transactions.num_partitions, transactions.replication_factor);
     compacted(context, topic, configs)
+}
+
+/// As Kafka creates it. Only its coordinator deletes records, whatever the broker's defaults.
+pub(super) fn share_state(context: &Context) -> NewTopic {
+    let share = &context.config.share_state;
+    let configs = [
+        ("cleanup.policy", "delete".to_owned()),
+        ("retention.ms", "-1".to_owned()),
+        ("retention.bytes", "-1".to_owned()),
+        ("segment.bytes", share.segment_bytes.to_string()),
+        ("compression.type", "producer".to_owned()),
+        ("min.insync.replicas", share.min_isr.to_string()),
+    ];
+    growing(context, NewTopic::new(SHARE_STATE_TOPIC, share.num_partitions, share.replication_factor), configs)
 }
 
 pub(super) fn schemas(context: &Context) -> NewTopic {
@@ -63,16 +77,19 @@ pub(super) fn dead_letters(context: &Context, name: &str, source: &str) -> NewTo
     new
 }
 
-/// The topic has no more replicas than there are registered brokers. It grows when more of them join.
 fn compacted(
     context: &Context,
     topic: NewTopic,
     configs: impl IntoIterator<Item = (&'static str, String)>,
 ) -> NewTopic {
+    growing(context, topic, [("cleanup.policy", "compact".to_owned())].into_iter().chain(configs))
+}
+
+/// The topic has no more replicas than there are registered brokers. It grows when more of them join.
+fn growing(context: &Context, topic: NewTopic, configs: impl IntoIterator<Item = (&'static str, String)>) -> NewTopic {
     let brokers = i16::try_from(undrained_brokers(&context.image()).count()).unwrap_or(i16::MAX).max(1);
-    let configs = [("cleanup.policy", "compact".to_owned())].into_iter().chain(configs);
     NewTopic {
-        configs: configs.map(|(key, value)| (key.to_owned(), Some(value))).collect(),
+        configs: configs.into_iter().map(|(key, value)| (key.to_owned(), Some(value))).collect(),
         replication_factor: topic.replication_factor.min(brokers),
         ..topic
     }

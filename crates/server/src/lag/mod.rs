@@ -7,6 +7,7 @@
 
 mod backlog;
 mod remote;
+mod share;
 mod tiered;
 mod unread;
 
@@ -15,10 +16,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_metadata::MetadataImage;
+use stream_types::share::StoredState;
 use stream_types::{Monotonic, NodeId};
 
 use crate::context::Context;
 use crate::coordinator::Committed;
+use crate::share_state::ShareState;
 use crate::store::StoreState;
 use remote::Requests;
 use unread::UnreadRecords;
@@ -37,6 +40,7 @@ const WAITED_MAX: Duration = Duration::from_secs(5);
 pub(crate) struct Lag {
     context: Arc<Context>,
     store: Arc<StoreState>,
+    share_state: Arc<ShareState>,
     unread: Arc<UnreadRecords>,
 }
 
@@ -64,8 +68,8 @@ pub(crate) struct Measurement<'a> {
 }
 
 impl Lag {
-    pub(crate) fn new(context: Arc<Context>, store: Arc<StoreState>) -> Lag {
-        Lag { context, store, unread: Arc::default() }
+    pub(crate) fn new(context: Arc<Context>, store: Arc<StoreState>, share_state: Arc<ShareState>) -> Lag {
+        Lag { context, store, share_state, unread: Arc::default() }
     }
 
     /// Begins a measurement that does not wait for the `unreachable` brokers.
@@ -77,9 +81,18 @@ impl Lag {
 impl Measurement<'_> {
     /// The lag at each committed offset, in their order. Waits for other brokers and for no disk. Blocks: not for tasks.
     pub(crate) fn measure(&mut self, committed: Vec<Committed>) -> Vec<GroupLag> {
+        let states = self.share_states(&committed);
+        self.measure_with(committed, &states)
+    }
+
+    /// The lag of a share partition that comes without its state is unknown.
+    fn measure_positions<'s>(
+        &mut self,
+        committed: impl Iterator<Item = (Committed, Option<&'s StoredState>)>,
+    ) -> Vec<GroupLag> {
         let image = self.lag.context.image();
         let (mut requests, mut rows) = (Requests::new(), Vec::new());
-        for Committed { group, topic, topic_id, partition, offset } in committed {
+        for (Committed { group, topic, topic_id, partition, offset, is_share }, state) in committed {
             // The offset may belong to a deleted topic of the same name.
             let Some(known) = image.topic(&topic).filter(|known| topic_id.is_zero() || known.id == topic_id) else {
                 continue;
@@ -89,18 +102,21 @@ impl Measurement<'_> {
             if let Some(leader) = assigned.leader {
                 requests.entry(leader).or_default().insert(position);
             }
-            rows.push((group, topic, position));
+            rows.push((group, topic, position, is_share, state));
         }
         let found = self.collect(requests, LEADER_WAIT_MAX);
         let mut backlogs: HashMap<Position, Backlog> =
             found.into_iter().filter(|(_, backlog)| backlog.is_leader).collect();
         self.confirm_losses(&image, &mut backlogs);
-        let lags = rows.into_iter().map(|(group, topic, position)| GroupLag {
+        let lags = rows.into_iter().map(|(group, topic, position, is_share, state)| GroupLag {
             group,
             topic,
             partition: Some(position.partition.get()),
             committed: position.offset.get(),
-            backlog: backlogs.get(&position).copied(),
+            backlog: backlogs.get(&position).and_then(|backlog| match is_share {
+                true => Some(backlog.without_finished(state?)),
+                false => Some(*backlog),
+            }),
         });
         lags.collect()
     }

@@ -67,6 +67,7 @@ fn give_up(broker: &Broker) {
     }
     broker.groups.lose(&partitions);
     broker.transactions.coordinator.lose(&partitions);
+    broker.share_state.coordinator.lose(&partitions);
 }
 
 /// Tells the controller until it has taken it: while the broker is not registered yet, or there is no controller, it does not.

@@ -14,6 +14,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(super) async fn grow(broker: Arc<Broker>, is_new: bool) {
     let replication_factor = usize::try_from(broker.config.offsets.replication_factor).unwrap_or(1);
     let mut growth = InternalTopicGrowth::new(replication_factor, &broker.image(), is_new.then(|| broker.node_id()))
+        .with_share_state(usize::try_from(broker.config.share_state.replication_factor).unwrap_or(1))
         .with_transactions(usize::try_from(broker.config.transactions.replication_factor).unwrap_or(1));
     while broker.stopping.sleep(INTERVAL).await {
         let image = broker.image();

@@ -110,6 +110,12 @@ impl Publisher {
             self.broker.replication.has_joined.notify_one();
         }
         self.broker.group_metadata.follow(&self.broker.static_config, image, &changes);
+        self.broker.share_state.coordinator.follow_leadership(
+            self.broker.node_id(),
+            &self.broker.partitions,
+            image,
+            &changes,
+        );
         self.broker.groups.follow(self.broker.node_id(), &self.broker.partitions, image, &changes);
         self.broker.transactions.coordinator.follow_leadership(
             self.broker.node_id(),

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use super::refill::Refills;
 use crate::broker::Broker;
-use crate::coordinator::OFFSETS_TOPIC;
+use crate::coordinator::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const COORDINATOR_BACKOFF: Duration = Duration::from_millis(100);
@@ -28,7 +28,7 @@ pub(super) async fn run(broker: Arc<Broker>) {
     broker.spawn("log report sender", send_reports(Arc::clone(&broker), reports.subscribe()));
     broker.spawn("election checkpoints", write_checkpoints(Arc::clone(&broker), checkpoints.subscribe()));
     broker.spawn("offset rewind", rewind_offsets(Arc::clone(&broker), losses.subscribe()));
-    let mut offsets_topic = None;
+    let (mut offsets_topic, mut share_topic) = (None, None);
     let refills = Mutex::new(Refills::default());
     loop {
         let image = broker.image();
@@ -54,6 +54,10 @@ pub(super) async fn run(broker: Arc<Broker>) {
         let previous = std::mem::replace(&mut offsets_topic, image.topic(OFFSETS_TOPIC).cloned());
         if polled.has_new_losses || previous != offsets_topic {
             losses.send_replace(truncated_logs(&reporter));
+        }
+        let previous = std::mem::replace(&mut share_topic, image.topic(SHARE_STATE_TOPIC).cloned());
+        if polled.has_new_losses || previous != share_topic {
+            broker.share_state.logs_truncated(&truncated_logs(&reporter));
         }
         tokio::select! {
             Ok(()) = applied.changed() => {}

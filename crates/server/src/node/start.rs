@@ -53,6 +53,7 @@ use crate::net::{self, Admission, BoundListener, ListenerInfo, ListenerTls, Memo
 use crate::partitions::{DiskSpace, Flusher, LogDirs, Partition, PartitionTable, WorkerContext, Workers};
 use crate::quotas::ClientQuotas;
 use crate::registry::Schemas;
+use crate::share_state::ShareState;
 use crate::stopping::Stopping;
 use crate::store::StoreState;
 use crate::tasks;
@@ -178,6 +179,7 @@ fn assemble(
     let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
     let group_metadata = Arc::new(GroupMetadata::new(&context.static_config));
     let groups = Arc::new(GroupCoordinator::start(clock, config, &group_metadata, cores));
+    let share_state = ShareState::start(shared(), Arc::clone(&groups));
     let store = Arc::new(StoreState::new(shared(), Arc::clone(&groups), &memory));
     let schemas = Arc::new(Schemas::new(shared()));
     let audit = Arc::new(AuditTrail::new(clock, config.audit_topic.clone()));
@@ -194,7 +196,8 @@ fn assemble(
         transactions: Transactions::start(shared(), Arc::clone(&groups), cores),
         groups,
         group_metadata,
-        lag: Lag::new(shared(), Arc::clone(&store)),
+        lag: Lag::new(shared(), Arc::clone(&store), Arc::clone(&share_state)),
+        share_state,
         validation: Validation::new(shared(), Arc::clone(&schemas)),
         schemas,
         store,

@@ -120,6 +120,7 @@ pub(super) async fn stop(
     broker.replication.stop();
     broker.groups.stop();
     broker.transactions.coordinator.stop();
+    broker.share_state.coordinator.stop();
     let deadline = broker.clock.deadline(DRAIN_MAX);
     while broker.metrics.connections.load(Ordering::Relaxed) > 0 && !broker.clock.has_passed(deadline) {
         tokio::time::sleep(Duration::from_millis(5)).await;

@@ -11,6 +11,7 @@ mod recover_quorum;
 mod repair_log;
 mod replay_journal;
 mod restore;
+mod share_state;
 mod stopped_node;
 
 pub use error::OfflineError;

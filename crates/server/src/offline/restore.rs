@@ -7,12 +7,12 @@ use stream_metadata::restore::{SKIPPED_EPOCHS, skip_ahead};
 use stream_partition::dirs::recover_with;
 use stream_types::{NodeId, TopicPartition, WallMillis};
 
-use super::committed_offsets;
 use super::error::OfflineError;
 use super::fence_producers::Fenced;
 use super::stopped_node::{StoppedNode, list, print_line, short_list};
+use super::{committed_offsets, share_state};
 use crate::config::ServerConfig;
-use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::coordinator::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::{clock, data_dir};
 
 /// Raises the next producer id and the leader epochs, forgets producer sequences, fences transactional producers, and lowers
@@ -94,6 +94,10 @@ pub(super) fn restore_logs(node: &StoppedNode, now: WallMillis) -> Result<(usize
     let mut lowered = 0;
     visit_logs(node, Some(OFFSETS_TOPIC), now, |_, log| {
         lowered += committed_offsets::lower(&*node.disk, log, &log_ends, now)?;
+        Ok(())
+    })?;
+    visit_logs(node, Some(SHARE_STATE_TOPIC), now, |_, log| {
+        lowered += share_state::truncate(node, log, &log_ends, now)?;
         Ok(())
     })?;
     let mut fenced = Fenced::default();

@@ -110,9 +110,9 @@ impl TopicSettings {
         let resource = ConfigResource { kind: ConfigResourceType::Topic, name: topic.to_owned() };
         let slow = |key| SlowReplicas::read(image.configs().value(&resource, key), config.node_id);
         let validation = TopicValidation::read(topic, |key| image.configs().value(&resource, key).map(str::to_owned));
-        // Only followers read the transaction state, whose many small batches would outweigh the state itself.
+        // Only followers read the transaction and share state, whose many small batches would outweigh the state itself.
         let tail_cache_bytes_max = match topic {
-            "__transaction_state" => TRANSACTION_STATE_TAIL_CACHE_BYTES_MAX,
+            "__transaction_state" | "__share_group_state" => TRANSACTION_STATE_TAIL_CACHE_BYTES_MAX,
             _ => limits::TAIL_CACHE_BYTES_PER_PARTITION_MAX,
         };
         let topic = config_def::effective_topic_config(image, static_config, topic);

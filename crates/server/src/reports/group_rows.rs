@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use stream_coordinator::GroupType;
 use stream_http::console::{GroupRow, Missing, OpenTransaction, Partial, Position};
 
 use super::gather::{Gaps, Reports};
@@ -46,6 +47,7 @@ pub(crate) fn lags(viewer: &Viewer, reports: &Reports) -> impl Iterator<Item = V
                     topic_id,
                     partition,
                     offset,
+                    is_share: report.group_type == GroupType::Share.name(),
                 }));
             }
         }

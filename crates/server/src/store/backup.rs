@@ -13,7 +13,7 @@ use stream_store::{Store, StoreError};
 use stream_types::{Offset, TopicPartition, WallMillis};
 
 use super::StoreState;
-use crate::coordinator::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::coordinator::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::{clock, tasks};
 
 struct BrokerHost(Arc<StoreState>);
@@ -45,7 +45,7 @@ fn decode_image(cluster_id: &str, blob: &[u8]) -> Result<MetadataImage, String> 
 pub(crate) fn contents(image: &MetadataImage, config: &StaticConfig, topic: &str) -> Contents {
     match topic {
         TRANSACTIONS_TOPIC => Contents::Transactions,
-        OFFSETS_TOPIC => Contents::Offsets,
+        OFFSETS_TOPIC | SHARE_STATE_TOPIC => Contents::Offsets,
         SCHEMAS_TOPIC => Contents::Schemas,
         _ if image.is_tiered(topic) || effective_topic_config(image, config, topic).cleanup_policy.compact => {
             Contents::Records(Offset::ZERO)

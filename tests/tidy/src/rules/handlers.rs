@@ -18,6 +18,7 @@ const SHARED: &[&str] = &[
     "long",
     "quota_exemption",
     "request",
+    "share_groups",
     "transactional",
 ];
 

@@ -13,6 +13,9 @@ use crate::{AcceptedHeartbeat, AssignedTopic};
 /// Why a cluster that was upgraded from an older release rejects share groups.
 pub const DISABLED: &str = "Share groups are not enabled on this cluster. Run `hanzo-stream cluster upgrade`.";
 
+/// The name of the only assignor.
+pub const ASSIGNOR: &str = "simple";
+
 /// The broker's `group.share.*` settings, with a group's own `share.*` values in their place.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ShareSettings {

@@ -32,6 +32,7 @@ use crate::lag::BacklogsRequest;
 use crate::net::{Pending, Session};
 use crate::registry::{ForwardedRequest, ReadRequest};
 use crate::replication::leader_logs::{self, LeaderLogsRequest};
+use crate::share_state::{ResetNotice, StateRequest, SubscribeRequest};
 use crate::store::ArchiveGroupRequest;
 use crate::transactions::RejectedBatch;
 
@@ -92,6 +93,14 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         }),
         MessageKind::Voters => ready(controller::voters(&broker, &content)),
         MessageKind::Clock => ready(Ok(broker.clock.wall().0.to_be_bytes().to_vec().into())),
+        MessageKind::ShareState => serve(request, content, |state: StateRequest| broker.share_state.serve(state)),
+        MessageKind::ShareSubscribe => serve(request, content, |subscribe: SubscribeRequest| async move {
+            broker.share_state.serve_subscribe(&subscribe).await
+        }),
+        MessageKind::ShareStateReset => ready(decode(content).map(|notice: ResetNotice| {
+            broker.share_state.serve_reset(&notice);
+            Bytes::new()
+        })),
         MessageKind::Findings => command_line::findings(&broker, request, &content),
         MessageKind::Symptoms => command_line::symptoms(broker, request),
         MessageKind::KnownNode => ready(Ok(known_nodes::respond(&broker, sender).encode())),

@@ -1,0 +1,133 @@
+//! What the handlers of share groups and of their state have in common.
+
+use std::sync::Arc;
+
+use stream_codec::{Message, Str};
+use stream_coordinator::Rejection;
+use stream_coordinator::share::DISABLED;
+use stream_metadata::features;
+use stream_security::acl::{Operation, ResourceType};
+use stream_types::share::{ShareKey, StateOperation, StateResult, StoredState};
+use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid, limits};
+
+use super::request::Request;
+use crate::broker::Broker;
+use crate::net::{Answer, Pending, Session};
+
+/// Bounds what one request puts into a coordinator's mailbox.
+pub(super) const COMMANDS_AT_A_TIME: usize = 256;
+/// Bounds the memory of the states in one response.
+const RESPONSE_RANGES_MAX: usize = 500_000;
+
+/// Something for each partition of each topic, in the order of a request.
+pub(super) type ByPartition<T> = Vec<(Uuid, Vec<(i32, T)>)>;
+
+/// Checks the permission on the group, and that share groups are enabled.
+pub(super) fn admit(broker: &Broker, session: &Session, operation: Operation, group_id: &str) -> Result<(), Rejection> {
+    if !broker.may(session, operation, ResourceType::Group, group_id) {
+        return Err(Rejection::new(ErrorCode::GroupAuthorizationFailed, ""));
+    }
+    if !features::are_share_groups_enabled(&broker.image()) {
+        return Err(Rejection::new(ErrorCode::UnsupportedVersion, DISABLED));
+    }
+    Ok(())
+}
+
+/// For requests that name a group without joining it.
+pub(super) fn check_id(group_id: &str) -> Result<(), Rejection> {
+    if group_id.is_empty() { Err(Rejection::new(ErrorCode::InvalidGroupId, "The group id is empty.")) } else { Ok(()) }
+}
+
+/// For requests that create a missing group.
+pub(super) async fn check_naming_rules(broker: &Broker, group_id: &str) -> Result<(), Rejection> {
+    if broker.doubts_group(group_id) && !broker.admits_group(group_id).await {
+        let message = "The group id breaks the naming rules of this cluster (hanzo.catalog.enforce).";
+        return Err(Rejection::new(ErrorCode::InvalidGroupId, message));
+    }
+    Ok(())
+}
+
+/// The error code and message of a response.
+pub(super) fn error_fields(Rejection { error, message }: Rejection) -> (i16, Option<Str>) {
+    (error.code(), (!message.is_empty()).then(|| message.into()))
+}
+
+/// The error code of a partition, and its state or what Kafka reports without one.
+pub(super) fn state_fields(result: StateResult) -> (i16, StoredState) {
+    let none =
+        StoredState { state_epoch: 0, leader_epoch: LeaderEpoch(0), start_offset: Offset::NONE, ranges: Vec::new() };
+    match result {
+        Ok(state) => (ErrorCode::None.code(), state.unwrap_or(none)),
+        Err(error) => (error.code(), none),
+    }
+}
+
+/// Ends the connection of a request that names too many partitions.
+pub(super) fn check_partition_count(request: &Request, count: usize) -> Result<(), Pending> {
+    let (api, limit) = (request.responder.api, limits::PARTITIONS_PER_REQUEST_MAX);
+    match count > limit {
+        true => {
+            Err(Pending::Ready(Answer::Close(format!("{api} request names {count} partitions, more than {limit}"))))
+        }
+        false => Ok(()),
+    }
+}
+
+/// Serves a request of APIs 83 to 87 on this broker's share coordinator. An operation is `None` if its partition's fields are invalid.
+pub(super) fn serve_state<M: Message>(
+    broker: &Arc<Broker>,
+    request: &Request,
+    group_id: Str,
+    topics: ByPartition<Option<StateOperation>>,
+    response: impl FnOnce(ByPartition<StateResult>) -> M + Send + 'static,
+) -> Pending {
+    let is_allowed = broker.may_on_cluster(&request.session, Operation::ClusterAction);
+    let (broker, image, responder) = (Arc::clone(broker), broker.image(), request.responder);
+    let check = move |topic_id, index: i32, operation: Option<StateOperation>| {
+        let partition = PartitionIndex(index);
+        let problems = [
+            (!is_allowed, ErrorCode::ClusterAuthorizationFailed),
+            (!features::are_share_groups_enabled(&image), ErrorCode::UnsupportedVersion),
+            (!(1..=limits::SHARE_GROUP_ID_BYTES_MAX).contains(&group_id.len()), ErrorCode::InvalidGroupId),
+            (index < 0, ErrorCode::InvalidRequest),
+            (
+                image.topics().by_id(topic_id).and_then(|it| it.partition(partition)).is_none(),
+                ErrorCode::UnknownTopicOrPartition,
+            ),
+        ];
+        problems.into_iter().try_for_each(|(applies, error)| if applies { Err(error) } else { Ok(()) })?;
+        Ok((
+            ShareKey { group_id: group_id.to_string(), topic_id, partition },
+            operation.ok_or(ErrorCode::InvalidRequest)?,
+        ))
+    };
+    Pending::later(async move {
+        let (mut results, mut checked) = (ByPartition::<StateResult>::new(), Vec::new());
+        for (topic_id, partitions) in topics {
+            let mut of_topic = Vec::with_capacity(partitions.len());
+            for (index, operation) in partitions {
+                let result = check(topic_id, index, operation).map(|operation| checked.push(operation));
+                of_topic.push((index, result.map(|()| None)));
+            }
+            results.push((topic_id, of_topic));
+        }
+        let outcomes = operate(&broker, &checked).await;
+        let slots = results.iter_mut().flat_map(|(_, partitions)| partitions).filter(|(_, result)| result.is_ok());
+        slots.zip(outcomes).for_each(|((_, result), outcome)| *result = outcome);
+        responder.respond(&response(results))
+    })
+}
+
+async fn operate(broker: &Broker, operations: &[(ShareKey, StateOperation)]) -> Vec<StateResult> {
+    let (mut results, mut ranges) = (Vec::with_capacity(operations.len()), 0);
+    for operations in operations.chunks(COMMANDS_AT_A_TIME) {
+        if ranges > RESPONSE_RANGES_MAX {
+            break;
+        }
+        let more = broker.share_state.coordinator.operate(operations.to_vec()).await;
+        ranges += more.iter().flatten().flatten().map(|state| state.ranges.len()).sum::<usize>();
+        results.extend(more);
+    }
+    results.resize(operations.len(), Err(ErrorCode::MessageTooLarge));
+    results
+}
