@@ -10,7 +10,7 @@ RUN target=$(rustc -vV | sed -n 's/^host: //p') \
  && RUSTFLAGS='-C target-feature=+crt-static' cargo build --profile dist --locked --package stream-server --target "$target" \
  && install -D "target/$target/dist/hanzo-stream" /image/usr/local/bin/hanzo-stream
 # Runbooks run these inside of the container, some of them by the paths of the images that this one replaces.
-RUN for tool in kafka-topics kafka-consumer-groups kafka-configs kafka-acls kafka-log-dirs kafka-get-offsets \
+RUN for tool in kafka-topics kafka-consumer-groups kafka-share-groups kafka-configs kafka-acls kafka-log-dirs kafka-get-offsets \
       kafka-reassign-partitions kafka-console-producer kafka-console-consumer kafka-delete-records kafka-leader-election \
       kafka-metadata-quorum kafka-features kafka-transactions kafka-cluster kafka-broker-api-versions kafka-run-class; do \
       ln -s hanzo-stream "/image/usr/local/bin/$tool" && ln -s hanzo-stream "/image/usr/local/bin/$tool.sh"; \

@@ -25,6 +25,8 @@ pub enum IfOffline {
 pub struct OffsetReset<'a> {
     /// The group's id.
     pub group: &'a str,
+    /// Whether they are the start offsets of a share group.
+    pub is_share: bool,
     /// Topics and partitions.
     pub partitions: BTreeSet<(String, i32)>,
     /// Where their offsets go.
@@ -49,7 +51,7 @@ pub struct ResetPlan {
 /// # Errors
 /// NON_EMPTY_GROUP if it has members: they would overwrite the new offsets.
 pub async fn check_inactive(client: &Client, group: &str) -> Result<bool, ClientError> {
-    let described = match client.describe_group(group).await {
+    let described = match client.describe_any_group(group).await {
         Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => return Ok(false),
         described => described?,
     };
@@ -116,7 +118,7 @@ impl OffsetReset<'_> {
     pub async fn commit(&self, client: &Client, plan: &ResetPlan) -> Result<(), ClientError> {
         assert!(plan.offline.is_empty(), "a partial plan is only shown");
         let offsets = plan.planned.iter().map(|planned| ((planned.topic.clone(), planned.partition), planned.offset));
-        client.set_committed_offsets(self.group, &offsets.collect()).await
+        client.set_group_positions(self.group, self.is_share, &offsets.collect()).await
     }
 }
 

@@ -82,7 +82,7 @@ impl AtRisk {
 pub async fn committed(client: &Client) -> Result<Committed, ClientError> {
     let mut committed = Committed::new();
     for group in client.list_groups().await? {
-        for ((topic, partition), offset) in client.committed_offsets(&group.group_id).await? {
+        for ((topic, partition), offset) in client.group_positions(&group.group_id, group.is_share()).await? {
             committed.entry(topic).or_default().push((group.group_id.clone(), partition, offset.offset));
         }
     }

@@ -31,7 +31,7 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
         }
         let has_members = found.iter().any(|other| other.group_id == *name && has_members(other));
         if let Some(members) = group.members.filter(|_| has_members) {
-            let now = client.describe_group(name).await.tried(|| format!("reading group '{name}'"))?.members.len();
+            let now = client.describe_any_group(name).await.tried(|| format!("reading group '{name}'"))?.members.len();
             if now != members as usize {
                 comparison.notes.push(format!("group {name} has {now} members now, and {members} are declared"));
             }

@@ -9,7 +9,7 @@ use stream_client::{Client, DescribedGroup, GroupMember};
 use tokio::time::Instant;
 
 use super::blocked::Blockers;
-use super::progress::{PartitionRow, confirm_losses, partitions, total_lag};
+use super::progress::{PartitionRow, confirm_losses, read_partitions, total_lag};
 use super::speed::Speed;
 use crate::completions;
 use crate::connection::ConnectionArguments;
@@ -58,9 +58,8 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
     let mut texts = Vec::new();
     for (place, group) in arguments.groups.iter().enumerate() {
         let tried = || format!("describing group '{group}'");
-        let described = client.describe_group(group).await.tried(tried)?;
-        let committed = client.committed_offsets(group).await.tried(tried)?;
-        let mut rows = partitions(client, &described, &committed).await.tried(tried)?;
+        let described = client.describe_any_group(group).await.tried(tried)?;
+        let mut rows = read_partitions(client, &described).await.tried(tried)?;
         confirm_losses(client, &described, &mut rows).await;
         let blockers = Blockers::find(client, &described, &rows).await;
         let pace = speeds.get_mut(place).map(|speed| speed.note(Instant::now(), &rows));
@@ -112,6 +111,9 @@ fn offline(rows: &[PartitionRow]) -> String {
 }
 
 fn offset_rows(group: &DescribedGroup, rows: &[PartitionRow]) -> Rows {
+    if group.is_share() {
+        return share_rows(group, rows);
+    }
     let mut table = Rows::new(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "HOST"]);
     for row in rows {
         let member = row.member.and_then(|index| group.members.get(index));
@@ -128,8 +130,29 @@ fn offset_rows(group: &DescribedGroup, rows: &[PartitionRow]) -> Rows {
     table
 }
 
+/// Several members share a partition.
+fn share_rows(group: &DescribedGroup, rows: &[PartitionRow]) -> Rows {
+    let mut members: BTreeMap<(&str, i32), usize> = BTreeMap::new();
+    for (topic, partition) in group.members.iter().flat_map(|member| &member.assignment) {
+        *members.entry((topic, *partition)).or_default() += 1;
+    }
+    let mut table = Rows::new(&["TOPIC", "PARTITION", "START", "END", "LAG", "MEMBERS"]);
+    for row in rows {
+        let members = members.get(&(&row.topic, row.partition)).unwrap_or(&0).to_string();
+        table.push(vec![
+            row.topic.clone(),
+            row.partition.to_string(),
+            cell(row.committed),
+            cell(row.end),
+            cell(row.lag()),
+            members,
+        ]);
+    }
+    table
+}
+
 fn member_rows(group: &DescribedGroup) -> Rows {
-    let is_consumer_group = group.group_epoch.is_some();
+    let is_consumer_group = group.group_epoch.is_some() && !group.is_share();
     let mut table = match is_consumer_group {
         true => Rows::new(&["MEMBER", "INSTANCE", "CLIENT", "HOST", "ASSIGNED", "TARGET", "EPOCH", "PROTOCOL"]),
         false => Rows::new(&["MEMBER", "INSTANCE", "CLIENT", "HOST", "ASSIGNED"]),
@@ -197,7 +220,7 @@ fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
     };
     json!({
         "group": group.group_id,
-        "type": if group.group_epoch.is_some() { "consumer" } else { "classic" },
+        "type": if group.group_epoch.is_some() { group.protocol_type.as_str() } else { "classic" },
         "epoch": group.group_epoch,
         "state": group.state,
         "protocol": group.protocol_type,
@@ -238,6 +261,7 @@ mod tests {
             start: end.map(|_| 0),
             end,
             reported_lost: None,
+            reported_lag: None,
             member,
             offline: end.is_none().then(|| "LEADER_NOT_AVAILABLE".into()),
         };

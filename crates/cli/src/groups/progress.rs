@@ -19,6 +19,8 @@ pub(crate) struct PartitionRow {
     pub(crate) end: Option<i64>,
     /// Lost records as the coordinator counts them: without offsets that had no record.
     pub(crate) reported_lost: Option<u64>,
+    /// A share group's lag, which leaves out the finished records after its start offset.
+    pub(crate) reported_lag: Option<u64>,
     /// Its place in the group's list of members.
     pub(crate) member: Option<usize>,
     /// Why start and end are not known, if the partition is offline.
@@ -33,7 +35,7 @@ impl PartitionRow {
 
     /// Records that are there and not committed as read.
     pub(crate) fn lag(&self) -> Option<u64> {
-        Some(self.offsets()?.lag())
+        self.reported_lag.or(Some(self.offsets()?.lag()))
     }
 
     /// Records that were deleted before they were committed as read.
@@ -51,6 +53,20 @@ pub(crate) fn total_lag(rows: &[PartitionRow]) -> TotalLag {
         known: rows.iter().filter_map(PartitionRow::lag).fold(0, u64::saturating_add),
         unknown_partitions: rows.iter().filter(|row| row.offline.is_some()).count(),
     }
+}
+
+/// [`partitions`] of a group of any type, at its current offsets.
+pub(crate) async fn read_partitions(client: &Client, group: &DescribedGroup) -> Result<Vec<PartitionRow>, ClientError> {
+    if !group.is_share() {
+        return partitions(client, group, &client.committed_offsets(&group.group_id).await?).await;
+    }
+    let offsets = client.share_offsets(&group.group_id).await?;
+    let starts = offsets.iter().filter_map(|(partition, offset)| Some((partition.clone(), offset.as_committed()?)));
+    let mut rows = partitions(client, group, &starts.collect()).await?;
+    for row in &mut rows {
+        row.reported_lag = offsets.get(&(row.topic.clone(), row.partition)).and_then(|offset| offset.lag);
+    }
+    Ok(rows)
 }
 
 /// Every partition that the group has committed, or that one of its members reads.
@@ -81,6 +97,7 @@ pub(crate) async fn partitions(
                 start: offset(&starts),
                 end: offset(&ends),
                 reported_lost: None,
+                reported_lag: None,
                 member: members.get(&key).copied(),
                 offline: starts.offline.get(&partition).or(ends.offline.get(&partition)).map(short_reason),
                 topic: key.0,

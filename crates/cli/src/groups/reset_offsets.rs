@@ -74,6 +74,9 @@ pub struct ResetOffsetsArguments {
     /// Print the new offsets in the form that --from-file reads
     #[arg(long, conflicts_with = "execute")]
     export: bool,
+    /// If the group does not exist, create it as a share group
+    #[arg(long)]
+    share: bool,
     /// Apply the new offsets; without this option they are only shown
     #[arg(long)]
     execute: bool,
@@ -92,13 +95,14 @@ pub(crate) async fn run(arguments: ResetOffsetsArguments) -> Result<(), CliError
         // Allowed, as with Kafka's tool, and more often a misspelt name.
         eprintln!("note: there is no group '{}' yet; 'hanzo-stream groups list' lists groups", escaped(group));
     }
-    let committed = client.committed_offsets(group).await.tried(tried)?;
+    let is_share = arguments.share || client.find_share_group(group).await.tried(tried)?.is_some();
+    let committed = client.group_positions(group, is_share).await.tried(tried)?;
     let wanted = arguments.from_file.as_deref().map(offsets_of_file).transpose()?;
     let partitions = match &wanted {
         Some(wanted) => wanted.keys().cloned().collect(),
         None => partitions(&client, &arguments, &committed).await?,
     };
-    let reset = OffsetReset { group, partitions, destination, wanted: wanted.unwrap_or_default() };
+    let reset = OffsetReset { group, is_share, partitions, destination, wanted: wanted.unwrap_or_default() };
     let plan = reset.plan(&client, &committed, IfOffline::Fail).await.tried(tried)?;
     if plan.unshifted > 0 {
         eprintln!("note: partitions without a committed offset are not shifted: {}", plan.unshifted);

@@ -92,6 +92,7 @@ const TOOLS: &[Tool] = &[
         classes: &["ConsumerGroupCommand"],
         start: start::<consumer_groups::ConsumerGroups>,
     },
+    Tool { name: "kafka-share-groups", classes: &["ShareGroupCommand"], start: start::<consumer_groups::ShareGroups> },
     Tool { name: "kafka-configs", classes: &["ConfigCommand"], start: start::<configs::Configs> },
     Tool { name: "kafka-acls", classes: &["AclCommand"], start: start::<acls::Acls> },
     Tool { name: "kafka-get-offsets", classes: &["GetOffsetShell"], start: start::<get_offsets::GetOffsets> },

@@ -124,7 +124,7 @@ impl Reporter<'_> {
             }
         };
         report.group_shards.extend(groups.partition_of(id).map(PartitionIndex::get));
-        report.groups.extend(group.map(|group| (id.to_owned(), group)));
+        report.groups.extend(group.or_else(|| self.share_group(id)).map(|group| (id.to_owned(), group)));
     }
 }
 

@@ -8,6 +8,7 @@ mod clients;
 pub(crate) mod gather;
 pub(crate) mod group_rows;
 mod groups;
+mod share_group;
 mod shared_work;
 mod status;
 pub(crate) mod symptoms;

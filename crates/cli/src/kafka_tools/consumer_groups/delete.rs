@@ -11,24 +11,33 @@ use crate::output::print_raw;
 
 /// Deletes groups, and says which could not be.
 pub(super) async fn groups(client: &Client, groups: &[String]) -> Result<(), ToolError> {
+    let mut results = Vec::new();
+    for group in groups {
+        results.push((group, client.delete_group(group).await.map_err(|error| java::of(&error))));
+    }
+    report("consumer", results)
+}
+
+/// Prints the results of deleting groups of one `kind`.
+pub(super) fn report(kind: &str, results: Vec<(&String, Result<(), String>)>) -> Result<(), ToolError> {
     let mut deleted = Vec::new();
     let mut failed = Vec::new();
-    for group in groups {
-        match client.delete_group(group).await {
+    for (group, result) in results {
+        match result {
             Ok(()) => deleted.push(format!("'{group}'")),
-            Err(error) => failed.push((group, java::of(&error))),
+            Err(reason) => failed.push((group, reason)),
         }
     }
     let deleted = deleted.join(", ");
     if failed.is_empty() {
-        return Ok(print_raw(&format!("Deletion of requested consumer groups ({deleted}) was successful.\n"))?);
+        return Ok(print_raw(&format!("Deletion of requested {kind} groups ({deleted}) was successful.\n"))?);
     }
-    let mut text = String::from("\nError: Deletion of some consumer groups failed:\n");
+    let mut text = format!("\nError: Deletion of some {kind} groups failed:\n");
     for (group, reason) in failed {
         text += &format!("* Group '{group}' could not be deleted due to: {reason}\n");
     }
     if !deleted.is_empty() {
-        text += &format!("\nThese consumer groups were deleted successfully: {deleted}\n");
+        text += &format!("\nThese {kind} groups were deleted successfully: {deleted}\n");
     }
     Ok(print_raw(&text)?)
 }

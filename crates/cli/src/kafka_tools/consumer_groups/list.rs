@@ -46,7 +46,7 @@ pub(super) async fn consumer_groups(client: &Client) -> Result<Vec<ListedGroup>,
 }
 
 /// The names of a list separated by commas; all of them if there is none.
-fn wanted(
+pub(super) fn wanted(
     list: &str,
     plural: &str,
     text: Option<&str>,
@@ -60,7 +60,7 @@ fn wanted(
     }
 }
 
-fn is_among(names: &[&str], name: &str) -> bool {
+pub(super) fn is_among(names: &[&str], name: &str) -> bool {
     names.is_empty() || names.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 

@@ -63,7 +63,7 @@ fn table(group: &DescribedGroup, verbose: bool) -> String {
 }
 
 /// `orders:0,1;payments:2`.
-fn partitions(assignment: &[(String, i32)]) -> String {
+pub(super) fn partitions(assignment: &[(String, i32)]) -> String {
     let mut by_topic: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for (topic, partition) in assignment {
         by_topic.entry(topic).or_default().push(*partition);

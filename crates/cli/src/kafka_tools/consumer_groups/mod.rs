@@ -10,6 +10,7 @@ mod offsets;
 mod plan_file;
 mod regex;
 mod reset;
+mod share;
 mod states;
 
 use std::time::Duration;
@@ -22,6 +23,8 @@ use super::server::ServerArguments;
 use super::{KafkaTool, java};
 use crate::connection;
 use crate::output::print_raw;
+
+pub(super) use share::ShareGroups;
 
 /// Arguments of `kafka-consumer-groups`.
 #[derive(Debug, Args)]
@@ -81,6 +84,9 @@ pub(in crate::kafka_tools) struct ConsumerGroups {
 
     #[command(flatten)]
     reset: reset::ResetArguments,
+    /// Whether they are those of `kafka-share-groups`.
+    #[arg(skip)]
+    is_share: bool,
 }
 
 impl KafkaTool for ConsumerGroups {
@@ -139,7 +145,9 @@ impl ConsumerGroups {
             groups.dedup();
             return Ok(groups);
         }
-        Ok(list::consumer_groups(client).await?.into_iter().map(|group| group.group_id).collect())
+        let all =
+            if self.is_share { share::share_groups(client).await? } else { list::consumer_groups(client).await? };
+        Ok(all.into_iter().map(|group| group.group_id).collect())
     }
 
     async fn described(&self, client: &Client) -> Result<Vec<DescribedGroup>, ToolError> {

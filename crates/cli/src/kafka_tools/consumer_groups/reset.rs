@@ -108,7 +108,7 @@ pub(super) async fn run(client: &Client, arguments: &ConsumerGroups) -> Result<(
             }
         };
         if reset.execute {
-            client.set_committed_offsets(&group, &offsets).await.map_err(unwrapped)?;
+            client.set_group_positions(&group, arguments.is_share, &offsets).await.map_err(unwrapped)?;
         }
         all.insert(group, offsets);
     }
@@ -149,7 +149,7 @@ async fn of_group(
         return in_range(client, wanted.clone()).await;
     }
     let committed: Offsets = client
-        .committed_offsets(group)
+        .group_positions(group, arguments.is_share)
         .await?
         .into_iter()
         .map(|(partition, committed)| (partition, committed.offset))

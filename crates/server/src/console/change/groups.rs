@@ -29,7 +29,8 @@ pub(super) fn reset_offsets(
     let (destination, mut wanted) = destination(pages, to)?;
     let client = if executes { pages.client_within(CHANGE_WAIT_MAX) } else { pages.client() };
     check_inactive(&client, group)?;
-    let committed = run(client.committed_offsets(group))?;
+    let is_share = run(client.find_share_group(group))?.is_some();
+    let committed = run(client.group_positions(group, is_share))?;
     let is_chosen =
         |(name, index): &(String, i32)| topic.is_none_or(|it| it == name) && partition.is_none_or(|it| it == *index);
     wanted.retain(|key, _| is_chosen(key));
@@ -45,12 +46,17 @@ pub(super) fn reset_offsets(
             return Err(format!("Topic {topic} has no partition {index}.").into());
         }
     }
-    let reset = OffsetReset { group, partitions, destination, wanted };
+    let reset = OffsetReset { group, is_share, partitions, destination, wanted };
     let plan = run(reset.plan(&client, &committed, IfOffline::Report))?;
     if plan.planned.is_empty() && plan.offline.is_empty() {
         return Err(format!("Group {group} has no committed offsets to reset there.").into());
     }
-    let effect = effect(&plan);
+    let mut effect = effect(&plan);
+    if is_share {
+        effect
+            .warnings
+            .push("Every record from the new offsets on is delivered again, also if it was accepted.".to_owned());
+    }
     if executes {
         if let Some(missing) = effect.missing.first() {
             return Err(Refused::unavailable(format!("No offset was reset. {}", missing.what)));
@@ -98,7 +104,8 @@ fn commit(pages: &Pages, reset: &OffsetReset<'_>, plan: &ResetPlan) -> Result<()
     let result = try_run(reset.commit(&pages.client_within(CHANGE_WAIT_MAX), plan))?;
     // Each partition has its own result, so any failure may have left some of them reset.
     let outcome = if result.is_ok() { "" } else { " unconfirmed" };
-    for some in plan.planned.chunks(AUDITED_PARTITIONS_MAX) {
+    // The reset of a share group is a request of its own, which its coordinator has audited.
+    for some in plan.planned.chunks(AUDITED_PARTITIONS_MAX).filter(|_| !reset.is_share || result.is_err()) {
         let one = |Planned { topic, partition, committed, offset, .. }: &Planned| {
             format!(
                 " {topic}-{partition}={}->{offset}",
@@ -148,7 +155,8 @@ pub(super) fn delete(pages: &Pages, group: &str, executes: bool) -> Result<Effec
             Err(error) => Err(refusal(error)),
         };
     }
-    let committed = run(client.committed_offsets(group))?;
+    let is_share = run(client.find_share_group(group))?.is_some();
+    let committed = run(client.group_positions(group, is_share))?;
     let topics: BTreeSet<&str> = committed.keys().map(|(topic, _)| topic.as_str()).collect();
     let topics: Vec<&str> = topics.into_iter().collect();
     let says = (!topics.is_empty()).then(|| format!("Topics with committed offsets: {}", topics.join(", ")));
