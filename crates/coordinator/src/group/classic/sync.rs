@@ -26,7 +26,7 @@ impl<Token> Groups<Token> {
             }
             _ if sync.group_id.is_empty() => Some(ErrorCode::InvalidGroupId),
             Some(Group::Classic(group)) => group.check_sync(&sync),
-            None => Some(ErrorCode::UnknownMemberId),
+            Some(_) | None => Some(ErrorCode::UnknownMemberId),
         };
         if let Some(error) = error {
             step.replies.push((token, GroupReply::Sync(SyncReply::failed(error))));
