@@ -1,4 +1,4 @@
-"""Open transactions, their pending offsets and KIP-848 groups go on after `adopt`, and after `adopt --undo`."""
+"""Open transactions, their pending offsets, KIP-848 groups and share groups go on after `adopt`, and after `adopt --undo`."""
 
 import json
 import uuid
@@ -10,12 +10,14 @@ from lib.apache_kafka import ApacheKafka
 from lib.broker import Broker, HanzoStream, release_binary, wait_for
 from lib.commands import kcat, run
 from lib.router import GROUP, Coordinator, Partition, Router, error_name
+from lib.share_groups import ACCEPTED, SETTINGS, ShareGroup
 from lib.transactional import TransactionalProducer
 
 pytestmark = pytest.mark.timeout(600)
 SECONDS = 90
 # Not our defaults: the partition counts must come from the metadata.
 KAFKA = {
+    **SETTINGS,
     "transaction.state.log.num.partitions": "3",
     "offsets.topic.num.partitions": "3",
     "group.consumer.session.timeout.ms": "600000",
@@ -56,6 +58,14 @@ def write(producer: TransactionalProducer, partition: Partition, value: str, off
     producer.must(producer.commit_offset, "billing", partition, offset, version=4 if old_protocol else 5)
 
 
+def resumed(group: ShareGroup, router: Router) -> ShareGroup:
+    """The group on another broker, where its members go on in their epochs."""
+    moved = ShareGroup(router, group.name, group.topic)
+    moved.epochs = dict(group.epochs)
+    assert all(moved.assignment(member, 1) == [0] for member in group.epochs)
+    return moved
+
+
 def test_there_and_back_in_the_middle_of_transactions(tmp_path):
     kafka = ApacheKafka(tmp_path / "kafka", KAFKA)
     ours = HanzoStream(tmp_path / "ours", {key: value for key, value in KAFKA.items() if key.startswith("group.")}, data=kafka.data)
@@ -73,6 +83,10 @@ def test_there_and_back_in_the_middle_of_transactions(tmp_path):
             write(new, ledger, "committed-here", 2)
             write(old, ledger, "aborted-here", 3, old_protocol=True)
             member.join(router)
+            workers = ShareGroup(router, "share:workers", "ledger")
+            workers.reset({0: 1})
+            workers.assignment("worker", 1)
+            workers.store(3, 4)
         kafka.stop()
 
         report = json.loads(adopt(kafka.data, "--output", "json").stdout)
@@ -96,6 +110,13 @@ def test_there_and_back_in_the_middle_of_transactions(tmp_path):
             write(new, ledger, "aborted-back", 5)
             newcomer = Member("newcomers", "ledger")
             newcomer.join(router)
+            workers = resumed(workers, router)
+            assert workers.ranges() == (1, [(3, 4, ACCEPTED)])
+            workers.store(1, 1)
+            workers.store(6, 6)
+            workers.assignment("newcomer", 1)
+            ShareGroup(router, "deleted", "ledger").reset({0: 0})
+            assert ShareGroup(router, "deleted", "ledger").delete().error_code == 0
         ours.stop()
         assert not ours.unexpected_complaints()
 
@@ -114,6 +135,7 @@ def test_there_and_back_in_the_middle_of_transactions(tmp_path):
             for one in (member, newcomer):
                 one.heartbeat(router)
                 assert one.assigned == assigned
+            assert resumed(workers, router).ranges() == (2, [(3, 4, ACCEPTED), (6, 6, ACCEPTED)])
     finally:
         for broker in (kafka, ours):
             if broker.is_alive():

@@ -13,7 +13,7 @@ from lib.wire import Connection
 from lib.workload import SETTINGS, Workload
 
 pytestmark = pytest.mark.timeout(400)
-FEATURES = {"hanzo.version": 2, "transaction.version": 2, "group.version": 1}
+FEATURES = {"hanzo.version": 2, "transaction.version": 2, "group.version": 1, "share.version": 2, "streams.version": 1}
 
 
 def patient(cluster):

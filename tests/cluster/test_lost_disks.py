@@ -7,6 +7,8 @@ import pytest
 from lib import recovery
 from lib.broker import wait_for
 from lib.recovery import GROUP, TOPIC, ask, commit, committed, create, findings, read, start, start_cluster, wait_for_isr, wipe, write
+from lib.router import Router
+from lib.share_groups import SETTINGS, STATE_TOPIC, ShareGroup
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -113,3 +115,20 @@ def test_a_partition_directory_of_a_single_node_is_removed(own_cluster):
     assert list(reported_losses(cluster)) == [TOPIC]
     write(cluster, range(10))
     assert read(cluster) == list(range(10))
+
+
+def test_a_share_group_gets_the_records_that_replace_lost_ones(own_cluster):
+    cluster = start_cluster(own_cluster, settings=SETTINGS)
+    create(cluster, [1])
+    write(cluster, range(100))
+    with Router(cluster.connect, [2, 3, 1]) as router:
+        group = ShareGroup(router, "workers", TOPIC)
+        group.reset({0: 5})
+        group.store(10, 99)
+        for topic in (STATE_TOPIC, "__consumer_offsets"):
+            cluster.wait_until_in_sync(topic)
+        cluster.brokers[1].stop()
+        wipe(cluster, 1)
+        start(cluster, 1)
+        write(cluster, range(20))
+        wait_for(lambda: group.offsets() == {0: (0, 20)}, 60, "no new record counts as finished")

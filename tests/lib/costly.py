@@ -95,6 +95,17 @@ def _consumer_group_heartbeat(world: World) -> bytes:
     return member + topics + compact_text("(.{1,100}x){1,50}") + b"\0" + compact_array(0, b"") + b"\0"
 
 
+def _share_group_heartbeat(world: World) -> bytes:
+    topics = compact_array(100_001, each(100_000, COMPACT_SIX) + compact_text(world.topic))
+    return compact_text("costly-workers") + compact_text("member") + i32(0) + b"\0" + topics + b"\0"
+
+
+def _share_partitions(topic: bytes, fields: bytes) -> bytes:
+    """The longest group id, and as many partitions as a request may name. `fields` follow each partition's number."""
+    partitions = compact_array(10_000, b"".join(i32(number % 1000) + fields for number in range(10_000)))
+    return compact_text("g" * 1024) + compact_array(1, topic + partitions + b"\0") + b"\0"
+
+
 def _produce(world: World) -> bytes:
     records = opened(120_000_000)
     partition = i32(0) + i32(len(records)) + records
@@ -223,6 +234,16 @@ REQUESTS = {
     "ConsumerGroupDescribe": (1, lambda _: compact_array(200_000, each(200_000, COMPACT_SIX)) + TRUE + b"\0"),
     "ListGroups": (4, lambda _: compact_array(250_000, each(250_000, COMPACT_SIX)) + b"\0"),
     "DeleteGroups": (1, lambda _: array(200_000, each(200_000, SIX))),
+    "ShareGroupHeartbeat": (1, _share_group_heartbeat),
+    "ShareGroupDescribe": (1, lambda _: compact_array(200_000, each(200_000, COMPACT_SIX)) + TRUE + b"\0"),
+    "AlterShareGroupOffsets": (0, lambda world: _share_partitions(compact_text(world.topic), bytes(9))),
+    "DescribeShareGroupOffsets": (1, lambda world: compact_array(1, _share_partitions(compact_text(world.topic), b"")) + b"\0"),
+    "DeleteShareGroupOffsets": (0, lambda world: compact_text("g" * 1024) + compact_array(10_000, (compact_text(world.topic) + b"\0") * 10_000) + b"\0"),
+    "InitializeShareGroupState": (0, lambda _: _share_partitions(bytes(16), bytes(13))),
+    "ReadShareGroupState": (0, lambda _: _share_partitions(bytes(16), bytes(5))),
+    "WriteShareGroupState": (0, lambda _: _share_partitions(bytes(16), bytes(16) + compact_array(20, bytes(20 * 20)) + b"\0")),
+    "DeleteShareGroupState": (0, lambda _: _share_partitions(bytes(16), bytes(1))),
+    "ReadShareGroupStateSummary": (1, lambda _: _share_partitions(bytes(16), bytes(5))),
     "InitProducerId": (1, lambda _: NULL + i32(1)),
     "AddPartitionsToTxn": (4, _add_partitions_to_txn),
     "AddOffsetsToTxn": (1, lambda _: text("t" * 32_767) + _PRODUCER + text("g" * 32_767)),

@@ -224,6 +224,23 @@ ROWS = (
     Row("ConsumerGroupDescribe", "ConsumerGroupDescribe", 1, lambda names: {"group_ids": list(names.groups), "include_authorized_operations": True},
         (sweep("group DESCRIBE"),), several="groups"),
     Row("ListGroups", "ListGroups", 4, lambda names: {"states_filter": []}, (sweep("cluster DESCRIBE"), sweep("group DESCRIBE"))),
+    Row("ShareGroupHeartbeat", "ShareGroupHeartbeat", 1, lambda names: {
+        "group_id": names.group, "member_id": "nobody", "member_epoch": 1, "subscribed_topic_names": list(names.topics)},
+        (sweep("group READ", "topic DESCRIBE"), sweep("topic DESCRIBE", "group READ")), several="topics"),
+    Row("ShareGroupDescribe", "ShareGroupDescribe", 1, lambda names: {"group_ids": list(names.groups), "include_authorized_operations": True},
+        (sweep("group DESCRIBE"),), several="groups"),
+    Row("DescribeShareGroupOffsets", "DescribeShareGroupOffsets", 1, lambda names: {"groups": [{"group_id": names.group, "topics": None}]},
+        (sweep("group DESCRIBE"),)),
+    # The group is a classic one, so that nothing changes. cluster/test_share_groups.py has the permissions on topics.
+    Row("AlterShareGroupOffsets", "AlterShareGroupOffsets", 0, lambda names: {
+        "group_id": names.group, "topics": _rows({"partitions": [{"partition_index": 0, "start_offset": 0}]}, "topic_name")(names.topics)},
+        (sweep("group READ", "topic READ"),)),
+    Row("DeleteShareGroupOffsets", "DeleteShareGroupOffsets", 0, lambda names: {"group_id": names.group, "topics": _rows({}, "topic_name")(names.topics)},
+        (sweep("group DELETE", "topic READ"),)),
+    # There is no share coordinator yet, so that nothing changes.
+    *(Row(api, api, 0, lambda names: {"group_id": names.group, "topics": [{"topic_id": names.id("m-topic"), "partitions": [{"partition": 0}]}]},
+          (sweep("cluster CLUSTER_ACTION"),))
+      for api in ("InitializeShareGroupState", "ReadShareGroupState", "WriteShareGroupState", "DeleteShareGroupState", "ReadShareGroupStateSummary")),
     Row("CreateTopics", "CreateTopics", 7, create_topics, (
         sweep("topic CREATE"), sweep("cluster CREATE"), sweep("topic DESCRIBE_CONFIGS", "topic CREATE")), True, "topics", ("configs",)),
     Row("DeleteTopics", "DeleteTopics", 6, lambda names: {

@@ -9,7 +9,7 @@ from lib.router import SECONDS, Router, error_name
 from lib.transactional import TransactionalProducer
 from lib.wire import Connection
 
-FEATURES = {"hanzo.version": 2, "transaction.version": 2, "group.version": 1}
+FEATURES = {"hanzo.version": 2, "transaction.version": 2, "group.version": 1, "share.version": 2, "streams.version": 1}
 
 
 def refusals(cluster: Cluster) -> list[str | None]:
@@ -72,7 +72,7 @@ def test_one_old_node_blocks_every_feature(tmp_path, role):
             producer.must(producer.end, True)
             producer.describe()
             assert router.end_offset(partition, read_committed=True) == 2
-            for name in ("transaction.version", "group.version"):
+            for name in ("transaction.version", "group.version", "share.version", "streams.version"):
                 update = {"feature": name, "max_version_level": 0, "upgrade_type": 3}
                 lowered = router.ask(1, "UpdateFeatures", 2, timeout_ms=30_000, feature_updates=[update], validate_only=False)
                 assert error_name(lowered.error_code) == "INVALID_UPDATE_VERSION"
