@@ -10,6 +10,7 @@ use crate::config::config;
 use crate::dead_letter::dead_letter_retention_ms;
 use crate::error::CatalogError;
 use crate::fields::Fields;
+use crate::shorthands::{add_dedup, add_retention_groups};
 use crate::tiering::{TIERING_KEY, Tiering};
 use crate::units::parse_millis;
 use crate::yaml::{Node, Position};
@@ -28,6 +29,22 @@ pub(crate) const VALUE_SUFFIX: &str = "-value";
 pub const DEFAULT_DEAD_LETTER_TOPIC: &str = "dead_letter";
 /// `retention` of a topic whose records are not deleted for their age.
 const FOREVER: &str = "forever";
+
+const KEYS: &[&str] = &[
+    "partitions",
+    "replication",
+    "retention",
+    "config",
+    "key",
+    "schema",
+    "references",
+    "compatibility",
+    "validation",
+    "archive",
+    "tiering",
+    "dedup",
+    "retention_groups",
+];
 
 /// One entry of the `topics` part.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -132,19 +149,6 @@ impl Compatibility {
 
 impl TopicDeclaration {
     pub(crate) fn parse(at: Position, name: &str, node: &Node) -> Result<TopicDeclaration, CatalogError> {
-        const KEYS: &[&str] = &[
-            "partitions",
-            "replication",
-            "retention",
-            "config",
-            "key",
-            "schema",
-            "references",
-            "compatibility",
-            "validation",
-            "archive",
-            "tiering",
-        ];
         let fields = Fields::of(node, "a topic", KEYS)?;
         let place = |key: &str| fields.node(key).map_or(at, |node| node.at);
         let validation = match fields.text("validation")? {
@@ -172,7 +176,9 @@ impl TopicDeclaration {
             ));
         }
         let retention_ms = retention(fields)?;
-        let config = config(fields, "a topic", topic_keys())?;
+        let mut config = config(fields, "a topic", topic_keys())?;
+        add_dedup(fields, &mut config)?;
+        add_retention_groups(fields, &mut config)?;
         if retention_ms.is_some() && config.contains_key(RETENTION_KEY) {
             let problem = format!("retention and {RETENTION_KEY} are the same; keep one");
             return Err(CatalogError::new(place("config"), problem));

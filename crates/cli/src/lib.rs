@@ -17,6 +17,7 @@ mod dead_letters;
 mod dump;
 mod error;
 mod groups;
+mod holds;
 mod kafka_tools;
 mod man;
 mod offsets_csv;

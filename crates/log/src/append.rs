@@ -82,6 +82,7 @@ impl Log {
         epoch: LeaderEpoch,
         batches: impl ExactSizeIterator<Item = (CheckedBatch, AppendOrigin)>,
     ) -> Vec<Result<Appended, AppendError>> {
+        self.prepare_dedup(now);
         let mut answers = Vec::with_capacity(batches.len());
         let mut group = Group::new(self.log_end(), self.reader.log_start());
         let mut failure = None;
@@ -113,6 +114,7 @@ impl Log {
             answers.push(answer);
         }
         self.append_group(&mut group, now.wall, &mut answers);
+        self.publish_dedup(now);
         answers
     }
 
@@ -187,8 +189,7 @@ impl Log {
         now: WallMillis,
         index: usize,
     ) -> Result<Appended, AppendError> {
-        let guard = batch.guard();
-        let CheckedBatch { mut header, body, buffer_bytes, transactional } = batch;
+        let (guard, header) = (batch.guard(), batch.header);
         let append_time = match header.attributes.timestamp_type() {
             TimestampType::CreateTime => WallMillis(-1),
             TimestampType::LogAppendTime => WallMillis(header.max_timestamp),
@@ -204,6 +205,10 @@ impl Log {
                 is_duplicate: true,
             });
         }
+        let CheckedBatch { mut header, body, buffer_bytes, transactional, .. } = match &mut self.dedup {
+            Some(dedup) => dedup.filter(batch, group.next_offset, origin, self.config.segment_bytes_max)?,
+            None => batch,
+        };
         header.base_offset = group.next_offset;
         header.partition_leader_epoch = epoch;
         let placed = Placed { header, body, buffer_bytes, index };
@@ -242,6 +247,9 @@ impl Log {
         answers: &mut [Result<Appended, AppendError>],
     ) -> Option<AppendError> {
         let written = self.write_group(group, now);
+        if let Some(dedup) = &mut self.dedup {
+            dedup.finish_write(written.is_ok(), self.reader.log_end());
+        }
         let done = std::mem::replace(group, Group::new(self.log_end(), group.log_start));
         if let Err(error) = &written {
             let placed = done.batches.iter().map(|placed| placed.index);

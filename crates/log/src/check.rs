@@ -15,6 +15,7 @@ use stream_codec::compression::Compression;
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use stream_types::{WallMillis, planted};
 
+use crate::dedup::BatchIds;
 use crate::producer::VerificationGuard;
 
 const NO_TIMESTAMP: i64 = -1;
@@ -121,6 +122,7 @@ pub struct CheckedBatch {
     /// Size of the buffer that `body` keeps in memory (bytes).
     pub(crate) buffer_bytes: usize,
     pub(crate) transactional: Transactional,
+    pub(crate) ids: Option<Box<BatchIds>>,
 }
 
 /// What the log checks a batch against, beside its header.
@@ -182,7 +184,8 @@ impl CheckedBatch {
             return Err(CheckError::RecordTooLarge { bytes, bytes_max });
         }
         let body = records.slice(HEADER_BYTES..);
-        let mut batch = CheckedBatch { header, body, buffer_bytes: records.len(), transactional: Transactional::No };
+        let mut batch =
+            CheckedBatch { header, body, buffer_bytes: records.len(), transactional: Transactional::No, ids: None };
         if rules.keys_required && facts.first_keyless.is_some() {
             return Err(CheckError::Keyless { records: batch.places(|record| record.key.is_none())? });
         }
@@ -199,7 +202,7 @@ impl CheckedBatch {
     pub fn trusted(records: Bytes) -> Result<CheckedBatch, BatchError> {
         let batch = Batch::parse(&records)?;
         let (header, body, buffer_bytes) = (*batch.header(), batch.stored_body(), batch.bytes().len());
-        Ok(CheckedBatch { header, body, buffer_bytes, transactional: Transactional::No })
+        Ok(CheckedBatch { header, body, buffer_bytes, transactional: Transactional::No, ids: None })
     }
 
     /// A marker that the log rejects if its producer epoch or coordinator epoch is stale. With `bumps_epoch` (transaction version 2)

@@ -143,6 +143,9 @@ impl LogCopy {
         if let Some(text) = log.reader.empty_offsets.text() {
             self.write(crate::empty_offsets::FILE_NAME, text.as_bytes())?;
         }
+        if let Some(Ok(samples)) = log.reader.has_deduplicated().then(|| log.sample_file()) {
+            self.write(crate::dedup::sample_file::FILE_NAME, &samples)?;
+        }
         for file in [&*log.reader.tombstone_horizon, &log.compacted_end] {
             if file.get() > Offset::ZERO {
                 self.write(file.name, file.get().to_string().as_bytes())?;

@@ -7,12 +7,13 @@
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::{Mutex, RwLock};
 use stream_types::{Now, Offset, PartitionIndex, Uuid, WallMillis};
 
 use crate::config::LogConfig;
+use crate::dedup::Dedup;
 use crate::dir_health::DirHealth;
 use crate::disk::{DirEntry, Disk, DiskFile};
 use crate::empty_offsets::EmptyOffsets;
@@ -66,6 +67,9 @@ pub struct Log {
     pub(crate) compacted_end: OffsetFile,
     /// The journal of the log directory, and this log's partition number.
     pub(crate) journal: Option<(Arc<Journal>, PartitionIndex)>,
+    pub(crate) dedup: Option<Box<Dedup>>,
+    /// The file of `dedup/sample_file.rs`, while it waits for a sync.
+    pub(crate) unsynced_samples: Option<Weak<dyn DiskFile>>,
 }
 
 /// What the writer knows of the segment that it appends to.
@@ -229,6 +233,7 @@ impl Log {
             tombstone_horizon: Arc::new(OffsetFile::new(name::TOMBSTONE_HORIZON)),
             producers: Mutex::new(parts.producers),
             hints: Mutex::new(VecDeque::new()),
+            dedup: OnceLock::new(),
         });
         Log {
             reader,
@@ -248,6 +253,8 @@ impl Log {
             set_aside: Vec::new(),
             compacted_end: OffsetFile::new(name::COMPACTED_END),
             journal: None,
+            dedup: None,
+            unsynced_samples: None,
         }
     }
 

@@ -19,12 +19,18 @@ const FREED_PART: usize = 16;
 /// ... but no more than this at once, because somebody waits for it (bytes).
 const FREED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
+/// Deduplication indexes share at most this part of the budget.
+const INDEXES_PART: usize = 2;
+
 /// Memory that caches and borrowers share.
 #[derive(Debug)]
 pub struct MemoryBudget {
     bytes_max: usize,
     lent: AtomicUsize,
     cached: AtomicUsize,
+    /// The part of `lent` that deduplication indexes have, and their number.
+    indexed: AtomicUsize,
+    indexes: AtomicUsize,
     /// Logs with something in their tail caches; the first one has to give way next.
     keepers: Mutex<VecDeque<Weak<LogReader>>>,
 }
@@ -32,8 +38,8 @@ pub struct MemoryBudget {
 impl MemoryBudget {
     /// A budget of `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> Arc<MemoryBudget> {
-        let (lent, cached, keepers) = Default::default();
-        Arc::new(MemoryBudget { bytes_max, lent, cached, keepers })
+        let (lent, cached, indexed, indexes, keepers) = Default::default();
+        Arc::new(MemoryBudget { bytes_max, lent, cached, indexed, indexes, keepers })
     }
 
     /// All there is (bytes).
@@ -49,6 +55,11 @@ impl MemoryBudget {
     /// What tail caches have now (bytes).
     pub fn cached(&self) -> usize {
         self.cached.load(Ordering::Relaxed)
+    }
+
+    /// What deduplication indexes have now (bytes). It is part of [`MemoryBudget::lent`].
+    pub fn indexed(&self) -> usize {
+        self.indexed.load(Ordering::Relaxed)
     }
 
     /// Lends `bytes`, whatever is left.
@@ -131,5 +142,36 @@ impl Loan {
 impl Drop for Loan {
     fn drop(&mut self) {
         self.resize(0);
+    }
+}
+
+/// The memory of one deduplication index.
+#[derive(Debug)]
+pub(crate) struct IndexLoan(Loan);
+
+impl IndexLoan {
+    pub(crate) fn new(budget: Arc<MemoryBudget>) -> IndexLoan {
+        budget.indexes.fetch_add(1, Ordering::Relaxed);
+        IndexLoan(Loan { budget, bytes: 0 })
+    }
+
+    /// What the other indexes leave, and at least an equal share: one that has more then has to shrink.
+    pub(crate) fn bytes_max(&self) -> usize {
+        let Loan { budget, bytes } = &self.0;
+        let (all, others) = (budget.bytes_max / INDEXES_PART, budget.indexed() - bytes);
+        all.saturating_sub(others).max(all / budget.indexes.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn resize(&mut self, bytes: usize) {
+        // The addition wraps, and so subtracts when the index shrinks.
+        self.0.budget.indexed.fetch_add(bytes.wrapping_sub(self.0.bytes), Ordering::Relaxed);
+        self.0.resize(bytes);
+    }
+}
+
+impl Drop for IndexLoan {
+    fn drop(&mut self) {
+        self.resize(0);
+        self.0.budget.indexes.fetch_sub(1, Ordering::Relaxed);
     }
 }

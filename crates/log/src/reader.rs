@@ -8,12 +8,13 @@
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
 use stream_codec::batch::BatchHeader;
 use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Uuid};
 
+use crate::dedup::Published;
 use crate::dir_health::DirHealth;
 use crate::disk::Disk;
 use crate::empty_offsets::EmptyOffsets;
@@ -137,6 +138,8 @@ pub struct LogReader {
     pub(crate) producers: Mutex<Producers>,
     /// Where sequential readers will go on.
     pub(crate) hints: Mutex<VecDeque<Hint>>,
+    /// Set when the log first deduplicates.
+    pub(crate) dedup: OnceLock<Box<Mutex<Published>>>,
 }
 
 impl View {

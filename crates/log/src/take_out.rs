@@ -42,7 +42,9 @@ impl CheckedBatch {
         if header.attributes.timestamp_type() == TimestampType::LogAppendTime {
             builder = builder.max_timestamp(header.max_timestamp);
         }
-        let batch = CheckedBatch::trusted(builder.build()?)?;
+        let mut batch = CheckedBatch::trusted(builder.build()?)?;
+        batch.ids = self.ids;
+        batch.ids.iter_mut().for_each(|ids| ids.remove(places));
         Ok(batch.in_buffer_of(self.buffer_bytes))
     }
 }

@@ -222,6 +222,9 @@ impl Log {
         writer: &mut Option<SetAsideWriter<'_>>,
         now: WallMillis,
     ) -> Result<(), LogError> {
+        if let Some(dedup) = &mut self.dedup {
+            dedup.truncate(Offset::ZERO);
+        }
         // The first segment goes last, or a crash could leave a log that looks complete and lacks its beginning.
         self.remove_segments(deletion, 1, writer)?;
         self.remove_segments(deletion, 0, writer)?;
@@ -330,6 +333,9 @@ impl Log {
 
     /// Makes all else agree with the log's new end.
     pub(crate) fn settle(&mut self, end: Offset, now: WallMillis) -> Result<(), LogError> {
+        if let Some(dedup) = &mut self.dedup {
+            dedup.truncate(end);
+        }
         let dir = Arc::clone(self.dir());
         self.remove_swaps()?;
         self.reader.tombstone_horizon.lower_to(&**self.disk(), &dir, end)?;

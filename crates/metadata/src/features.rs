@@ -54,6 +54,20 @@ pub fn is_deletion_protection_enabled(image: &MetadataImage) -> bool {
     are_identity_checks_enabled(image)
 }
 
+/// Refuses these topic keys while a node of release 0.3.0 would ignore them.
+pub(crate) fn require_version_2(
+    image: &MetadataImage,
+    own: &BTreeMap<String, String>,
+    keys: &[&str],
+) -> Result<(), String> {
+    match keys.iter().find(|key| own.contains_key(**key)) {
+        Some(key) if !are_identity_checks_enabled(image) => {
+            Err(format!("{key} needs hanzo.version 2: upgrade every node, then run 'hanzo-stream cluster upgrade'"))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// The record that gives a cluster its founding id, if that is due.
 pub fn founding_record(image: &MetadataImage, random: &mut dyn RandomSource) -> Option<MetadataRecord> {
     (image.founding_id().is_none() && are_identity_checks_enabled(image)).then(|| {

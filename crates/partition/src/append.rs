@@ -112,6 +112,13 @@ impl<Token> Append<Token> {
 impl<Token: Appender> Writer<'_, Token> {
     /// Appends batches, in this order, with one write.
     pub fn append(&mut self, now: Now, appends: Vec<Append<Token>>) -> Effects<Token> {
+        match self.park_while_loading(now, appends) {
+            Some(appends) => self.append_now(now, appends),
+            None => Effects { loads_ids: true, ..Effects::default() },
+        }
+    }
+
+    fn append_now(&mut self, now: Now, appends: Vec<Append<Token>>) -> Effects<Token> {
         let mut effects = Effects::default();
         let leading =
             self.replica.standing.lock().leader().map(|leader| (leader.epoch(), leader.has_enough_replicas()));
@@ -153,8 +160,10 @@ impl<Token: Appender> Writer<'_, Token> {
             };
             token.placed(&appended);
             let end = appended.last_offset.plus(1);
+            let is_early = planted::is("a-repeat-is-acknowledged-before-its-original-commits")
+                && matches!(reader.first_record(appended.first_offset..end), Ok(None));
             // Who wants a sync every so many records (`flush.messages`) gets no answer before it, whatever the acks.
-            if acks == Acks::All || (acks == Acks::Leader && leader.owes_sync(end)) {
+            if (acks == Acks::All && !is_early) || (acks == Acks::Leader && leader.owes_sync(end)) {
                 committed.extend(leader.wait(end, Waiting { token, header, appended }));
             } else {
                 self.replica.acknowledge_early(end);

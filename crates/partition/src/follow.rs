@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use stream_codec::batch::{BatchHeader, HEADER_BYTES};
-use stream_log::{AppendError, Log, LogError, LogReader, RetentionRole, SetAsideReason};
+use stream_log::{AppendError, Log, LogError, LogReader, RetentionRole, SampleAge, SetAsideReason};
 use stream_replica::{
     ClockCheck, EpochEnd, FetchAnswer, FetchPosition, FollowerAction, IsrDecision, NotAReplica, diverging,
 };
@@ -23,6 +23,8 @@ pub struct Answered {
     pub answer: FetchAnswer,
     /// Batches, the last one perhaps cut off.
     pub records: Bytes,
+    /// Their ages, if the leader deduplicates.
+    pub samples: Vec<SampleAge>,
 }
 
 /// How a follower goes on.
@@ -344,10 +346,8 @@ impl<Token> Writer<'_, Token> {
                 if !self.replica.begin_earlier(log, &records, now, note_end)? {
                     return idle();
                 }
-                if !records.is_empty() {
-                    log.follow_tombstone_horizon(horizon)?;
-                    log.append_as_follower(now, &records)?;
-                }
+                self.replica.dedup.configure(now, log);
+                append(log, now, &records, horizon, &answered.samples)?;
             }
             FollowerAction::BackOff => return idle(),
             // What a sync under way covers would no longer be known.
@@ -388,6 +388,13 @@ impl<Token> Replica<Token> {
         (effects.sync, effects.syncs_soon) = next_sync(log, standing.sync_need());
         Ok(effects)
     }
+}
+
+fn append(log: &mut Log, now: Now, records: &Bytes, horizon: Offset, samples: &[SampleAge]) -> Result<(), FollowError> {
+    if !records.is_empty() {
+        log.follow_tombstone_horizon(horizon)?;
+    }
+    Ok(log.append_replicated(now, records, samples)?)
 }
 
 /// Records that the leader has deleted go here too.

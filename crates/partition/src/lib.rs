@@ -12,6 +12,7 @@
 pub mod dirs;
 
 mod append;
+mod dedup;
 mod delete_records;
 mod election;
 mod follow;

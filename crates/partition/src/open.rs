@@ -98,6 +98,7 @@ impl<Token> Replica<Token> {
         log.share_health(plan.health);
         log.share_journal(plan.journal, self.id.partition);
         log.share_memory(Arc::clone(&shared.memory));
+        self.dedup.configure(now, &mut log);
         self.set_saved_log_start(plan.recovery.log_start);
         let (cut, rebuilt) = (log.cut_off().cloned(), log.take_rebuilt());
         let mut work = None;

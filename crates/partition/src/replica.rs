@@ -9,6 +9,7 @@ use stream_log::{Log, LogReader, SyncWork};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Offset, TopicPartition, Uuid};
 
 use crate::append::{Outcome, Refusal, Waiting};
+use crate::dedup::DedupState;
 use crate::gap::Gaps;
 use crate::role::{Assignment, Standing, Terms, answers};
 
@@ -27,6 +28,7 @@ pub struct Replica<Token> {
     is_deleted: AtomicBool,
     /// For whoever writes.
     pub(crate) gaps: Mutex<Gaps>,
+    pub(crate) dedup: DedupState<Token>,
     /// Everything below was acknowledged, perhaps before it was committed.
     acknowledged: AtomicI64,
     /// The log start that a follower reports, because a restart would find it.
@@ -49,6 +51,8 @@ pub struct Effects<Token> {
     pub syncs_soon: bool,
     /// A sync up to here ended while the log was busy: its next [`Writer`] is to be told by [`Writer::synced`].
     pub synced_meanwhile: Option<Offset>,
+    /// Call [`Writer::load_ids`] as soon as other work has had its turn.
+    pub loads_ids: bool,
 }
 
 impl<Token> Default for Effects<Token> {
@@ -60,6 +64,7 @@ impl<Token> Default for Effects<Token> {
             sync: None,
             syncs_soon: false,
             synced_meanwhile: None,
+            loads_ids: false,
         }
     }
 }
@@ -90,6 +95,7 @@ impl<Token> Replica<Token> {
             leading_epoch: AtomicI32::new(LeaderEpoch::NONE.get()),
             is_deleted: AtomicBool::new(false),
             gaps: Mutex::default(),
+            dedup: DedupState::new(),
             acknowledged: AtomicI64::new(0),
             saved_log_start: AtomicI64::new(0),
         }
@@ -240,7 +246,11 @@ impl<Token> Replica<Token> {
         self.is_deleted.store(true, Memory::Release);
         let log = self.log.lock().take();
         let waiting = self.standing.lock().leader().map(|leader| leader.drain_waiting()).unwrap_or_default();
-        (log, refuse(waiting, &Refusal::Deleted))
+        let mut effects = refuse(waiting, &Refusal::Deleted);
+        effects
+            .replies
+            .extend(self.dedup.take_parked().into_iter().map(|append| (append.token, Err(Refusal::Deleted))));
+        (log, effects)
     }
 
     /// Takes the log to close it, when nobody writes any more.

@@ -28,6 +28,8 @@ pub enum Lane {
     LeaderLogs,
     /// Requests for the coordinator of an archive's group.
     ArchiveGroup,
+    /// Requests about the groups that hold retention.
+    RetentionGroups,
     /// Audit events, which wait for their commit.
     Audit,
     /// Dead letters, which wait for their commit.

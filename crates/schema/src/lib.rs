@@ -30,7 +30,7 @@ pub use condition::{FieldPath, MissHint, Where};
 pub use error::SchemaError;
 pub use frame::{KEY_SCHEMA_HEADER, Named, VALUE_SCHEMA_HEADER, unframe};
 pub use indent::indented;
-pub use json::KeyField;
+pub use json::{KeyField, Scalar};
 pub use outline::FieldChanges;
 pub use schema::{Dependency, Schema, SchemaType};
 pub use surrogates::{parse_json, replace_lone as replace_lone_surrogates};

@@ -55,6 +55,7 @@ mod registry;
 mod released_messages;
 mod replication;
 mod reports;
+mod retention_groups;
 mod store;
 mod tasks;
 mod transactions;

@@ -76,6 +76,11 @@ messages! {
         @2 snapshot_id: SnapshotId, since 12;
         // Not in Apache Kafka, and sent to followers only.
         @10000 tombstone_horizon: i64, since 12, ignorable;
+        @10001 append_times: Vec<AppendTime>, since 12, ignorable;
+    }
+    AppendTime {
+        offset: i64;
+        age_ms: i64;
     }
     EpochEndOffset {
         epoch: i32 = -1;

@@ -45,6 +45,8 @@ pub enum Permission {
     AlterCluster,
     /// Describe on the group that the content names.
     DescribeGroup,
+    /// Describe on the topic that the content names.
+    DescribeTopic,
 }
 
 /// Whether client quotas count a kind.
@@ -151,6 +153,14 @@ kinds! {
     90 RejectedBatch: Broker, ClusterAction, Exempt;
     /// The open transactions that hold offsets of a group. The request has the group's id.
     91 PendingOffsets: Broker, DescribeGroup, Apply;
+    /// The positions of a group that holds retention, for its coordinator.
+    94 GroupPositions: Broker, ClusterAction, Exempt;
+    /// A replica's disk has no room for held segments, for the partition's leader.
+    95 ReleaseHold: Broker, ClusterAction, Exempt;
+    /// What the groups that a topic names hold of it. The request has the topic's name.
+    96 TopicHolds: Broker, DescribeTopic, Apply;
+    /// What a group holds of the topics that name it. The request has the group's id.
+    97 GroupHolds: Broker, DescribeGroup, Apply;
     /// The names of the users whose passwords are in a broker's configuration.
     100 DeclaredUsers: Broker, DescribeCluster, Apply;
     /// Which stored SCRAM credentials equal the passwords in a broker's configuration.

@@ -42,6 +42,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "transactions", seeds: 200, run: run_transactions },
     Scenario { name: "combined", seeds: 40, run: run_combined },
     Scenario { name: "consumers", seeds: 100, run: run_consumers },
+    Scenario { name: "guarantees", seeds: 100, run: run_guarantees },
     Scenario { name: "damaged-metadata", seeds: 2_000, run: crate::storage::metadata_log::run },
     Scenario { name: "damaged-node", seeds: 2_000, run: crate::storage::single_node::run },
     Scenario { name: "damaged-replica", seeds: 200, run: run_damaged_replica },
@@ -119,6 +120,10 @@ fn run_combined(seed: u64, trace: &mut Trace) -> Checked {
 
 fn run_consumers(seed: u64, trace: &mut Trace) -> Checked {
     Replication::new(seed, false, trace).with_consumers().run()
+}
+
+fn run_guarantees(seed: u64, trace: &mut Trace) -> Checked {
+    Replication::new(seed, false, trace).with_guarantees().run()
 }
 
 fn run_damaged_replica(seed: u64, trace: &mut Trace) -> Checked {

@@ -131,6 +131,11 @@ fn raft_replication_and_tiering_fail_together() {
 }
 
 #[test]
+fn events_are_stored_once_and_kept_until_they_are_read() {
+    assert_reached(&run("guarantees"), replication::GUARANTEE_OUTCOMES.iter().copied());
+}
+
+#[test]
 fn consumers_never_share_a_partition() {
     assert_reached(&run("consumers"), replication::CONSUMER_OUTCOMES.iter().copied());
 }

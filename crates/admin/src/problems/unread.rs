@@ -3,9 +3,12 @@
 //! Soon means that the oldest unread record is older than three quarters of `retention.ms`, or that the unread records take more than
 //! three quarters of `retention.bytes`. `cluster status` finds the [`Unread`] records with Kafka's requests, and the console in the
 //! brokers' reports; the rule and its message are here for both.
+//!
+//! A group in `hanzo.retention.groups` is at risk only if its unread records also come near the hold's byte limit.
 
 use std::collections::BTreeMap;
 
+use stream_catalog::retention_groups::HoldSettings;
 use stream_client::{Client, ClientError, ConfigResource, FoundOffsets, OffsetSpec, Topic};
 use stream_types::lag::GroupOffsets;
 
@@ -43,9 +46,13 @@ impl Unread {
         (retention_ms as f64 * REPORTED_PART) as i64
     }
 
+    /// As if all records had the same size.
+    fn bytes(&self) -> f64 {
+        self.log_bytes as f64 * self.offsets.lag() as f64 / (self.offsets.end - self.offsets.log_start) as f64
+    }
+
     fn is_about_to_be_lost(&self) -> bool {
-        let (lag, all) = (self.offsets.lag(), self.offsets.end - self.offsets.log_start);
-        let bytes = self.log_bytes as f64 * lag as f64 / all as f64;
+        let (lag, bytes) = (self.offsets.lag(), self.bytes());
         lag > 0 && (self.is_old || self.retention_bytes.is_some_and(|limit| bytes > limit as f64 * REPORTED_PART))
     }
 }
@@ -112,6 +119,7 @@ pub async fn find_at_risk(
         }
         let configs = client.describe_configs(&ConfigResource::topic(&topic.name), false).await?;
         let retention = Retention::after(&configs, ConfigLevel::Topic, &[]);
+        let hold = HoldSettings::of(|key| configs.iter().find(|entry| entry.name == key)?.value.as_deref());
         let starts = client.list_offsets_online(&topic.name, &online, OffsetSpec::Earliest).await?;
         let first_young = match retention.millis.map(|millis| OffsetSpec::At(now - Unread::old_after_ms(millis))) {
             Some(time) => client.list_offsets_online(&topic.name, &online, time).await?,
@@ -138,6 +146,7 @@ pub async fn find_at_risk(
             };
             // Only markers and aborted records may be left. Without permission to read, every offset counts as a record.
             if unread.is_about_to_be_lost()
+                && !hold.as_ref().is_some_and(|hold| hold.protects(&unread.group, unread.bytes() as u64))
                 && let Some(next) =
                     client.next_unaborted(&topic.name, partition, position).await.unwrap_or(Some(position))
             {

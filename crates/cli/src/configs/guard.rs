@@ -1,5 +1,6 @@
 //! The question before a configuration change that deletes records.
 
+use stream_admin::holds::release_warning_of;
 use stream_client::{Client, ClientError, ConfigChange, ConfigResource, ResourceType};
 
 use super::what;
@@ -53,6 +54,7 @@ async fn warnings(
         let name = &topic.name;
         let entries = client.describe_configs(&ConfigResource::topic(name), false).await?;
         let (before, after) = (Retention::after(&entries, level, &[]), Retention::after(&entries, level, changes));
+        warnings.extend(release_warning_of(&entries, changes).map(|warning| format!("topic '{name}': {warning}")));
         let estimate = counter.of(topic, before, after).await?;
         if estimate.loss.records > 0 {
             let cause = if after.compacts && !before.compacts { "compaction" } else { "retention" };

@@ -14,6 +14,7 @@ use super::speed::Speed;
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
+use crate::holds::Holds;
 use crate::output::{Rows, cell, escaped, print};
 use crate::watch::{WatchArguments, watch};
 
@@ -63,10 +64,12 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
         let mut rows = partitions(client, &described, &committed).await.tried(tried)?;
         confirm_losses(client, &described, &mut rows).await;
         let blockers = Blockers::find(client, &described, &rows).await;
+        let holds = Holds::of(client.group_holds(group, described.coordinator).await);
         let pace = speeds.get_mut(place).map(|speed| speed.note(Instant::now(), &rows));
         if arguments.connection.is_json() {
             let mut object = as_json(&described, &rows);
             blockers.add_to(&mut object);
+            holds.add_to(&mut object);
             if let Some(pace) = pace {
                 pace.add_to(&mut object);
             }
@@ -79,7 +82,7 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
             false => offset_rows(&described, &rows).render_or("no committed offsets"),
         };
         let summary = escaped(&summary(&described, &rows));
-        texts.push(format!("{summary}\n{pace}{table}{}{}", offline(&rows), blockers.lines()));
+        texts.push(format!("{summary}\n{pace}{table}{}{}{}", offline(&rows), blockers.lines(), holds.lines("")));
     }
     Ok(match (arguments.connection.is_json(), speeds.is_empty()) {
         (true, true) => format!("{:#}\n", Value::from(objects)),

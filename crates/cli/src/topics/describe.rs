@@ -3,6 +3,7 @@
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::{Map, Value, json};
+use stream_catalog::retention_groups::GROUPS_KEY;
 use stream_client::{ConfigEntry, ConfigResource, Partition, Topic};
 use stream_types::ErrorCode;
 
@@ -11,6 +12,7 @@ use super::tiers::{TierSizes, tier_sizes};
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
+use crate::holds::Holds;
 use crate::moving::{Moving, is_under_replicated, moving};
 use crate::output::{Rows, cell, list, print, print_json};
 use crate::units::meaning;
@@ -38,7 +40,7 @@ pub(crate) async fn run(arguments: DescribeArguments) -> Result<(), CliError> {
         false => names::find(&client, &arguments.names, "describing").await?,
     };
     let moving = moving(&client, &topics).await;
-    let mut described = Vec::new();
+    let (mut described, mut holds) = (Vec::new(), Vec::new());
     for topic in topics {
         let name = topic.name.clone();
         let mut configs = match client.describe_configs(&ConfigResource::topic(&name), false).await {
@@ -51,6 +53,10 @@ pub(crate) async fn run(arguments: DescribeArguments) -> Result<(), CliError> {
             }
             configs => configs.tried(|| format!("describing the configuration of topic '{name}'"))?,
         };
+        // A user who may not read the configuration may still see the holds.
+        let may_be_held =
+            configs.is_empty() || configs.iter().any(|config| config.name == GROUPS_KEY && config.source.is_own());
+        holds.push(if may_be_held { Holds::of(client.topic_holds(&name).await) } else { Holds::default() });
         configs.retain(|config| config.source.is_own());
         described.push((topic, configs));
     }
@@ -58,7 +64,9 @@ pub(crate) async fn run(arguments: DescribeArguments) -> Result<(), CliError> {
     if arguments.connection.is_json() {
         let json =
             |(topic, configs): &(Topic, Vec<ConfigEntry>)| as_json(topic, configs, &moving, tiers.get(&topic.name));
-        return print_json(&described.iter().map(json).collect());
+        let mut objects: Vec<Value> = described.iter().map(json).collect();
+        holds.iter().zip(&mut objects).for_each(|(holds, object)| holds.add_to(object));
+        return print_json(&objects.into());
     }
     if described.is_empty() {
         return print("no topics; 'hanzo-stream topics create NAME' creates one\n");
@@ -69,6 +77,7 @@ pub(crate) async fn run(arguments: DescribeArguments) -> Result<(), CliError> {
         if let Some(sizes) = tiers.get(&topic.name) {
             print(&format!("  {}\n", sizes.text()))?;
         }
+        print(&holds[place].lines("  "))?;
         partitions(topic, &moving).print_or("the topic has no partitions")?;
     }
     Ok(())

@@ -3,12 +3,14 @@
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::json;
+use stream_admin::holds::purge_warning;
 use stream_admin::purge::{partitions_to_purge, purge};
 
 use crate::completions;
 use crate::confirm::{can_ask, confirm};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
+use crate::holds::Holds;
 use crate::loss::LossCounter;
 use crate::output::{print, print_json};
 use crate::retention::Retention;
@@ -42,7 +44,9 @@ pub(crate) async fn run(arguments: PurgeArguments) -> Result<(), CliError> {
     if !arguments.yes && can_ask() {
         let mut counter = LossCounter::new(&client);
         let estimate = counter.of(&topic, Retention::default(), Retention::NOTHING).await.tried(tried)?;
-        estimate.caveats().iter().for_each(|caveat| eprintln!("hanzo-stream: warning: {caveat}"));
+        let Holds(holds) = Holds::of(client.topic_holds(name).await);
+        let held = purge_warning(holds.iter().map(|hold| hold.group.as_str()));
+        estimate.caveats().iter().chain(&held).for_each(|caveat| eprintln!("hanzo-stream: warning: {caveat}"));
         confirm(&format!("purge topic '{name}' and delete {}", estimate.loss.text()))?;
     }
     let starts = purge(&client, &topic).await?;

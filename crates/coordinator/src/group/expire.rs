@@ -5,6 +5,7 @@
 //! - Of a stable group of consumers: that long after the commit, if nobody subscribes to the topic.
 //! - An offset that came with its own expiry time keeps to that.
 //! - A pending offset keeps its partition's committed offset, and its group.
+//! - So does a topic whose retention waits for the group.
 //! - A wall clock that jumped deletes nothing at this search.
 
 use std::time::Duration;
@@ -54,6 +55,12 @@ impl<Token> Groups<Token> {
         self.timers.set(TimerKey::Retention, now.monotonic.plus(after));
     }
 
+    /// Whether an offset stays although it is old.
+    pub(super) fn keeps_offset(&self, group_id: &str, topic: &str, partition: PartitionIndex) -> bool {
+        self.offsets.is_pending(group_id, topic, partition)
+            || self.consumer.metadata.as_ref().is_some_and(|metadata| metadata.holds_retention(group_id, topic))
+    }
+
     fn expire_classic_group(&mut self, now: Now, group_id: &Str, step: &mut Step<Token>) {
         let Some(group) = self.classic_group(group_id) else { return };
         if group.protocol_type.is_none() && (self.foreign.contains(group_id) || self.consumer.is_hidden(group_id)) {
@@ -63,7 +70,7 @@ impl<Token> Groups<Token> {
         let mut kept_count = 0usize;
         for (topic, partition, committed) in self.offsets.of_group(group_id) {
             if group.has_expired(topic, committed, now.wall, self.config.offsets_retention)
-                && !self.offsets.is_pending(group_id, topic, partition)
+                && !self.keeps_offset(group_id, topic, partition)
             {
                 expired.push((topic.clone(), partition));
             } else {

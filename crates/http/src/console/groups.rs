@@ -10,6 +10,7 @@ use stream_types::lag::{LagTrend, TotalLag};
 
 use super::address::{Address, path};
 use super::frame::Page;
+use super::guarantees::holds_section;
 use super::model::{self, Group, GroupRow, Member, Position};
 use super::parts::command::{command, shown};
 use super::parts::figure::{count, duration, figure};
@@ -321,6 +322,7 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
         p { "This group " (trend_text(row)) "." @if let Some(seconds) = row.kept_seconds { " " (until_lost(seconds)) } }
         @for row in group.positions.iter().filter(|row| row.open_transaction.is_some()).take(TRANSACTIONS_MAX) { (open_transaction(clients, row)) }
         (charts)
+        (holds_section(&group.retention_holds))
         h2 { "Members" }
         @if group.members.is_empty() { p.empty { "The group has no members. A consumer that joins resumes at the committed offsets." } }
         @else { (plain("Members", MEMBERS, &group.members)) }

@@ -22,6 +22,7 @@ mod find;
 mod forms;
 mod frame;
 mod groups;
+mod guarantees;
 mod history;
 mod inbound;
 mod login;
@@ -61,6 +62,7 @@ pub use auth::{Authenticator, Later, Mode, Refusal, Settings, Visit, Visitor};
 pub use change::{Change, Effect, Failure, Moved, Refused, ResetTarget};
 pub use clients::{ApiUse, Client, ClientList, Clients, TurnedAway};
 pub use dead_letters::{DeadLetters, LetterTopic, Letters, Reason};
+pub use guarantees::TopicDedup;
 pub use history::{History, Past, PastOf, Track};
 pub use messages::{Cursor, CursorPosition};
 pub use model::{

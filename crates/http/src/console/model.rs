@@ -164,6 +164,10 @@ pub struct Topic {
     pub is_deletion_protected: bool,
     /// None if it is not archived.
     pub archive: Option<super::TopicArchive>,
+    /// None if it does not deduplicate.
+    pub dedup: Option<super::TopicDedup>,
+    /// The groups that its retention waits for.
+    pub retention_holds: Vec<stream_admin::holds::GroupHold>,
     /// Groups that have committed offsets in it.
     pub readers: Vec<Reader>,
     /// Records that failed schema validation since the brokers started.
@@ -307,6 +311,8 @@ pub struct Group {
     pub members: Vec<Member>,
     /// Its offsets.
     pub positions: Vec<Position>,
+    /// The topics whose retention waits for it.
+    pub retention_holds: Vec<stream_admin::holds::GroupHold>,
     /// Whether the user may reset its offsets.
     pub may_reset: bool,
     /// Whether the user may delete it.

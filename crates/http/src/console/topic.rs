@@ -5,6 +5,7 @@ use maud::{Markup, html};
 
 use super::address::{Address, path};
 use super::frame::Page;
+use super::guarantees::{dedup_figures, holds_section};
 use super::model::{self, InvalidRecord, Partition, Reader, Setting, Topic};
 use super::parts::command::{command, shown};
 use super::parts::figure::{count, figure, meaning, per_second, size};
@@ -188,6 +189,7 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
                 (figure("Remote size", &total(row, size(row.remote_bytes)), &html! { "in the object store" }))
             }
             (figure("Partitions", &count(row.partitions as u64), &state(row)))
+            @if let Some(dedup) = &topic.dedup { (dedup_figures(dedup)) }
             @if topic.is_deletion_protected { (figure("Deletion", "Protected", &html! { "by hanzo.deletion.protection" })) }
             @if let Some(archive) = &topic.archive { (archive_figure(archive)) }
         }
@@ -198,6 +200,7 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
                 (shown(&format!("{} --group my-service", command(&clients, "consume", Some(name)))))
             }
         } @else { (paged(address, ("Consumer groups", "groups_page"), READERS, &topic.readers)) }
+        (holds_section(&topic.retention_holds))
         @if topic.invalid_records > 0 {
             h2 { "Invalid records" }
             p { (count(topic.invalid_records)) " failed schema validation since the brokers started; see also the " a href="/dead-letters" { "dead letters" } ". The latest:" }

@@ -44,6 +44,8 @@ struct Contents {
     /// Where the log ended when it was last restored from a backup.
     restored_at: Offset,
     tombstone_horizon: Offset,
+    /// See `dedup/sample_file.rs`.
+    has_samples: bool,
     /// See `tiered/start_file.rs`.
     remote_start: Option<Offset>,
 }
@@ -98,8 +100,11 @@ impl Log {
         let known = recovery.extent.map(|_| Offset::ZERO);
         let compacted_end = verify::load_offset(&*disk, dir, name::COMPACTED_END, known, false)?;
         let (contents, tombstone_horizon) = list(&*disk, dir, recovery, &compacted_end)?;
-        let has_start_file = contents.remote_start.is_some();
+        let (has_start_file, has_samples) = (contents.remote_start.is_some(), contents.has_samples);
         let mut log = Log::open_contents(disk, dir, topic_id, config, recovery, contents, now)?;
+        if has_samples {
+            log.reader.dedup.get_or_init(Box::default);
+        }
         if has_start_file {
             log.resume_start_file()?;
         }
@@ -370,6 +375,7 @@ fn list(
         restored_at: Offset::ZERO,
         accepted_gaps_end: stored_end.get(),
         tombstone_horizon: tombstone_horizon.get(),
+        has_samples: names.iter().any(|name| name == crate::dedup::sample_file::FILE_NAME),
         remote_start: verify::remote_start(disk, dir, names.iter().any(|name| name == name::REMOTE_START), recovery)?,
     };
     for (offset, suffix) in names.iter().filter_map(|name| name::parse(name)) {

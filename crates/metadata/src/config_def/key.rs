@@ -75,6 +75,10 @@ pub enum Check {
     OffsetReset,
     /// A list of `token:team_id`, with each token once.
     Tokens,
+    /// `value:PATH`, `header:NAME`, `key`, or nothing.
+    EventId,
+    /// A list of group ids.
+    Groups,
 }
 
 /// Where a broker key may be changed while the broker runs.
@@ -209,6 +213,8 @@ impl ConfigKey {
             Check::ListOf(texts) | Check::SomeOf(texts) => format!("list of {}", texts.join(", ")),
             Check::ThrottledReplicas => "list of partition:broker, or *".to_owned(),
             Check::OffsetReset => "earliest, latest, by_duration:PnDTnHnMn.nS".to_owned(),
+            Check::EventId => "value:PATH, header:NAME or key".to_owned(),
+            Check::Groups => "list of groups".to_owned(),
             Check::Tokens => "list of token:team_id".to_owned(),
             Check::Endpoints => "list of host:port".to_owned(),
             Check::Any | Check::NonEmpty => kind.to_owned(),

@@ -4,6 +4,9 @@
 //! Adding a row is the whole registration. Rows are sorted by key; a test holds that and that every
 //! default passes its own check.
 
+pub mod dedup;
+pub mod retention_groups;
+
 mod address_counts;
 mod broker;
 mod canonical;

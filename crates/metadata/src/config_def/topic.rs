@@ -80,10 +80,28 @@ pub(super) static KEYS: &[ConfigKey] = &[
     string("hanzo.dead.letter.topic", "dead_letter")
         .honoured()
         .doc("The dead-letter topic for records that fail validation; {topic} stands for the source topic's name."),
+    string("hanzo.dedup.id", "")
+        .check(Check::EventId)
+        .honoured()
+        .doc("Where a record has its event id; a repeat of a key and id is acknowledged and not stored.")
+        .note("See docs/deduplication.md."),
+    long("hanzo.dedup.window.ms", "600000")
+        .from(1000)
+        .honoured()
+        .doc("How long a partition remembers an event id; at most the local retention time."),
     boolean("hanzo.deletion.protection", "false")
         .honoured()
         .doc("Whether DeleteTopics and DeleteRecords are refused with POLICY_VIOLATION.")
         .note("Retention and compaction still apply."),
+    list("hanzo.retention.groups", "")
+        .check(Check::Groups)
+        .honoured()
+        .doc("The groups that must have committed a record before retention deletes it.")
+        .note("See docs/retention-groups.md."),
+    long("hanzo.retention.groups.max.bytes", "-1")
+        .from(-1)
+        .honoured()
+        .doc("How many bytes beyond its retention each partition keeps for those groups; -1 is no limit."),
     string("hanzo.validation", "off")
         .one_of(&["off", "reject", "dead_letter"])
         .honoured()

@@ -93,6 +93,8 @@ fn check_text(key: &ConfigKey, value: &str) -> Result<(), String> {
         Check::ThrottledReplicas if !is_throttled_replicas(value) => {
             Err("it must be * or a list of partition:broker".to_owned())
         }
+        Check::EventId => super::dedup::IdLocation::parse(value).map(drop),
+        Check::Groups => super::retention_groups::check_names(value),
         Check::Tokens => check_tokens(value),
         Check::OffsetReset
             if !matches!(value, "earliest" | "latest")

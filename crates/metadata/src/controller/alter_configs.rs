@@ -13,7 +13,8 @@ use stream_types::{ErrorCode, NodeId};
 use super::{ApiError, Controller, Decision, dead_letters};
 use crate::config_def::{
     BrokerRefusal, ConfigType, broker_key, check_broker_change, check_group_change, check_group_relations,
-    check_topic_change, check_topic_relations, client_metrics_key, group_key, list_items, topic_key,
+    check_topic_change, check_topic_relations, client_metrics_key, dedup, group_key, list_items, retention_groups,
+    topic_key,
 };
 use crate::deletion_protection;
 use crate::image::{ConfigResource, ConfigResourceType, SCHEMAS_TOPIC, TopicImage};
@@ -137,6 +138,12 @@ impl Controller {
             resources.push((resource.clone(), outcome));
         }
         Decision { records, reply: AlterConfigsReply { resources } }
+    }
+
+    pub(super) fn check_dedup_and_hold(&self, own: &BTreeMap<String, String>) -> Result<(), ApiError> {
+        dedup::check(&self.image, &self.config, own)
+            .and_then(|()| retention_groups::check(&self.image, own))
+            .map_err(|message| ApiError::new(ErrorCode::InvalidConfig, message))
     }
 
     fn check_resource(&self, resource: &ConfigResource) -> Result<(), ApiError> {
@@ -270,6 +277,7 @@ impl Controller {
             check_topic_relations(&after).map_err(|message| ApiError::new(ErrorCode::InvalidConfig, message))?;
             dead_letters::check(&resource.name, &after)?;
             records.extend(self.change_tiering(&resource.name, &after)?);
+            self.check_dedup_and_hold(&after)?;
             self.check_archive(&resource.name, &after)?;
             deletion_protection::check(&self.image, &after)?;
             if resource.name == SCHEMAS_TOPIC && changes.contains_key(CLEANUP_POLICY) && !is_compact_only(&after) {

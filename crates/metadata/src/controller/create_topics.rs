@@ -119,6 +119,7 @@ impl Controller {
         self.check_new_name(&topic.name, names)?;
         let configs = checked_configs(topic)?;
         self.change_tiering(&topic.name, &configs)?;
+        self.check_dedup_and_hold(&configs)?;
         self.check_archive(&topic.name, &configs)?;
         deletion_protection::check(&self.image, &configs)?;
         let partitions = self.new_partitions_of(random, topic, *partitions_left)?;

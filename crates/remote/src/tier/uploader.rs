@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use stream_log::hold::ExpiredSegment;
 use stream_types::{LeaderEpoch, ManifestId, Now, Offset, TieredRange, WallMillis, planted};
 
 use super::key::naming_epoch;
@@ -118,6 +119,8 @@ struct Draft {
     objects: VecDeque<(String, Bytes)>,
     /// Unchanged until the controller has decided: an earlier attempt may still be committed.
     proposal: Option<Manifest>,
+    /// Where retention lets the proposal start, until it is first sent to the controller.
+    unsent_start: Option<Offset>,
 }
 
 #[derive(Debug, Default)]
@@ -181,6 +184,7 @@ impl Uploader {
             self.round = Round::default();
             return None;
         };
+        self.draft.unsent_start.take_if(|_| step == Step::Commit);
         self.round.step = Some(step);
         Some(action)
     }
@@ -214,6 +218,29 @@ impl Uploader {
                 self.round.is_sweep_paused = !self.sweep.complete(now.monotonic, outcome, pick_garbage);
                 self.round.sweep_steps += 1;
             }
+        }
+    }
+
+    /// The committed segments that total retention would delete, oldest first.
+    pub fn expired(&self, now: WallMillis, view: &PartitionView) -> Vec<ExpiredSegment> {
+        let Committed::Loaded(manifest) = &self.committed else { return Vec::new() };
+        let start = view.retained_start(now, manifest);
+        let expired = manifest.segments().take_while(|segment| Some(segment.end) <= start);
+        let describe = |segment: &RemoteSegment| ExpiredSegment {
+            base: segment.id.base,
+            end: segment.end,
+            bytes: segment.size,
+            timestamp: segment.retention_timestamp,
+        };
+        expired.map(describe).collect()
+    }
+
+    /// Makes the next action with this view keep the records from `offset` on. Drops a proposal that would delete them, unless the
+    /// controller may have it.
+    pub fn hold_from(&mut self, view: &mut PartitionView, offset: Offset) {
+        view.policy.archive_limit = Some(view.policy.archive_limit.map_or(offset, |limit| limit.min(offset)));
+        if self.draft.unsent_start > Some(offset.max(view.log_start)) {
+            self.draft = Draft::default();
         }
     }
 
@@ -335,7 +362,10 @@ impl Uploader {
         }
         self.draft.segments.iter().for_each(|segment| next.push(*segment));
         match view.retained_start(now, &next) {
-            Some(start) => next.trim_start(start),
+            Some(start) => {
+                next.trim_start(start);
+                self.draft.unsent_start = Some(start);
+            }
             None if self.draft.segments.is_empty() => return None,
             None => {}
         }

@@ -22,7 +22,7 @@ pub struct TierPolicy {
     pub retention_ms: Option<i64>,
     /// `retention.bytes`.
     pub retention_bytes: Option<u64>,
-    /// The first offset that is not archived yet.
+    /// The first offset that is not archived yet. [`Uploader::hold_from`](super::Uploader::hold_from) lowers it.
     pub archive_limit: Option<Offset>,
     /// The backups that this broker has completed; `None` if it takes none.
     pub backups: Option<u64>,

@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use jsonschema::json::{JsonNumber, JsonText, Node, Object};
 use serde_json::value::RawValue;
 
+use super::scalar::{self, Scalar};
 use crate::outline::Outline;
 use crate::validator::Violation;
 
@@ -32,6 +33,12 @@ impl KeyField {
             None => vec![vec![path.to_owned()], vec!["data".to_owned(), path.to_owned()]],
         };
         KeyField { path: path.to_owned(), ways }
+    }
+
+    /// The string or number that a JSON text has in this field. The text behind it is not read.
+    #[must_use]
+    pub fn scalar<'a>(&self, json: &'a [u8]) -> Option<Scalar<'a>> {
+        self.ways.iter().find_map(|path| scalar::find(json, path))
     }
 
     pub(crate) fn is_declared(&self, outline: &Outline) -> bool {

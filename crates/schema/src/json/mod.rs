@@ -7,6 +7,7 @@ mod field;
 mod narrower;
 mod outline;
 mod references;
+mod scalar;
 mod validate;
 
 use jsonschema::Draft;
@@ -19,6 +20,7 @@ use crate::schema::Dependency;
 
 pub(crate) use field::KeyCheck;
 pub use field::KeyField;
+pub use scalar::Scalar;
 pub(crate) use validate::JsonValidator;
 
 /// A schema, and the same with everything that it refers to in it.

@@ -28,9 +28,9 @@ type Values = BTreeMap<String, String>;
 pub(super) struct Refused(BTreeMap<String, ApiError>);
 
 impl Broker {
-    /// Takes the topics whose archive keys are refused out of `command`.
+    /// Takes the topics whose archive keys, or those of `guarantee_keys`, are refused out of `command`.
     pub(super) async fn check_archive_keys(&self, session: &Session, command: &mut Command) -> Refused {
-        let mut refused = BTreeMap::new();
+        let mut refused = self.denied_guarantee_keys(session, command);
         let deadline = self.clock.deadline(COORDINATOR_WAIT_MAX);
         for (topic, before, after) in self.archive_changes(command) {
             let error = match self.authorize_archive(session, &topic, &before, &after) {

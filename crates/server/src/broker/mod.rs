@@ -5,6 +5,7 @@ mod authorization;
 mod change;
 mod dead_letter_target;
 mod give_up;
+mod guarantee_keys;
 mod names;
 mod producer_ids;
 
@@ -31,6 +32,7 @@ use crate::partitions::{Partition, Workers};
 use crate::quotas::ClientQuotas;
 use crate::registry::Schemas;
 use crate::replication::Replication;
+use crate::retention_groups::RetentionGroups;
 use crate::store::StoreState;
 use crate::telemetry::metrics::Metrics;
 use crate::transactions::Transactions;
@@ -59,6 +61,7 @@ pub(crate) struct Broker {
     pub(crate) group_metadata: Arc<GroupMetadata>,
     pub(crate) transactions: Arc<Transactions>,
     pub(crate) lag: Lag,
+    pub(crate) retention_groups: Arc<RetentionGroups>,
     pub(crate) schemas: Arc<Schemas>,
     pub(crate) validation: Validation,
     pub(crate) store: Arc<StoreState>,

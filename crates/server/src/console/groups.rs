@@ -15,7 +15,7 @@ use crate::reports::gather::{Gaps, Reports, gather};
 use crate::reports::group_rows::{
     add, begin_measurement, empty_row, lags, missing_coordinators, missing_lags, positions, reported, rows_of,
 };
-use crate::reports::{GroupReport, GroupScope, Query};
+use crate::reports::{GroupReport, GroupScope, HoldScope, Query};
 
 /// Every group that the user may describe, by name.
 pub(super) fn rows(pages: &Pages) -> Partial<GroupRow> {
@@ -55,6 +55,7 @@ pub(super) fn one(pages: &Pages, id: &str) -> Result<Option<Group>, String> {
         members: group.members.clone(),
         missing: missing_lags(&reports, unknown),
         positions,
+        retention_holds: HoldScope::Group(id.to_owned()).collect(pages),
         may_reset: pages.allows(Action::ResetOffsets(id)),
         may_delete: pages.allows(Action::DeleteGroup(id)),
     }))

@@ -2,7 +2,9 @@
 
 use std::cmp::Reverse;
 
-use stream_http::console::{InvalidRecord, Log, Missing, Partial, Partition, Reader, Setting, Topic, TopicRow};
+use stream_http::console::{
+    InvalidRecord, Log, Missing, Partial, Partition, Reader, Setting, Topic, TopicDedup, TopicRow,
+};
 use stream_metadata::config_def::{self, ConfigEntry, ConfigSource};
 use stream_metadata::{PartitionImage, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
@@ -11,7 +13,7 @@ use stream_types::{NodeId, PartitionIndex};
 use super::{Pages, archive};
 use crate::health::min_isr::is_under_min_isr;
 use crate::reports::gather::{Gaps, Reports, gather};
-use crate::reports::{GroupScope, LedPartition, Query, Report, TopicScope, group_rows};
+use crate::reports::{GroupScope, HoldScope, LedPartition, Query, Report, TopicScope, group_rows};
 
 /// The source of a key that is set on the topic.
 pub(super) const OWN: &str = "for this topic";
@@ -74,6 +76,8 @@ pub(super) fn one(pages: &Pages, name: &str) -> Option<Topic> {
             topic,
             partitions.clone().map(|row| row.log.map(|log| (log.start, log.end))),
         ),
+        dedup: reports.reports.values().filter_map(|report| report.dedup).reduce(TopicDedup::combine),
+        retention_holds: HoldScope::Topic(name.to_owned()).collect(pages),
         partition_list: partitions.collect(),
         configuration,
         is_deletion_protected: reports.image.is_deletion_protected(name),

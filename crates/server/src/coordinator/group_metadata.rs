@@ -87,6 +87,10 @@ impl ClusterMetadata for GroupMetadata {
         self.may_expire.load(Ordering::Relaxed)
     }
 
+    fn holds_retention(&self, group_id: &str, topic: &str) -> bool {
+        self.snapshot.load().image.is_held_by(topic, group_id)
+    }
+
     fn version(&self) -> u64 {
         self.snapshot.load().version
     }

@@ -148,6 +148,7 @@ fn settings() -> TopicSettings {
         },
         flush: FlushSettings { messages: i64::MAX, ms: i64::MAX },
         replicas_min: 1,
+        is_held: false,
         slow_leaders: SlowReplicas::default(),
         slow_followers: SlowReplicas::default(),
         validation: None,

@@ -7,6 +7,7 @@ mod clock;
 pub(crate) mod coordinators;
 mod credentials;
 mod damage;
+mod dedup;
 pub(crate) mod duplicate_broker;
 mod feature_level;
 mod growth;
@@ -21,6 +22,7 @@ mod reassigned;
 mod recovery;
 mod restored_empty;
 mod retention;
+mod retention_groups;
 mod set_aside;
 mod store;
 mod strays;
@@ -46,6 +48,8 @@ const SOURCES: &[Source] = &[
     journal::findings,
     clock::findings,
     retention::findings,
+    retention_groups::findings,
+    dedup::findings,
     store::findings,
     backup::findings,
     restored_empty::findings,

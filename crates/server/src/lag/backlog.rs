@@ -46,6 +46,9 @@ pub(crate) struct Backlog {
     pub(crate) margin_seconds: Option<f64>,
     /// Bytes that may be appended until `retention.bytes` deletes it; `None` likewise.
     pub(crate) margin_bytes: Option<i64>,
+    /// The size of the segments from that record on, if the topic's retention waits for groups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unread_bytes: Option<u64>,
     /// The transaction at which `read_committed` consumers will stop, if it has been open for a while.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) open_transaction: Option<OpenTransaction>,
@@ -64,6 +67,16 @@ impl Backlog {
     pub(crate) fn kept_seconds(self, rate: f64) -> Option<f64> {
         let until_full = self.margin_bytes.filter(|_| rate > 0.0).map(|bytes| bytes as f64 / rate);
         self.margin_seconds.into_iter().chain(until_full).reduce(f64::min)
+    }
+
+    /// Without margins if retention waits for this group, and its limit is far.
+    pub(super) fn under_hold(self, image: &MetadataImage, topic: &str, group: &str) -> Backlog {
+        let is_protected = |bytes| image.hold_settings(topic).is_some_and(|hold| hold.protects(group, bytes));
+        if self.unread_bytes.is_some_and(is_protected) {
+            Backlog { margin_seconds: None, margin_bytes: None, ..self }
+        } else {
+            self
+        }
     }
 
     /// Of two partitions together. A sum or maximum is unknown if a part is.
@@ -103,6 +116,7 @@ pub(super) fn measure(lag: &Lag, positions: &[Position], started: Monotonic) -> 
         if let Oldest::Remote { timestamp, kept } = oldest {
             backlog.age_seconds = age(timestamp);
             retention.set_margins(&mut backlog, kept, now.wall);
+            backlog.unread_bytes = retention.is_held.then_some(kept.bytes_after);
         }
         let read = without_waiting(|| {
             if may_read || unread.deleted.is_empty() {
@@ -115,6 +129,7 @@ pub(super) fn measure(lag: &Lag, positions: &[Position], started: Monotonic) -> 
                 Some(Some(first)) => {
                     backlog.age_seconds = age(first.timestamp);
                     retention.set_margins(&mut backlog, unread.reader.kept(first.offset)?, now.wall);
+                    backlog.unread_bytes = retention.is_held.then(|| unread.reader.bytes_from(first.offset));
                 }
                 Some(None) => backlog.age_seconds = Some(0.0),
                 None => {}
@@ -159,6 +174,8 @@ fn offsets(context: &Context, position: &Position) -> Option<(Backlog, Unread)> 
 pub(crate) struct Retention {
     pub(crate) millis: Option<i64>,
     pub(crate) bytes: Option<i64>,
+    /// Whether it waits for groups.
+    is_held: bool,
 }
 
 impl Retention {
@@ -166,7 +183,8 @@ impl Retention {
         let Some(topic) = image.topics().by_id(topic_id) else { return Retention::default() };
         let config = config_def::effective_topic_config(image, &context.static_config, &topic.name);
         let limit = |value: i64| (config.cleanup_policy.delete && value >= 0).then_some(value);
-        Retention { millis: limit(config.retention_ms), bytes: limit(config.retention_bytes) }
+        let is_held = image.hold_settings(&topic.name).is_some();
+        Retention { millis: limit(config.retention_ms), bytes: limit(config.retention_bytes), is_held }
     }
 
     fn set_margins(self, backlog: &mut Backlog, kept: Kept, now: WallMillis) {

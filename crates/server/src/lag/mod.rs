@@ -96,11 +96,11 @@ impl Measurement<'_> {
             found.into_iter().filter(|(_, backlog)| backlog.is_leader).collect();
         self.confirm_losses(&image, &mut backlogs);
         let lags = rows.into_iter().map(|(group, topic, position)| GroupLag {
+            backlog: backlogs.get(&position).map(|backlog| backlog.under_hold(&image, &topic, &group)),
             group,
             topic,
             partition: Some(position.partition.get()),
             committed: position.offset.get(),
-            backlog: backlogs.get(&position).copied(),
         });
         lags.collect()
     }

@@ -47,7 +47,7 @@ pub(super) fn oldest(lag: &Lag, image: &MetadataImage, elapsed: Duration, mut un
     let backlogs = reader.backlogs(&positions, WAIT_MAX.saturating_sub(elapsed));
     for ((index, (source, _)), backlog) in indexes.into_iter().zip(&positions).zip(backlogs) {
         match backlog {
-            Some(RemoteBacklog::Record { timestamp, retention_timestamp, bytes_after }) => {
+            Some(RemoteBacklog::Record { timestamp, retention_timestamp, bytes_after, .. }) => {
                 let bytes_after = bytes_after.saturating_add(source.log.bytes_from(source.range.end));
                 oldest[index] =
                     Oldest::Remote { timestamp, kept: Kept { timestamp: Some(retention_timestamp), bytes_after } };

@@ -107,6 +107,10 @@ impl Maintainer {
                         if self.broker.disk_space.look() {
                             schedule.hasten(Task::Retention, clock.monotonic(), RETENTION_WHILE_FULL);
                         }
+                        if self.broker.retention_groups.is_check_urgent() {
+                            schedule.hasten(Task::Retention, clock.monotonic(), Duration::ZERO);
+                        }
+                        self.expire_ids();
                     }
                     Task::Idle => {
                         self.rest();
@@ -136,6 +140,18 @@ impl Maintainer {
             if left == 0 {
                 return;
             }
+        }
+    }
+
+    /// Has deduplicating logs return the memory of expired ids, and load those that they lack.
+    fn expire_ids(&self) {
+        if self.broker.memory.budget().indexed() > 0 {
+            self.broker
+                .partitions
+                .all()
+                .iter()
+                .filter(|partition| partition.deduplicates())
+                .for_each(Partition::schedule_id_load);
         }
     }
 
@@ -216,5 +232,6 @@ impl Maintainer {
             self.write_checkpoints();
             self.broker.disk_space.look();
         }
+        self.broker.retention_groups.release_for_disks();
     }
 }

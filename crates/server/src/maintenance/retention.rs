@@ -1,15 +1,19 @@
-//! Old segments go: by age, by size, and below what DeleteRecords has left. Those that are not archived yet stay.
+//! Old segments go: by age, by size, and below what DeleteRecords has left. Those that are not archived yet stay, and so do
+//! those that a group in `hanzo.retention.groups` has not read.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use stream_log::{Expiry, Log, LogError, Removal, RetentionHold};
 use stream_metadata::MetadataImage;
+use stream_replica::ClockCheck;
 use stream_types::{Now, Offset};
 
 use super::rounds::{on_each_log, on_log};
 use crate::broker::Broker;
 use crate::partitions::Partition;
+use crate::retention_groups::{PartitionKey, key_of};
 
 /// What differs by more than this between the two clocks is a jump of the wall clock.
 const CLOCK_JUMP: Duration = Duration::from_secs(60);
@@ -48,14 +52,33 @@ pub(crate) fn expire(broker: &Broker, partitions: &[Arc<Partition>]) -> bool {
     moved
 }
 
+/// The first offset that stays for named groups, in the partitions where that is known.
+fn check_holds(broker: &Broker, partitions: &[Arc<Partition>]) -> HashMap<PartitionKey, Offset> {
+    let held: Vec<_> = partitions.iter().filter(|it| broker.retention_groups.needs_check(it)).cloned().collect();
+    let (image, now) = (broker.image(), (broker.clock_check() == ClockCheck::Agrees).then(|| broker.clock.wall()));
+    let work =
+        move |partition: &Arc<Partition>, log: &mut Log| log.expired_segments(now, limit(&image, partition, log));
+    let mut expired = Vec::new();
+    on_each_log(&held, work, |partition, segments| {
+        let segments = segments.inspect_err(|error| drop(report(partition, error)));
+        expired.push((Arc::clone(partition), segments.unwrap_or_default()));
+    });
+    broker.retention_groups.check_local(expired)
+}
+
 /// Writes a checkpoint that says which segments go next. A segment that is missing without that is damage.
 fn announce(broker: &Broker, partitions: &[Arc<Partition>]) {
+    let holds = Arc::new(check_holds(broker, partitions));
     let (clock, image, check) = (broker.clock, broker.image(), broker.clock_check());
     let work = move |partition: &Arc<Partition>, log: &mut Log| {
         log.set_retention_role(partition.retention_role(partition.is_damaged(), check));
         // Without space for a new segment, old ones can go all the same.
         log.roll_if_due(clock.wall()).or_else(|error| if error.is_no_space() { Ok(false) } else { Err(error) })?;
-        log.announce_expiry(clock.now(), limit(&image, partition, log))
+        let mut limit = limit(&image, partition, log);
+        if image.hold_settings(&partition.id.topic).is_some() {
+            limit = limit.min(log.limit_under_hold(holds.get(&key_of(partition)).copied().unwrap_or(Offset::ZERO)));
+        }
+        log.announce_expiry(clock.now(), limit)
     };
     let mut is_due = false;
     on_each_log(partitions, work, |partition, announced| {
@@ -122,10 +145,14 @@ fn plan(log: &mut Log, now: Now, limit: Offset) -> Result<Planned, LogError> {
 fn delete(broker: &Broker, partition: &Arc<Partition>, expiry: &Expiry) -> Result<bool, LogError> {
     expiry.verify_timestamps();
     let saved = expiry.save_empty_offsets();
-    let (clock, end) = (broker.clock, expiry.end);
+    // That has taken time, in which a group may have gone back.
+    let held_from = broker.retention_groups.check_again(partition);
+    let (clock, end, replica) = (broker.clock, expiry.end, Arc::clone(partition));
     let expired = on_log(partition, move |log| {
         let reader = log.reader();
         let before = reader.local_start();
+        let held_from = held_from.or(replica.is_held().then_some(Offset::ZERO));
+        let end = held_from.map_or(end, |offset| end.min(log.limit_under_hold(offset)));
         let removal = log.expire(clock.now(), end.min(reader.high_watermark()));
         (removal, reader.local_start() > before)
     });
@@ -133,6 +160,7 @@ fn delete(broker: &Broker, partition: &Arc<Partition>, expiry: &Expiry) -> Resul
     if has_moved {
         // Fetches that wait below the new start are out of range.
         partition.fetch_waiters.wake_all();
+        broker.retention_groups.count_deleted(partition);
     }
     remove(partition, &removal?);
     // A full disk has room now.

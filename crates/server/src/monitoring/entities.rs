@@ -26,6 +26,8 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
         family.integer(&[("state", state)], *count as u64);
     });
     state.tiering.write(&mut series);
+    state.dedup.write(&mut series);
+    state.holds.write(&mut series);
     super::archive::write(&mut series, &state.archives);
     let mut topics = BTreeSet::new();
     let blockers = state.open_transactions.iter();

@@ -3,6 +3,7 @@
 mod archive;
 mod backup;
 pub(crate) mod capture;
+mod dedup;
 mod entities;
 mod exporter_names;
 mod families;
@@ -14,6 +15,7 @@ mod process;
 mod remote_reads;
 mod replication;
 mod rest;
+mod retention_groups;
 mod sampler;
 mod scrape;
 mod series;

@@ -6,11 +6,13 @@ use std::sync::atomic::Ordering;
 use stream_store::read::ReadStats;
 
 use super::backup::BackupMetrics;
+use super::dedup::DedupMetrics;
 use super::exporter_names::ExporterState;
 use super::families::{Families, Kind};
 use super::health::HealthGauges;
 use super::lag::LagMetrics;
 use super::replication::ReplicationGauges;
+use super::retention_groups::HoldMetrics;
 use super::store::StoreMetrics;
 use super::tiering::TieringMetrics;
 use super::{entities, process, remote_reads};
@@ -47,6 +49,8 @@ pub(crate) struct ClusterState {
     pub(crate) topics: Vec<(Box<str>, usize)>,
     /// Uploads to tiered storage.
     pub(crate) tiering: TieringMetrics,
+    pub(crate) dedup: DedupMetrics,
+    pub(crate) holds: HoldMetrics,
     /// Versions of schemas in the registry.
     pub(crate) schemas: usize,
     /// Partitions that this broker leads and that have fewer in-sync replicas than replicas.

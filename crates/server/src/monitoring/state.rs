@@ -8,10 +8,12 @@ use stream_quorum::QuorumStatus;
 use stream_types::{NodeId, Offset};
 
 use super::backup::BackupMetrics;
+use super::dedup::DedupMetrics;
 use super::exporter_names::ExporterState;
 use super::health::HealthGauges;
 use super::lag::LagMetrics;
 use super::replication::ReplicationGauges;
+use super::retention_groups::HoldMetrics;
 use super::scrape::{ClusterState, LogDirState, MemoryUse, PartitionState, QuorumState};
 use super::store::StoreMetrics;
 use super::tiering::TieringMetrics;
@@ -36,6 +38,8 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         rest: broker.rest.get().map(stream_capture::Rest::stats),
         open_transactions: open_transactions::blockers(broker, &image),
         tiering: TieringMetrics::take(broker),
+        dedup: DedupMetrics::take(broker),
+        holds: HoldMetrics(broker.retention_groups.status()),
         schemas: broker.schemas.registry().schema_count(),
         topics: image.topics().iter().map(|topic| ((&*topic.name).into(), topic.partitions.len())).collect(),
         refused_connections: broker.admission.refused().collect(),

@@ -1,7 +1,7 @@
 //! Who has how much of the broker's memory, `hanzo.memory.bytes`.
 //!
 //! ```text
-//! requests + answers + rooms + tail caches <= bytes_max
+//! requests + answers + rooms + deduplication indexes + tail caches <= bytes_max
 //! ```
 //! - Tail caches give way to all others ([`MemoryBudget`]).
 //! - A request counts from its bytes that have arrived, never from those announced, until it is answered. While all is taken
@@ -88,7 +88,7 @@ impl Memory {
 
     /// Bytes of requests that are not answered.
     pub(crate) fn requests(&self) -> usize {
-        self.budget.lent().saturating_sub(self.others())
+        self.budget.lent().saturating_sub(self.others() + self.budget.indexed())
     }
 
     /// Bytes of answers that are not taken, and of rooms.
@@ -100,7 +100,8 @@ impl Memory {
     pub(crate) fn is_full(&self) -> bool {
         let whole = self.requests().saturating_sub(self.unfinished.load(Ordering::Relaxed));
         let bytes_max = self.budget.bytes_max();
-        whole >= self.requests_max || whole + self.others().min(bytes_max / 4 * 3) >= bytes_max
+        whole >= self.requests_max
+            || whole + (self.others() + self.budget.indexed()).min(bytes_max / 4 * 3) >= bytes_max
     }
 
     /// Whether half-received large frames have to take turns, and stalled ones lose their connection: when they hold half of the

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use stream_log::delete::{Cause, Mark};
 use stream_log::{Log, LogError};
+use stream_metadata::config_def::dedup::DedupSettings;
 use stream_metadata::config_def::{self, ConfigKey};
 use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, PartitionImage, TopicChanges, TopicImage};
 use stream_partition::Assignment;
@@ -238,6 +239,7 @@ impl Publisher {
     ) -> TopicPartitions {
         let known: &[Option<Arc<Partition>>] = table.get(&topic.id).map_or(&[], |partitions| partitions);
         let settings = self.settings(image, topic);
+        let dedup = self.dedup_settings(image, topic).map(|settings| self.broker.validation.dedup_config(&settings));
         let traffic = self.broker.metrics.topic(&topic.name);
         let mut partitions = Vec::with_capacity(topic.partition_count());
         for (place, (index, assigned)) in topic.partitions.iter().enumerate() {
@@ -260,6 +262,9 @@ impl Publisher {
                 Arc::clone(&traffic),
                 assignment(&self.broker, topic, assigned),
             ));
+            if dedup.is_some() {
+                partition.configure_dedup(dedup.clone());
+            }
             remote_ranges::set(&self.broker, image, &partition);
             opening.extend(self.open(image, topic, Arc::clone(&partition), are_many));
             partitions.push(Some(partition));
@@ -269,6 +274,20 @@ impl Publisher {
 
     pub(super) fn settings(&self, image: &MetadataImage, topic: &TopicImage) -> TopicSettings {
         TopicSettings::of(&self.broker.config, &self.broker.static_config, image, &topic.name)
+    }
+
+    fn dedup_settings(&self, image: &MetadataImage, topic: &TopicImage) -> Option<DedupSettings> {
+        DedupSettings::of(image, &self.broker.static_config, &topic.name)
+    }
+
+    fn change_dedup(&self, before: &MetadataImage, image: &MetadataImage, topic: &TopicImage) {
+        let settings = self.dedup_settings(image, topic);
+        // The partitions of a new topic were opened with its settings.
+        if settings != self.dedup_settings(before, topic) && before.topics().by_id(topic.id).is_some() {
+            let config = settings.map(|settings| self.broker.validation.dedup_config(&settings));
+            let partitions = topic.partitions.keys().filter_map(|index| self.broker.partitions.get(topic.id, *index));
+            partitions.for_each(|partition| partition.configure_dedup(config.clone()));
+        }
     }
 
     /// Says which other brokers have gone or come back.
@@ -307,6 +326,7 @@ impl Publisher {
             changed.iter().filter_map(|resource| image.topic(&resource.name)).collect()
         };
         for topic in topics {
+            self.change_dedup(before, image, topic);
             let settings = self.settings(image, topic);
             if settings == self.settings(before, topic) {
                 continue;

@@ -53,6 +53,7 @@ use crate::net::{self, Admission, BoundListener, ListenerInfo, ListenerTls, Memo
 use crate::partitions::{DiskSpace, Flusher, LogDirs, Partition, PartitionTable, WorkerContext, Workers};
 use crate::quotas::ClientQuotas;
 use crate::registry::Schemas;
+use crate::retention_groups::RetentionGroups;
 use crate::stopping::Stopping;
 use crate::store::StoreState;
 use crate::tasks;
@@ -178,7 +179,8 @@ fn assemble(
     let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
     let group_metadata = Arc::new(GroupMetadata::new(&context.static_config));
     let groups = Arc::new(GroupCoordinator::start(clock, config, &group_metadata, cores));
-    let store = Arc::new(StoreState::new(shared(), Arc::clone(&groups), &memory));
+    let retention_groups = Arc::new(RetentionGroups::new(shared(), Arc::clone(&groups)));
+    let store = Arc::new(StoreState::new(shared(), Arc::clone(&groups), Arc::clone(&retention_groups), &memory));
     let schemas = Arc::new(Schemas::new(shared()));
     let audit = Arc::new(AuditTrail::new(clock, config.audit_topic.clone()));
     let broker = Broker {
@@ -195,6 +197,7 @@ fn assemble(
         groups,
         group_metadata,
         lag: Lag::new(shared(), Arc::clone(&store)),
+        retention_groups,
         validation: Validation::new(shared(), Arc::clone(&schemas)),
         schemas,
         store,

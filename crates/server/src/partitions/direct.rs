@@ -48,7 +48,8 @@ impl DirectPath {
         let mut gathered = Gathered::new();
         append::gather(&mut gathered, requests);
         for (partition, requests) in gathered {
-            let writer = if rest.is_empty() { partition.try_writer() } else { None };
+            // Taking out repeats can mean compressing a batch again.
+            let writer = if rest.is_empty() && !partition.deduplicates() { partition.try_writer() } else { None };
             // Looked at while nobody else can write: a worker takes batches from the queue only to append them.
             match writer.filter(|_| !partition.route.has_queued()) {
                 Some(writer) => {

@@ -9,6 +9,7 @@ mod append;
 mod append_route;
 mod catch_up;
 mod damage;
+mod dedup;
 mod direct;
 mod disk_space;
 pub(crate) mod error_map;

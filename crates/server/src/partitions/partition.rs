@@ -17,6 +17,7 @@ use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Now, TopicPartitio
 use super::append::Producing;
 use super::append_route::AppendRoute;
 use super::damage::Doubts;
+use super::dedup::DedupDriver;
 use super::fetch_waiter::{FetchWaiters, Progress};
 use super::log_dirs::LogDirs;
 use super::topic_settings::{FlushSettings, TopicSettings, TopicValidation};
@@ -32,6 +33,7 @@ pub(crate) struct Partition {
     pub(crate) worker: WorkerHandle,
     rules: ArcSwap<CheckRules>,
     validation: ArcSwapOption<TopicValidation>,
+    pub(super) dedup: DedupDriver,
     flush_ms: AtomicI64,
     segment_bytes_max: AtomicU64,
     /// The counters of the topic.
@@ -45,6 +47,7 @@ pub(crate) struct Partition {
     pub(super) doubts: Doubts,
     /// Why retention was overdue at its last check.
     pub(crate) overdue_retention: Mutex<Option<Box<str>>>,
+    is_held: AtomicBool,
     /// Whether other brokers copy it no faster than they may, and this one.
     is_slow_leader: AtomicBool,
     is_slow_follower: AtomicBool,
@@ -82,6 +85,7 @@ impl Partition {
             worker,
             rules: ArcSwap::from_pointee(settings.rules.clone()),
             validation: ArcSwapOption::new(settings.validation.clone()),
+            dedup: DedupDriver::default(),
             flush_ms: AtomicI64::new(settings.flush.ms),
             segment_bytes_max: AtomicU64::new(settings.log.segment_bytes_max),
             traffic,
@@ -90,6 +94,7 @@ impl Partition {
             unopened: Mutex::new(None),
             doubts: Doubts::default(),
             overdue_retention: Mutex::new(None),
+            is_held: AtomicBool::new(settings.is_held),
             is_slow_leader: AtomicBool::new(is_slow_leader),
             is_slow_follower: AtomicBool::new(is_slow_follower),
             route: AppendRoute::default(),
@@ -128,6 +133,9 @@ impl Partition {
         if let Some(up_to) = effects.synced_meanwhile {
             // A stopped worker takes no more appends; closing the log syncs what is left.
             let _ = self.worker.send(WorkerEvent::Synced { partition: Arc::clone(self), up_to });
+        }
+        if effects.loads_ids {
+            self.schedule_id_load();
         }
         if effects.syncs_soon {
             self.sync_soon();
@@ -173,6 +181,7 @@ impl Partition {
     pub(super) fn set_settings(&self, settings: &TopicSettings) {
         self.segment_bytes_max.store(settings.log.segment_bytes_max, Memory::Relaxed);
         self.rules.store(Arc::new(settings.rules.clone()));
+        self.is_held.store(settings.is_held, Memory::Relaxed);
         self.set_replicas_min(settings.replicas_min);
         self.validation.store(settings.validation.clone());
         self.is_slow_leader.store(settings.slow_leaders.has(self.id.partition), Memory::Relaxed);
@@ -187,6 +196,11 @@ impl Partition {
     /// Whether this broker copies no faster than `follower.replication.throttled.rate` while it is not in sync.
     pub(crate) fn is_slow_follower(&self) -> bool {
         self.is_slow_follower.load(Memory::Relaxed)
+    }
+
+    /// Whether the retention settings that the log has came with named groups. For the log's thread: the image may be older or newer.
+    pub(crate) fn is_held(&self) -> bool {
+        self.is_held.load(Memory::Relaxed)
     }
 
     /// `flush.ms`: how long a record may wait for its sync (milliseconds).

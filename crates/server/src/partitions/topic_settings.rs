@@ -26,6 +26,8 @@ pub(crate) struct TopicSettings {
     pub(crate) flush: FlushSettings,
     /// `min.insync.replicas`.
     pub(crate) replicas_min: usize,
+    /// Whether `hanzo.retention.groups` names a group.
+    pub(crate) is_held: bool,
     /// `leader.replication.throttled.replicas`
     pub(crate) slow_leaders: SlowReplicas,
     /// `follower.replication.throttled.replicas`
@@ -123,6 +125,7 @@ impl TopicSettings {
             rules: check_rules(&topic),
             flush: FlushSettings { messages: topic.flush_messages, ms: topic.flush_ms },
             replicas_min: usize::try_from(topic.min_insync_replicas).unwrap_or(1),
+            is_held: image.hold_settings(&resource.name).is_some(),
             slow_leaders: slow("leader.replication.throttled.replicas"),
             slow_followers: slow("follower.replication.throttled.replicas"),
             validation: validation.map(Arc::new),

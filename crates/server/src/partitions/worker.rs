@@ -91,6 +91,8 @@ pub(crate) enum WorkerEvent {
     /// The topic is deleted: write no more to its log, and give it up; `None` where it is not open. Giving its directory free may wait
     /// for the disk, and so is not for this thread.
     Delete { partition: Arc<Partition>, reply: oneshot::Sender<Option<Log>> },
+    /// Load or expire some event ids.
+    LoadIds { partition: Arc<Partition> },
     /// Sync the log soon.
     SyncSoon { partition: Arc<Partition> },
     /// A sync succeeded while the log was busy.
@@ -382,23 +384,14 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
             // A stopping broker repairs nothing any more.
             let _ = reply.send(partition.begin_anew(context.clock.now(), &log_dirs));
         }
-        WorkerEvent::Configure { partition, settings } => {
-            partition.change_plan(|plan| {
-                plan.config = settings.log.clone();
-                plan.flush_messages = settings.flush.messages;
-            });
-            partition.set_settings(&settings);
-            if let Some(log) = partition.writer().log() {
-                log.set_config(settings.log);
-            }
-            partition.set_flush(settings.flush);
-        }
+        WorkerEvent::Configure { partition, settings } => configure(&partition, *settings),
         WorkerEvent::Delete { partition, reply } => {
             let log = partition.retire();
             drop(partition.clear_unopened());
             // Nobody listens when the broker stops.
             let _ = reply.send(log);
         }
+        WorkerEvent::LoadIds { partition } => load_ids(context, partition),
         WorkerEvent::Synced { partition, up_to } => {
             let (work, syncs_soon) = partition.writer().synced(up_to);
             if syncs_soon {
@@ -418,6 +411,23 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
             context.flusher.submit(sync.map(|work| (partition, work)));
         }
     }
+}
+
+fn configure(partition: &Arc<Partition>, settings: TopicSettings) {
+    partition.change_plan(|plan| {
+        plan.config = settings.log.clone();
+        plan.flush_messages = settings.flush.messages;
+    });
+    partition.set_settings(&settings);
+    if let Some(log) = partition.writer().log() {
+        log.set_config(settings.log);
+    }
+    partition.set_flush(settings.flush);
+}
+
+fn load_ids(context: &WorkerContext, partition: Arc<Partition>) {
+    let sync = partition.load_ids(context.clock.now());
+    context.flusher.submit(sync.map(|work| (partition, work)));
 }
 
 fn follow(context: &WorkerContext, partition: Arc<Partition>, answered: &Answered, log_dirs: &LogDirs) -> Pace {

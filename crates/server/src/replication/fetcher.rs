@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_client::{ClientError, Connection};
-use stream_log::LogError;
+use stream_log::{LogError, SampleAge};
 use stream_partition::{Answered, FollowError, Pace};
 use stream_replica::{EpochEnd, FetchAnswer, FetchPosition};
 use stream_rpc::{ClientId, NodeIdentity};
@@ -220,16 +220,16 @@ impl Fetcher {
                 let key = (topic.topic_id, PartitionIndex(data.partition_index));
                 let (Some(partition), Some(position)) = (partitions.get(&key), asked.position(key)) else { continue };
                 if data.error_code == ErrorCode::OffsetMovedToTieredStorage.code() {
-                    self.request_remote_start(partition, position, Offset(data.log_start_offset));
+                    self.request_remote_start(partition, position, &data);
                     asked.again(key, Some(self.clock.monotonic().plus(REST)));
                     continue;
                 }
-                let answer = answer(&data);
+                let (answer, samples) = (answer(&data), samples(&data));
                 let records = data.records.and_then(|records| records.to_bytes()).unwrap_or_default();
                 if self.settings.is_slowed(partition) {
                     self.settings.throttle.copied(self.clock.monotonic(), records.len());
                 }
-                let answered = Box::new(Answered { position, answer, records });
+                let answered = Box::new(Answered { position, answer, records, samples });
                 let (reply, done) = oneshot::channel();
                 let (partition, log_dirs) = (Arc::clone(partition), Arc::clone(&self.log_dirs));
                 let worker = partition.worker.clone();
@@ -252,9 +252,10 @@ impl Fetcher {
         }
     }
 
-    fn request_remote_start(&self, partition: &Arc<Partition>, position: FetchPosition, log_start: Offset) {
+    fn request_remote_start(&self, partition: &Arc<Partition>, position: FetchPosition, data: &PartitionData) {
+        let window_start = data.append_times.first().map(|first| Offset(first.offset));
         match &self.settings.remote_starts {
-            Some(starts) => starts.request(partition, position, log_start),
+            Some(starts) => starts.request(partition, position, Offset(data.log_start_offset), window_start),
             None => partition.could_not_follow(self.clock.monotonic(), &FollowError::NoStore),
         }
     }
@@ -278,6 +279,10 @@ impl Fetcher {
 async fn call(connection: &Connection, request: &FetchRequest) -> Result<FetchResponse, ClientError> {
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     connection.call(request, VERSION, wait + ANSWER_MAX).await
+}
+
+fn samples(data: &PartitionData) -> Vec<SampleAge> {
+    data.append_times.iter().map(|time| SampleAge { offset: Offset(time.offset), age_ms: time.age_ms }).collect()
 }
 
 fn answer(data: &PartitionData) -> FetchAnswer {

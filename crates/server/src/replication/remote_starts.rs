@@ -32,6 +32,8 @@ pub(crate) struct StartRequest {
     pub(crate) position: FetchPosition,
     /// The leader's.
     pub(crate) log_start: Offset,
+    /// Where the leader's deduplication window begins, if it has one.
+    pub(crate) window_start: Option<Offset>,
     loading: Arc<Mutex<HashSet<Key>>>,
 }
 
@@ -44,14 +46,20 @@ impl RemoteStarts {
     }
 
     /// Does nothing while the partition has a request, or too many others have.
-    pub(super) fn request(&self, partition: &Arc<Partition>, position: FetchPosition, log_start: Offset) {
+    pub(super) fn request(
+        &self,
+        partition: &Arc<Partition>,
+        position: FetchPosition,
+        log_start: Offset,
+        window_start: Option<Offset>,
+    ) {
         let Some(loader) = self.loader.get() else { return };
         let mut loading = self.loading.lock();
         if loading.len() < LOADS_MAX && loading.insert((partition.topic_id, partition.id.partition)) {
             drop(loading);
             let (partition, loading) = (Arc::clone(partition), Arc::clone(&self.loading));
             // Fails only when the broker stops.
-            let _ = loader.try_send(StartRequest { partition, position, log_start, loading });
+            let _ = loader.try_send(StartRequest { partition, position, log_start, window_start, loading });
         }
     }
 }

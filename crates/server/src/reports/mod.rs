@@ -8,6 +8,7 @@ mod clients;
 pub(crate) mod gather;
 pub(crate) mod group_rows;
 mod groups;
+mod holds;
 mod shared_work;
 mod status;
 pub(crate) mod symptoms;
@@ -19,7 +20,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use stream_http::console::{ClientList, Transaction};
+use stream_admin::holds::GroupHold;
+use stream_http::console::{ClientList, TopicDedup, Transaction};
 use stream_security::acl::{Operation, ResourceType};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
@@ -30,6 +32,7 @@ use crate::history::Range;
 use crate::net::Session;
 
 pub(crate) use groups::GroupReport;
+pub(crate) use holds::HoldScope;
 pub(crate) use shared_work::SharedWork;
 pub(crate) use status::Status;
 pub(crate) use topics::{InvalidRecords, LedPartition, Rates};
@@ -50,6 +53,8 @@ pub(crate) struct Viewer {
 pub(crate) struct Query {
     pub(crate) topics: Option<TopicScope>,
     pub(crate) groups: Option<GroupScope>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) holds: Option<HoldScope>,
     /// Log directories, certificates and rejected clients.
     pub(crate) status: bool,
     /// What `cluster status` gets from this broker.
@@ -92,6 +97,12 @@ pub(crate) struct Report {
     /// By topic, in partition order.
     pub(crate) led: BTreeMap<String, Vec<LedPartition>>,
     pub(crate) invalid_records: BTreeMap<String, InvalidRecords>,
+    /// Only for [`TopicScope::One`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) dedup: Option<TopicDedup>,
+    /// Each of one partition, with its index.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) holds: Vec<(i32, GroupHold)>,
     pub(crate) groups: BTreeMap<String, GroupReport>,
     /// The partitions of `__consumer_offsets` that `groups` covers.
     pub(crate) group_shards: Vec<i32>,
@@ -132,6 +143,9 @@ pub(crate) fn report(broker: &Broker, session: &Session, query: &Query) -> Repor
     }
     if let Some(scope) = &query.groups {
         reporter.add_groups(scope, &mut report);
+    }
+    if let Some(scope) = &query.holds {
+        reporter.add_holds(scope, &mut report);
     }
     if query.transactions {
         reporter.add_transactions(&mut report);

@@ -1,7 +1,7 @@
 //! The partitions that this broker leads, its traffic, and the invalid records that it has seen.
 
 use serde::{Deserialize, Serialize};
-use stream_http::console::{InvalidRecord, Log, TieredLog};
+use stream_http::console::{InvalidRecord, Log, TieredLog, TopicDedup};
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
 
@@ -66,6 +66,9 @@ impl Reporter<'_> {
             TopicScope::One(one) => one == name && self.sees(ResourceType::Topic, name),
         };
         for topic in image.topics().iter().filter(|topic| is_selected(&topic.name)) {
+            if let TopicScope::One(_) = scope {
+                report.dedup = self.dedup(topic);
+            }
             let led = self.led(&image, topic);
             if !led.is_empty() {
                 report.led.insert(topic.name.to_string(), led);
@@ -103,6 +106,19 @@ impl Reporter<'_> {
             });
         }
         led
+    }
+
+    fn dedup(self, topic: &TopicImage) -> Option<TopicDedup> {
+        let replicas = topic.partitions.keys().filter_map(|index| self.broker.partitions.get(topic.id, *index));
+        let stats = replicas.filter(|replica| replica.is_leading()).filter_map(|replica| replica.dedup_stats());
+        let figures = stats.map(|stats| TopicDedup {
+            repeats: stats.counts.repeats,
+            unchecked: stats.counts.without_id + stats.counts.transactional,
+            ids: stats.ids as u64,
+            window_ms: stats.window_ms,
+            is_shortened: stats.is_shortened,
+        });
+        figures.reduce(TopicDedup::combine)
     }
 
     fn invalid_records(self, topic: &str, with_last: bool) -> InvalidRecords {

@@ -52,8 +52,10 @@ async fn load(context: &Context, store: &Store, request: &StartRequest) -> Resul
     let manifests = Manifests::new(store.clone());
     let manifest = manifests.get(key, range).await?;
     // The state of a segment that an unclean election has cut describes records that are gone.
-    let last = manifest.segments().rfind(|segment| segment.end == segment.id.end).map(|segment| segment.id);
-    let Some(id) = last.filter(|id| id.end > reached) else { return Ok(None) };
+    let usable = || manifest.segments().filter(|segment| segment.end == segment.id.end && segment.end > reached);
+    // Event ids are read from the local log, so the follower copies as much of the window as its leader still has.
+    let before_window = usable().rfind(|segment| request.window_start.is_none_or(|start| segment.end <= start));
+    let Some(id) = before_window.or_else(|| usable().next()).map(|segment| segment.id) else { return Ok(None) };
     let state = manifests.state(key, &id).await?;
     Ok(Some(LogState { offset: id.end, epochs: state.epochs, producers: state.producers }))
 }

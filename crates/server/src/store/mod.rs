@@ -24,6 +24,7 @@ use crate::context::Context;
 use crate::coordinator::GroupCoordinator;
 use crate::net::Memory;
 use crate::replication::RemoteStarts;
+use crate::retention_groups::RetentionGroups;
 use crate::stopping::Stopping;
 use crate::tasks;
 use archive_status::ArchiveStatus;
@@ -40,6 +41,7 @@ pub(crate) struct StoreState {
     context: Arc<Context>,
     /// It keeps the offsets that report an archive's progress.
     groups: Arc<GroupCoordinator>,
+    retention_groups: Arc<RetentionGroups>,
     /// `None` without `hanzo.store.url`.
     pub(crate) client: Option<Store>,
     pub(crate) remote_reads: RemoteReads,
@@ -52,11 +54,27 @@ pub(crate) struct StoreState {
 }
 
 impl StoreState {
-    pub(crate) fn new(context: Arc<Context>, groups: Arc<GroupCoordinator>, memory: &Arc<Memory>) -> StoreState {
+    pub(crate) fn new(
+        context: Arc<Context>,
+        groups: Arc<GroupCoordinator>,
+        retention_groups: Arc<RetentionGroups>,
+        memory: &Arc<Memory>,
+    ) -> StoreState {
         let client = context.config.store.clone().map(Store::without_retries);
         let remote_reads = RemoteReads::new(client.as_ref(), memory, &context.static_config);
         let (tiering, archive, backups, backups_end, oldest_backup) = Default::default();
-        StoreState { context, groups, client, remote_reads, tiering, archive, backups, backups_end, oldest_backup }
+        StoreState {
+            context,
+            groups,
+            retention_groups,
+            client,
+            remote_reads,
+            tiering,
+            archive,
+            backups,
+            backups_end,
+            oldest_backup,
+        }
     }
 
     /// Starts the work on the store, if there is one. The broker is registered, so its metadata is current.

@@ -4,16 +4,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_log::LogReader;
+use stream_log::hold::ExpiredSegment;
 use stream_metadata::config_def::effective_topic_config;
 use stream_metadata::controller::{CommitManifest, CompleteTieredRemoval};
 use stream_metadata::{Command, Reply};
 use stream_remote::tier::{PartitionKey, TierPolicy};
 use stream_replica::ClockCheck;
 use stream_store::Store;
+use stream_store::read::RemoteBacklog;
 use stream_store::tier::{self, CommitError, LedPartition, TierHost};
-use stream_types::{Now, TieredRange, TopicPartition, Uuid};
+use stream_types::{Now, Offset, TieredRange, TopicPartition, Uuid};
 
 use super::StoreState;
+use crate::partitions::Partition;
+
+/// A slower lookup of a group's next record serves the next round.
+const LOOKUP_WAIT_MAX: Duration = Duration::from_secs(1);
 
 struct Host(Arc<StoreState>);
 
@@ -32,6 +38,17 @@ impl Host {
     fn keeps_backups(&self) -> bool {
         let config = &self.0.context.config;
         config.backup_interval.is_some() && !config.backup_retention.is_zero()
+    }
+
+    /// Moves a position past the tiered offsets that have no record. Blocks.
+    fn skip_empty_offsets(&self, partition: &Partition, offset: Offset) -> Offset {
+        let Some((reader, source)) = self.0.remote_reads.source(&self.0.context.image(), partition) else {
+            return offset;
+        };
+        match reader.backlogs(&[(source, offset)], LOOKUP_WAIT_MAX).pop().flatten() {
+            Some(RemoteBacklog::Record { base_offset: next, .. } | RemoteBacklog::EmptyUntil(next)) => next.max(offset),
+            None => offset,
+        }
     }
 
     /// The value of a broker key that is at least 1.
@@ -89,6 +106,15 @@ impl TierHost for Host {
             oldest_backup: self.keeps_backups().then(|| self.0.oldest_backup.partition(led.generation, led.key)),
         };
         Some((Arc::clone(replica.online_reader().ok()?), policy))
+    }
+
+    fn is_held(&self, led: &LedPartition) -> bool {
+        self.0.context.image().hold_settings(&led.name.topic).is_some()
+    }
+
+    fn held_from(&self, key: PartitionKey, expired: Vec<ExpiredSegment>) -> Offset {
+        let Some(partition) = self.0.context.partitions.get(key.topic_id, key.partition) else { return Offset::ZERO };
+        self.0.retention_groups.check_remote(&partition, expired, &|offset| self.skip_empty_offsets(&partition, offset))
     }
 
     async fn commit(&self, key: PartitionKey, range: TieredRange) -> Result<(), CommitError> {

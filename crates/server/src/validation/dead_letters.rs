@@ -61,7 +61,8 @@ impl Validation {
         let is_valid = |builder: BatchBuilder| {
             let batch = builder.build().ok().and_then(|bytes| CheckedBatch::trusted(bytes).ok());
             batch.is_some_and(|batch| {
-                validate(&self.schemas, &rules, &batch, Pace::InItsTime).is_ok_and(|faults| faults.is_empty())
+                validate(&self.schemas, &rules, &batch, Pace::InItsTime, &mut None)
+                    .is_ok_and(|faults| faults.is_empty())
             })
         };
         !letters().is_ok_and(|letters| letters.into_iter().all(is_valid))

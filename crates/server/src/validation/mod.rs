@@ -6,6 +6,7 @@
 //! A transactional batch is never divided, and neither is one whose dead letters their topic rejects.
 
 mod dead_letters;
+mod event_ids;
 mod invalid_records;
 mod validate;
 
@@ -13,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stream_codec::batch::BatchBuilder;
-use stream_log::CheckedBatch;
+use stream_log::{BatchIds, CheckedBatch};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_types::{ErrorCode, PartitionIndex, WallMillis};
 
@@ -68,15 +69,41 @@ impl Validation {
     }
 
     /// Whether a small batch may be appended as it is, as far as simple schemas say so; else [`Validation::check`] decides.
-    pub(crate) fn fits_at_once(&self, validation: &TopicValidation, batch: &CheckedBatch) -> bool {
-        validate(&self.schemas, validation, batch, Pace::AtOnce).is_ok_and(|faults| faults.is_empty())
+    pub(crate) fn fits_at_once(
+        &self,
+        partition: &Partition,
+        rules: &TopicValidation,
+        batch: &mut CheckedBatch,
+    ) -> bool {
+        self.faults(partition, rules, batch, Pace::AtOnce).is_ok_and(|faults| faults.is_empty())
+    }
+
+    /// Also attaches the event ids to the batch, if its partition deduplicates.
+    fn faults(
+        &self,
+        partition: &Partition,
+        rules: &TopicValidation,
+        batch: &mut CheckedBatch,
+        pace: Pace,
+    ) -> Result<Vec<Fault>, Unvalidated> {
+        let mut ids = partition.id_hasher(batch).map(BatchIds::new);
+        let faults = validate(&self.schemas, rules, batch, pace, &mut ids)?;
+        if let Some(ids) = ids {
+            batch.set_ids(ids);
+        }
+        Ok(faults)
     }
 
     /// Validates a batch; takes its time. An invalid one goes to [`Validation::conclude`] after the broker has caught up with `_schemas`.
-    pub(crate) fn check(&self, rules: Arc<TopicValidation>, batch: CheckedBatch) -> Validated {
+    pub(crate) fn check(
+        &self,
+        partition: &Partition,
+        rules: Arc<TopicValidation>,
+        mut batch: CheckedBatch,
+    ) -> Validated {
         // Read first: the validation knows at least as much.
         let replayed = self.schemas.replayed();
-        let faults = validate(&self.schemas, &rules, &batch, Pace::InItsTime);
+        let faults = self.faults(partition, &rules, &mut batch, Pace::InItsTime);
         Validated { batch, rules, faults, replayed }
     }
 
@@ -90,7 +117,7 @@ impl Validation {
     ) -> Verdict {
         let is_replaying = self.may_lack_schemas();
         if validated.replayed != self.schemas.replayed() {
-            validated = self.check(validated.rules, validated.batch);
+            validated = self.check(partition, validated.rules, validated.batch);
         }
         let must_retry = match freshness {
             Freshness::Current => false,

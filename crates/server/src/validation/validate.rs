@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use stream_codec::batch::RecordView;
-use stream_log::CheckedBatch;
+use stream_log::{BatchIds, CheckedBatch};
 use stream_schema::registry::Registry;
 use stream_schema::{KeyField, Named, VALUE_SCHEMA_HEADER, Validator, unframe};
 
@@ -51,19 +51,23 @@ pub(super) enum Pace {
     InItsTime,
 }
 
-/// The records that do not fit, in their order.
+/// The records that do not fit, in their order. `ids` gets the others in the same pass.
 pub(super) fn validate(
     schemas: &Schemas,
     validation: &TopicValidation,
     batch: &CheckedBatch,
     pace: Pace,
+    ids: &mut Option<BatchIds>,
 ) -> Result<Vec<Fault>, Unvalidated> {
     let registry = schemas.registry();
     let field = validation.key.as_deref().map(KeyField::new);
     let mut last: Option<Last> = None;
     let (mut faults, mut unvalidated) = (Vec::new(), None);
     let walked = batch.each(|record| {
-        let Some(value) = &record.value else { return Ok(true) };
+        let Some(value) = &record.value else {
+            ids.iter_mut().for_each(|ids| ids.push(&record));
+            return Ok(true);
+        };
         let header = record.headers.iter().find(|header| header.key == VALUE_SCHEMA_HEADER);
         let header = header.and_then(|header| header.value.as_deref());
         let (named, payload) = unframe(value, header);
@@ -85,6 +89,8 @@ pub(super) fn validate(
                 look_at(&record, &last.validator.with_message_indexes(payload, header), last, field.as_ref())
         {
             faults.push(fault);
+        } else if let Some(ids) = ids {
+            ids.push(&record);
         }
         Ok(true)
     });

@@ -7,8 +7,9 @@ use std::collections::HashMap;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use stream_codec::batch::{BatchHeader, TimestampType};
+use stream_codec::batch::{Batch, BatchHeader, TimestampType};
 use stream_remote::tier::PartitionKey;
+use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use stream_types::{ManifestId, Offset};
 use tokio::time::Instant;
 
@@ -25,6 +26,8 @@ const IDLE_MAX: Duration = Duration::from_secs(300);
 pub enum RemoteBacklog {
     /// A record.
     Record {
+        /// The base offset of its batch.
+        base_offset: Offset,
         /// Its timestamp, or that of the first record in its batch (milliseconds); `None` if it has none.
         timestamp: Option<i64>,
         /// `retention.ms` counts from this time.
@@ -119,13 +122,15 @@ impl RemoteReader {
                 let has_records = |header: &BatchHeader| {
                     !header.attributes.is_control() && header.record_count > 0 && !is_aborted(header)
                 };
-                let Some(header) = chunk.batches().map(|batch| *batch.header()).find(has_records) else { continue };
+                let first = chunk.batches().find(|batch| has_records(batch.header()) && reaches(batch, from));
+                let Some(header) = first.map(|batch| *batch.header()) else { continue };
                 let timestamp = match header.attributes.timestamp_type() {
                     TimestampType::CreateTime => header.base_timestamp,
                     TimestampType::LogAppendTime => header.max_timestamp,
                 };
                 let later = manifest.segments().filter(|later| later.id.base >= segment.end);
                 return Ok(RemoteBacklog::Record {
+                    base_offset: header.base_offset,
                     timestamp: (timestamp >= 0).then_some(timestamp),
                     retention_timestamp: segment.retention_timestamp,
                     bytes_after: later.map(|later| later.size).sum(),
@@ -134,4 +139,12 @@ impl RemoteReader {
         }
         Ok(RemoteBacklog::EmptyUntil(offsets.end))
     }
+}
+
+/// False if the batch has only offsets without a record from `offset` on, as repeats and dead letters leave them.
+fn reaches(batch: &Batch, offset: Offset) -> bool {
+    let header = batch.header();
+    header.base_offset >= offset
+        || header.record_count > header.last_offset_delta
+        || !matches!(batch.find(DECOMPRESSED_BATCH_BYTES_MAX, |record| record.offset >= offset), Ok(None))
 }

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use stream_log::LogReader;
+use stream_log::hold::ExpiredSegment;
 use stream_remote::tier::{PartitionKey, TierPolicy};
-use stream_types::{LeaderEpoch, Now, TieredRange, TopicPartition, Uuid};
+use stream_types::{LeaderEpoch, Now, Offset, TieredRange, TopicPartition, Uuid};
 
 /// A partition that this broker leads, and that is tiered or was.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -30,7 +31,7 @@ pub enum CommitError {
     Unknown(String),
 }
 
-/// The broker. No method blocks.
+/// The broker. Only [`TierHost::held_from`] blocks.
 pub trait TierHost: Send + Sync + 'static {
     /// The clocks.
     fn now(&self) -> Now;
@@ -40,6 +41,12 @@ pub trait TierHost: Send + Sync + 'static {
 
     /// The partition's log and metadata; `None` if the leadership has ended, or the log is not open.
     fn partition(&self, led: &LedPartition) -> Option<(Arc<LogReader>, TierPolicy)>;
+
+    /// Whether the partition's retention waits for groups.
+    fn is_held(&self, led: &LedPartition) -> bool;
+
+    /// The first offset that has to stay for them, by their current positions.
+    fn held_from(&self, key: PartitionKey, expired: Vec<ExpiredSegment>) -> Offset;
 
     /// Sends a manifest to the controller.
     fn commit(&self, key: PartitionKey, range: TieredRange) -> impl Future<Output = Result<(), CommitError>> + Send;

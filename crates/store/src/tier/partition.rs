@@ -33,7 +33,12 @@ impl<H: TierHost> PartitionTask<H> {
     async fn round(&mut self) -> bool {
         let mut is_healthy = true;
         loop {
-            let Some((log, view)) = self.observe().await else { return false };
+            // Asked before and after, because one change can set both the hold and the retention of the view.
+            let was_held = self.context.host.is_held(&self.led);
+            let Some((log, mut view)) = self.observe().await else { return false };
+            if was_held || self.context.host.is_held(&self.led) {
+                self.apply_hold(&mut view).await;
+            }
             let Some(action) = self.uploader.next(self.context.host.now(), &view) else { break };
             let is_commit = matches!(action, Action::Commit(_));
             let outcome = self.perform(log, action).await.unwrap_or_else(|error| {
@@ -59,6 +64,12 @@ impl<H: TierHost> PartitionTask<H> {
         };
         self.context.store.failed(Task::Tier, &self.subject, &error);
         false
+    }
+
+    async fn apply_hold(&mut self, view: &mut PartitionView) {
+        let (context, key) = (Arc::clone(&self.context), self.led.key);
+        let expired = self.uploader.expired(context.host.now().wall, view);
+        self.uploader.hold_from(view, blocking(move || context.host.held_from(key, expired)).await);
     }
 
     /// Keeps the backlog current while the action is slow or hangs.

@@ -30,6 +30,8 @@ pub(super) struct Config {
     pub(super) has_transactions: bool,
     /// The scenario `combined`.
     pub(super) is_combined: bool,
+    /// The scenario `guarantees`.
+    pub(super) has_guarantees: bool,
     /// The broker whose files and clock are bad, in the scenario `damaged-replica`.
     pub(super) victim: Option<NodeId>,
 }
@@ -48,6 +50,7 @@ impl Config {
             has_disasters: random.chance(500) && !has_transactions,
             has_transactions,
             is_combined: false,
+            has_guarantees: false,
             victim: None,
             journal_bytes: *random.pick(&journal::SIZES),
         }
@@ -56,6 +59,10 @@ impl Config {
     /// With transactions, faults and other producers pause this many times as long: a transaction needs several commits in a row.
     pub(super) fn calm(self) -> u64 {
         if self.has_transactions { 3 } else { 1 }
+    }
+
+    pub(super) fn deduplicates(self, partition: Partition) -> bool {
+        self.has_guarantees && partition == Partition::Events
     }
 
     pub(super) fn is_tiered(self, partition: Partition) -> bool {

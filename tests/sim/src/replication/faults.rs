@@ -154,6 +154,7 @@ impl Replication<'_> {
             let machine = self.machine_mut(node);
             machine.disk.crash(loss);
             machine.boot_id += 1;
+            self.last_power_loss = self.millis;
             self.record_destruction(node, is_tolerated);
         }
         let session_timeout = self.network_random.between(1, 900);

@@ -63,8 +63,10 @@ impl Replication<'_> {
             let Some(hosted) = process.replicas.get_mut(&partition) else { continue };
             let Ok((diverging, effects)) = hosted.replica.asked_by(now, follower, broker_epoch, registered, position)
             else {
-                partitions
-                    .push((partition, Answered { position, answer: FetchAnswer::NotLeader, records: Bytes::new() }));
+                partitions.push((
+                    partition,
+                    Answered { position, answer: FetchAnswer::NotLeader, records: Bytes::new(), samples: Vec::new() },
+                ));
                 continue;
             };
             let (answer, records) = match diverging {
@@ -87,7 +89,8 @@ impl Replication<'_> {
             if diverging.is_none() && hosted.replica.is_under_replicated() {
                 process.proposer.review(hosted.key());
             }
-            partitions.push((partition, Answered { position, answer, records }));
+            let samples = hosted.replica.samples_for(now, follower, position.fetch_offset);
+            partitions.push((partition, Answered { position, answer, records, samples }));
             self.carry_out(process, partition, effects);
         }
         if let Some(arrival) = self.travel(&[follower, process.node]) {

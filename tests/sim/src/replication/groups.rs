@@ -9,7 +9,7 @@ use stream_coordinator::{
 };
 use stream_log::{AppendOrigin, CheckedBatch, ReadBound};
 use stream_partition::{Acks, Append};
-use stream_types::{ErrorCode, LeaderEpoch, Offset};
+use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset};
 
 use super::config::Partition;
 use super::consumers::{Consumer, FixedMetadata};
@@ -42,6 +42,10 @@ pub(super) struct GroupRequest {
 pub(super) enum GroupToken {
     Member(Rc<GroupRequest>),
     Transaction(Caller),
+    /// The leader that reads the position of the group of `hold`; `None` for that group's commits.
+    Hold {
+        leader: Option<NodeId>,
+    },
 }
 
 /// The members of one group with their requests in flight, and what they were told.
@@ -158,6 +162,12 @@ impl Replication<'_> {
         for (token, reply) in replies {
             let request = match token {
                 GroupToken::Member(request) => request,
+                GroupToken::Hold { leader } => {
+                    if let Some(leader) = leader {
+                        self.send_position(process.node, leader, reply.ok());
+                    }
+                    continue;
+                }
                 GroupToken::Transaction(caller) => {
                     self.handle_group_reply(process, caller, reply);
                     continue;

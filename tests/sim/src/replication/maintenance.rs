@@ -9,7 +9,7 @@ use stream_metadata::Command;
 use stream_metadata::controller::StepAside;
 use stream_metadata::features::is_recovery_enabled;
 use stream_replica::{FlushPolicy, Repair, RepairStep};
-use stream_types::Uuid;
+use stream_types::{Offset, Uuid};
 
 use super::Replication;
 use super::config::{Partition, RETENTION_BYTES};
@@ -68,6 +68,7 @@ impl Replication<'_> {
         match self.workload_random.below(100) {
             0 if self.config.log_dir_count > 1 => self.relocate(process, any),
             1..3 => Ok(journal::checkpoint(&process.dirs)?),
+            0..20 if self.config.has_guarantees => self.check_hold(process),
             0..12 => self.expire(process, Partition::Events),
             12..35 => self.compact(process, offsets),
             35..45 if self.config.has_transactions => self.compact(process, Partition::Transactions),
@@ -84,12 +85,22 @@ impl Replication<'_> {
     }
 
     pub(super) fn expire(&mut self, process: &mut Process, partition: Partition) -> Checked {
+        self.expire_below(process, partition, None)
+    }
+
+    pub(super) fn expire_below(
+        &mut self,
+        process: &mut Process,
+        partition: Partition,
+        held_from: Option<Offset>,
+    ) -> Checked {
         let Some(hosted) = process.replicas.get(&partition) else { return Ok(()) };
         let (node, reader, before) = (process.node, hosted.reader(), hosted.reader().log_start());
         let (now, mut writer) = (self.now(process), hosted.replica.writer());
         let log = writer.log().expect("the log is open");
         log.set_retention_role(hosted.replica.retention_role(hosted.is_damaged, self.check_clock(process)));
-        let announced = log.announce_expiry(now, reader.high_watermark());
+        let limit = held_from.map_or(reader.log_end(), |offset| log.limit_under_hold(offset));
+        let announced = log.announce_expiry(now, limit.min(reader.high_watermark()));
         if announced.as_ref().is_ok_and(|is_due| *is_due) {
             process.write_checkpoints()?;
         }

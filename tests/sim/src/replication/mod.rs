@@ -4,15 +4,17 @@
 //! a scheduler. The controller is a separate quorum of one that fails over; the scenario `cluster` covers Raft.
 //!
 //! `oracle`, `audit` and `passed_over` list the invariants. The scenario `transactions` adds the module of that name, and
-//! `combined` adds `voters` and `tiering`.
+//! `combined` adds `voters` and `tiering`. `guarantees` adds `dedup` and `hold`.
 
 mod audit;
 mod config;
 mod consumers;
 mod control;
+mod dedup;
 mod faults;
 mod fetch;
 mod groups;
+mod hold;
 mod machine;
 mod maintenance;
 mod membership;
@@ -56,6 +58,7 @@ use voters::{VoterEvent, Voters};
 pub use transactions::OUTCOMES as TRANSACTION_OUTCOMES;
 
 pub use consumers::CONSUMER_OUTCOMES;
+pub use dedup::GUARANTEE_OUTCOMES;
 pub use storage_faults::STORAGE_OUTCOMES;
 pub use tiering::COMBINED_OUTCOMES;
 
@@ -126,6 +129,7 @@ enum Event {
         shard: usize,
         number: usize,
     },
+    WakeNamedGroup,
     Transaction(ClientEvent),
     Operate,
     Fault,
@@ -169,6 +173,9 @@ pub struct Replication<'a> {
     /// Whether the current event may have destroyed a copy of a committed record.
     has_destroyed_data: bool,
     has_had_disaster: bool,
+    last_power_loss: u64,
+    /// The next offset that the group of `hold` reads.
+    named_group_offset: Offset,
     network_random: Random,
     fault_random: Random,
     operator_random: Random,
@@ -210,6 +217,8 @@ impl<'a> Replication<'a> {
             unserved: BTreeSet::new(),
             has_destroyed_data: false,
             has_had_disaster: false,
+            last_power_loss: 0,
+            named_group_offset: Offset::ZERO,
             network_random: Random::new(seed, Stream::Network),
             fault_random: Random::new(seed, Stream::Disk),
             operator_random,
@@ -266,6 +275,9 @@ impl<'a> Replication<'a> {
         if self.config.is_combined {
             self.wait_out(|world| world.upload_backlog().or_else(|| world.backlog()))?;
         }
+        if self.config.has_guarantees {
+            self.wait_out(|world| world.unread_by_named_group().or_else(|| world.backlog()))?;
+        }
         self.audit_replicas()
     }
 
@@ -301,11 +313,13 @@ impl<'a> Replication<'a> {
             Event::ProduceIdempotently => self.produce_idempotently(),
             Event::ProduceResponse { id, is_stored } => self.producer.handle_response(self.millis, id, is_stored),
             Event::WakeMember { shard, number } => self.wake_member(shard, number),
+            Event::WakeNamedGroup => self.wake_named_group()?,
             Event::Transaction(event) => self.handle_client_event(event)?,
             Event::Operate | Event::Fault | Event::KillLeader if !self.is_storm => {}
             Event::Operate => self.operate()?,
             Event::Fault => self.inject_fault(),
             Event::KillLeader => self.kill_leader(),
+            Event::SetClock if self.config.has_guarantees => {}
             Event::SetClock => {
                 self.schedule.at(self.millis + self.clock_random.between(500, 5_000), Event::SetClock);
                 let index = self.clock_random.below(NODES.len() as u64) as usize;

@@ -25,6 +25,8 @@ impl Replication<'_> {
             6..10 => self.elect_leaders(ElectionType::Preferred, None),
             10..12 if self.config.has_disasters => self.accept_loss(partition),
             12..14 => self.back_up(node),
+            // DeleteRecords would take records from the named group.
+            _ if self.config.has_guarantees => self.elect_leaders(ElectionType::Preferred, None),
             _ => {
                 if let Some(leader) = self.find_leader(Partition::Events) {
                     self.send(leader, &[], ProcessEvent::DeleteRecords);

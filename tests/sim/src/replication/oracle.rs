@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Range;
 
 use bytes::Bytes;
 use stream_log::{LogReader, ReadBound};
@@ -80,6 +81,8 @@ pub(super) struct History {
     passed_over: BTreeSet<(Offset, LeaderEpoch)>,
     /// Whether the controller has elected by log comparison since the last leader was seen.
     pub(super) was_compared: bool,
+    /// Whether repeats leave offsets without a record.
+    pub(super) has_gaps: bool,
 }
 
 impl History {
@@ -100,12 +103,29 @@ impl History {
             destroyed_from: None,
             unclean_epochs: BTreeSet::new(),
             was_compared: false,
+            has_gaps: false,
             passed_over: BTreeSet::new(),
         }
     }
 
     pub(super) fn end(&self) -> Offset {
         self.end
+    }
+
+    pub(super) fn has_records(&self, offsets: Range<Offset>) -> bool {
+        self.records.range(offsets).next().is_some()
+    }
+
+    pub(super) fn may_be_deleted(&self, offset: Offset) -> bool {
+        offset < self.start_max
+    }
+
+    /// The offset and value of the last record with this key below `end`.
+    pub(super) fn last_with_key(&self, key: &Option<Bytes>, end: Offset) -> Option<(Offset, &Option<Bytes>)> {
+        self.records
+            .range(..end)
+            .rfind(|(_, record)| record.key == *key)
+            .map(|(offset, record)| (*offset, &record.value))
     }
 
     pub(super) fn first_open_transaction(&self) -> Option<Offset> {
@@ -298,6 +318,12 @@ impl History {
             "{partition:?}: broker {node} has the deleted records {start}..{}",
             self.start_min
         );
+        if self.has_gaps {
+            let stored = records.iter().map(|(offset, _)| offset).filter(|offset| **offset < self.end);
+            let committed = self.records.range(start..).map(|(offset, _)| offset);
+            promise!(stored.eq(committed), "{partition:?}: the log of broker {node} has other gaps than its leader's");
+            return Ok(());
+        }
         if !partition.is_compacted() {
             promise!(
                 log.local_start().plus(records.len() as i64) == log.log_end(),

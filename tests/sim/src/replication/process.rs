@@ -17,6 +17,7 @@ use super::Replication;
 use super::config::Partition;
 use super::fetch::{FetchRequest, Fetcher};
 use super::groups::{GroupRequest, GroupToken};
+use super::hold::HoldEvent;
 use super::machine::Trash;
 use super::maintenance::Compaction;
 use super::membership::Purpose;
@@ -44,6 +45,8 @@ pub(super) enum ProcessEvent {
     },
     Produce(ProduceRequest),
     DeleteRecords,
+    LoadIds,
+    Hold(HoldEvent),
     Group(Rc<GroupRequest>),
     CoordinatorRead(Box<Load<Groups<GroupToken>>>),
     CoordinatorAppend(LoadId, stream_coordinator::Append),
@@ -171,6 +174,8 @@ impl Replication<'_> {
             }
             ProcessEvent::Produce(request) => self.handle_produce(process, request),
             ProcessEvent::DeleteRecords => self.handle_delete_records(process)?,
+            ProcessEvent::LoadIds => self.load_ids(process)?,
+            ProcessEvent::Hold(event) => self.handle_hold_event(process, event)?,
             ProcessEvent::Group(request) => self.handle_group_request(process, request),
             ProcessEvent::CoordinatorRead(load) => self.read_for_coordinator(process, *load),
             ProcessEvent::CoordinatorAppend(id, append) => self.append_for_coordinator(process, id, append)?,
@@ -222,6 +227,9 @@ impl Replication<'_> {
     pub(super) fn carry_out(&mut self, process: &mut Process, partition: Partition, effects: Effects<Token>) {
         assert!(effects.synced_meanwhile.is_none(), "there is one thread");
         process.completed.extend(effects.replies);
+        if effects.loads_ids {
+            self.schedule_id_load(process);
+        }
         let Some(hosted) = process.replicas.get_mut(&partition) else { return };
         let syncs_soon = effects.syncs_soon && !std::mem::replace(&mut hosted.is_sync_scheduled, true);
         if let Some(work) = effects.sync {

@@ -124,6 +124,7 @@ impl Replication<'_> {
         let Some(leader) = self.find_leader(partition) else { return };
         // A key is used for a short time only, so that a tombstone can be its last record.
         let key = self.millis / 400 + self.workload_random.below(3);
+        let key = if self.config.deduplicates(partition) { self.next_event_id() } else { key };
         let is_tombstone = partition.is_compacted() && self.workload_random.chance(400);
         let value = (!is_tombstone).then(|| self.millis.to_string().into());
         let request = ProduceRequest { partition, key: Some(key.to_string().into()), value, idempotent: None };
@@ -146,8 +147,11 @@ impl Replication<'_> {
         }
     }
 
-    pub(super) fn handle_produce(&mut self, process: &mut Process, request: ProduceRequest) {
+    pub(super) fn handle_produce(&mut self, process: &mut Process, mut request: ProduceRequest) {
         let (now, partition) = (self.now(process), request.partition);
+        if self.config.deduplicates(partition) {
+            request.value = Some(self.millis.to_string().into());
+        }
         let mut builder = BatchBuilder::new();
         if let Some(id) = request.idempotent {
             if !self.producer.link.is_heard(id.connection, self.millis) {
@@ -197,7 +201,11 @@ impl Replication<'_> {
         let is_awaited = request.idempotent.is_some_and(|id| self.producer.link.is_current(id.connection));
         match outcome {
             Ok(appended) if self.history(partition).counts(epoch) => {
-                self.history(partition).check_acknowledged(appended.first_offset, &request.key, &request.value)?;
+                let (offset, key, value) = (appended.first_offset, &request.key, &request.value);
+                match self.config.deduplicates(partition) {
+                    true => self.check_event(offset, key, value)?,
+                    false => self.history(partition).check_acknowledged(offset, key, value)?,
+                }
                 self.trace.outcome("replication/acknowledged");
                 self.unserved.remove(&partition);
             }

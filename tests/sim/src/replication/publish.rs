@@ -82,6 +82,9 @@ impl Replication<'_> {
         if let Some(range) = self.remote_range(process, partition) {
             replica.set_remote(range);
         }
+        if self.config.deduplicates(partition) {
+            replica.set_dedup(Some(super::dedup::config(process)));
+        }
         replica.set_replicas_min(self.config.min_insync_replicas);
         self.open_log(process, partition, replica, plan)
     }

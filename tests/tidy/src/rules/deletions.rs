@@ -36,7 +36,7 @@ const EXEMPT: [(&str, &str); 10] = [
 const WRITES: [&str; 5] = [".write_at(", ".write_vectored_at(", "disk.create(", "disk().create(", "dir.create("];
 
 /// Where these may stand too.
-const WRITERS: [(&str, &str); 12] = [
+const WRITERS: [(&str, &str); 13] = [
     ("crates/log/src/write.rs", "appends at the end of the active segment"),
     ("crates/log/src/segment.rs", "begins a segment"),
     ("crates/log/src/compact/run.rs", "a .cleaned file"),
@@ -44,6 +44,7 @@ const WRITERS: [(&str, &str); 12] = [
     ("crates/log/src/repair.rs", "a temporary file"),
     ("crates/log/src/held_dir.rs", "a temporary file"),
     ("crates/log/src/set_aside/write.rs", "the copy"),
+    ("crates/log/src/dedup/sample_file.rs", "that file"),
     ("crates/log/src/index/", "indexes"),
     ("crates/log/src/transaction/index_file.rs", "indexes"),
     ("crates/log/src/roll.rs", "producer snapshots"),

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stream_admin::holds::release_warning;
+use stream_catalog::retention_groups::GROUPS_KEY;
 use stream_catalog::{ARCHIVE_GAP_KEY, TopicDeclaration, deletion_protection};
 use stream_client::NewTopic;
 
@@ -12,7 +14,7 @@ use crate::catalog::kind::{Comparison, Kind, Work};
 /// Set by a reassignment, which removes them when it ends.
 const THROTTLE_KEYS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 /// An operator sets these on purpose, and pruning must not undo that.
-const UNPRUNED_KEYS: &[&str] = &[deletion_protection::KEY, ARCHIVE_GAP_KEY];
+const UNPRUNED_KEYS: &[&str] = &[deletion_protection::KEY, ARCHIVE_GAP_KEY, GROUPS_KEY];
 
 /// A topic as it is.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -109,6 +111,7 @@ fn alterations(topic: &TopicDeclaration, existing: &Existing, comparison: &mut C
         if key == "cleanup.policy" && wanted.contains("compact") && !found.is_some_and(|now| now.contains("compact")) {
             dangers.push("compaction keeps only the newest record of each key".to_owned());
         }
+        dangers.extend(found.filter(|_| key == GROUPS_KEY).and_then(|found| release_warning(found, &wanted)));
         configs.push(config_change(&key, Some(&wanted)));
         differences.push(Difference::new(&key, found, Some(wanted)));
     }

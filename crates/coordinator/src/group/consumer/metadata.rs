@@ -20,6 +20,11 @@ pub trait ClusterMetadata: fmt::Debug + Send + Sync {
         true
     }
 
+    /// Whether the topic's retention waits for the group, whose offsets there then never expire.
+    fn holds_retention(&self, _group_id: &str, _topic: &str) -> bool {
+        false
+    }
+
     /// Increases when topics are created, deleted or get more partitions, and when permissions change.
     fn version(&self) -> u64;
 

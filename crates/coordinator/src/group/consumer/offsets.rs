@@ -67,8 +67,7 @@ impl<Token> Groups<Token> {
         for (topic, partition, committed) in self.offsets.of_group(group_id) {
             let by_retention = committed.commit_timestamp.0.max(empty_since).saturating_add(retention_ms);
             let is_due = now.wall.0 >= committed.expire_timestamp.map_or(by_retention, |expiry| expiry.0);
-            if is_due && !group.index.topics.contains_key(topic) && !self.offsets.is_pending(group_id, topic, partition)
-            {
+            if is_due && !group.index.topics.contains_key(topic) && !self.keeps_offset(group_id, topic, partition) {
                 expired.push((topic.clone(), partition));
             } else {
                 keeps_offsets = true;

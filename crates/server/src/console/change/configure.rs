@@ -1,5 +1,6 @@
 //! Changing a topic's configuration. The preview compares effective values: a cleared key falls back to the broker's.
 
+use stream_admin::holds::release_warning_of;
 use stream_admin::loss::LossCounter;
 use stream_admin::retention::{ConfigLevel, Retention, effective_value};
 use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource};
@@ -74,6 +75,7 @@ fn add_loss(
     (entries, changes): (&[ConfigEntry], &[ConfigChange]),
     effect: &mut Effect,
 ) -> Result<(), Refused> {
+    effect.warnings.extend(release_warning_of(entries, changes).map(|warning| format!("With this change {warning}.")));
     let before = Retention::after(entries, ConfigLevel::Topic, &[]);
     let after = Retention::after(entries, ConfigLevel::Topic, changes);
     if !after.keeps_less_than(before) {

@@ -1,5 +1,6 @@
 //! Creating, growing, purging and deleting topics.
 
+use stream_admin::holds::purge_warning;
 use stream_admin::loss::{LossCounter, LossEstimate};
 use stream_admin::retention::Retention;
 use stream_client::{Client, ConfigResource, OffsetSpec, Topic};
@@ -13,6 +14,7 @@ use stream_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use super::{
     CHANGE_WAIT_MAX, Pages, TIMEOUT_MS, admin_refusal, authorize, call, check, no_topic, run, settings, shown, try_run,
 };
+use crate::reports::HoldScope;
 
 /// A topic with a record that is newer than this still has producers (ms).
 const RECENT_MS: i64 = 5 * 60_000;
@@ -87,6 +89,9 @@ pub(super) fn purge(pages: &Pages, name: &str, partition: Option<i32>, executes:
     }
     let estimate = run(LossCounter::new(&client).of(&topic, Retention::default(), Retention::NOTHING))?;
     let mut warnings = vec![format!("Purging {what} deletes {}. This cannot be undone.", lost(&estimate))];
+    let image = pages.broker.image();
+    let holds = HoldScope::Topic(name.to_owned()).select(&pages.broker, &pages.session, &image);
+    warnings.extend(purge_warning(holds.into_iter().map(|(_, group)| group)).map(|warning| warning + "."));
     if is_offline {
         warnings.push("The purge fails while a partition is offline. Wait for it, or purge single partitions.".into());
     }

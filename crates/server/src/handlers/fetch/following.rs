@@ -6,7 +6,7 @@ use std::time::Duration;
 use stream_metadata::MetadataImage;
 use stream_replica::{EpochEnd, FetchPosition};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset};
-use stream_wire::fetch::{FetchPartition, FetchRequest};
+use stream_wire::fetch::{AppendTime, FetchPartition, FetchRequest};
 
 use super::{Pass, Plan, Wanted, failed_data};
 use crate::broker::Broker;
@@ -58,6 +58,20 @@ impl Plan {
             if state.is_some_and(|state| !image.may_replicate_to(state, follower)) {
                 *data = failed_data(wanted, ErrorCode::ReplicaNotAvailable, Some(partition));
             }
+        }
+    }
+
+    /// Tells a follower the ages of the records of deduplicating partitions. Called after the read, so that they cover it.
+    pub(super) fn add_append_times(&self, broker: &Broker, pass: &mut Pass) {
+        let Some(follower) = self.follower.filter(|_| broker.memory.budget().indexed() > 0) else { return };
+        let now = broker.clock.monotonic();
+        for (wanted, data) in self.wanted.iter().zip(&mut pass.results) {
+            let Ok(partition) = &wanted.partition else { continue };
+            let samples = partition.samples_for(now, follower, Offset(wanted.asked.partition.fetch_offset));
+            data.append_times = samples
+                .iter()
+                .map(|sample| AppendTime { offset: sample.offset.get(), age_ms: sample.age_ms })
+                .collect();
         }
     }
 

@@ -20,6 +20,7 @@
 
 mod closest;
 mod diverging;
+mod empty_offsets;
 mod following;
 mod idle;
 mod readable;
@@ -131,6 +132,8 @@ struct Read {
     slice: LogSlice,
     /// Only for read_committed.
     aborted: Option<Vec<AbortedTransaction>>,
+    /// An empty batch that does not count towards `min_bytes`: a client that cannot pass it would ask again without a pause.
+    is_padding: bool,
 }
 
 /// Why a partition was not read.
@@ -332,10 +335,10 @@ impl Plan {
             let room = self.bytes_max.saturating_sub(pass.bytes);
             let bytes_max = usize::try_from(wanted.asked.partition.partition_max_bytes).unwrap_or(0);
             let data = match self.read(broker, wanted, room.min(bytes_max), pass.bytes == 0) {
-                Ok((Read { slice, aborted }, partition)) => {
+                Ok((Read { slice, aborted, is_padding }, partition)) => {
                     pass.bytes += slice.len;
                     let available = if slice.has_more { slice.len.max(bytes_max) } else { slice.len };
-                    pass.available_bytes = pass.available_bytes.saturating_add(available);
+                    pass.available_bytes = pass.available_bytes.saturating_add(if is_padding { 0 } else { available });
                     let data = partition_data(wanted, slice, partition, self.bound, &mut pass.files);
                     PartitionData { aborted_transactions: aborted, ..data }
                 }
@@ -381,19 +384,22 @@ impl Plan {
         };
         checked.map_err(|error| (ReadFailure::Answer(error), Some(&**partition)))?;
         let offset = Offset(asked.fetch_offset);
-        let read = self.read_local(reader, offset, bytes_max, first).or_else(|error| match error {
-            ReadError::Tiered { .. } => self.read_remote(broker, partition, offset, (bytes_max, first)),
-            error => Err(ReadFailure::of(partition, &error)),
-        });
+        let read = self.read_records(broker, partition, reader, offset, (bytes_max, first));
         read.map(|read| (read, &**partition)).map_err(|failure| (failure, Some(&**partition)))
     }
 
     fn read_local(&self, reader: &LogReader, offset: Offset, bytes_max: usize, first: bool) -> Result<Read, ReadError> {
         match self.bound {
-            ReadBound::LastStable => reader
-                .read_committed(offset, bytes_max, first)
-                .map(|(slice, aborted)| Read { slice, aborted: Some(aborted.into_iter().map(to_wire).collect()) }),
-            bound => reader.read(offset, bytes_max, bound, first).map(|slice| Read { slice, aborted: None }),
+            ReadBound::LastStable => reader.read_committed(offset, bytes_max, first).map(|(slice, aborted)| Read {
+                slice,
+                aborted: Some(aborted.into_iter().map(to_wire).collect()),
+                is_padding: false,
+            }),
+            bound => reader.read(offset, bytes_max, bound, first).map(|slice| Read {
+                slice,
+                aborted: None,
+                is_padding: false,
+            }),
         }
     }
 
@@ -418,6 +424,7 @@ impl Plan {
 
     fn answer(&self, broker: &Broker, mut pass: Pass) -> Answer {
         self.withhold_from_offline(broker, &mut pass);
+        self.add_append_times(broker, &mut pass);
         let throttle_time_ms = match self.charge(broker, pass.bytes) {
             Ok(throttle_time_ms) => throttle_time_ms,
             Err(empty) => return empty,

@@ -85,7 +85,11 @@ impl Plan {
                 let mut slice = LogSlice::default();
                 slice.parts = parts.into_iter().map(with_placeholders).map(SlicePart::Bytes).collect();
                 (slice.len, slice.has_more) = (len, offset < bound);
-                Ok(Read { slice, aborted: is_committed.then(|| aborted.into_iter().map(to_wire).collect()) })
+                Ok(Read {
+                    slice,
+                    aborted: is_committed.then(|| aborted.into_iter().map(to_wire).collect()),
+                    is_padding: false,
+                })
             }
             Ok(RemoteRead::Local(offset)) => self
                 .read_local(&source.log, offset, bytes_max, min_one)

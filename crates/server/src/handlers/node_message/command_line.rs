@@ -23,17 +23,14 @@ use crate::reports::{SharedWork, Viewer, symptoms};
 static LOST_RECORDS_PERMITS: Semaphore = Semaphore::const_new(2);
 static SYMPTOMS_PERMITS: Semaphore = Semaphore::const_new(4);
 
-/// The group id in a request for lost records or pending offsets.
-pub(super) fn group_id(content: &[u8]) -> Result<&str, ErrorCode> {
-    std::str::from_utf8(content)
-        .ok()
-        .filter(|group| i16::try_from(group.len()).is_ok())
-        .ok_or(ErrorCode::InvalidRequest)
+/// The group id or topic name that is the content of a request.
+pub(super) fn resource_name(content: &[u8]) -> Result<&str, ErrorCode> {
+    std::str::from_utf8(content).ok().filter(|name| i16::try_from(name.len()).is_ok()).ok_or(ErrorCode::InvalidRequest)
 }
 
 /// The values of `kafka_consumer_group_lost_records`, for the topics that the client may describe.
 pub(super) fn lost_records(broker: &Arc<Broker>, request: &Request, content: &[u8]) -> Pending {
-    let group = Box::<str>::from(group_id(content).unwrap_or_default());
+    let group = Box::<str>::from(resource_name(content).unwrap_or_default());
     let (broker, session) = (Arc::clone(broker), request.session.clone());
     respond_blocking(request, &LOST_RECORDS_PERMITS, move || {
         let mut committed = broker.groups.offsets_of(&group);
@@ -46,7 +43,7 @@ pub(super) fn lost_records(broker: &Arc<Broker>, request: &Request, content: &[u
 }
 
 pub(super) fn pending_offsets(broker: Arc<Broker>, request: &Request, content: &[u8]) -> Pending {
-    let (group, session) = (Box::<str>::from(group_id(content).unwrap_or_default()), request.session.clone());
+    let (group, session) = (Box::<str>::from(resource_name(content).unwrap_or_default()), request.session.clone());
     respond_blocking(request, &READ_PERMITS, move || {
         Ok(to_json(&visible_pending(&broker, &session, &group).unwrap_or_default()))
     })

@@ -9,6 +9,7 @@
 mod backup;
 mod command_line;
 mod controller;
+mod holds;
 mod poll_quorum;
 
 use std::sync::Arc;
@@ -59,8 +60,12 @@ fn admit(broker: &Broker, session: &Session, body: &NodeMessageRequest) -> Resul
         Permission::ClusterAction => on_cluster(Operation::ClusterAction),
         Permission::DescribeCluster => on_cluster(Operation::Describe),
         Permission::AlterCluster => on_cluster(Operation::Alter),
+        Permission::DescribeTopic => {
+            let topic = command_line::resource_name(&body.content)?;
+            (broker.may(session, Operation::Describe, ResourceType::Topic, topic), ErrorCode::TopicAuthorizationFailed)
+        }
         Permission::DescribeGroup => {
-            let group = command_line::group_id(&body.content)?;
+            let group = command_line::resource_name(&body.content)?;
             (broker.may(session, Operation::Describe, ResourceType::Group, group), ErrorCode::GroupAuthorizationFailed)
         }
     };
@@ -133,6 +138,9 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::ArchiveGroup => serve(request, content, |offsets: ArchiveGroupRequest| async move {
             broker.store.serve_archive_group(&offsets).await
         }),
+        MessageKind::GroupPositions => holds::positions(broker, request, content),
+        MessageKind::ReleaseHold => holds::release(&broker, request, content),
+        MessageKind::TopicHolds | MessageKind::GroupHolds => holds::describe(broker, request, kind, &content),
         MessageKind::RejectedBatch => {
             serve(request, content, |batch: RejectedBatch| broker.transactions.serve_rejected(&batch))
         }

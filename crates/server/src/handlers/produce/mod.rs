@@ -360,14 +360,14 @@ impl Submission {
         let records = records.and_then(|records| records.to_bytes()).unwrap_or_default();
         let (now, opened_before) = (self.broker.clock.wall(), budget.opened);
         let checked = CheckedBatch::check_quickly(&records, &partition.rules(), now, &mut budget.opened);
-        let Some(batch) = checked.map_err(|error| error_map::check_error(&error))? else {
+        let Some(mut batch) = checked.map_err(|error| error_map::check_error(&error))? else {
             return Ok(Look::Large(records));
         };
         let is_fine = partition.validation().is_none_or(|rules| {
             let bytes = batch.size().max(opened_before - budget.opened);
             let Some(left) = budget.validated.checked_sub(bytes) else { return false };
             budget.validated = left;
-            self.broker.validation.fits_at_once(&rules, &batch)
+            self.broker.validation.fits_at_once(partition, &rules, &mut batch)
         });
         Ok(if is_fine { Look::Checked(batch) } else { Look::Large(records) })
     }
@@ -417,8 +417,8 @@ impl Submission {
             let checked = CheckedBatch::check(records, &partition.rules(), self.broker.clock.wall());
             match (checked, partition.validation()) {
                 (Err(error), _) => self.reject(slot, &partition, header, error_map::check_error(&error)),
-                (Ok(batch), None) => self.push(slot, partition, batch),
-                (Ok(batch), Some(rules)) => match self.broker.validation.check(rules, batch) {
+                (Ok(batch), None) => self.push(slot, Arc::clone(&partition), partition.with_ids(batch)),
+                (Ok(batch), Some(rules)) => match self.broker.validation.check(&partition, rules, batch) {
                     validated if validated.is_valid() => self.push(slot, partition, validated.batch),
                     validated => self.invalid.push((slot, partition, validated)),
                 },

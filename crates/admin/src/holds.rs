@@ -1,0 +1,81 @@
+//! What the groups in `hanzo.retention.groups` keep from retention.
+
+use bytes::Bytes;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stream_catalog::retention_groups::{GROUPS_KEY, group_names};
+use stream_client::{ClientError, ConfigChange, ConfigEntry};
+
+use crate::retention::{ConfigLevel, effective_value};
+use crate::text::{bytes, escaped, list};
+
+/// What one group holds of one topic.
+#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GroupHold {
+    /// The topic.
+    pub topic: String,
+    /// The group.
+    pub group: String,
+    /// The size of the segments that had expired at the last retention check, and that the group has not read.
+    pub held_bytes: u64,
+    /// The offsets in them that it has not read.
+    pub held_records: u64,
+    /// Why its position in some partition is unknown. It holds all of that partition.
+    pub unknown_position: Option<String>,
+    /// The partitions that the sums lack, because their leaders did not respond.
+    pub missing_partitions: Vec<i32>,
+}
+
+impl GroupHold {
+    /// From a broker's response. Apache Kafka and older releases have no holds.
+    ///
+    /// # Errors
+    /// Any other error of the response.
+    pub fn decode_all(response: Result<Bytes, ClientError>) -> Result<Vec<GroupHold>, ClientError> {
+        match response {
+            Err(error) if error.is_unknown_node_message() => Ok(Vec::new()),
+            response => Ok(serde_json::from_slice(&response?).unwrap_or_default()),
+        }
+    }
+
+    /// `group billing holds 41 MB (1200 records) of topic usage beyond its retention`
+    pub fn text(&self) -> String {
+        let (group, size) = (escaped(&self.group), bytes(self.held_bytes.cast_signed()));
+        let (topic, records) = (&self.topic, self.held_records);
+        format!(
+            "group {group} holds {size} ({records} records) of topic {topic} beyond its retention{}",
+            self.caveats()
+        )
+    }
+
+    /// Clauses that each begin with a semicolon.
+    pub fn caveats(&self) -> String {
+        let missing = (!self.missing_partitions.is_empty())
+            .then(|| format!("without partitions {}, whose leaders did not respond", list(&self.missing_partitions)));
+        self.unknown_position.iter().chain(&missing).flat_map(|clause| ["; ", clause]).collect()
+    }
+}
+
+/// For the preview of DeleteRecords; `None` without groups.
+pub fn purge_warning<'a>(groups: impl Iterator<Item = &'a str>) -> Option<String> {
+    Some(format!("{GROUPS_KEY} does not stop a purge: it also deletes what is kept for {}", named(groups)?))
+}
+
+/// For a change of `hanzo.retention.groups`; `None` if every group stays.
+pub fn release_warning(before: &str, after: &str) -> Option<String> {
+    let kept = group_names(after);
+    let removed = named(group_names(before).into_iter().filter(|group| !kept.contains(group)))?;
+    Some(format!("retention no longer waits for {removed}, and deletes expired records that are unread"))
+}
+
+/// As [`release_warning`], for changes of a topic with this configuration.
+pub fn release_warning_of(entries: &[ConfigEntry], changes: &[ConfigChange]) -> Option<String> {
+    let entry = entries.iter().find(|entry| entry.name == GROUPS_KEY)?;
+    release_warning(entry.value.as_deref()?, &effective_value(entry, ConfigLevel::Topic, changes).unwrap_or_default())
+}
+
+fn named<'a>(groups: impl Iterator<Item = &'a str>) -> Option<String> {
+    let groups: Vec<String> = groups.map(escaped).collect();
+    (!groups.is_empty()).then(|| format!("group{} {}", if groups.len() == 1 { "" } else { "s" }, groups.join(", ")))
+}

@@ -1,0 +1,131 @@
+//! Building the index from stored batches: in steps after a start, and on a follower as they arrive.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use stream_codec::batch::{Batch, BatchIter};
+use stream_types::{Monotonic, Now, Offset};
+
+use super::samples::is_expired;
+use super::{BatchIds, Dedup, SampleAge};
+use crate::check::CheckedBatch;
+use crate::error::{AppendError, ReadError};
+use crate::log::Log;
+use crate::reader::ReadBound;
+
+/// Read at once when an append has to load the ids itself.
+pub(super) const STEP_BYTES: usize = 1024 * 1024;
+
+impl Log {
+    /// Whether the window has records that are not in the index. An append as leader would first load them all.
+    pub fn has_unloaded_ids(&mut self, now: Monotonic) -> bool {
+        self.dedup.as_mut().is_some_and(|dedup| {
+            dedup.refresh(now, &self.reader);
+            dedup.indexed_to < self.reader.log_end()
+        })
+    }
+
+    /// Loads the ids of about `bytes` of batches, or returns the memory of expired ids if all are loaded. Also for a timer of a second.
+    ///
+    /// # Errors
+    /// When a segment cannot be read. The rest of it is skipped, so its repeats will be stored.
+    pub fn load_ids(&mut self, now: Now, bytes: usize) -> Result<(), ReadError> {
+        let is_loading = self.has_unloaded_ids(now.monotonic);
+        self.save_samples(now, &[]);
+        let Some(dedup) = &mut self.dedup else { return Ok(()) };
+        let mut result = Ok(());
+        if is_loading {
+            let from = dedup.indexed_to;
+            let batches = self.reader.read_intact(from, bytes, ReadBound::LogEnd);
+            result = batches.map(|batches| batches.iter().for_each(|batch| dedup.add(batch)));
+            if dedup.indexed_to == from {
+                let view = self.reader.view.read();
+                let next = view.segments.get(view.segment_index(from) + 1);
+                dedup.indexed_to = next.map_or(view.end.offset, |segment| segment.base_offset);
+            }
+        }
+        dedup.index.shrink();
+        dedup.publish(now.monotonic, &self.reader);
+        result
+    }
+
+    /// As [`Log::append_as_follower`], with the leader's samples. `records` may be empty.
+    pub fn append_replicated(&mut self, now: Now, records: &Bytes, samples: &[SampleAge]) -> Result<(), AppendError> {
+        let batches = || BatchIter::new(records.clone()).flatten();
+        if !samples.is_empty() {
+            let end = batches().last().map_or_else(|| self.log_end(), |last| last.header().next_offset());
+            self.follow_samples(now, samples.iter().copied().filter(|sample| sample.offset < end).collect());
+        }
+        let is_loaded = !self.has_unloaded_ids(now.monotonic);
+        let appended = if records.is_empty() { Ok(()) } else { self.append_as_follower(now, records).map(drop) };
+        if let Some(dedup) = &mut self.dedup {
+            match appended {
+                Ok(()) if is_loaded => {
+                    dedup.refresh(now.monotonic, &self.reader);
+                    batches().for_each(|batch| dedup.add(&batch));
+                }
+                Ok(()) => {}
+                Err(_) => dedup.truncate(self.reader.log_end()),
+            }
+            dedup.publish(now.monotonic, &self.reader);
+        }
+        appended
+    }
+
+    fn follow_samples(&mut self, now: Now, mut samples: Vec<SampleAge>) {
+        let log_end = self.log_end();
+        match &mut self.dedup {
+            Some(dedup) => {
+                // As the leader it may have taken a sample and then written nothing.
+                dedup.file.is_stale |= dedup.samples.truncate(log_end);
+                samples.retain(|sample| dedup.follow_sample(now.monotonic, *sample));
+            }
+            // The leader has seen the topic's new configuration first.
+            None => samples.retain(|sample| sample.offset >= log_end),
+        }
+        self.save_samples(now, &samples);
+    }
+}
+
+impl Dedup {
+    /// Returns whether the sample is new.
+    fn follow_sample(&mut self, now: Monotonic, sample: SampleAge) -> bool {
+        // This replica may have expired it a moment before the leader does, and must not load the whole window again for that.
+        let is_old =
+            self.samples.start().is_some_and(|start| sample.offset < start) && sample.age_ms >= self.config.window_ms;
+        if is_old || is_expired(sample.age_ms, self.config.window_ms) || !self.samples.insert(now, sample) {
+            return false;
+        }
+        self.file.is_stale |= self.samples.last_offset() != Some(sample.offset);
+        if self.samples.start() == Some(sample.offset) {
+            self.rewind(sample.offset);
+        }
+        true
+    }
+
+    /// Adds the ids of the next stored batch.
+    fn add(&mut self, batch: &Batch) {
+        let (header, from) = (batch.header(), self.indexed_to);
+        self.indexed_to = from.max(header.next_offset());
+        if self.indexed_to == from || header.attributes.is_transactional() || header.attributes.is_control() {
+            return;
+        }
+        let hasher = Arc::clone(&self.config.hasher);
+        // Records that cannot be decoded have no ids.
+        let Ok(ids) = CheckedBatch::trusted(batch.bytes().clone()).and_then(|batch| BatchIds::of(hasher, &batch))
+        else {
+            return;
+        };
+        self.note_unreadable(&ids, header.base_offset);
+        for (delta, hash) in ids.hashes {
+            let offset = header.base_offset.plus(delta.into());
+            if (from..self.indexed_to).contains(&offset) {
+                self.index.push(hash, offset);
+            }
+        }
+    }
+
+    pub(super) fn note_unreadable(&mut self, ids: &BatchIds, base_offset: Offset) {
+        self.unreadable = self.unreadable.or(ids.unreadable_in().map(|generation| (base_offset, generation)));
+    }
+}

@@ -1,0 +1,37 @@
+//! The requests about retention that waits for groups.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use stream_rpc::to_json;
+use stream_wire::node_message::MessageKind;
+use tokio::sync::Semaphore;
+
+use super::command_line::resource_name;
+use super::{Request, respond_blocking, serve};
+use crate::broker::Broker;
+use crate::net::Pending;
+use crate::reports::{HoldScope, Viewer};
+use crate::retention_groups::{PositionsRequest, ReleaseRequest};
+
+/// Limits the threads that wait for the reports of other brokers.
+static DESCRIBE_PERMITS: Semaphore = Semaphore::const_new(4);
+
+pub(super) fn positions(broker: Arc<Broker>, request: &Request, content: Bytes) -> Pending {
+    serve(request, content, |wanted: PositionsRequest| async move {
+        broker.retention_groups.positions_of_group(&wanted).await
+    })
+}
+
+pub(super) fn release(broker: &Broker, request: &Request, content: Bytes) -> Pending {
+    serve(request, content, |release: ReleaseRequest| {
+        std::future::ready(broker.retention_groups.serve_release(&release))
+    })
+}
+
+pub(super) fn describe(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: &[u8]) -> Pending {
+    let name = resource_name(content).unwrap_or_default().to_owned();
+    let scope = if kind == MessageKind::TopicHolds { HoldScope::Topic(name) } else { HoldScope::Group(name) };
+    let viewer = Viewer { broker, session: request.session.clone() };
+    respond_blocking(request, &DESCRIBE_PERMITS, move || Ok(to_json(&scope.collect(&viewer))))
+}

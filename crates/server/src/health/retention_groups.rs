@@ -1,0 +1,30 @@
+//! Groups whose hold on retention is about to give way.
+
+use stream_admin::figure::size;
+use stream_client::Finding;
+use stream_metadata::MetadataImage;
+
+use crate::broker::Broker;
+use crate::retention_groups::Risk;
+
+pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for ((topic, group), status) in broker.retention_groups.status() {
+        let reason = match status.risk {
+            None => continue,
+            Some(Risk::Limit { held_bytes, bytes_max }) => format!(
+                "it holds {} of a partition, and hanzo.retention.groups.max.bytes is {}; let it catch up, or raise the limit",
+                size(held_bytes),
+                size(bytes_max)
+            ),
+            Some(Risk::Disk { dir, free_bytes }) => format!(
+                "log directory {dir} of broker {} has only {} free; let the group catch up, or add space",
+                broker.node_id(),
+                size(free_bytes)
+            ),
+        };
+        let message = format!("retention of topic {topic} will soon stop waiting for group {group}: {reason}");
+        findings.push(Finding::problem("retention-hold-at-risk", format!("{topic}:{group}"), message));
+    }
+    findings
+}
