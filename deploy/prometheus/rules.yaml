@@ -209,6 +209,27 @@ groups:
           summary: "{{ $value }} records of {{ $labels.topic }} were deleted before group {{ $labels.group }} had read them"
           action: "They cannot be recovered from this cluster: look for another copy. The group continues according to its auto.offset.reset. Raise the topic's retention."
 
+      - alert: KafkaRetentionHoldAtRisk
+        expr: max by (job, namespace, group, topic) (hanzo_retention_hold_at_risk) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "retention of {{ $labels.topic }} will soon stop waiting for group {{ $labels.group }}"
+          action: "Let the group catch up, raise hanzo.retention.groups.max.bytes, or add disk space. `hanzo-stream cluster status` says which limit is near."
+
+      - alert: KafkaRetentionHoldDeletedRecords
+        expr: sum by (job, namespace, group, topic) (increase(hanzo_retention_deleted_unread_records_total[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "retention deleted records of {{ $labels.topic }} that were held for group {{ $labels.group }}"
+          action: "They exceeded hanzo.retention.groups.max.bytes, or a disk was nearly full. The leader's log has their number. Let the group catch up before more are deleted."
+
+      - alert: KafkaDeduplicationWindowShortened
+        expr: max by (job, namespace, topic) (hanzo_dedup_window_shortened) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "brokers lack the memory for the event ids of {{ $labels.topic }}, so late repeats are stored"
+          action: "Raise hanzo.memory.bytes, or lower hanzo.dedup.window.ms."
+
       - alert: KafkaConsumerGroupLagUnknown
         expr: max by (job, namespace, group) (hanzo_consumer_group_unknown_partitions) > 0
         for: 5m

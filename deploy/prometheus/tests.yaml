@@ -378,6 +378,54 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 13m
         exp_samples: []
+  - name: "KafkaRetentionHoldAtRisk: before a limit is reached"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_retention_hold_at_risk{job="hanzo-stream",instance="kafka-0:8080",group="billing",topic="llm_usage"}', values: '0x5 1x5 0x5'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="KafkaRetentionHoldAtRisk"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 13m
+        exp_samples: []
+  - name: "KafkaRetentionHoldDeletedRecords: for an hour after a deletion"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_retention_deleted_unread_records_total{job="hanzo-stream",instance="kafka-0:8080",group="billing",topic="llm_usage"}', values: '0x5 20x90'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="KafkaRetentionHoldDeletedRecords"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples: []
+  - name: "KafkaDeduplicationWindowShortened: while memory is short"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_dedup_window_shortened{job="hanzo-stream",instance="kafka-0:8080",topic="llm_usage",partition="0"}', values: '0x5 1x5 0x5'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="KafkaDeduplicationWindowShortened"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 13m
+        exp_samples: []
   - name: "KafkaConsumerGroupLagUnknown: longer than a failover"
     interval: 1m
     input_series:
