@@ -61,6 +61,18 @@ def test_its_data_directory_opens_whole(release, broker_on_its_data, killed):
     assert now == json.loads((release / "seen.json").read_text())
 
 
+@pytest.mark.parametrize("release", [HERE / "7c5f953"], ids=lambda release: release.name)
+def test_deduplication_and_retention_groups_wait_for_the_upgrade_command(release, broker_on_its_data):
+    broker = broker_on_its_data()
+    keys = ("hanzo.dedup.id", "hanzo.retention.groups")
+    topics = [{"name": key, "num_partitions": 1, "replication_factor": 1, "configs": [{"name": key, "value": "key"}]} for key in keys]
+    with Router.of_address(broker.bootstrap) as router:
+        for refused in router.ask(1, "CreateTopics", 7, topics=topics, timeout_ms=30_000).topics:
+            assert refused.error_code == 40 and "hanzo-stream cluster upgrade" in refused.error_message, refused
+        run([release_binary(), "cluster", "upgrade", "--bootstrap-server", broker.bootstrap])
+        assert [topic.error_code for topic in router.ask(1, "CreateTopics", 7, topics=topics, timeout_ms=30_000).topics] == [0, 0]
+
+
 @pytest.mark.parametrize("release", [HERE / "f9cd4f0", HERE / "2ddb31d"], ids=lambda release: release.name)
 def test_transactions_and_consumer_groups_wait_for_the_upgrade_command(release, broker_on_its_data):
     broker = broker_on_its_data()
