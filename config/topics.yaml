@@ -23,7 +23,13 @@ dead_letter: {topic: dead_letter, writers: authenticated, retention: 30d}
 # `tiering: optional` applies where the brokers have tiered storage. A restore returns the other topics empty (docs/backup.md).
 topics:
   events_plugin_ingestion:
-    {partitions: 16, retention: 7d, key: team_id, schema: schemas/events_plugin_ingestion.json, validation: dead_letter}
+    partitions: 16
+    retention: 7d
+    key: team_id
+    schema: schemas/events_plugin_ingestion.json
+    validation: dead_letter
+    # Stores an event once when an SDK sends it to capture again within ten minutes (docs/deduplication.md).
+    # dedup: value:/id
   llm_usage:
     {partitions: 8, retention: 14d, key: team_id, schema: schemas/llm_usage.json, validation: dead_letter, tiering: optional}
   billing_events:
