@@ -128,6 +128,6 @@ def test_members_and_idle_state_survive_pruning_and_crashes(deployment):
             deployment.wait_until_in_sync(STATE_TOPIC, deployment.replication_factor)
             deployment.kill(number)
             deployment.start(number)
-            assert idle.offsets() == {0: (4, 11)}
+            assert idle.offsets() == {0: (4, 11)}, "idle state is lost"
         assert idle.heartbeat("worker", idle.epochs["worker"]).error_code == 0
         assert busy.offsets() == {0: (0, 0), 1: (40, 0)}
