@@ -16,7 +16,7 @@ from lib.share_groups import SETTINGS, SHARE, ShareGroup
 RECORDING = Path(__file__).with_name("share_groups.txt")
 BROKER_SETTINGS = SETTINGS | {"group.share.max.size": "2", "group.share.assignor.offload.enable": "false"}
 # What this broker returns instead (docs/protocol.md).
-DIFFERENT = {}
+DIFFERENT = {"offsets: reset to -2": "error=0 [[error=42]]"}
 Steps = Iterator[tuple[str, object]]
 
 

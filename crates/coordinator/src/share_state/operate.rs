@@ -53,7 +53,7 @@ impl<Token> ShareStates<Token> {
                 return Ok(Some(state));
             }
             (StateOperation::Write(write), Some(entry)) => records.extend(self.write(now, key, entry, &write)?),
-            (StateOperation::Write(_), None) => return Err(ErrorCode::FencedStateEpoch),
+            (StateOperation::Write(_), None) => return Err(ErrorCode::InvalidRequest),
             (StateOperation::Describe, Some(entry)) => return Ok(Some(entry.state.clone())),
             (StateOperation::Delete { .. }, Some(_)) => records.push(record::tombstone(key)),
             (StateOperation::Read { .. } | StateOperation::Describe | StateOperation::Delete { .. }, None) => {}

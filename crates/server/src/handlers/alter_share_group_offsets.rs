@@ -74,9 +74,7 @@ async fn alter(
         }
         responses.push(Topic { topic_name: topic.topic_name, topic_id, partitions });
     }
-    if !offsets.is_empty() {
-        broker.groups.change_share_group(group_id, ShareChange::Reset(offsets)).await?;
-    }
+    broker.groups.change_share_group(group_id, ShareChange::Reset(offsets)).await?;
     for some in audited.chunks(AUDITED_PARTITIONS_MAX) {
         broker.audit.changed(
             session,

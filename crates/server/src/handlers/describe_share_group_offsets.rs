@@ -22,7 +22,7 @@ use tokio::sync::Semaphore;
 
 use super::list_answer::ListAnswer;
 use super::request::Request;
-use super::share_groups::{admit, check_id, check_partition_count, error_fields, state_fields};
+use super::share_groups::{admit, check_partition_count, error_fields, state_fields};
 use crate::broker::Broker;
 use crate::coordinator::Committed;
 use crate::net::{Pending, Session};
@@ -64,7 +64,7 @@ async fn describe(
     group_id: &Str,
     named: Option<Vec<RequestTopic>>,
 ) -> Result<Vec<Topic>, Rejection> {
-    admit(broker, session, Operation::Describe, group_id).and(check_id(group_id))?;
+    admit(broker, session, Operation::Describe, group_id)?;
     let mut known = match broker.groups.share_topics(group_id).await {
         Err(rejection) if rejection.error == ErrorCode::GroupIdNotFound => Vec::new(),
         known => known?,

@@ -64,7 +64,8 @@ impl ShareState {
         };
         let mut images = self.context.metadata.changes();
         let published = tokio::time::timeout(self.timeout(), images.wait_for(|image| find(image).is_some())).await;
-        let loss = published.ok().and_then(|image| find(&image.ok()?)).ok_or(ErrorCode::CoordinatorNotAvailable)?;
+        let loss =
+            published.ok().and_then(|image| find(image.ok()?.as_ref())).ok_or(ErrorCode::CoordinatorNotAvailable)?;
         Ok(loss.map(|loss| Truncation {
             end_offset: loss.end_offset,
             leader_epoch: loss.leader_epoch,

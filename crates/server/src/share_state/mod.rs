@@ -70,7 +70,12 @@ impl ShareState {
     /// be repeated. After FENCED_STATE_EPOCH or FENCED_LEADER_EPOCH the state has to be read again.
     pub(crate) async fn write(&self, writes: Vec<(ShareKey, StateWrite)>) -> Vec<Result<(), ErrorCode>> {
         let operations: Vec<_> = writes.into_iter().map(|(key, write)| (key, StateOperation::Write(write))).collect();
-        self.execute(&operations, self.timeout()).await.into_iter().map(|result| result.map(drop)).collect()
+        let results = self.execute(&operations, self.timeout()).await.into_iter().map(|result| match result {
+            // The state was deleted.
+            Err(ErrorCode::InvalidRequest) => Err(ErrorCode::FencedStateEpoch),
+            result => result.map(drop),
+        });
+        results.collect()
     }
 
     /// The committed state of each key, in their order. It fences no leader.

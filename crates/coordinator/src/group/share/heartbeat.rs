@@ -20,6 +20,7 @@ use crate::{AcceptedHeartbeat, Rejection, Step};
 
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
+const MEMBER_ID_BYTES_MAX: usize = 36;
 /// The heartbeat interval while an assignment is on its way, so that a new member does not idle for a whole interval.
 const PENDING_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -65,7 +66,10 @@ impl<Token> Groups<Token> {
 
 fn validate(group_id: &Str, request: &ShareHeartbeat, record_bytes_max: usize) -> Result<(), Rejection> {
     let problems = [
-        (request.member_id.is_empty(), "The member id is empty."),
+        (
+            !(1..=MEMBER_ID_BYTES_MAX).contains(&request.member_id.len()),
+            "The member id is empty, or longer than a UUID.",
+        ),
         (group_id.is_empty(), "The group id is empty."),
         (request.rack_id.as_ref().is_some_and(|rack| rack.is_empty()), "The rack id is empty."),
         (request.member_epoch < LEAVE_EPOCH, "The member epoch is below -1."),
