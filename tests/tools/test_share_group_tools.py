@@ -61,4 +61,5 @@ def test_the_link_does_what_kafkas_tool_does(broker, tools, tmp_path):
                 status, output = tool(f"{flags} --timeout 60000")
                 assert expected in output, (flags, output)
                 outcomes[flags] = status, sorted(output.splitlines()), idle.offsets()
-    assert results[ours] == results[kafkas]
+    different = {flags: (outcome, results[kafkas][flags]) for flags, outcome in results[ours].items() if outcome != results[kafkas][flags]}
+    assert not different, str(different)

@@ -132,8 +132,8 @@ def facts(part) -> str:
     return " ".join(words)
 
 
-def test_the_responses_are_kafkas(request, shared_broker):
-    with Router.of_address(shared_broker.bootstrap) as router:
+def test_the_responses_are_kafkas(request, broker):
+    with Router.of_address(broker.bootstrap) as router:
         router.create_topic("tasks", 1)
         responses = {
             f"{case.__name__}: {step}": facts(response)
@@ -146,4 +146,3 @@ def test_the_responses_are_kafkas(request, shared_broker):
         RECORDING.write_text(f"# Apache Kafka {version()}, recorded by test_share_groups.py\n{lines}")
     recorded = dict(line.split(" | ") for line in RECORDING.read_text().splitlines()[1:])
     assert responses == (recorded if is_kafka else recorded | DIFFERENT)
-    assert not shared_broker.unexpected_complaints()

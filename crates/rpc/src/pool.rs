@@ -40,6 +40,8 @@ pub enum Lane {
     Verification,
     /// Reads and writes of share state, which wait for their commit.
     ShareState,
+    /// Those of them that were slow or have failed.
+    ShareStateRetry,
     /// Requests for the start offsets of share groups.
     ShareLag,
     /// Requests for a share group's coordinator, which wait for share state.

@@ -88,6 +88,10 @@ pub const PRODUCER_BATCHES_REMEMBERED: usize = 5;
 pub const TRANSACTIONAL_ID_BYTES_MAX: usize = i16::MAX as usize;
 /// The id of a share group (bytes). Every record of its state repeats it.
 pub const SHARE_GROUP_ID_BYTES_MAX: usize = 1024;
+/// Share groups in one partition of `__consumer_offsets`. They never expire.
+pub const SHARE_GROUPS_PER_SHARD_MAX: usize = 1_000;
+/// Share partitions in one partition of `__share_group_state`.
+pub const SHARE_PARTITIONS_PER_SHARD_MAX: usize = 20_000;
 /// Stored offset ranges of one share partition.
 pub const SHARE_STATE_RANGES_MAX: usize = 32_768;
 

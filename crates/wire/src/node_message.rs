@@ -121,6 +121,8 @@ kinds! {
     41 ShareSubscribe: Broker, ClusterAction, Exempt;
     /// Share partitions whose state was reset or deleted, for their leaders.
     42 ShareStateReset: Broker, ClusterAction, Exempt;
+    /// Share partitions with unwritten dead letters, for their leaders.
+    43 ShareArchiving: Broker, ClusterAction, Exempt;
     /// A broker's findings for `cluster status`. The request has the time for its probes, in decimal milliseconds.
     64 Findings: Broker, DescribeCluster, Apply;
     /// Whether the sender has a vote or a replica.

@@ -18,7 +18,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_types::share::{ShareKey, StateOperation, StateResult, StoredState, Truncation};
+use stream_types::share::{DeliveryState, ShareKey, StateOperation, StateResult, StoredState, Truncation};
 use stream_types::{Monotonic, Now, Offset, PartitionIndex, Uuid, WallMillis};
 
 use crate::{CoordinatorError, Machine, Step};
@@ -37,6 +37,8 @@ pub enum StateCommand {
     LogsTruncated(Arc<Truncations>),
     /// Deletes the state of these deleted topics, and writes snapshots if that makes much of the log redundant.
     Snapshot(Arc<BTreeSet<Uuid>>),
+    /// See [`ShareStates::archiving`].
+    ListArchiving,
 }
 
 /// The reply to a [`StateCommand`].
@@ -46,6 +48,8 @@ pub enum StateReply {
     Result(StateResult),
     /// To `Snapshot`: a load needs no record before this offset.
     RedundantBefore(Offset),
+    /// To `ListArchiving`.
+    Archiving(Vec<ShareKey>),
 }
 
 /// The share partitions of one partition of `__share_group_state`.
@@ -82,6 +86,13 @@ impl<Token> ShareStates<Token> {
         }
     }
 
+    /// The share partitions with a record whose dead letter may not be written yet.
+    pub fn archiving(&self) -> impl Iterator<Item = &ShareKey> {
+        self.states()
+            .filter(|(_, state)| state.ranges.iter().any(|it| it.state == DeliveryState::Archiving))
+            .map(|(key, _)| key)
+    }
+
     /// Every share partition, sorted.
     pub fn states(&self) -> impl Iterator<Item = (&ShareKey, &StoredState)> {
         self.entries.iter().map(|(key, entry)| (key, &entry.state))
@@ -115,6 +126,7 @@ impl<Token: fmt::Debug> Machine for ShareStates<Token> {
                 step.records = self.truncate(now.wall, &truncations);
                 StateReply::Result(Ok(None))
             }
+            StateCommand::ListArchiving => StateReply::Archiving(self.archiving().cloned().collect()),
             StateCommand::Snapshot(deleted_topics) => {
                 StateReply::RedundantBefore(self.snapshot_all(now.wall, &deleted_topics, &mut step.records))
             }
@@ -135,7 +147,8 @@ impl<Token: fmt::Debug> Machine for ShareStates<Token> {
         self.record_bytes_max = bytes;
     }
 
-    fn can_reply_before_commit(_: &StateReply) -> bool {
-        false
+    /// That list only prompts leaders to read.
+    fn can_reply_before_commit(reply: &StateReply) -> bool {
+        matches!(reply, StateReply::Archiving(_))
     }
 }

@@ -36,6 +36,9 @@ impl<Token> ShareStates<Token> {
                 if key.group_id.len() > limits::SHARE_GROUP_ID_BYTES_MAX {
                     return Err(ErrorCode::InvalidGroupId);
                 }
+                if entry.is_none() && self.entries.len() >= limits::SHARE_PARTITIONS_PER_SHARD_MAX {
+                    return Err(ErrorCode::PolicyViolation);
+                }
                 let start_offset = start_offset.max(Offset::NONE);
                 let state =
                     StoredState { state_epoch, leader_epoch: LeaderEpoch::NONE, start_offset, ranges: Vec::new() };

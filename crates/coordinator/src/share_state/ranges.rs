@@ -11,9 +11,19 @@ const EXACT_RANGES_MAX: usize = 64;
 /// Applies a write, and moves the start offset past the finished records at the start.
 pub fn apply(state: &mut StoredState, start_offset: Offset, changes: &[StateRange]) {
     state.start_offset = state.start_offset.max(start_offset);
-    let all = state.ranges.iter().chain(changes);
-    let clipped = all.map(|range| StateRange { first: range.first.max(state.start_offset), ..*range });
-    let mut ranges = overlay(&clipped.filter(|range| range.first <= range.last).collect::<Vec<_>>());
+    let mut ranges = std::mem::take(&mut state.ranges);
+    let changes = changes.iter().copied().filter(|range| range.first <= range.last);
+    if let Some((first, last)) = changes.clone().map(|it| it.first).min().zip(changes.clone().map(|it| it.last).max()) {
+        // Usually a few of many.
+        let touched =
+            ranges.partition_point(|range| range.last < first)..ranges.partition_point(|range| range.first <= last);
+        let merged = overlay(&ranges[touched.clone()].iter().copied().chain(changes).collect::<Vec<_>>());
+        ranges.splice(touched, merged);
+    }
+    ranges.retain_mut(|range| {
+        range.first = range.first.max(state.start_offset);
+        range.first <= range.last
+    });
     join(&mut ranges, |one, next| (one.state, one.delivery_count) == (next.state, next.delivery_count));
     if ranges.len() > EXACT_RANGES_MAX {
         join(&mut ranges, |one, next| one.state.is_finished() && next.state.is_finished());

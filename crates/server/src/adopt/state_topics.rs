@@ -15,7 +15,6 @@ use stream_coordinator::share_state::ShareStates;
 use stream_log::disk::Disk;
 use stream_metadata::adoption::{Adoption, WayBack};
 use stream_metadata::features::{GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION};
-use stream_types::share::DeliveryState;
 use stream_types::{Offset, PartitionIndex, ProducerId, TopicPartition, limits};
 
 use super::error::{AdoptError, io_error};
@@ -171,9 +170,7 @@ impl StateTopics {
 
     fn share_states(&mut self, disk: &dyn Disk, dir: &Path) -> Result<(), AdoptError> {
         let (states, unreadable) = read_share_states(disk, dir)?;
-        let archiving =
-            states.states().filter(|(_, state)| state.ranges.iter().any(|it| it.state == DeliveryState::Archiving));
-        self.archiving.extend(archiving.map(|(key, _)| key.group_id.clone()));
+        self.archiving.extend(states.archiving().map(|key| key.group_id.clone()));
         self.unreadable += unreadable;
         Ok(())
     }

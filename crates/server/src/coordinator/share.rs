@@ -9,6 +9,7 @@ use stream_coordinator::{AssignedTopic, GroupCommand, GroupReply, Rejection};
 use stream_rpc::Backoff;
 use stream_types::ErrorCode;
 use stream_types::share::{ShareKey, StateOperation, StateResult};
+use tokio::time::{Instant, timeout_at};
 
 use super::{Coordinator, GroupCoordinator, Kind, ReplyTo, SHARE_STATE_TOPIC};
 use crate::clock::Clock;
@@ -37,7 +38,7 @@ impl Kind for ShareKind {
         match command {
             StateCommand::Operate(_, StateOperation::Write(write)) => 1 + write.ranges.len(),
             StateCommand::Operate(..) => 1,
-            StateCommand::LogsTruncated(_) | StateCommand::Snapshot(_) => usize::MAX,
+            StateCommand::LogsTruncated(_) | StateCommand::Snapshot(_) | StateCommand::ListArchiving => usize::MAX,
         }
     }
 }
@@ -48,10 +49,12 @@ impl ShareCoordinator {
         Coordinator::with_owners(clock, 1, move || ShareStates::new(updates_per_snapshot))
     }
 
-    /// Submits all operations at the call. The future has their committed results, in their order.
+    /// Submits all operations at the call. The future has their committed results, in their order: COORDINATOR_NOT_AVAILABLE for those
+    /// that have none at the deadline.
     pub(crate) fn operate(
         &self,
         operations: Vec<(ShareKey, StateOperation)>,
+        deadline: Instant,
     ) -> impl Future<Output = Vec<StateResult>> + use<> {
         let submit =
             |(key, operation): (ShareKey, _)| self.submit(&key.to_string(), StateCommand::Operate(key, operation));
@@ -59,9 +62,10 @@ impl ShareCoordinator {
         async move {
             let mut results = Vec::with_capacity(replies.len());
             for reply in replies {
-                results.push(reply.wait().await.and_then(|reply| match reply {
+                let reply = timeout_at(deadline, reply.wait()).await.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable));
+                results.push(reply.and_then(|reply| match reply {
                     StateReply::Result(result) => result,
-                    StateReply::RedundantBefore(_) => Err(ErrorCode::UnknownServerError),
+                    _ => Err(ErrorCode::UnknownServerError),
                 }));
             }
             results

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stream_coordinator::Rejection;
 use stream_coordinator::share::ShareChange;
+use stream_coordinator::{GroupCommand, GroupReply, Rejection};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, Offset, PartitionIndex, Uuid};
 use stream_wire::alter_share_group_offsets::{
@@ -74,7 +74,13 @@ async fn alter(
         }
         responses.push(Topic { topic_name: topic.topic_name, topic_id, partitions });
     }
-    broker.groups.change_share_group(group_id, ShareChange::Reset(offsets)).await?;
+    // A request that sets no offset creates no group.
+    if !offsets.is_empty()
+        || broker.groups.submit(group_id, GroupCommand::TypeOf(group_id.clone())).wait().await
+            != Ok(GroupReply::TypeOf(None))
+    {
+        broker.groups.change_share_group(group_id, ShareChange::Reset(offsets)).await?;
+    }
     for some in audited.chunks(AUDITED_PARTITIONS_MAX) {
         broker.audit.changed(
             session,

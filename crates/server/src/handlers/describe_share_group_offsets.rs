@@ -27,6 +27,8 @@ use crate::broker::Broker;
 use crate::coordinator::Committed;
 use crate::net::{Pending, Session};
 
+/// How often one request may name a group. Each time costs calls to other brokers.
+const REPEATS_MAX: usize = 4;
 /// Limits the threads that measure lag.
 static MEASUREMENTS: Semaphore = Semaphore::const_new(4);
 
@@ -48,8 +50,13 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     Pending::beginning(async move {
         let answer = ListAnswer::new(responder, &DescribeShareGroupOffsetsResponse::default(), body.groups.len());
         let mut answer = answer.counted_in(&broker.memory);
+        let mut repeats = BTreeMap::<Str, usize>::new();
         for RequestGroup { group_id, topics } in body.groups {
-            answer.push(&match describe(&broker, &session, &group_id, topics).await.map_err(error_fields) {
+            let described = match *repeats.entry(group_id.clone()).and_modify(|count| *count += 1).or_default() {
+                ..REPEATS_MAX => describe(&broker, &session, &group_id, topics).await,
+                _ => Err(Rejection::new(ErrorCode::InvalidRequest, "The request names the group too often.")),
+            };
+            answer.push(&match described.map_err(error_fields) {
                 Ok(topics) => Group { group_id, topics, ..Default::default() },
                 Err((error_code, error_message)) => Group { group_id, topics: Vec::new(), error_code, error_message },
             });

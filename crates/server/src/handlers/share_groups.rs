@@ -1,5 +1,6 @@
 //! What the handlers of share groups and of their state have in common.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_codec::{Message, Str};
@@ -19,7 +20,7 @@ pub(super) const COMMANDS_AT_A_TIME: usize = 256;
 /// Bounds the memory of the states in one response.
 const RESPONSE_RANGES_MAX: usize = 500_000;
 
-/// Something for each partition of each topic, in the order of a request.
+/// Something for each partition of each topic.
 pub(super) type ByPartition<T> = Vec<(Uuid, Vec<(i32, T)>)>;
 
 /// Checks the permission on the group, and that share groups are enabled.
@@ -114,8 +115,15 @@ pub(super) fn serve_state<M: Message>(
         let outcomes = operate(&broker, &checked).await;
         let slots = results.iter_mut().flat_map(|(_, partitions)| partitions).filter(|(_, result)| result.is_ok());
         slots.zip(outcomes).for_each(|((_, result), outcome)| *result = outcome);
-        responder.respond(&response(results))
+        responder.respond(&response(distinct(results)))
     })
+}
+
+/// As in Kafka, a partition that is named twice has its last result.
+fn distinct(results: ByPartition<StateResult>) -> ByPartition<StateResult> {
+    let mut topics = BTreeMap::<Uuid, BTreeMap<i32, StateResult>>::new();
+    results.into_iter().for_each(|(topic_id, partitions)| topics.entry(topic_id).or_default().extend(partitions));
+    topics.into_iter().map(|(topic_id, partitions)| (topic_id, partitions.into_iter().collect())).collect()
 }
 
 async fn operate(broker: &Broker, operations: &[(ShareKey, StateOperation)]) -> Vec<StateResult> {
@@ -124,7 +132,11 @@ async fn operate(broker: &Broker, operations: &[(ShareKey, StateOperation)]) -> 
         if ranges > RESPONSE_RANGES_MAX {
             break;
         }
-        let more = broker.share_state.coordinator.operate(operations.to_vec()).await;
+        let more = broker
+            .share_state
+            .coordinator
+            .operate(operations.to_vec(), broker.clock.deadline(broker.config.share_state.write_timeout))
+            .await;
         ranges += more.iter().flatten().flatten().map(|state| state.ranges.len()).sum::<usize>();
         results.extend(more);
     }

@@ -6,18 +6,20 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use stream_coordinator::GroupCommand;
 use stream_coordinator::share::{JobOutcome, ShareCommand, StateJob};
-use stream_rpc::{Lane, NodeRequest, Route, json_content};
+use stream_metadata::MetadataImage;
+use stream_rpc::{Lane, NodeRequest, Route, json_content, leader_of};
 use stream_types::share::{ShareKey, StateOperation};
-use stream_types::{ErrorCode, PartitionIndex};
+use stream_types::{ErrorCode, PartitionIndex, TopicPartition};
 use stream_wire::node_message::MessageKind;
 
 use super::ShareState;
 use super::route::OPERATIONS_MAX;
+use crate::coordinator::OFFSETS_TOPIC;
 use crate::internal_topics::InternalTopic;
 
 /// Enough for the partitions of a new `__share_group_state` to open, and less than a client's request timeout.
 const JOB_TIMEOUT: Duration = Duration::from_secs(15);
-const NOTICE_ROUTE: Route = Route { lane: Lane::ShareState, timeout: Duration::from_secs(5) };
+pub(super) const NOTICE_ROUTE: Route = Route { lane: Lane::ShareState, timeout: Duration::from_secs(5) };
 
 /// Share partitions whose state was reset or deleted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -35,9 +37,13 @@ pub(super) fn start(state: &Arc<ShareState>) {
     state.groups.on_request(move |outgoing| {
         let Some(state) = weak.upgrade() else { return };
         Arc::clone(&state.context).spawn("share state job", async move {
-            let ended = ShareCommand::JobEnded(state.run(&outgoing.request).await);
             let group_id = outgoing.request.group_id.clone();
-            outgoing.respond(GroupCommand::Share(group_id, Box::new(ended)));
+            let outcome = tokio::select! {
+                biased;
+                () = state.group_has_moved(&group_id) => JobOutcome::Failed(ErrorCode::NotCoordinator),
+                outcome = state.run(&outgoing.request) => outcome,
+            };
+            outgoing.respond(GroupCommand::Share(group_id, Box::new(ShareCommand::JobEnded(outcome))));
         });
     });
 }
@@ -48,6 +54,15 @@ impl ShareState {
         if let Some(forget) = self.reset_listener.get() {
             notice.0.iter().for_each(forget);
         }
+    }
+
+    /// A former coordinator must stop retrying: its deletion could hit a later group of the same id.
+    async fn group_has_moved(&self, group_id: &str) {
+        let is_here = |image: &MetadataImage| {
+            let shard = self.groups.partition_of(group_id).map(|shard| TopicPartition::new(OFFSETS_TOPIC, shard));
+            shard.is_none_or(|shard| leader_of(image, &shard) == Ok(self.context.node_id()))
+        };
+        drop(self.context.metadata.changes().wait_for(|image| !is_here(image)).await);
     }
 
     async fn run(&self, job: &StateJob) -> JobOutcome {
@@ -65,6 +80,9 @@ impl ShareState {
         }
         let error = self.execute(&operations, JOB_TIMEOUT).await.into_iter().find_map(Result::err);
         self.announce_reset(&replaced).await;
+        if error == Some(ErrorCode::PolicyViolation) {
+            tracing::warn!(group = %job.group_id, "the share coordinator has no room for more partitions: delete unused share groups");
+        }
         match error {
             None => JobOutcome::Committed,
             Some(ErrorCode::FencedStateEpoch) => {

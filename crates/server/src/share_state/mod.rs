@@ -3,6 +3,7 @@
 //! The group coordinator initializes, resets and deletes it (`jobs`), a data partition's leader reads and writes it, and the share
 //! coordinator of each key stores it. Each call is local where one broker has both roles.
 
+mod archiving;
 mod jobs;
 mod lost_records;
 mod prune;
@@ -13,33 +14,49 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use stream_coordinator::partition_for_group;
 use stream_types::share::{ShareKey, StateOperation, StateResult, StateWrite, StoredState};
 use stream_types::{ErrorCode, LeaderEpoch};
+use tokio::sync::Semaphore;
 
 use crate::context::Context;
 use crate::coordinator::{GroupCoordinator, ShareCoordinator};
 
+pub(crate) use archiving::ArchivingNotice;
 pub(crate) use jobs::ResetNotice;
 pub(crate) use route::StateRequest;
 pub(crate) use subscribe::SubscribeRequest;
 
-type ResetListener = Box<dyn Fn(&ShareKey) + Send + Sync>;
+const REPAIR_TURNS: usize = 16;
+
+type Listener = Box<dyn Fn(&ShareKey) + Send + Sync>;
 
 /// This broker's share coordinator, and the client of all of them.
 pub(crate) struct ShareState {
     context: Arc<Context>,
     pub(crate) coordinator: ShareCoordinator,
     groups: Arc<GroupCoordinator>,
-    reset_listener: OnceLock<ResetListener>,
+    reset_listener: OnceLock<Listener>,
+    archiving_listener: OnceLock<Listener>,
+    /// By a hash of the group id. One repair initializes a whole topic, so the reads of its other partitions wait for it.
+    repair_turns: [Semaphore; REPAIR_TURNS],
 }
 
 impl ShareState {
     /// Starts the coordinator, and serves the group coordinator's requests from now on.
     pub(crate) fn start(context: Arc<Context>, groups: Arc<GroupCoordinator>) -> Arc<ShareState> {
         let coordinator = ShareCoordinator::start(context.clock, context.config.share_state.updates_per_snapshot);
-        let state = Arc::new(ShareState { context, coordinator, groups, reset_listener: OnceLock::new() });
+        let state = Arc::new(ShareState {
+            context,
+            coordinator,
+            groups,
+            reset_listener: OnceLock::new(),
+            archiving_listener: OnceLock::new(),
+            repair_turns: std::array::from_fn(|_| Semaphore::new(1)),
+        });
         jobs::start(&state);
         state.context.spawn("share state pruning", prune::run(Arc::clone(&state)));
+        state.context.spawn("unwritten dead letters", archiving::run(Arc::clone(&state)));
         state
     }
 
@@ -62,7 +79,13 @@ impl ShareState {
         if let Some(state) = read().await? {
             return Ok(state);
         }
+        let turn = self.repair_turns[partition_for_group(&key.group_id, REPAIR_TURNS as i32) as usize].acquire();
+        let _turn = tokio::time::timeout(self.timeout(), turn).await.map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
+        if let Some(state) = read().await? {
+            return Ok(state);
+        }
         self.repair(&key.group_id, key.topic_id).await?;
+        tracing::info!("share partition {key} had no state, and was initialized");
         read().await?.ok_or(ErrorCode::CoordinatorNotAvailable)
     }
 

@@ -9,13 +9,15 @@ use stream_rpc::{Backoff, Lane, NodeRequest, Route, json_content, leader_of};
 use stream_types::share::{ShareKey, StateOperation, StateResult};
 use stream_types::{ErrorCode, NodeId, TopicPartition};
 use stream_wire::node_message::MessageKind;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::ShareState;
 use crate::coordinator::SHARE_STATE_TOPIC;
 
 /// Bounds what one caller puts into a coordinator's mailbox.
 pub(super) const OPERATIONS_MAX: usize = 1_000;
+/// Responses on a connection are ordered. After this wait a slow shard's operations move to the lane of retries.
+const FIRST_WAIT: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 const UNAVAILABLE: StateResult = Err(ErrorCode::CoordinatorNotAvailable);
@@ -24,7 +26,11 @@ type Operation = (ShareKey, StateOperation);
 
 /// Operations for the share coordinators on one broker.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct StateRequest(Vec<Operation>);
+pub(crate) struct StateRequest {
+    operations: Vec<Operation>,
+    /// How long the response waits for commits.
+    wait: Duration,
+}
 
 json_content!(StateRequest);
 
@@ -49,7 +55,9 @@ impl ShareState {
         &self,
         request: StateRequest,
     ) -> impl Future<Output = Result<Vec<StateResult>, ErrorCode>> + use<> {
-        let results = (request.0.len() <= OPERATIONS_MAX).then(|| self.coordinator.operate(request.0));
+        let results = (request.operations.len() <= OPERATIONS_MAX).then(|| {
+            self.coordinator.operate(request.operations, self.context.clock.deadline(request.wait.min(self.timeout())))
+        });
         async move { Ok(results.ok_or(ErrorCode::InvalidRequest)?.await) }
     }
 
@@ -57,19 +65,19 @@ impl ShareState {
     pub(super) async fn execute(&self, operations: &[Operation], timeout: Duration) -> Vec<StateResult> {
         let deadline = self.context.clock.deadline(timeout);
         let mut results = vec![UNAVAILABLE; operations.len()];
-        let mut backoff = self.backoff(deadline);
+        let (mut backoff, mut is_retry) = (self.backoff(deadline), false);
         loop {
             for (operations, results) in operations.chunks(OPERATIONS_MAX).zip(results.chunks_mut(OPERATIONS_MAX)) {
                 let calls = self.plan(operations, results).into_iter();
-                let calls: Vec<_> =
-                    calls.map(|(node, call)| timeout_at(deadline, self.call(node, call, timeout))).collect();
-                for (index, result) in join_all(calls).await.into_iter().flatten().flatten() {
+                let calls: Vec<_> = calls.map(|(node, call)| self.call(node, call, deadline, is_retry)).collect();
+                for (index, result) in join_all(calls).await.into_iter().flatten() {
                     results[index] = result.map_err(unify);
                 }
             }
             if !results.contains(&UNAVAILABLE) || !backoff.wait().await {
                 return results;
             }
+            is_retry = true;
         }
     }
 
@@ -96,18 +104,26 @@ impl ShareState {
             let call = calls.entry(leader).or_default();
             call.indexes.push(index);
             call.shards.push(shard);
-            call.request.0.push((key.clone(), operation.clone()));
+            call.request.operations.push((key.clone(), operation.clone()));
         }
         calls
     }
 
-    async fn call(&self, node: NodeId, call: Call, timeout: Duration) -> Vec<(usize, StateResult)> {
+    async fn call(&self, node: NodeId, mut call: Call, deadline: Instant, is_retry: bool) -> Vec<(usize, StateResult)> {
         let results = if node == self.context.node_id() {
-            self.coordinator.operate(call.request.0).await
+            self.coordinator.operate(call.request.operations, deadline).await
         } else {
             // A long list of states for a scrape must not delay acknowledgements.
-            let only_describes = call.request.0.iter().all(|(_, operation)| *operation == StateOperation::Describe);
-            let route = Route { lane: if only_describes { Lane::ShareLag } else { Lane::ShareState }, timeout };
+            let only_describes =
+                call.request.operations.iter().all(|(_, operation)| *operation == StateOperation::Describe);
+            let timeout = deadline.saturating_duration_since(self.context.clock.deadline(Duration::ZERO));
+            let lane = match (is_retry, only_describes) {
+                (true, _) => Lane::ShareStateRetry,
+                (false, true) => Lane::ShareLag,
+                (false, false) => Lane::ShareState,
+            };
+            call.request.wait = if is_retry { timeout } else { FIRST_WAIT };
+            let route = Route { lane, timeout };
             self.context.router.call_while_leader(node, &call.shards, route, &call.request).await.unwrap_or_default()
         };
         call.indexes.into_iter().zip(results).collect()

@@ -94,15 +94,20 @@ impl KafkaTool for ConsumerGroups {
 
     async fn run(self) -> Result<(), ToolError> {
         self.check()?;
-        match self.act().await {
-            Err(error @ (ToolError::Usage(_) | ToolError::Done(_))) => Err(error),
-            Err(error) => {
-                let reason = java::of_tool(&error);
-                print_raw(&format!("\nError: Executing consumer group command failed due to {reason}\n"))?;
-                Ok(())
-            }
-            Ok(()) => Ok(()),
+        exit_as_kafka("consumer", self.act().await)
+    }
+}
+
+/// Prints an error of the cluster, which is then no failure.
+fn exit_as_kafka(kind: &str, result: Result<(), ToolError>) -> Result<(), ToolError> {
+    match result {
+        Err(error @ (ToolError::Usage(_) | ToolError::Done(_))) => Err(error),
+        Err(error) => {
+            let reason = java::of_tool(&error);
+            print_raw(&format!("\nError: Executing {kind} group command failed due to {reason}\n"))?;
+            Ok(())
         }
+        Ok(()) => Ok(()),
     }
 }
 

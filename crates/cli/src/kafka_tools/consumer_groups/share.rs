@@ -5,7 +5,6 @@ use stream_client::{Client, ClientError, DescribedGroup, ListedGroup};
 use stream_types::ErrorCode;
 
 use super::{ConsumerGroups, KafkaTool, ToolError, java, list, members, or_dash, reset, usage, width};
-use crate::kafka_tools::Complaint;
 use crate::output::print_raw;
 
 const STATES: [&str; 3] = ["Stable", "Dead", "Empty"];
@@ -30,12 +29,7 @@ impl KafkaTool for ShareGroups {
             return usage("Options [type] and [validate-regex] are only for kafka-consumer-groups");
         }
         arguments.check()?;
-        act(&arguments.client()?, &arguments).await
-    }
-
-    fn complaint(error: &ToolError) -> Complaint {
-        let reason = java::of_tool(error);
-        Complaint::Stdout(format!("\nError: Executing share group command failed due to {reason}"))
+        super::exit_as_kafka("share", act(&arguments.client()?, &arguments).await)
     }
 }
 

@@ -16,6 +16,8 @@ use crate::group::timers::TimerKey;
 use crate::{Rejection, Step};
 
 const RETRY_AFTER: Duration = Duration::from_millis(500);
+/// Room in the share coordinator comes only from an operator's deletion.
+const RETRY_WHEN_FULL_AFTER: Duration = Duration::from_secs(30);
 
 pub(super) type Topics = BTreeMap<Uuid, TopicState>;
 pub(super) type Operations = BTreeMap<TopicPartition, StateOperation>;
@@ -126,7 +128,12 @@ impl<Token> Transition<'_, Token> {
             }
         };
         if result.is_err() {
-            self.timers.set(TimerKey::ShareState { group_id: self.group_id() }, self.now.monotonic.plus(RETRY_AFTER));
+            let pause = if outcome == JobOutcome::Failed(ErrorCode::PolicyViolation) {
+                RETRY_WHEN_FULL_AFTER
+            } else {
+                RETRY_AFTER
+            };
+            self.timers.set(TimerKey::ShareState { group_id: self.group_id() }, self.now.monotonic.plus(pause));
         } else if matches!(request, Some((ShareChange::DeleteGroup, _))) {
             self.write_all(self.durable().tombstones(&self.group.id));
         } else {

@@ -37,6 +37,10 @@ impl<Token> Groups<Token> {
         if self.groups.contains_key(group_id) || self.foreign.contains(group_id) || self.consumer.is_hidden(group_id) {
             return Err(self.group_not_found(group_id));
         }
+        if self.share_group_ids().count() >= limits::SHARE_GROUPS_PER_SHARD_MAX {
+            let message = "The coordinator has its maximum of share groups. Delete unused ones: they never expire.";
+            return Err(Rejection::new(ErrorCode::PolicyViolation, message));
+        }
         let group = ShareGroup::new(group_id.detached(), Durable::default());
         self.groups.insert(group.id.clone(), Group::Share(group));
         Ok(())

@@ -11,6 +11,7 @@ mod command_line;
 mod controller;
 mod holds;
 mod poll_quorum;
+mod share_state;
 
 use std::sync::Arc;
 
@@ -33,7 +34,6 @@ use crate::lag::BacklogsRequest;
 use crate::net::{Pending, Session};
 use crate::registry::{ForwardedRequest, ReadRequest};
 use crate::replication::leader_logs::{self, LeaderLogsRequest};
-use crate::share_state::{ResetNotice, StateRequest, SubscribeRequest};
 use crate::store::ArchiveGroupRequest;
 use crate::transactions::RejectedBatch;
 
@@ -98,14 +98,10 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         }),
         MessageKind::Voters => ready(controller::voters(&broker, &content)),
         MessageKind::Clock => ready(Ok(broker.clock.wall().0.to_be_bytes().to_vec().into())),
-        MessageKind::ShareState => serve(request, content, |state: StateRequest| broker.share_state.serve(state)),
-        MessageKind::ShareSubscribe => serve(request, content, |subscribe: SubscribeRequest| async move {
-            broker.share_state.serve_subscribe(&subscribe).await
-        }),
-        MessageKind::ShareStateReset => ready(decode(content).map(|notice: ResetNotice| {
-            broker.share_state.serve_reset(&notice);
-            Bytes::new()
-        })),
+        MessageKind::ShareState => share_state::operate(&broker, request, content),
+        MessageKind::ShareSubscribe => share_state::subscribe(broker, request, content),
+        MessageKind::ShareStateReset => share_state::reset(&broker, request, content),
+        MessageKind::ShareArchiving => share_state::archiving(&broker, request, content),
         MessageKind::Findings => command_line::findings(&broker, request, &content),
         MessageKind::Symptoms => command_line::symptoms(broker, request),
         MessageKind::KnownNode => ready(Ok(known_nodes::respond(&broker, sender).encode())),
