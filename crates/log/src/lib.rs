@@ -44,6 +44,7 @@ mod scan;
 #[cfg(test)]
 mod scratch;
 mod segment;
+mod slice_batches;
 mod sync;
 mod tail;
 mod take_out;

@@ -10,6 +10,7 @@
 //!   watermark all the same.
 
 pub mod dirs;
+pub mod share;
 
 mod append;
 mod delete_records;

@@ -1,0 +1,57 @@
+//! Deliveries that fail: a release, an expired lock, a closed session. The record then waits for its backoff.
+
+use stream_types::share::DeliveryState;
+use stream_types::{Monotonic, Offset};
+
+use super::unfinished::{Span, State};
+use super::{Cause, SharePartition};
+
+impl SharePartition {
+    /// When [`SharePartition::expire`] is due.
+    pub fn deadline(&self) -> Option<Monotonic> {
+        self.unfinished.deadline
+    }
+
+    /// Ends the locks and backoffs whose time is over.
+    pub fn expire(&mut self, now: Monotonic) {
+        let is_due = |deadline: Option<Monotonic>| deadline.is_some_and(|deadline| deadline <= now);
+        if !is_due(self.deadline()) {
+            return;
+        }
+        for span in self.unfinished.take(Offset::ZERO..self.end, |span| is_due(span.deadline())) {
+            match span.state {
+                State::Acquired { .. } => self.revoke(now, span),
+                _ => self.unfinished.insert(Span { state: State::Available, ..span }),
+            }
+        }
+        self.unfinished.deadline = self.unfinished.iter().filter_map(Span::deadline).min();
+    }
+
+    /// Releases the records of a member whose session has closed. Their delivery counts.
+    pub fn release_all(&mut self, now: Monotonic, owner: &str) {
+        for span in self.unfinished.take(Offset::ZERO..self.end, |span| span.is_held_by(owner)) {
+            self.revoke(now, span);
+        }
+    }
+
+    pub(super) fn release(&mut self, now: Monotonic, span: Span) {
+        assert!(matches!(span.state, State::Acquired { .. }));
+        if span.delivery_count >= self.config.delivery_count_limit {
+            return self.archive(span, Cause::DeliveryLimit);
+        }
+        let factor = 2u32.saturating_pow(u32::try_from(span.delivery_count - 1).unwrap_or(0));
+        let backoff = self.config.backoff.saturating_mul(factor).min(self.config.backoff_max);
+        let state = if backoff.is_zero() { State::Available } else { State::Waiting { until: now.plus(backoff) } };
+        self.changes.push(&span, DeliveryState::Available);
+        self.unfinished.insert(Span { state, ..span });
+    }
+
+    /// Releases records without their member's knowledge.
+    fn revoke(&mut self, now: Monotonic, span: Span) {
+        self.contested = match self.contested.is_empty() {
+            true => span.offsets.clone(),
+            false => self.contested.start.min(span.offsets.start)..self.contested.end.max(span.offsets.end),
+        };
+        self.release(now, span);
+    }
+}
