@@ -125,6 +125,12 @@ impl LossCounter<'_> {
         Ok(estimate)
     }
 
+    /// The groups that have a position in the topic; none if they cannot be listed.
+    pub(crate) async fn groups_of(&mut self, topic: &str) -> Vec<String> {
+        let committed = self.committed().await.and_then(|all| all.get(topic));
+        committed.into_iter().flatten().map(|(group, ..)| group.clone()).collect()
+    }
+
     async fn logs(
         &mut self,
         topic: &Topic,

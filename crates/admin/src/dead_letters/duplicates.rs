@@ -1,6 +1,6 @@
 //! Dead letters that were written twice, because a batch was retried after its dead letters were committed.
 //!
-//! Only the first copy is replayed. Copies are recognized for idempotent producers alone: without a sequence number, two equal
+//! Only the first copy is replayed. Copies are recognized for share groups and idempotent producers alone: without a sequence number, two equal
 //! dead letters may be two records.
 
 use std::collections::{HashSet, VecDeque};
@@ -46,12 +46,13 @@ impl Duplicates {
 
     /// Records a dead letter; false if it is a copy of an earlier one.
     pub(super) fn insert(&mut self, letter: &Letter) -> bool {
-        if letter.producer_id.is_none() || letter.sequence.is_none() {
+        if letter.topic_offset.is_none() && (letter.producer_id.is_none() || letter.sequence.is_none()) {
             return true;
         }
         let mut hasher = DefaultHasher::new();
         (&letter.topic, letter.topic_partition, letter.producer_id, letter.producer_epoch, letter.sequence)
             .hash(&mut hasher);
+        (&letter.group, letter.topic_offset).hash(&mut hasher);
         // With the content, forged or reused producer ids cannot suppress a different record.
         (&letter.key, &letter.value, letter.record_timestamp, letter.replays).hash(&mut hasher);
         let fingerprint = hasher.finish();

@@ -1,5 +1,6 @@
 //! A dead letter, as brokers write it (docs/validation.md): the invalid record, with its origin in headers.
 //! Consumers write their own without those headers, with the source topic as the key.
+//! Those of share groups have Kafka's headers instead (docs/queues.md).
 
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
@@ -12,6 +13,8 @@ use crate::record::put;
 
 /// The prefix of the headers that the broker adds.
 const PREFIX: &str = "dead_letter.";
+/// The same for a share group.
+const SHARE_PREFIX: &str = "__dlq.errors.";
 /// How often the record was replayed. The broker copies it into the next dead letter, like every header of a record.
 const REPLAYS: &str = "dead_letter.replays";
 /// Capture's client id, and how its errors for an undecodable body begin. No header marks those.
@@ -45,6 +48,10 @@ pub struct Letter {
     pub producer_id: Option<i64>,
     pub producer_epoch: Option<i16>,
     pub sequence: Option<i32>,
+    /// Set for share groups: the group, the record's offset in its topic, and how often it was delivered.
+    pub group: Option<String>,
+    pub topic_offset: Option<i64>,
+    pub delivery_count: Option<i16>,
     /// The original record.
     pub record_timestamp: Option<i64>,
     pub key: Option<Bytes>,
@@ -62,6 +69,9 @@ impl Letter {
             value: record.value,
             ..Letter::default()
         };
+        if record.headers.last().is_some_and(|header| header.key.starts_with(SHARE_PREFIX.as_bytes())) {
+            return Letter { key: record.key, ..letter }.of_share_group(record.headers);
+        }
         let mut is_letter = false;
         for header in record.headers {
             let Some(name) = header.key.strip_prefix(PREFIX.as_bytes()) else {
@@ -91,6 +101,31 @@ impl Letter {
             }
         }
         if is_letter { Some(letter) } else { letter.of_consumer(&fetched.topic, &record.key?) }
+    }
+
+    fn of_share_group(mut self, headers: Vec<RecordHeader>) -> Option<Letter> {
+        for header in headers {
+            let text = String::from_utf8_lossy(header.value.as_deref().unwrap_or_default()).into_owned();
+            match header.key.strip_prefix(SHARE_PREFIX.as_bytes()) {
+                Some(b"topic") => self.topic = text,
+                Some(b"partition") => self.topic_partition = text.parse().ok(),
+                Some(b"offset") => self.topic_offset = text.parse().ok(),
+                Some(b"group") => self.group = Some(text),
+                Some(b"delivery.count") => self.delivery_count = text.parse().ok(),
+                Some(b"message") => self.error = text,
+                Some(_) => {}
+                None if header.key == REPLAYS => self.replays = text.parse().unwrap_or(0),
+                None => self.headers.push(header),
+            }
+        }
+        // So that `--reason` can select a group.
+        self.error = format!("group {}: {}", self.group.as_ref()?, self.error);
+        (!self.topic.is_empty()).then_some(self)
+    }
+
+    /// Whether it only says where a share group's record was.
+    pub(super) fn lacks_record(&self) -> bool {
+        self.group.is_some() && self.key.is_none() && self.value.is_none() && self.headers.is_empty()
     }
 
     /// `None` if the key does not name a source topic.
@@ -177,6 +212,11 @@ impl Letter {
         object.insert("user".into(), json!(self.user));
         object.insert("client_id".into(), json!(self.client_id));
         object.insert("replays".into(), json!(self.replays));
+        if let Some(group) = &self.group {
+            object.insert("group".into(), json!(group));
+            object.insert("offset".into(), json!(self.topic_offset));
+            object.insert("delivery_count".into(), json!(self.delivery_count));
+        }
         object.insert("letter_partition".into(), json!(self.partition));
         object.insert("letter_offset".into(), json!(self.offset));
         object.insert("letter_timestamp".into(), json!(self.timestamp));

@@ -12,7 +12,9 @@ use super::letter::Letter;
 use super::progress::{Filter, Progress, REPLAYS_MAX};
 use super::read::{Range, Reader, Selection};
 use crate::error::{AdminError, Tried};
+use crate::loss::LossCounter;
 use crate::purge::holds_cluster_state;
+use crate::text::escaped;
 
 /// What will be sent.
 #[derive(Debug, Default)]
@@ -33,6 +35,12 @@ pub struct Plan {
     damaged: u64,
     /// Left out, because consumers wrote them.
     from_consumers: u64,
+    /// Left out, because their share group does not copy records.
+    without_record: u64,
+    /// The share groups whose dead letters are sent, by topic.
+    share_groups: BTreeMap<String, BTreeSet<String>>,
+    /// The other groups that consume those topics, as far as the user may see them.
+    other_groups: BTreeSet<String>,
 }
 
 /// Which letters are due.
@@ -54,6 +62,7 @@ impl Due {
     pub(super) fn has(&self, letter: &Letter) -> bool {
         !holds_cluster_state(&letter.topic)
             && !letter.is_from_consumer
+            && !letter.lacks_record()
             && !self.choice.needs_force(letter)
             && !self.was_sent(letter)
     }
@@ -84,6 +93,13 @@ impl Plan {
             }
         }
         bar.finish_and_clear();
+        let mut counter = LossCounter::new(client);
+        for (topic, own) in &plan.share_groups {
+            // Of several groups, each also gets the records of the others.
+            plan.other_groups.extend(
+                counter.groups_of(topic).await.into_iter().filter(|group| own.len() > 1 || !own.contains(group)),
+            );
+        }
         Ok(plan)
     }
 
@@ -95,6 +111,10 @@ impl Plan {
         }
         if letter.is_from_consumer {
             self.from_consumers += 1;
+            return;
+        }
+        if letter.lacks_record() {
+            self.without_record += 1;
             return;
         }
         if due.was_sent(letter) {
@@ -109,6 +129,9 @@ impl Plan {
         self.returned += u64::from(letter.replays > 0);
         self.counts.add(letter);
         self.topics.insert(letter.topic.clone());
+        if let Some(group) = &letter.group {
+            self.share_groups.entry(letter.topic.clone()).or_default().insert(group.clone());
+        }
     }
 
     /// Remarks below the table.
@@ -135,6 +158,15 @@ impl Plan {
             let count = letters(self.from_consumers);
             notes += &format!("{count} skipped: written by consumers, without the header dead_letter.topic\n");
         }
+        if self.without_record > 0 {
+            let count = letters(self.without_record);
+            notes += &format!("{count} skipped: no copy of the record (errors.deadletterqueue.copy.record.enable)\n");
+        }
+        if !self.share_groups.is_empty() {
+            let names: Vec<String> = self.other_groups.iter().map(|group| escaped(group)).collect();
+            let others = if names.is_empty() { String::new() } else { format!(", also {}", names.join(", ")) };
+            notes += &format!("every group that consumes the target topics gets these records again{others}\n");
+        }
         if self.duplicates > 0 {
             notes += &format!("{} skipped: duplicates\n", letters(self.duplicates));
         }
@@ -160,6 +192,8 @@ impl Plan {
             "internal": self.internal,
             "damaged": self.damaged,
             "from_consumers": self.from_consumers,
+            "without_record": self.without_record,
+            "other_groups": self.other_groups,
             "targets": self.topics,
         })
     }
@@ -231,7 +265,7 @@ impl Watch {
             while let Some(letters) = reader.next().await? {
                 letters
                     .iter()
-                    .filter(|letter| letter.replays > 0 && !letter.is_from_consumer)
+                    .filter(|letter| letter.replays > 0 && !letter.is_from_consumer && letter.group.is_none())
                     .for_each(|letter| again.add(letter));
             }
         }

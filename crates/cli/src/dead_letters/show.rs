@@ -128,7 +128,9 @@ fn as_text(letter: &Letter, topic: &str, chars_max: usize) -> String {
     let mut line = |name: &str, text: String| lines.push(format!("  {name:<8}{text}"));
     let path = if letter.path.is_empty() { String::new() } else { format!("{}: ", letter.path) };
     line("reason", text(&format!("{path}{}", letter.error)));
-    if !letter.is_from_consumer {
+    if let Some((offset, count)) = letter.topic_offset.zip(letter.delivery_count) {
+        line("source", format!("offset {offset}, delivery count {count}"));
+    } else if !letter.is_from_consumer {
         line("sender", text(&format!("{}, client {}", letter.user, letter.client_id)));
     }
     line("key", shown(letter.key.as_deref()));
