@@ -16,7 +16,9 @@ mod writer;
 pub use listener::{BodyError, Handler, Listener, Peer, RequestBody};
 pub use memory::{Charge, HttpMemory, NoMemory};
 pub use metrics_port::serve_metrics;
-pub use rest::{Refusal, Rest, RestBackend, RestStats};
+pub use rest::{
+    QueueAction, QueueName, QueueRequest, QueueResponse, ReceiptOutcome, Refusal, Rest, RestBackend, RestStats,
+};
 pub use service::{Capture, CaptureConfig, RejectionCount, RejectionReason, StaticSource, Stats, USER};
 pub use tokens::{Team, Tokens};
 pub use writer::{Outcome, WriteError, Writer, Written};

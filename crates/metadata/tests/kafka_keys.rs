@@ -16,6 +16,8 @@ const RECORDED: &str = include_str!("../testdata/kafka_keys.tsv");
 /// Where our table says something else than Kafka's, by the beginning of the line, and why.
 const DIFFERENCES: &[(&str, &str)] = &[
     ("broker controller.quorum.voters: Kafka refuses", "start-up refuses it too, and names the entry that is wrong"),
+    ("broker errors.deadletterqueue.topic.name.prefix: default", "dead-letter topics have other names here"),
+    ("broker group.share.max.record.lock.duration.ms: default", "librdkafka cannot renew the lock of a long task"),
     ("broker log.retention.hours: Kafka takes", "Kafka refuses it later, when it looks at all keys together"),
     ("broker log.retention.minutes: Kafka takes", "the same"),
     ("broker log.retention.ms: Kafka takes", "the same"),

@@ -32,6 +32,10 @@ pub enum Lane {
     Audit,
     /// Dead letters, which wait for their commit.
     DeadLetters,
+    /// Acquisitions of HTTP workers.
+    QueueAcquire,
+    /// Their acknowledgements, which wait for their commit.
+    QueueAcknowledge,
     /// Transaction markers, which wait for their commit.
     Markers,
     /// Requests for a transaction coordinator, which can wait for markers.

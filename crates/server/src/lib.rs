@@ -55,6 +55,7 @@ mod registry;
 mod released_messages;
 mod replication;
 mod reports;
+mod share;
 mod share_state;
 mod store;
 mod tasks;

@@ -6,6 +6,7 @@
 mod archive;
 mod error_code;
 mod id;
+mod in_flight;
 mod store_claim;
 mod tiered;
 mod time;
@@ -24,6 +25,7 @@ pub use error_code::ErrorCode;
 pub use id::{
     LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TopicPartition,
 };
+pub use in_flight::InFlight;
 pub use store_claim::StoreClaim;
 pub use tiered::{ManifestId, TieredRange};
 pub use time::{Monotonic, Now, WallMillis};

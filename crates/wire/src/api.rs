@@ -218,8 +218,8 @@ table! {
     75 DescribeTopicPartitions on BROKER, 0..=0, flexible 0, served 0..=0;
     76 ShareGroupHeartbeat on BROKER, 1..=1, flexible 0, served 1..=1;
     77 ShareGroupDescribe on BROKER, 1..=1, flexible 0, served 1..=1;
-    78 ShareFetch on BROKER, 1..=2, flexible 0;
-    79 ShareAcknowledge on BROKER, 1..=2, flexible 0;
+    78 ShareFetch on BROKER, 1..=2, flexible 0, served 1..=2;
+    79 ShareAcknowledge on BROKER, 1..=2, flexible 0, served 1..=2;
     80 AddRaftVoter on BOTH, 0..=1, flexible 0, served 0..=1;
     81 RemoveRaftVoter on BOTH, 0..=0, flexible 0, served 0..=0;
     82 UpdateRaftVoter on CONTROLLER, 0..=0, flexible 0;

@@ -119,6 +119,14 @@ kinds! {
     41 ShareSubscribe: Broker, ClusterAction, Exempt;
     /// Share partitions whose state was reset or deleted, for their leaders.
     42 ShareStateReset: Broker, ClusterAction, Exempt;
+    /// An HTTP worker's acquisition, for a leader.
+    45 QueueAcquire: Broker, ClusterAction, Exempt;
+    /// A long poll until a leader has records for a share group.
+    46 QueueWatch: Broker, ClusterAction, Exempt;
+    /// An HTTP worker's receipts, for their leader.
+    47 QueueAcknowledge: Broker, ClusterAction, Exempt;
+    /// The locked and waiting records of a share group, from a leader. The request has the group's id.
+    48 InFlight: Broker, DescribeGroup, Apply;
     /// A broker's findings for `cluster status`. The request has the time for its probes, in decimal milliseconds.
     64 Findings: Broker, DescribeCluster, Apply;
     /// Whether the sender has a vote or a replica.

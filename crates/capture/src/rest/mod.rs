@@ -1,9 +1,10 @@
-//! Produce over the v2 route of Confluent's REST Proxy: `POST /topics/{topic}`.
+//! Produce over the v2 route of Confluent's REST Proxy: `POST /topics/{topic}`. And the routes of `queue`.
 //!
 //! - The caller is authenticated and authorized before its body is read.
 //! - Records are written by a Kafka client in the caller's name, so ACLs, quotas and validation apply as to any producer.
 //! - A 200 has the outcome of each record. Any other response means that none was sent, except the 503 of `hanzo.rest.fail.uncommitted`.
 
+mod queue;
 mod request;
 mod response;
 
@@ -27,6 +28,7 @@ use tokio::time::Instant;
 use crate::listener::{Handler, Listener, Peer, RequestBody};
 use crate::memory::{Charge, HttpMemory, NoMemory};
 use crate::writer::{Outcome, Writer};
+pub use queue::{QueueAction, QueueName, QueueRequest, QueueResponse, ReceiptOutcome};
 use request::Format;
 pub use response::Refusal;
 
@@ -40,20 +42,36 @@ const RECORD_OVERHEAD_BYTES: usize = 512;
 const WRITERS_MAX: usize = 1024;
 const TOPIC_NAME_BYTES_MAX: usize = 249;
 /// Every status that is responded with.
-const STATUSES: [u16; 11] = [200, 400, 401, 403, 404, 405, 408, 413, 415, 422, 503];
+const STATUSES: [u16; 13] = [200, 400, 401, 403, 404, 405, 408, 409, 413, 415, 422, 429, 503];
 
 /// What REST produce needs from a broker.
 pub trait RestBackend: Send + Sync + 'static {
     /// An authenticated caller.
     type Session: Send + Sync;
 
-    /// Authenticates the caller, checks that it may write to the topic, and finds the topic's id.
-    fn admit(
+    /// Authenticates the caller.
+    fn authenticate(
         &self,
         caller: Caller,
         arrival: Arrival,
-        topic: &str,
-    ) -> impl Future<Output = Result<(Self::Session, Uuid), Refusal>> + Send;
+    ) -> impl Future<Output = Result<Self::Session, Refusal>> + Send;
+
+    /// Checks that the caller may write to the topic, and finds the topic's id.
+    fn admit(&self, session: &Self::Session, topic: &str) -> Result<Uuid, Refusal>;
+
+    /// `hanzo.rest.queues`
+    fn serves_queues(&self) -> bool;
+
+    /// Checks that the caller may consume the queue, and finds its topic's id.
+    fn admit_queue(&self, session: &Self::Session, name: &QueueName) -> Result<Uuid, Refusal>;
+
+    /// Serves a request that [`RestBackend::admit_queue`] has admitted.
+    fn serve_queue(
+        &self,
+        session: &Self::Session,
+        queue: (QueueName, Uuid),
+        request: QueueRequest,
+    ) -> impl Future<Output = Result<QueueResponse, Refusal>> + Send;
 
     /// `hanzo.rest.fail.uncommitted`
     fn fails_uncommitted(&self) -> bool;
@@ -147,15 +165,11 @@ impl Rest {
 
 impl<B: RestBackend> Handler for Service<B> {
     async fn handle(&self, request: Request<RequestBody>, peer: &Peer) -> Response<Bytes> {
-        let response = match self.produce(request, peer).await {
-            Ok(outcomes) => {
-                let committed = outcomes.iter().filter(|outcome| outcome.is_ok()).count();
-                self.counters.committed_records.fetch_add(committed as u64, Ordering::Relaxed);
-                self.counters.failed_records.fetch_add((outcomes.len() - committed) as u64, Ordering::Relaxed);
-                response::offsets(&outcomes)
-            }
-            Err(refusal) => refusal.response(),
+        let result = match request.uri().path().starts_with(queue::PREFIX) {
+            true => Box::pin(self.consume(request, peer)).await,
+            false => self.produce(request, peer).await.map(|outcomes| self.count_and_respond(&outcomes)),
         };
+        let response = result.unwrap_or_else(|refusal| refusal.response());
         if let Some(index) = STATUSES.iter().position(|status| *status == response.status().as_u16()) {
             self.counters.responses[index].fetch_add(1, Ordering::Relaxed);
         }
@@ -168,17 +182,10 @@ impl<B: RestBackend> Service<B> {
         let (head, body) = request.into_parts();
         let topic = topic_of(&head.method, head.uri.path())?;
         let format = format_of(&head.headers)?;
-        let caller = Caller {
-            peer: peer.address,
-            encrypted: peer.encrypted,
-            certificate: peer.certificate.clone(),
-            credentials: stream_http::credentials(&head.headers),
-        };
-        let arrival = Arrival::of(&head.headers, peer.address.ip(), peer.local_ip);
-        let (session, topic_id) = self.backend.admit(caller, arrival, topic).await?;
+        let session = self.authenticate(&head.headers, peer).await?;
+        let topic_id = self.backend.admit(&session, topic)?;
         let mut charge = self.memory.charge();
-        let body = body.read(BODY_BYTES_MAX, &mut charge).await;
-        let body = body.map_err(|error| Refusal::new(error.status().as_u16().into(), error.to_string()))?;
+        let body = read(body, BODY_BYTES_MAX, &mut charge).await?;
         let records = self.decode(format, body, &mut charge).await?;
         let (writer, charge) = (self.writer(&session, peer.address.ip(), topic_id), Arc::new(charge));
         let written = writer.write(topic, records, &charge, Instant::now() + Rest::COMMIT_WAIT_MAX).await;
@@ -187,6 +194,48 @@ impl<B: RestBackend> Service<B> {
             Some(refusal) if self.backend.fails_uncommitted() => Err(refusal),
             _ => Ok(outcomes),
         }
+    }
+
+    fn count_and_respond(&self, outcomes: &[Outcome]) -> Response<Bytes> {
+        let committed = outcomes.iter().filter(|outcome| outcome.is_ok()).count();
+        self.counters.committed_records.fetch_add(committed as u64, Ordering::Relaxed);
+        self.counters.failed_records.fetch_add((outcomes.len() - committed) as u64, Ordering::Relaxed);
+        response::offsets(outcomes)
+    }
+
+    async fn consume(&self, request: Request<RequestBody>, peer: &Peer) -> Result<Response<Bytes>, Refusal> {
+        if !self.backend.serves_queues() {
+            return Err(Refusal::new(404, "queues are off on this listener; set hanzo.rest.queues=true"));
+        }
+        let (head, body) = request.into_parts();
+        let (name, action) = queue::route(head.uri.path())?;
+        check_method(&head.method)?;
+        check_headers(&head.headers)?;
+        let session = self.authenticate(&head.headers, peer).await?;
+        let topic_id = self.backend.admit_queue(&session, &name)?;
+        let mut charge = self.memory.charge();
+        let request = QueueRequest::decode(action, &read(body, queue::BODY_BYTES_MAX, &mut charge).await?)?;
+        if action.is_some() {
+            return Ok(self.backend.serve_queue(&session, (name, topic_id), request).await?.encode());
+        }
+        // A long poll holds no memory. The trial avoids most acquisitions whose response would have to be dropped.
+        drop(charge);
+        let no_memory = |error: NoMemory| Refusal::new(503, error.to_string());
+        self.memory.charge().grow(queue::BODY_BYTES_MAX).map_err(no_memory)?;
+        let response = self.backend.serve_queue(&session, (name, topic_id), request).await?.encode();
+        let mut charge = self.memory.charge();
+        charge.grow(response.body().len()).map_err(no_memory)?;
+        Ok(response.map(|bytes| Bytes::from_owner(ChargedBody { bytes, _charge: charge })))
+    }
+
+    async fn authenticate(&self, headers: &HeaderMap, peer: &Peer) -> Result<B::Session, Refusal> {
+        let caller = Caller {
+            peer: peer.address,
+            encrypted: peer.encrypted,
+            certificate: peer.certificate.clone(),
+            credentials: stream_http::credentials(headers),
+        };
+        self.backend.authenticate(caller, Arrival::of(headers, peer.address.ip(), peer.local_ip)).await
     }
 
     async fn decode(&self, format: Format, body: Vec<u8>, charge: &mut Charge) -> Result<Vec<ProducerRecord>, Refusal> {
@@ -224,17 +273,43 @@ impl<B: RestBackend> Service<B> {
     }
 }
 
+/// A response that counts against the listener's memory until it is sent.
+struct ChargedBody {
+    bytes: Bytes,
+    _charge: Charge,
+}
+
+impl AsRef<[u8]> for ChargedBody {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+async fn read(body: RequestBody, bytes_max: usize, charge: &mut Charge) -> Result<Vec<u8>, Refusal> {
+    body.read(bytes_max, charge).await.map_err(|error| Refusal::new(error.status().as_u16().into(), error.to_string()))
+}
+
 fn topic_of<'a>(method: &Method, path: &'a str) -> Result<&'a str, Refusal> {
-    let is_name = |name: &&str| {
-        (1..=TOPIC_NAME_BYTES_MAX).contains(&name.len())
-            && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
-    };
-    let topic = path.strip_suffix('/').unwrap_or(path).strip_prefix("/topics/").filter(is_name);
-    let topic = topic.ok_or_else(|| Refusal::new(404, "the only route is POST /topics/{topic}"))?;
-    if method == Method::POST { Ok(topic) } else { Err(Refusal::new(405, "the only method is POST")) }
+    let topic = path.strip_suffix('/').unwrap_or(path).strip_prefix("/topics/").filter(|name| is_topic_name(name));
+    let topic = topic.ok_or_else(|| Refusal::new(404, "the route to produce is POST /topics/{topic}"))?;
+    check_method(method).map(|()| topic)
+}
+
+fn is_topic_name(name: &str) -> bool {
+    (1..=TOPIC_NAME_BYTES_MAX).contains(&name.len())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
+}
+
+fn check_method(method: &Method) -> Result<(), Refusal> {
+    if method == Method::POST { Ok(()) } else { Err(Refusal::new(405, "the only method is POST")) }
 }
 
 fn format_of(headers: &HeaderMap) -> Result<Format, Refusal> {
+    check_headers(headers)?;
+    Format::of(headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default())
+}
+
+fn check_headers(headers: &HeaderMap) -> Result<(), Refusal> {
     // Browsers add it to every POST. A page must not use the visitor's network or password, not even by DNS rebinding.
     if headers.contains_key(header::ORIGIN) {
         return Err(Refusal::forbidden("web pages may not use this listener; send their events to capture"));
@@ -242,5 +317,5 @@ fn format_of(headers: &HeaderMap) -> Result<Format, Refusal> {
     if headers.get(header::CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity") {
         return Err(Refusal::new(415, "compressed bodies are not supported"));
     }
-    Format::of(headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default())
+    Ok(())
 }

@@ -74,15 +74,7 @@ impl Format {
 
     /// The records of a body. One malformed record refuses them all.
     pub(super) fn decode(self, body: &[u8]) -> Result<Vec<ProducerRecord>, Refusal> {
-        let Object(Body { records, key_schema, key_schema_id, value_schema, value_schema_id }) =
-            serde_json::from_slice(body).map_err(|error| {
-                let message: String = error.to_string().chars().take(MESSAGE_CHARACTERS_MAX).collect();
-                match error.classify() {
-                    // The parser stops at the first wrong type, before it sees a syntax error.
-                    Category::Data if serde_json::from_slice::<IgnoredAny>(body).is_ok() => Refusal::new(422, message),
-                    _ => Refusal::new(400, format!("the body is not JSON: {message}")),
-                }
-            })?;
+        let Body { records, key_schema, key_schema_id, value_schema, value_schema_id } = parse_object(body)?;
         if key_schema.or(key_schema_id).or(value_schema).or(value_schema_id).is_some() {
             let message =
                 "key_schema, value_schema and their ids must be null; serialize the records and use the binary form";
@@ -134,6 +126,19 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
 
         deserializer.deserialize_map(Fields(PhantomData)).map(Object)
     }
+}
+
+/// 400 if the body is not JSON, and 422 if it is not a `T`.
+pub(super) fn parse_object<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Refusal> {
+    let Object(parsed) = serde_json::from_slice(body).map_err(|error| {
+        let message: String = error.to_string().chars().take(MESSAGE_CHARACTERS_MAX).collect();
+        match error.classify() {
+            // The parser stops at the first wrong type, before it sees a syntax error.
+            Category::Data if serde_json::from_slice::<IgnoredAny>(body).is_ok() => Refusal::new(422, message),
+            _ => Refusal::new(400, format!("the body is not JSON: {message}")),
+        }
+    })?;
+    Ok(parsed)
 }
 
 /// Removes the white space between the tokens of valid JSON, so that a key's partition does not depend on it.

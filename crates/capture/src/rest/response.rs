@@ -45,7 +45,7 @@ impl Refusal {
         Refusal { takes_tokens, ..Refusal::new(40101, message) }
     }
 
-    /// The caller may not write.
+    /// The caller lacks a permission.
     pub fn forbidden(message: impl Into<String>) -> Refusal {
         Refusal::new(40301, message)
     }
@@ -55,7 +55,8 @@ impl Refusal {
         Refusal::new(40401, format!("the topic {topic} does not exist"))
     }
 
-    pub(super) fn new(code: u32, message: impl Into<String>) -> Refusal {
+    /// `code` is an HTTP status, or one followed by two more digits.
+    pub fn new(code: u32, message: impl Into<String>) -> Refusal {
         Refusal { code, message: message.into(), takes_tokens: false }
     }
 
@@ -81,7 +82,9 @@ impl Refusal {
         match status {
             StatusCode::UNAUTHORIZED => stream_http::challenge(headers, self.takes_tokens),
             StatusCode::METHOD_NOT_ALLOWED => drop(headers.insert(header::ALLOW, HeaderValue::from_static("POST"))),
-            StatusCode::SERVICE_UNAVAILABLE => drop(headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"))),
+            StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
+                drop(headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1")))
+            }
             _ => {}
         }
         response
@@ -115,7 +118,7 @@ fn is_permanent(error: &WriteError) -> bool {
     concerns_topic || error.is_rejection()
 }
 
-fn respond(status: StatusCode, body: &impl Serialize) -> Response<Bytes> {
+pub(super) fn respond(status: StatusCode, body: &impl Serialize) -> Response<Bytes> {
     let mut response = Response::new(serde_json::to_vec(body).expect("its keys are strings").into());
     *response.status_mut() = status;
     response.headers_mut().insert(header::CONTENT_TYPE, CONTENT_TYPE);

@@ -9,6 +9,7 @@ use stream_client::{Client, DescribedGroup, GroupMember};
 use tokio::time::Instant;
 
 use super::blocked::Blockers;
+use super::in_flight;
 use super::progress::{PartitionRow, confirm_losses, partitions, total_lag};
 use super::speed::Speed;
 use crate::completions;
@@ -63,6 +64,7 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
         let mut rows = partitions(client, &described, &committed).await.tried(tried)?;
         confirm_losses(client, &described, &mut rows).await;
         let blockers = Blockers::find(client, &described, &rows).await;
+        let in_flight = in_flight::find(client, &described).await;
         let pace = speeds.get_mut(place).map(|speed| speed.note(Instant::now(), &rows));
         if arguments.connection.is_json() {
             let mut object = as_json(&described, &rows);
@@ -70,6 +72,7 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
             if let Some(pace) = pace {
                 pace.add_to(&mut object);
             }
+            object["in_flight"] = json!(in_flight);
             objects.push(object);
             continue;
         }
@@ -78,6 +81,7 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
             true => member_rows(&described).render_or("no members"),
             false => offset_rows(&described, &rows).render_or("no committed offsets"),
         };
+        let table = table + &in_flight::table(&in_flight);
         let summary = escaped(&summary(&described, &rows));
         texts.push(format!("{summary}\n{pace}{table}{}{}", offline(&rows), blockers.lines()));
     }

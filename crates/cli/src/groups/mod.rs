@@ -3,6 +3,7 @@
 mod blocked;
 mod delete;
 mod describe;
+mod in_flight;
 mod list;
 pub(crate) mod progress;
 mod reset_offsets;

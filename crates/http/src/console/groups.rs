@@ -324,6 +324,7 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
         h2 { "Members" }
         @if group.members.is_empty() { p.empty { "The group has no members. A consumer that joins resumes at the committed offsets." } }
         @else { (plain("Members", MEMBERS, &group.members)) }
+        (super::in_flight::section(&group.in_flight))
         h2 { "Offsets" }
         @if group.positions.is_empty() { p.empty { "The group has no committed offsets." } }
         @else { (table(address, "Topics", columns, &offsets)) }

@@ -23,6 +23,7 @@ mod forms;
 mod frame;
 mod groups;
 mod history;
+mod in_flight;
 mod inbound;
 mod login;
 mod messages;
@@ -64,9 +65,9 @@ pub use dead_letters::{DeadLetters, LetterTopic, Letters, Reason};
 pub use history::{History, Past, PastOf, Track};
 pub use messages::{Cursor, CursorPosition};
 pub use model::{
-    Address as ClientAddress, BrokerRow, Cluster, DirState, Group, GroupRow, InvalidRecord, Log, LogDir, Member,
-    OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember, Reader, Setting, TieredLog, Topic,
-    TopicRow, Transaction,
+    Address as ClientAddress, BrokerRow, Cluster, DirState, Group, GroupRow, InFlightRow, InvalidRecord, Log, LogDir,
+    Member, OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember, Reader, Setting, TieredLog,
+    Topic, TopicRow, Transaction,
 };
 pub use new_record::{Content, NewRecord, StoredPayload, StoredRecord};
 pub use parts::missing::{Missing, Partial};

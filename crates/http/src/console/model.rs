@@ -295,6 +295,25 @@ pub struct GroupRow {
     pub growth: Option<f64>,
 }
 
+/// The delivered and unfinished records of a share group in one partition.
+#[derive(Clone, PartialEq, Eq, Debug, JsonSchema, Serialize)]
+pub struct InFlightRow {
+    /// The topic.
+    pub topic: String,
+    /// Its partition.
+    pub partition: i32,
+    /// Records that members hold.
+    pub locked: u64,
+    /// Records in their retry backoff.
+    pub waiting: u64,
+    /// Records whose dead letters are not written yet.
+    pub archiving: u64,
+    /// The lowest locked offset.
+    pub oldest_locked_offset: Option<i64>,
+    /// Its holder: a member id, or the address of an HTTP worker.
+    pub holder: Option<String>,
+}
+
 /// One group.
 #[derive(Clone, PartialEq, Debug, Default, JsonSchema, Serialize)]
 pub struct Group {
@@ -307,6 +326,8 @@ pub struct Group {
     pub members: Vec<Member>,
     /// Its offsets.
     pub positions: Vec<Position>,
+    /// A share group's partitions that have locked or waiting records.
+    pub in_flight: Vec<InFlightRow>,
     /// Whether the user may reset its offsets.
     pub may_reset: bool,
     /// Whether the user may delete it.

@@ -24,9 +24,18 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("The session timeout of the group's members."),
     boolean("errors.deadletterqueue.copy.record.enable", "false")
+        .honoured()
         .doc("Whether a record that the share group gave up is copied with its key and value."),
     string("errors.deadletterqueue.topic.name", "")
+        .honoured()
         .doc("The topic for records that the share group gave up; empty is none."),
+    int("hanzo.share.retry.backoff.max.ms", "300000")
+        .from(0)
+        .honoured()
+        .doc("The limit up to which the share group's retry backoff doubles."),
+    int("hanzo.share.retry.backoff.ms", "0").from(0).honoured().doc(
+        "How long a record of the share group waits after its first failed delivery; it doubles with each further one.",
+    ),
     int("share.assignment.interval.ms", "1000")
         .from(0)
         .synonyms(&[same("group.share.assignment.interval.ms")])
@@ -38,10 +47,12 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("Whether the share group's assignments are computed on a thread of their own."),
     string("share.auto.offset.reset", "latest")
         .check(Check::OffsetReset)
+        .honoured()
         .doc("Where a share group begins in a partition it has not read: latest, earliest, or a time ago."),
     int("share.delivery.count.limit", "5")
         .from(2)
         .synonyms(&[same("group.share.delivery.count.limit")])
+        .honoured()
         .doc("How often a record is delivered before the share group gives it up."),
     int("share.heartbeat.interval.ms", "5000")
         .from(1)
@@ -50,16 +61,20 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How often members of the share group send a heartbeat."),
     string("share.isolation.level", "read_uncommitted")
         .one_of(&["read_committed", "read_uncommitted"])
+        .honoured()
         .doc("Whether the share group sees records of transactions that are not committed."),
     int("share.partition.max.record.locks", "2000")
         .from(100)
         .synonyms(&[same("group.share.partition.max.record.locks")])
+        .honoured()
         .doc("How many records of one partition the share group may have in flight at a time."),
     int("share.record.lock.duration.ms", "30000")
         .from(1000)
         .synonyms(&[same("group.share.record.lock.duration.ms")])
+        .honoured()
         .doc("How long a record is delivered before the share group may hand it to another member."),
     boolean("share.renew.acknowledge.enable", "true")
+        .honoured()
         .doc("Whether members of the share group may request more time with a record."),
     int("share.session.timeout.ms", "45000")
         .from(1)

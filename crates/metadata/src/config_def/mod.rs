@@ -10,6 +10,7 @@ mod canonical;
 mod classify;
 mod client_metrics;
 mod consumer;
+mod delivery;
 mod describe;
 mod effective;
 mod group;
@@ -23,6 +24,9 @@ mod validate;
 pub use address_counts::{address_counts, locked_out};
 pub use classify::{KeyClass, ZOOKEEPER_KEYS, classify_key, is_security_key};
 pub use consumer::{ConsumerGroupConfig, effective_consumer_group_config, effective_membership_config};
+pub use delivery::{
+    DEAD_LETTER_ENABLE_KEY, DEAD_LETTER_TOPIC_KEY, DeliveryConfig, OffsetReset, check_dead_letter_prefix,
+};
 pub use describe::{
     ConfigEntry, ConfigSynonym, describe_broker, describe_client_metrics, describe_default_broker, describe_group,
     describe_topic, describe_topic_values,
@@ -37,6 +41,7 @@ pub use tiering::TieringConfig;
 pub use validate::{validate_broker_value, validate_topic_configs, validate_value};
 
 pub(crate) use consumer::check_group_relations;
+pub(crate) use delivery::check_delivery;
 pub(crate) use tiering::check_tiering;
 pub(crate) use validate::{
     BrokerRefusal, check_broker_change, check_group_change, check_topic_change, check_topic_relations, list_items,

@@ -36,8 +36,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("How long compaction keeps a tombstone, so that a reader of the whole log sees each deletion."),
     boolean("errors.deadletterqueue.group.enable", "false")
-        .doc("Whether share groups may write records here that they gave up.")
-        .note("There are no share groups."),
+        .honoured().doc("Whether share groups may write records here that they gave up."),
     long("file.delete.delay.ms", "60000")
         .from(0)
         .synonyms(&[same("log.segment.delete.delay.ms")])

@@ -12,8 +12,9 @@ use stream_types::{ErrorCode, NodeId};
 
 use super::{ApiError, Controller, Decision, dead_letters};
 use crate::config_def::{
-    BrokerRefusal, ConfigType, broker_key, check_broker_change, check_group_change, check_group_relations,
-    check_topic_change, check_topic_relations, client_metrics_key, group_key, list_items, topic_key,
+    BrokerRefusal, ConfigType, broker_key, check_broker_change, check_delivery, check_group_change,
+    check_group_relations, check_topic_change, check_topic_relations, client_metrics_key, group_key, list_items,
+    topic_key,
 };
 use crate::deletion_protection;
 use crate::image::{ConfigResource, ConfigResourceType, SCHEMAS_TOPIC, TopicImage};
@@ -263,6 +264,8 @@ impl Controller {
         // Removing a key is always allowed: the rest may have been stored under other bounds.
         if resource.kind == ConfigResourceType::Group && changes.values().any(Option::is_some) {
             check_group_relations(&self.image, &self.config, &after())
+                .and_then(|()| check_delivery(&self.image, &self.config, &after()))
+                .and_then(|()| dead_letters::check_group(&after()))
                 .map_err(|message| ApiError::new(ErrorCode::InvalidConfig, message))?;
         }
         if resource.kind == ConfigResourceType::Topic {

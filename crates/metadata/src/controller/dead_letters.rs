@@ -6,6 +6,7 @@ use stream_types::ErrorCode;
 
 use super::ApiError;
 use super::topic_name::check_topic_name;
+use crate::config_def::DEAD_LETTER_TOPIC_KEY;
 use crate::image::{SCHEMAS_TOPIC, is_internal_topic};
 
 const KEY: &str = "hanzo.dead.letter.topic";
@@ -30,4 +31,16 @@ pub(super) fn check(topic: &str, configs: &BTreeMap<String, String>) -> Result<(
         return Ok(());
     };
     Err(ApiError::new(ErrorCode::InvalidConfig, format!("{KEY}={value}: {problem}")))
+}
+
+/// Checks the name of a share group's dead-letter topic. The topic need not exist yet.
+pub(super) fn check_group(configs: &BTreeMap<String, String>) -> Result<(), String> {
+    let Some(target) = configs.get(DEAD_LETTER_TOPIC_KEY).map(|name| name.trim()).filter(|name| !name.is_empty())
+    else {
+        return Ok(());
+    };
+    if target.starts_with("__") || target == SCHEMAS_TOPIC {
+        return Err(format!("{DEAD_LETTER_TOPIC_KEY}={target}: that name is reserved for internal topics"));
+    }
+    check_topic_name(target).map_err(|error| format!("{DEAD_LETTER_TOPIC_KEY}={target}: {}", error.message))
 }

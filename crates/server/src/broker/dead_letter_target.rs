@@ -1,7 +1,8 @@
-//! Authorization of the topic keys that divert records to a dead-letter topic. The broker moves the records, and creates their
+//! Authorization of the keys that divert records to a dead-letter topic. The broker moves the records, and creates their
 //! topic, with its own permissions, so the client that configures it has to have them.
 
 use stream_metadata::ConfigResource;
+use stream_metadata::config_def::DEAD_LETTER_TOPIC_KEY;
 use stream_security::acl::{Operation, ResourceType};
 
 use super::Broker;
@@ -56,6 +57,27 @@ impl Broker {
             let is_missing = image.topic(&target).is_none();
             if is_missing && !self.would_let_on_cluster(session, Operation::Create) && !may(Operation::Create) {
                 return Err(format!("{KEY}: {principal} needs Create on topic '{target}', which does not exist"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The same for the keys of a share group.
+    ///
+    /// # Errors
+    /// The message for TOPIC_AUTHORIZATION_FAILED.
+    pub(crate) fn authorize_group_dead_letters<'a>(
+        &self,
+        session: &Session,
+        group: &str,
+        configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+    ) -> Result<(), String> {
+        let (image, resource, principal) = (self.image(), ConfigResource::group(group), &session.principal);
+        for (key, value) in configs.filter(|(key, _)| *key == DEAD_LETTER_TOPIC_KEY) {
+            let changed = value.filter(|_| image.configs().value(&resource, key) != value).map(str::trim);
+            let Some(value) = changed.filter(|value| !value.is_empty()) else { continue };
+            if !self.may(session, Operation::Write, ResourceType::Topic, value) {
+                return Err(format!("{key}: {principal} needs Write on topic '{value}'"));
             }
         }
         Ok(())

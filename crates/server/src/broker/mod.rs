@@ -31,6 +31,7 @@ use crate::partitions::{Partition, Workers};
 use crate::quotas::ClientQuotas;
 use crate::registry::Schemas;
 use crate::replication::Replication;
+use crate::share::Queues;
 use crate::share_state::ShareState;
 use crate::store::StoreState;
 use crate::telemetry::metrics::Metrics;
@@ -62,7 +63,8 @@ pub(crate) struct Broker {
     pub(crate) transactions: Arc<Transactions>,
     pub(crate) lag: Lag,
     pub(crate) schemas: Arc<Schemas>,
-    pub(crate) validation: Validation,
+    pub(crate) validation: Arc<Validation>,
+    pub(crate) queues: Arc<Queues>,
     pub(crate) store: Arc<StoreState>,
     pub(crate) forwarding: Forwarding,
     /// Set when capture starts.

@@ -1,5 +1,6 @@
 //! What a connection remembers of its client.
 
+use std::any::Any;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -24,6 +25,7 @@ pub(crate) struct Visit(Arc<State>);
 struct State {
     software: OnceLock<Software>,
     client: OnceLock<Arc<Client>>,
+    share_sessions: OnceLock<Box<dyn Any + Send + Sync>>,
 }
 
 impl Visit {
@@ -44,6 +46,11 @@ impl Visit {
             // A connection enters once.
             let _ = self.0.client.set(Arc::clone(client));
         }
+    }
+
+    /// Keeps the first guard, and drops it when the connection and its requests have ended.
+    pub(crate) fn guard_share_sessions(&self, guard: impl FnOnce() -> Box<dyn Any + Send + Sync>) {
+        self.0.share_sessions.get_or_init(guard);
     }
 
     /// Who it is, if that is known.

@@ -71,6 +71,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.registry.listener",
     "hanzo.rest.fail.uncommitted",
     "hanzo.rest.listener",
+    "hanzo.rest.queues",
     "hanzo.set.aside.max.bytes",
     "hanzo.start.wait.ms",
     "hanzo.store.credentials",

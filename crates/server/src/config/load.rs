@@ -291,6 +291,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         capture,
         rest_listener,
         rest_fails_uncommitted: reader.bool("hanzo.rest.fail.uncommitted")?,
+        rest_serves_queues: reader.bool("hanzo.rest.queues")?,
         log_dirs: log_dirs(reader)?,
         topics: topic_settings(reader)?,
         offsets: offsets_settings(reader)?,

@@ -309,6 +309,8 @@ pub struct ServerConfig {
     pub rest_listener: Option<Endpoint>,
     /// `hanzo.rest.fail.uncommitted`
     pub rest_fails_uncommitted: bool,
+    /// `hanzo.rest.queues`
+    pub rest_serves_queues: bool,
     /// `hanzo.flush.policy`
     pub flush_policy: FlushPolicy,
     /// `hanzo.memory.bytes`

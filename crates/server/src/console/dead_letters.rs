@@ -6,6 +6,7 @@ use std::time::Duration;
 use stream_admin::dead_letters::{LetterCount, LettersToReplay, Replayed};
 use stream_http::console::{DeadLetters, Effect, LetterTopic, Letters, Partial, Reason, Refused};
 use stream_metadata::ConfigResource;
+use stream_metadata::config_def::DEAD_LETTER_ENABLE_KEY;
 
 use super::change::admin_refusal;
 use super::remote::block_on;
@@ -23,6 +24,9 @@ impl DeadLetters for Pages {
         let mut found = BTreeMap::<String, BTreeSet<&str>>::new();
         for source in image.topics().iter().map(|topic| &*topic.name) {
             let value = |key| image.configs().value(&ConfigResource::topic(source), key);
+            if value(DEAD_LETTER_ENABLE_KEY).is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
+                found.entry(source.to_owned()).or_default();
+            }
             let letters = value("hanzo.dead.letter.topic").unwrap_or("dead_letter").replace("{topic}", source);
             if letters == source {
                 continue;

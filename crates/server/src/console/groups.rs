@@ -4,9 +4,9 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use stream_admin::problems::{AtRisk, Unread};
-use stream_http::console::{Action, Group, GroupRow, Partial, Permissions, Position};
+use stream_http::console::{Action, Group, GroupRow, InFlightRow, Partial, Permissions, Position};
 use stream_types::lag::GroupOffsets;
-use stream_types::{Offset, PartitionIndex, Uuid};
+use stream_types::{InFlight, Offset, PartitionIndex, Uuid};
 
 use super::Pages;
 use crate::coordinator::{Committed, OFFSETS_TOPIC};
@@ -55,6 +55,7 @@ pub(super) fn one(pages: &Pages, id: &str) -> Result<Option<Group>, String> {
         members: group.members.clone(),
         missing: missing_lags(&reports, unknown),
         positions,
+        in_flight: in_flight(&reports),
         may_reset: pages.allows(Action::ResetOffsets(id)),
         may_delete: pages.allows(Action::DeleteGroup(id)),
     }))
@@ -84,6 +85,20 @@ pub(super) fn add_at_risk(pages: &Pages, reports: &Reports, lags: &[GroupLag], a
         })
     };
     lags.iter().filter_map(unread).for_each(|unread| at_risk.add(unread));
+}
+
+fn in_flight(reports: &Reports) -> Vec<InFlightRow> {
+    let sorted: BTreeSet<InFlight> = reports.reports.values().flat_map(|report| &report.in_flight).cloned().collect();
+    let row = |InFlight { topic, partition, locked, waiting, archiving, oldest_locked_offset, holder }| InFlightRow {
+        topic,
+        partition,
+        locked,
+        waiting,
+        archiving,
+        oldest_locked_offset,
+        holder,
+    };
+    sorted.into_iter().map(row).collect()
 }
 
 /// Fails unless the coordinator of `id` has reported, or there are no groups at all yet.

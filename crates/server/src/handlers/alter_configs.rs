@@ -73,11 +73,16 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
 }
 
 fn authorize_values(broker: &Broker, session: &Session, resource: &AlterConfigsResource) -> Result<(), String> {
-    if resource.resource_type != ConfigResourceType::Topic.code() {
-        return Ok(());
-    }
     let configs = resource.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
-    broker.authorize_dead_letters(session, &resource.resource_name, configs, OtherKeys::Removed)
+    match ConfigResourceType::from_code(resource.resource_type) {
+        Some(ConfigResourceType::Topic) => {
+            broker.authorize_dead_letters(session, &resource.resource_name, configs, OtherKeys::Removed)
+        }
+        Some(ConfigResourceType::Group) => {
+            broker.authorize_group_dead_letters(session, &resource.resource_name, configs)
+        }
+        _ => Ok(()),
+    }
 }
 
 fn wanted(resource: AlterConfigsResource) -> Option<(ConfigResource, Vec<ConfigValue>)> {

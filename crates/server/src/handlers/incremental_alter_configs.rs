@@ -131,14 +131,19 @@ async fn give_up(
 }
 
 fn authorize_values(broker: &Broker, session: &Session, resource: &AlterConfigsResource) -> Result<(), String> {
-    if resource.resource_type != ConfigResourceType::Topic.code() {
-        return Ok(());
-    }
     let configs = resource.configs.iter().map(|config| {
         let is_deleted = ConfigOperation::from_code(config.config_operation) == Some(ConfigOperation::Delete);
         (&*config.name, config.value.as_deref().filter(|_| !is_deleted))
     });
-    broker.authorize_dead_letters(session, &resource.resource_name, configs, OtherKeys::Kept)
+    match ConfigResourceType::from_code(resource.resource_type) {
+        Some(ConfigResourceType::Topic) => {
+            broker.authorize_dead_letters(session, &resource.resource_name, configs, OtherKeys::Kept)
+        }
+        Some(ConfigResourceType::Group) => {
+            broker.authorize_group_dead_letters(session, &resource.resource_name, configs)
+        }
+        _ => Ok(()),
+    }
 }
 
 fn wanted(resource: AlterConfigsResource) -> Result<(ConfigResource, Vec<ConfigChange>), String> {

@@ -37,6 +37,8 @@ pub(super) fn is_long(broker: &Broker, request: &Request) -> bool {
                 || fetch_session_id(request)
                     .is_some_and(|id| broker.fetch_sessions.has_more_than(QUICK_FETCH_PARTITIONS_MAX, id))
         }
+        // Acknowledgements can take a byte for each record.
+        ApiKey::ShareFetch | ApiKey::ShareAcknowledge => frame_bytes > 4 * limits::QUICK_REQUEST_BYTES_MAX,
         ApiKey::WriteTxnMarkers => frame_bytes > limits::QUICK_REQUEST_BYTES_MAX,
         ApiKey::Metadata => {
             frame_bytes > limits::QUICK_REQUEST_BYTES_MAX

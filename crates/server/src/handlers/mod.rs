@@ -79,6 +79,8 @@ mod remove_raft_voter;
 mod renew_delegation_token;
 mod sasl_authenticate;
 mod sasl_handshake;
+mod share_acknowledge;
+mod share_fetch;
 mod share_group_describe;
 mod share_group_heartbeat;
 mod sync_group;
@@ -255,6 +257,8 @@ fn answer(broker: &Arc<Broker>, request: &Request) -> Pending {
     match request.responder.api {
         ApiKey::Produce => produce::handle(broker, request),
         ApiKey::Fetch => fetch::handle(broker, request),
+        ApiKey::ShareFetch => share_fetch::handle(broker, request),
+        ApiKey::ShareAcknowledge => share_acknowledge::handle(broker, request),
         ApiKey::ListOffsets => list_offsets::handle(broker, request),
         ApiKey::Metadata => metadata::handle(broker, request),
         ApiKey::ApiVersions => api_versions::handle(broker, request),

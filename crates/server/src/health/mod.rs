@@ -52,6 +52,7 @@ const SOURCES: &[Source] = &[
     coordinators::findings,
     tiering::findings,
     open_transactions::findings,
+    |broker, _| broker.queues.findings(),
     archive::findings,
     capture::findings,
     credentials::findings,

@@ -2,6 +2,7 @@
 
 mod anonymous;
 mod login;
+mod queues;
 
 pub(crate) mod access;
 pub(crate) mod capture;

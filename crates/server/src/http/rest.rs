@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stream_capture::{Refusal, Rest, RestBackend};
+use stream_capture::{QueueName, QueueRequest, QueueResponse, Refusal, Rest, RestBackend};
 use stream_client::Client;
 use stream_http::{Arrival, BindError, Caller, Sockets};
 use stream_security::acl::{Operation, ResourceType};
@@ -10,13 +10,11 @@ use stream_types::Uuid;
 
 use super::capture;
 use super::login::{HttpLogin, LoginError};
+use super::queues::{self, CLIENT_ID};
 use crate::broker::Broker;
 use crate::config::{REST_LISTENER, ServerConfig};
 use crate::handlers;
 use crate::net::{BoundListener, Session};
-
-/// In quotas, dead letters and `topics problems`.
-const CLIENT_ID: &str = "rest";
 
 struct Backend {
     broker: Arc<Broker>,
@@ -48,6 +46,7 @@ pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, kafka_listen
 /// Closes the port, and waits for the requests that have begun.
 pub(crate) async fn stop(broker: &Broker) {
     if let Some(rest) = broker.rest.get() {
+        broker.queues.http.stopping.request();
         rest.stop().await;
     }
 }
@@ -55,19 +54,39 @@ pub(crate) async fn stop(broker: &Broker) {
 impl RestBackend for Backend {
     type Session = Session;
 
-    async fn admit(&self, caller: Caller, arrival: Arrival, topic: &str) -> Result<(Session, Uuid), Refusal> {
-        let session = self.login.session(&self.broker, caller, arrival).await.map_err(|error| match error {
+    async fn authenticate(&self, caller: Caller, arrival: Arrival) -> Result<Session, Refusal> {
+        self.login.session(&self.broker, caller, arrival).await.map_err(|error| match error {
             LoginError::Unauthenticated { bearer } => {
                 Refusal::unauthenticated("log in as a user of this broker", bearer)
             }
             LoginError::NeedsCertificate => Refusal::unauthenticated(LoginError::NEEDS_CERTIFICATE, false),
             LoginError::Forbidden(reason) => Refusal::forbidden(reason),
-        })?;
-        if !self.broker.may(&session, Operation::Write, ResourceType::Topic, topic) {
+        })
+    }
+
+    fn admit(&self, session: &Session, topic: &str) -> Result<Uuid, Refusal> {
+        if !self.broker.may(session, Operation::Write, ResourceType::Topic, topic) {
             return Err(Refusal::forbidden(format!("{} may not Write the topic {topic}", session.principal)));
         }
         let id = self.broker.image().topic(topic).map(|found| found.id);
-        Ok((session, id.ok_or_else(|| Refusal::unknown_topic(topic))?))
+        id.ok_or_else(|| Refusal::unknown_topic(topic))
+    }
+
+    fn serves_queues(&self) -> bool {
+        self.broker.config.rest_serves_queues
+    }
+
+    fn admit_queue(&self, session: &Session, name: &QueueName) -> Result<Uuid, Refusal> {
+        queues::admit(&self.broker, session, name)
+    }
+
+    async fn serve_queue(
+        &self,
+        session: &Session,
+        queue: (QueueName, Uuid),
+        request: QueueRequest,
+    ) -> Result<QueueResponse, Refusal> {
+        queues::serve(&self.broker, session, queue, request).await
     }
 
     fn fails_uncommitted(&self) -> bool {

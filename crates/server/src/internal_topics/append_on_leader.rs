@@ -28,7 +28,7 @@ const NEW_TOPIC_RETRIES: u32 = 100;
 const NEW_TOPIC_BACKOFF: Duration = Duration::from_millis(50);
 
 /// One batch for one partition. On the wire: the partition's index (int32), the topic's name after its length (int16), the batch.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct AppendRequest {
     partition: TopicPartition,
     batch: Bytes,
@@ -68,8 +68,26 @@ pub(crate) async fn append_on_leader(
 ) -> Result<(), CallError> {
     let call = Append(AppendRequest { partition, batch: build(builder).map_err(CallError::rejected)? });
     let local = || async { submit(&admit(context, &call.0)?, trusted(call.0.batch.clone())?).await.map(drop) };
-    let backoff = Backoff::new(NEW_TOPIC_BACKOFF).retries(NEW_TOPIC_RETRIES).only_if(CallError::is_stale_metadata);
-    context.router.call_leader(&call.0.partition, route, Some(backoff), &call, local).await
+    context.router.call_leader(&call.0.partition, route, Some(new_topic_backoff()), &call, local).await
+}
+
+/// As [`append_on_leader`], but the topic's limits apply on this broker too.
+///
+/// # Errors
+/// The same.
+pub(crate) async fn append_checked(
+    context: &Arc<Context>,
+    partition: TopicPartition,
+    route: Route,
+    batch: Bytes,
+) -> Result<(), CallError> {
+    let request = AppendRequest { partition, batch };
+    let local = || serve_append(Arc::clone(context), request.clone());
+    context.router.call_leader(&request.partition, route, Some(new_topic_backoff()), &request, local).await
+}
+
+fn new_topic_backoff() -> Backoff {
+    Backoff::new(NEW_TOPIC_BACKOFF).retries(NEW_TOPIC_RETRIES).only_if(CallError::is_stale_metadata)
 }
 
 /// Serves another broker's request. Its batch is checked as a producer's is, but not validated against a schema.

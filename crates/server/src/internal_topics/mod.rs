@@ -14,7 +14,7 @@ use crate::controller::LEADERLESS_MAX;
 use crate::coordinator::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 
 pub(crate) use append::{append, submit};
-pub(crate) use append_on_leader::{AppendRequest, append_on_leader, serve_append};
+pub(crate) use append_on_leader::{AppendRequest, append_checked, append_on_leader, serve_append};
 
 /// A topic that is created on its first use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,6 +27,11 @@ pub(crate) enum InternalTopic<'a> {
     Audit(&'a str),
     /// `hanzo.dead.letter.topic` of the topic `source`. To clients it is an ordinary topic.
     DeadLetters {
+        name: &'a str,
+        source: &'a str,
+    },
+    /// The same for a share group that consumes `source`.
+    ShareDeadLetters {
         name: &'a str,
         source: &'a str,
     },
@@ -62,7 +67,9 @@ impl<'a> InternalTopic<'a> {
             InternalTopic::Transactions => TRANSACTIONS_TOPIC,
             InternalTopic::ShareState => SHARE_STATE_TOPIC,
             InternalTopic::Schemas => SCHEMAS_TOPIC,
-            InternalTopic::Audit(name) | InternalTopic::DeadLetters { name, .. } => name,
+            InternalTopic::Audit(name)
+            | InternalTopic::DeadLetters { name, .. }
+            | InternalTopic::ShareDeadLetters { name, .. } => name,
         }
     }
 
@@ -71,7 +78,9 @@ impl<'a> InternalTopic<'a> {
             InternalTopic::Offsets | InternalTopic::Transactions | InternalTopic::ShareState => Writers::Coordinator,
             InternalTopic::Audit(_) => Writers::Brokers,
             // Another registry's topic can be copied into `_schemas`.
-            InternalTopic::Schemas | InternalTopic::DeadLetters { .. } => Writers::BrokersAndClients,
+            InternalTopic::Schemas | InternalTopic::DeadLetters { .. } | InternalTopic::ShareDeadLetters { .. } => {
+                Writers::BrokersAndClients
+            }
         }
     }
 
@@ -83,6 +92,7 @@ impl<'a> InternalTopic<'a> {
             InternalTopic::Schemas => settings::schemas(context),
             InternalTopic::Audit(name) => settings::audit(context, name),
             InternalTopic::DeadLetters { name, source } => settings::dead_letters(context, name, source),
+            InternalTopic::ShareDeadLetters { name, source } => settings::share_dead_letters(context, name, source),
         }
     }
 

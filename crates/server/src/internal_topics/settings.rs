@@ -2,6 +2,7 @@
 
 use stream_catalog::dead_letter_retention_ms;
 use stream_metadata::ConfigResource;
+use stream_metadata::config_def::DEAD_LETTER_ENABLE_KEY;
 use stream_metadata::controller::{NewTopic, SCHEMAS_REPLICATION_FACTOR, undrained_brokers};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_types::PartitionIndex;
@@ -53,6 +54,12 @@ pub(super) fn schemas(context: &Context) -> NewTopic {
 pub(super) fn audit(context: &Context, name: &str) -> NewTopic {
     let configs = vec![("cleanup.policy".to_owned(), Some("delete".to_owned()))];
     NewTopic { configs, partition_count: 1, ..context.default_topic(name) }
+}
+
+pub(super) fn share_dead_letters(context: &Context, name: &str, source: &str) -> NewTopic {
+    let mut new = dead_letters(context, name, source);
+    new.configs.push((DEAD_LETTER_ENABLE_KEY.to_owned(), Some("true".to_owned())));
+    new
 }
 
 /// A dead letter is the only copy of an acknowledged record: its topic is as durable as the source, and takes records as large.

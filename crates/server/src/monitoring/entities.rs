@@ -26,6 +26,7 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
         family.integer(&[("state", state)], *count as u64);
     });
     state.tiering.write(&mut series);
+    super::queues::write(&mut series, &state.queues);
     super::archive::write(&mut series, &state.archives);
     let mut topics = BTreeSet::new();
     let blockers = state.open_transactions.iter();

@@ -11,6 +11,7 @@ mod health;
 pub(crate) mod http;
 mod lag;
 mod process;
+mod queues;
 mod remote_reads;
 mod replication;
 mod rest;

@@ -39,6 +39,7 @@ pub(crate) struct ClusterState {
     /// Downloads from tiered storage.
     pub(crate) remote_reads: ReadStats,
     pub(crate) fetch_sessions: FetchSessionStats,
+    pub(crate) queues: crate::share::QueueMetrics,
     /// None without capture.
     pub(crate) capture: Option<stream_capture::Stats>,
     /// None without REST produce.

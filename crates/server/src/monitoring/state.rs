@@ -31,6 +31,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         store: StoreMetrics::take(broker),
         remote_reads: broker.store.remote_reads.stats(),
         fetch_sessions: broker.fetch_sessions.stats(),
+        queues: broker.queues.metrics(),
         backup: BackupMetrics::take(broker),
         capture: broker.capture.get().map(stream_capture::Capture::stats),
         rest: broker.rest.get().map(stream_capture::Rest::stats),

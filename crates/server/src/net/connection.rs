@@ -444,8 +444,9 @@ impl<S: Service> Connection<S> {
             return Err(Some("the client did not authenticate in time".into()));
         }
         // Nothing is read while a request waits for its turn, and a Fetch before it can wait for days.
-        let waits_long =
-            |earlier: &Received| matches!(earlier.api, Some(ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup));
+        let waits_long = |earlier: &Received| {
+            matches!(earlier.api, Some(ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::JoinGroup | ApiKey::SyncGroup))
+        };
         if self.blocker().is_some_and(waits_long) && self.transport.is_closed_by_peer() {
             return Err(None);
         }

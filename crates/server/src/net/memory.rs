@@ -157,7 +157,7 @@ impl Memory {
         self.room(Purpose::Opening, OPENING_BYTES).await
     }
 
-    /// Room for the keys of a compaction, which grows with them and waits for nobody.
+    /// Room for the keys of a compaction or the state of share partitions, which grows with them and waits for nobody.
     pub(crate) fn room_for_keys(self: &Arc<Self>) -> Room {
         self.take_room(Purpose::Keys, 0).expect("keys wait for nobody")
     }

@@ -25,7 +25,7 @@ pub(crate) use connection::{Closer, ListenerInfo, Session};
 pub(crate) use frame_reader::Frame;
 pub(crate) use http_bodies::HttpBodies;
 pub(crate) use listener::{BoundListener, bind};
-pub(crate) use memory::{Memory, OTHERS_PART, Share};
+pub(crate) use memory::{Memory, OTHERS_PART, Room, Share};
 pub(crate) use muter::Muter;
 pub(crate) use output::{OutputSegment, Response};
 pub(crate) use response_queue::{Answer, Pending};

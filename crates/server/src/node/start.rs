@@ -53,6 +53,7 @@ use crate::net::{self, Admission, BoundListener, ListenerInfo, ListenerTls, Memo
 use crate::partitions::{DiskSpace, Flusher, LogDirs, Partition, PartitionTable, WorkerContext, Workers};
 use crate::quotas::ClientQuotas;
 use crate::registry::Schemas;
+use crate::share::Queues;
 use crate::share_state::ShareState;
 use crate::stopping::Stopping;
 use crate::store::StoreState;
@@ -183,6 +184,8 @@ fn assemble(
     let store = Arc::new(StoreState::new(shared(), Arc::clone(&groups), &memory));
     let schemas = Arc::new(Schemas::new(shared()));
     let audit = Arc::new(AuditTrail::new(clock, config.audit_topic.clone()));
+    let validation = Arc::new(Validation::new(shared(), Arc::clone(&schemas)));
+    let queues = Queues::new(shared(), &share_state, &store, &validation, &memory);
     let broker = Broker {
         context: shared(),
         incarnation_id: Uuid::from_random(clock::random_16()),
@@ -198,7 +201,8 @@ fn assemble(
         group_metadata,
         lag: Lag::new(shared(), Arc::clone(&store), Arc::clone(&share_state)),
         share_state,
-        validation: Validation::new(shared(), Arc::clone(&schemas)),
+        validation,
+        queues,
         schemas,
         store,
         forwarding: Forwarding::new(shared()),

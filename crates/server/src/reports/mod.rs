@@ -21,6 +21,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use stream_http::console::{ClientList, Transaction};
 use stream_security::acl::{Operation, ResourceType};
+use stream_types::InFlight;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
 
@@ -95,6 +96,8 @@ pub(crate) struct Report {
     pub(crate) groups: BTreeMap<String, GroupReport>,
     /// The partitions of `__consumer_offsets` that `groups` covers.
     pub(crate) group_shards: Vec<i32>,
+    /// For one share group, in the partitions that this broker leads.
+    pub(crate) in_flight: Vec<InFlight>,
     pub(crate) transactions: Vec<Transaction>,
     /// Open transactions beyond the limit of one report.
     pub(crate) transactions_omitted: usize,
@@ -132,6 +135,12 @@ pub(crate) fn report(broker: &Broker, session: &Session, query: &Query) -> Repor
     }
     if let Some(scope) = &query.groups {
         reporter.add_groups(scope, &mut report);
+    }
+    if let Some(GroupScope::One(id)) = &query.groups
+        && broker.would_let(session, Operation::Describe, ResourceType::Group, id)
+    {
+        report.in_flight = broker.queues.in_flight(id);
+        report.in_flight.retain(|row| broker.would_let(session, Operation::Describe, ResourceType::Topic, &row.topic));
     }
     if query.transactions {
         reporter.add_transactions(&mut report);

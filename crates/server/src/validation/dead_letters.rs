@@ -55,16 +55,26 @@ impl Validation {
         target: &str,
         letters: impl FnOnce() -> Result<Vec<BatchBuilder>, BatchError>,
     ) -> bool {
+        let Some(rules) = self.rejecting_rules(target) else { return false };
+        let is_valid = |builder: BatchBuilder| builder.build().is_ok_and(|batch| self.is_valid(&rules, batch));
+        !letters().is_ok_and(|letters| letters.into_iter().all(is_valid))
+    }
+
+    /// The same for a batch that is already built.
+    pub(crate) fn rejects(&self, target: &str, batch: &Bytes) -> bool {
+        self.rejecting_rules(target).is_some_and(|rules| !self.is_valid(&rules, batch.clone()))
+    }
+
+    fn rejecting_rules(&self, target: &str) -> Option<TopicValidation> {
         let (image, resource) = (self.context.image(), ConfigResource::topic(target));
         let rules = TopicValidation::read(target, |key| image.configs().value(&resource, key).map(str::to_owned));
-        let Some(rules) = rules.filter(|rules| !rules.moves_away) else { return false };
-        let is_valid = |builder: BatchBuilder| {
-            let batch = builder.build().ok().and_then(|bytes| CheckedBatch::trusted(bytes).ok());
-            batch.is_some_and(|batch| {
-                validate(&self.schemas, &rules, &batch, Pace::InItsTime).is_ok_and(|faults| faults.is_empty())
-            })
-        };
-        !letters().is_ok_and(|letters| letters.into_iter().all(is_valid))
+        rules.filter(|rules| !rules.moves_away)
+    }
+
+    fn is_valid(&self, rules: &TopicValidation, batch: Bytes) -> bool {
+        CheckedBatch::trusted(batch).is_ok_and(|batch| {
+            validate(&self.schemas, rules, &batch, Pace::InItsTime).is_ok_and(|faults| faults.is_empty())
+        })
     }
 
     /// The dead letters of one source share a partition, and so keep their order.

@@ -6,7 +6,7 @@ use crate::source::{line_of, words};
 const SERVER: &str = "crates/server/src/";
 /// They take a `Context`.
 const FEATURES: &[&str] =
-    &["audit/", "internal_topics/", "lag/", "registry/", "store/", "transactions/", "validation/"];
+    &["audit/", "internal_topics/", "lag/", "registry/", "share/", "store/", "transactions/", "validation/"];
 /// They work on a client's input, where a panic must not end the process.
 const REQUEST_CODE: &[&str] = &["console/", "handlers/", "http/", "registry/"];
 

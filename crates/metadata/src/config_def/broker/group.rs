@@ -15,10 +15,13 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .note("Not needed: the request continues as soon as the markers are written."),
     boolean("errors.deadletterqueue.auto.create.topics.enable", "false")
         .cluster_wide()
+        .live()
         .doc("Whether the topic for records that a share group gave up is created when it is missing."),
-    string("errors.deadletterqueue.topic.name.prefix", "dlq.")
+    string("errors.deadletterqueue.topic.name.prefix", "")
         .cluster_wide()
-        .doc("How the names of topics for dead letters of share groups must begin."),
+        .live()
+        .doc("How the names of topics for dead letters of share groups must begin.")
+        .note("Kafka's default is `dlq.`."),
     int("group.consumer.assignment.interval.ms", "1000")
         .from(0)
         .cluster_wide()
@@ -114,6 +117,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How the broker assigns partitions to share groups."),
     int("group.share.delivery.count.limit", "5")
         .range(2, 10)
+        .honoured()
         .doc("How often a record is delivered before a share group gives it up."),
     string("group.share.dlq.manager.class.name", "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager")
         .internal()
@@ -133,6 +137,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("The maximum that a share group may set as its assignment interval."),
     int("group.share.max.delivery.count.limit", "10")
         .range(5, 25)
+        .honoured()
         .doc("The maximum that a share group may set as its delivery limit."),
     int("group.share.max.heartbeat.interval.ms", "15000")
         .from(1)
@@ -140,22 +145,26 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("The maximum that a share group may set as its heartbeat interval."),
     int("group.share.max.partition.max.record.locks", "4000")
         .range(2_000, 10_000)
+        .honoured()
         .doc("The maximum that a share group may set as its number of record locks."),
-    int("group.share.max.record.lock.duration.ms", "60000")
+    int("group.share.max.record.lock.duration.ms", "3600000")
         .range(30_000, 3_600_000)
-        .doc("The maximum that a share group may set as its lock duration."),
+        .honoured()
+        .doc("The maximum that a share group may set as its lock duration.")
+        .note("Kafka's default is 60000."),
     int("group.share.max.session.timeout.ms", "60000")
         .from(1)
         .honoured()
         .doc("The maximum that a share group may set as its session timeout."),
-    int("group.share.max.share.sessions", "2000").from(1).doc("How many share sessions the broker keeps."),
     int("group.share.max.size", "200").range(1, 1_000).honoured().doc("How many members a share group can have."),
+    int("group.share.max.share.sessions", "2000").from(1).honoured().doc("How many share sessions the broker keeps."),
     int("group.share.min.assignment.interval.ms", "0")
         .from(0)
         .honoured()
         .doc("The minimum that a share group may set as its assignment interval."),
     int("group.share.min.delivery.count.limit", "2")
         .range(2, 5)
+        .honoured()
         .doc("The minimum that a share group may set as its delivery limit."),
     int("group.share.min.heartbeat.interval.ms", "5000")
         .from(1)
@@ -163,9 +172,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("The minimum that a share group may set as its heartbeat interval."),
     int("group.share.min.partition.max.record.locks", "100")
         .range(100, 2_000)
+        .honoured()
         .doc("The minimum that a share group may set as its number of record locks."),
     int("group.share.min.record.lock.duration.ms", "15000")
         .range(1_000, 30_000)
+        .honoured()
         .doc("The minimum that a share group may set as its lock duration."),
     int("group.share.min.session.timeout.ms", "45000")
         .from(1)
@@ -173,12 +184,14 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("The minimum that a share group may set as its session timeout."),
     int("group.share.partition.max.record.locks", "2000")
         .range(100, 10_000)
+        .honoured()
         .doc("How many records of one partition a share group may have in flight at a time."),
     string("group.share.persister.class.name", "org.apache.kafka.server.share.persister.DefaultStatePersister")
         .internal()
         .doc("The class that stores the state of share groups."),
     int("group.share.record.lock.duration.ms", "30000")
         .range(1_000, 3_600_000)
+        .honoured()
         .doc("How long a record is delivered before a share group may hand it to another member."),
     int("group.share.session.timeout.ms", "45000")
         .from(1)

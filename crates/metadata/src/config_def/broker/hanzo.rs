@@ -182,6 +182,9 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("The address for produce over HTTP, with https:// before it for TLS; empty turns it off.")
         .note("By convention port 8082 (docs/rest.md)."),
+    boolean("hanzo.rest.queues", "false").honoured()
+        .doc("Whether the REST listener also lets HTTP workers consume records as a share group.")
+        .note("See docs/http-queues.md."),
     long("hanzo.set.aside.max.bytes", "10737418240")
         .from(0)
         .honoured()

@@ -10,6 +10,7 @@ mod backup;
 mod command_line;
 mod controller;
 mod poll_quorum;
+mod queues;
 
 use std::sync::Arc;
 
@@ -120,6 +121,10 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::Backlogs => {
             serve_blocking(request, content, move |backlogs: BacklogsRequest| broker.lag.serve(&backlogs))
         }
+        MessageKind::QueueAcquire => queues::acquire(&broker, request, content),
+        MessageKind::QueueWatch => queues::watch(&broker, request, content),
+        MessageKind::QueueAcknowledge => queues::acknowledge(&broker, request, content),
+        MessageKind::InFlight => queues::in_flight(broker, request, content),
         MessageKind::LostRecords => command_line::lost_records(&broker, request, &content),
         MessageKind::PendingOffsets => command_line::pending_offsets(broker, request, &content),
         MessageKind::ForwardedRequest | MessageKind::ForwardedQuery => {

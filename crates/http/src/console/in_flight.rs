@@ -1,0 +1,41 @@
+//! The section of a share group's page with its locked and waiting records.
+
+use std::cmp::Ordering;
+
+use maud::{Markup, html};
+
+use super::model::InFlightRow;
+use super::parts::figure::count;
+use super::parts::table::{Column, plain};
+use super::parts::text::foreign;
+
+/// The JSON has all.
+const ROWS_MAX: usize = 100;
+
+const COLUMNS: &[Column<InFlightRow>] = &[
+    column("Topic", false, |row| foreign(&row.topic)),
+    column("Partition", true, |row| html! { (row.partition) }),
+    column("Locked", true, |row| html! { (count(row.locked)) }),
+    column("In backoff", true, |row| html! { (count(row.waiting)) }),
+    column("Pending dead letters", true, |row| html! { (count(row.archiving)) }),
+    column(
+        "Oldest lock",
+        true,
+        |row| html! { @if let Some(offset) = row.oldest_locked_offset { (offset) } @else { "–" } },
+    ),
+    column("Held by", false, |row| foreign(row.holder.as_deref().unwrap_or("–"))),
+];
+
+pub(super) fn section(rows: &[InFlightRow]) -> Markup {
+    html! {
+        @if !rows.is_empty() {
+            h2 { "Records in flight" }
+            (plain("Records in flight", COLUMNS, &rows[..rows.len().min(ROWS_MAX)]))
+            @if rows.len() > ROWS_MAX { p { "And " (rows.len() - ROWS_MAX) " more partitions." } }
+        }
+    }
+}
+
+const fn column(title: &'static str, is_number: bool, cell: fn(&InFlightRow) -> Markup) -> Column<InFlightRow> {
+    Column { key: title, title, is_number, order: |_, _| Ordering::Equal, cell }
+}

@@ -1,0 +1,140 @@
+//! The settings with which partition leaders deliver records to a share group, within the bounds that the broker sets.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use super::validate::whole_number;
+use super::{StaticConfig, group_key};
+use crate::features::are_share_dead_letters_enabled;
+use crate::image::{ConfigResource, MetadataImage};
+
+/// The group key that names the dead-letter topic.
+pub const DEAD_LETTER_TOPIC_KEY: &str = "errors.deadletterqueue.topic.name";
+/// The topic key that admits dead letters.
+pub const DEAD_LETTER_ENABLE_KEY: &str = "errors.deadletterqueue.group.enable";
+
+const LOCK_DURATION: &str = "record.lock.duration.ms";
+const DELIVERY_COUNT_LIMIT: &str = "delivery.count.limit";
+const RECORD_LOCKS: &str = "partition.max.record.locks";
+const BACKOFF: &str = "hanzo.share.retry.backoff.ms";
+const BACKOFF_MAX: &str = "hanzo.share.retry.backoff.max.ms";
+
+/// `share.auto.offset.reset`
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OffsetReset {
+    /// The log start.
+    Earliest,
+    /// The log end.
+    Latest,
+    /// The first record that is at most this old.
+    ByDuration(Duration),
+}
+
+/// The effective values for one share group.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct DeliveryConfig {
+    /// `share.record.lock.duration.ms`
+    pub lock_duration: Duration,
+    /// `share.delivery.count.limit`
+    pub delivery_count_limit: i16,
+    /// `share.partition.max.record.locks`
+    pub locks_max: u64,
+    /// `share.renew.acknowledge.enable`
+    pub allows_renewal: bool,
+    /// `share.isolation.level`
+    pub is_read_committed: bool,
+    /// `share.auto.offset.reset`
+    pub offset_reset: OffsetReset,
+    /// `hanzo.share.retry.backoff.ms`
+    pub backoff: Duration,
+    /// `hanzo.share.retry.backoff.max.ms`, and at least `backoff`.
+    pub backoff_max: Duration,
+    /// [`DEAD_LETTER_TOPIC_KEY`], from `share.version` 2.
+    pub dead_letter_topic: Option<String>,
+    /// `errors.deadletterqueue.copy.record.enable`
+    pub copies_records: bool,
+}
+
+impl DeliveryConfig {
+    /// A stored value that is outside the broker's bounds is clamped to them.
+    pub fn of(image: &MetadataImage, config: &StaticConfig, group_id: &str) -> DeliveryConfig {
+        let own = image.configs().get(&ConfigResource::group(group_id));
+        let stored = |key: &str| own.and_then(|own| own.get(key)).map(|value| value.trim());
+        let text = |key| stored(key).or_else(|| group_key(key)?.default).unwrap_or_default();
+        let millis = |key| Duration::from_millis(text(key).parse().unwrap_or(0));
+        let bounded = |name| match stored(&format!("share.{name}")).and_then(whole_number) {
+            Some(value) => {
+                let bounds = bounds(image, config, name);
+                value.min(*bounds.end()).max(*bounds.start())
+            }
+            None => config.effective_number(image, &format!("group.share.{name}")).unwrap_or(0),
+        };
+        let target = text(DEAD_LETTER_TOPIC_KEY);
+        DeliveryConfig {
+            lock_duration: Duration::from_millis(bounded(LOCK_DURATION).unsigned_abs()),
+            delivery_count_limit: bounded(DELIVERY_COUNT_LIMIT) as i16,
+            locks_max: bounded(RECORD_LOCKS).unsigned_abs(),
+            allows_renewal: text("share.renew.acknowledge.enable").eq_ignore_ascii_case("true"),
+            is_read_committed: text("share.isolation.level") == "read_committed",
+            offset_reset: OffsetReset::parse(text("share.auto.offset.reset")),
+            backoff: millis(BACKOFF),
+            backoff_max: millis(BACKOFF_MAX).max(millis(BACKOFF)),
+            dead_letter_topic: (!target.is_empty() && are_share_dead_letters_enabled(image)).then(|| target.to_owned()),
+            copies_records: text("errors.deadletterqueue.copy.record.enable").eq_ignore_ascii_case("true"),
+        }
+    }
+}
+
+impl OffsetReset {
+    /// `text` has passed its key's check.
+    fn parse(text: &str) -> OffsetReset {
+        let Some(duration) = text.strip_prefix("by_duration:P") else {
+            return if text == "earliest" { OffsetReset::Earliest } else { OffsetReset::Latest };
+        };
+        let (mut rest, mut seconds) = (duration, 0.0);
+        for (unit, factor) in [('D', 86_400.0), ('T', 0.0), ('H', 3600.0), ('M', 60.0), ('S', 1.0)] {
+            if let Some((number, after)) = rest.split_once(unit) {
+                (rest, seconds) = (after, seconds + number.parse().unwrap_or(0.0) * factor);
+            }
+        }
+        OffsetReset::ByDuration(Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX))
+    }
+}
+
+/// Checks the configuration that a group is to have.
+pub(crate) fn check_delivery(
+    image: &MetadataImage,
+    config: &StaticConfig,
+    own: &BTreeMap<String, String>,
+) -> Result<(), String> {
+    let number = |key: &str| whole_number(own.get(key)?);
+    for name in [LOCK_DURATION, DELIVERY_COUNT_LIMIT, RECORD_LOCKS] {
+        let bounds = bounds(image, config, name);
+        if number(&format!("share.{name}")).is_some_and(|value| !bounds.contains(&value)) {
+            let (min, max) = bounds.into_inner();
+            return Err(format!(
+                "share.{name} must be from {min} to {max} (group.share.min.{name} and group.share.max.{name})"
+            ));
+        }
+    }
+    if number(BACKOFF).zip(number(BACKOFF_MAX)).is_some_and(|(first, max)| first > max) {
+        return Err(format!("{BACKOFF} must not be above {BACKOFF_MAX}"));
+    }
+    own.get(DEAD_LETTER_TOPIC_KEY).map_or(Ok(()), |topic| check_dead_letter_prefix(image, config, topic.trim()))
+}
+
+/// Compares the name of a share group's dead-letter topic with the broker's prefix. The error is one sentence.
+pub fn check_dead_letter_prefix(image: &MetadataImage, config: &StaticConfig, topic: &str) -> Result<(), String> {
+    const KEY: &str = "errors.deadletterqueue.topic.name.prefix";
+    let prefix = config.effective(image, KEY).unwrap_or_default();
+    if topic.is_empty() || topic.starts_with(prefix.trim()) {
+        return Ok(());
+    }
+    Err(format!("{DEAD_LETTER_TOPIC_KEY} must begin with '{prefix}' ({KEY})"))
+}
+
+fn bounds(image: &MetadataImage, config: &StaticConfig, name: &str) -> RangeInclusive<i64> {
+    let bound = |end| config.effective_number(image, &format!("group.share.{end}.{name}"));
+    bound("min").unwrap_or(0)..=bound("max").unwrap_or(i64::MAX)
+}
