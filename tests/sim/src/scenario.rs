@@ -40,6 +40,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "replication", seeds: 500, run: run_replication },
     Scenario { name: "tier", seeds: 400, run: crate::tier::run },
     Scenario { name: "transactions", seeds: 200, run: run_transactions },
+    Scenario { name: "queues", seeds: 60, run: run_queues },
     Scenario { name: "combined", seeds: 40, run: run_combined },
     Scenario { name: "consumers", seeds: 100, run: run_consumers },
     Scenario { name: "damaged-metadata", seeds: 2_000, run: crate::storage::metadata_log::run },
@@ -123,6 +124,10 @@ fn run_consumers(seed: u64, trace: &mut Trace) -> Checked {
 
 fn run_damaged_replica(seed: u64, trace: &mut Trace) -> Checked {
     Replication::new(seed, false, trace).with_storage_faults(seed).run()
+}
+
+fn run_queues(seed: u64, trace: &mut Trace) -> Checked {
+    Replication::new(seed, true, trace).with_queue(seed).run()
 }
 
 fn run_replication(seed: u64, trace: &mut Trace) -> Checked {

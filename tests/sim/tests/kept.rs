@@ -131,6 +131,11 @@ fn raft_replication_and_tiering_fail_together() {
 }
 
 #[test]
+fn every_record_of_a_queue_ends_accepted_or_dead_lettered() {
+    assert_reached(&run("queues"), replication::QUEUE_OUTCOMES.iter().copied());
+}
+
+#[test]
 fn consumers_never_share_a_partition() {
     assert_reached(&run("consumers"), replication::CONSUMER_OUTCOMES.iter().copied());
 }

@@ -52,14 +52,14 @@ impl SharePartition {
             if offsets.is_empty() {
                 continue;
             }
-            if !planted::is("share-gap-skipped") {
+            if !planted::is("a-gap-is-skipped-after-a-leader-change") {
                 unfinished.insert(Span::undelivered(end..offsets.start));
             }
             end = offsets.end;
             let StateRange { delivery_count, .. } = *range;
             let state = match range.state {
                 DeliveryState::Acknowledged | DeliveryState::Archived => continue,
-                DeliveryState::Archiving if planted::is("share-dead-letter-lost") => continue,
+                DeliveryState::Archiving if planted::is("a-dead-letter-is-lost") => continue,
                 DeliveryState::Available => State::Available,
                 DeliveryState::Archiving => {
                     // The cause is not stored.
@@ -87,7 +87,7 @@ impl SharePartition {
 
     /// Whether an acknowledgement with this version may be confirmed.
     pub fn may_confirm(&self, version: Version) -> bool {
-        self.is_stored(version) || planted::is("share-confirmed-before-commit")
+        self.is_stored(version) || planted::is("an-acknowledgement-is-confirmed-before-its-commit")
     }
 
     /// Whether a write is in flight.

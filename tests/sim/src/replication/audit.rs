@@ -71,7 +71,7 @@ impl Replication<'_> {
             }
             Partition::Offsets0 | Partition::Offsets1 => self.groups[partition.index().get() as usize].forget_history(),
             Partition::Events | Partition::State => {}
-            Partition::Ledger | Partition::Balances | Partition::Transactions => unreachable!("no record may be lost"),
+            _ => unreachable!("no record may be lost"),
         }
     }
 

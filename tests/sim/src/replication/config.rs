@@ -28,6 +28,8 @@ pub(super) struct Config {
     pub(super) has_disasters: bool,
     /// The scenario `transactions`. It has no disasters: they can tear a transaction.
     pub(super) has_transactions: bool,
+    /// The partition that the share group consumes, in the scenario `queues`.
+    pub(super) queue: Option<Partition>,
     /// The scenario `combined`.
     pub(super) is_combined: bool,
     /// The broker whose files and clock are bad, in the scenario `damaged-replica`.
@@ -49,6 +51,7 @@ impl Config {
             has_transactions,
             is_combined: false,
             victim: None,
+            queue: None,
             journal_bytes: *random.pick(&journal::SIZES),
         }
     }
@@ -73,7 +76,11 @@ impl Config {
 
     /// The partitions that exist.
     pub(super) fn partitions(self) -> &'static [Partition] {
-        &Partition::ALL[..if self.has_transactions { Partition::ALL.len() } else { Partition::Ledger as usize }]
+        match (self.has_transactions, self.queue) {
+            (false, _) => &Partition::ALL[..Partition::Ledger as usize],
+            (true, None) => &Partition::ALL[..Partition::ShareState as usize],
+            (true, Some(_)) => &Partition::ALL,
+        }
     }
 }
 
@@ -93,10 +100,13 @@ pub(super) enum Partition {
     /// Compacted; written by transactional producers.
     Balances,
     Transactions,
+    /// This and the following exist only with a share group.
+    ShareState,
+    DeadLetters,
 }
 
 impl Partition {
-    pub(super) const ALL: [Partition; 8] = [
+    pub(super) const ALL: [Partition; 10] = [
         Partition::Orders,
         Partition::Events,
         Partition::State,
@@ -105,6 +115,8 @@ impl Partition {
         Partition::Ledger,
         Partition::Balances,
         Partition::Transactions,
+        Partition::ShareState,
+        Partition::DeadLetters,
     ];
     /// By coordinator shard.
     pub(super) const OFFSETS: [Partition; 2] = [Partition::Offsets0, Partition::Offsets1];
@@ -118,6 +130,8 @@ impl Partition {
             Partition::Ledger => "ledger",
             Partition::Balances => "balances",
             Partition::Transactions => "__transaction_state",
+            Partition::ShareState => "__share_group_state",
+            Partition::DeadLetters => "dead_letter",
         }
     }
 
@@ -130,7 +144,10 @@ impl Partition {
     }
 
     pub(super) fn is_compacted(self) -> bool {
-        !matches!(self, Partition::Orders | Partition::Events | Partition::Ledger)
+        !matches!(
+            self,
+            Partition::Orders | Partition::Events | Partition::Ledger | Partition::ShareState | Partition::DeadLetters
+        )
     }
 
     pub(super) fn topic_id(self, image: &MetadataImage) -> Uuid {

@@ -125,6 +125,10 @@ impl Replication<'_> {
                 None => process.shards.resigned(shard),
             }
         }
+        match self.config.queue.and_then(|_| leadership(process, Partition::ShareState)) {
+            Some(leadership) => process.share.shards.elected(self.now(process), 0, leadership),
+            None => process.share.shards.resigned(0),
+        }
         match self.config.has_transactions.then(|| leadership(process, Partition::Transactions)).flatten() {
             Some(leadership) => process.coordinator.shards.elected(self.now(process), 0, leadership),
             None => process.coordinator.shards.resigned(0),

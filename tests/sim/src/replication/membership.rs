@@ -77,6 +77,7 @@ impl Replication<'_> {
             reporter: LogReporter::new(node),
             shards: groups::shards(seed),
             coordinator: super::transactions::Coordinator::new(),
+            share: super::queues::ShareHost::new(),
             fetchers: BTreeMap::new(),
             completed: Vec::new(),
             uploads: None,

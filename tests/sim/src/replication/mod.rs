@@ -4,7 +4,7 @@
 //! a scheduler. The controller is a separate quorum of one that fails over; the scenario `cluster` covers Raft.
 //!
 //! `oracle`, `audit` and `passed_over` list the invariants. The scenario `transactions` adds the module of that name, and
-//! `combined` adds `voters` and `tiering`.
+//! `combined` adds `voters` and `tiering`. `queues` adds its module to `transactions`.
 
 mod audit;
 mod config;
@@ -22,6 +22,7 @@ mod passed_over;
 mod process;
 mod producer;
 mod publish;
+mod queues;
 mod reassigned;
 mod storage_faults;
 mod tiering;
@@ -49,6 +50,7 @@ use membership::ControllerRequest;
 use oracle::History;
 use process::{Process, ProcessEvent};
 use producer::{BatchId, Producer};
+use queues::{MemberEvent, Members};
 use tiering::StoreToken;
 use transactions::{ClientEvent, Workload};
 use voters::{VoterEvent, Voters};
@@ -56,6 +58,7 @@ use voters::{VoterEvent, Voters};
 pub use transactions::OUTCOMES as TRANSACTION_OUTCOMES;
 
 pub use consumers::CONSUMER_OUTCOMES;
+pub use queues::OUTCOMES as QUEUE_OUTCOMES;
 pub use storage_faults::STORAGE_OUTCOMES;
 pub use tiering::COMBINED_OUTCOMES;
 
@@ -127,6 +130,7 @@ enum Event {
         number: usize,
     },
     Transaction(ClientEvent),
+    Member(MemberEvent),
     Operate,
     Fault,
     /// Follows a broker's return closely.
@@ -154,6 +158,7 @@ pub struct Replication<'a> {
     machines: [Machine; NODES.len()],
     producer: Producer,
     transactions: Workload,
+    members: Members,
     /// By coordinator shard.
     groups: [Group; Partition::OFFSETS.len()],
     /// The newest leaders that clients know.
@@ -201,6 +206,7 @@ impl<'a> Replication<'a> {
             machines,
             producer: Producer::default(),
             transactions: Workload::new(seed),
+            members: Members::default(),
             groups: Partition::OFFSETS.map(|_| Group::new()),
             client_metadata: Partition::ALL.map(|_| (LeaderEpoch::NONE, None)),
             histories: Partition::ALL.map(History::new),
@@ -230,6 +236,14 @@ impl<'a> Replication<'a> {
         self.schedule.at(0, Event::Voter(VoterEvent::Tick));
         self.schedule.at(0, Event::PollStore);
         Ok(self)
+    }
+
+    /// The scenario `queues`. The world must have transactions.
+    pub fn with_queue(mut self, seed: u64) -> Replication<'a> {
+        self.config.queue = Some(*self.operator_random.pick(&[Partition::Orders, Partition::Ledger]));
+        self.control = Control::new(Random::new(seed, Stream::Machines), self.config, &self.machines);
+        self.schedule.at(100, Event::Member(MemberEvent::Fetch));
+        self
     }
 
     /// Runs the storm, waits for the recovery, and audits every replica.
@@ -262,6 +276,10 @@ impl<'a> Replication<'a> {
         if self.config.has_transactions {
             self.wait_out(|world| world.open_transaction().or_else(|| world.backlog()))?;
             self.audit_transactions()?;
+        }
+        if self.config.queue.is_some() {
+            self.wait_out(|world| world.unfinished_records().or_else(|| world.backlog()))?;
+            self.audit_queue()?;
         }
         if self.config.is_combined {
             self.wait_out(|world| world.upload_backlog().or_else(|| world.backlog()))?;
@@ -302,6 +320,7 @@ impl<'a> Replication<'a> {
             Event::ProduceResponse { id, is_stored } => self.producer.handle_response(self.millis, id, is_stored),
             Event::WakeMember { shard, number } => self.wake_member(shard, number),
             Event::Transaction(event) => self.handle_client_event(event)?,
+            Event::Member(event) => self.handle_member_event(event),
             Event::Operate | Event::Fault | Event::KillLeader if !self.is_storm => {}
             Event::Operate => self.operate()?,
             Event::Fault => self.inject_fault(),

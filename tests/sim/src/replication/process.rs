@@ -21,6 +21,7 @@ use super::machine::Trash;
 use super::maintenance::Compaction;
 use super::membership::Purpose;
 use super::producer::ProduceRequest;
+use super::queues::{Call, ShareEvent, ShareHost};
 use super::storage_faults::Unopened;
 use super::tiering::{TierEvent, Uploads};
 use super::transactions::{BrokerEvent, Caller, Coordinator};
@@ -48,6 +49,7 @@ pub(super) enum ProcessEvent {
     CoordinatorRead(Box<Load<Groups<GroupToken>>>),
     CoordinatorAppend(LoadId, stream_coordinator::Append),
     Transaction(Box<BrokerEvent>),
+    Share(Box<ShareEvent>),
     Tier(Box<TierEvent>),
     SendFetch {
         leader: NodeId,
@@ -71,6 +73,7 @@ pub(super) enum ProcessEvent {
 pub(super) enum Token {
     Producer(ProduceRequest),
     Transaction(Caller),
+    DeadLetters(Call),
     Coordinator { partition: Partition, id: LoadId, end: Offset, base_offset: Rc<Cell<Option<Offset>>> },
 }
 
@@ -147,6 +150,7 @@ pub(super) struct Process {
     pub(super) reporter: LogReporter,
     pub(super) shards: Shards<Groups<GroupToken>>,
     pub(super) coordinator: Coordinator,
+    pub(super) share: ShareHost,
     pub(super) fetchers: BTreeMap<NodeId, Fetcher>,
     pub(super) uploads: Option<Uploads>,
     /// Appends whose outcome has not been delivered yet.
@@ -175,6 +179,7 @@ impl Replication<'_> {
             ProcessEvent::CoordinatorRead(load) => self.read_for_coordinator(process, *load),
             ProcessEvent::CoordinatorAppend(id, append) => self.append_for_coordinator(process, id, append)?,
             ProcessEvent::Transaction(event) => self.handle_transaction_event(process, *event)?,
+            ProcessEvent::Share(event) => self.handle_share_event(process, *event)?,
             ProcessEvent::Tier(event) => self.handle_tier_event(process, *event)?,
             ProcessEvent::SendFetch { leader } => {
                 self.send_fetch(process, leader);
@@ -207,6 +212,12 @@ impl Replication<'_> {
                     Ok(_) => process.coordinator.shards.committed(id, end),
                     Err(_) => _ = process.coordinator.shards.append_failed(self.now(process), id),
                 },
+                (Token::Coordinator { partition: Partition::ShareState, id, end, .. }, outcome) => match outcome {
+                    Ok(_) => process.share.shards.committed(id, end),
+                    Err(_) => _ = process.share.shards.append_failed(self.now(process), id),
+                },
+                (Token::DeadLetters(call), Ok(_)) => self.dead_letters_committed(process, call),
+                (Token::DeadLetters(_), Err(_)) => {}
                 (Token::Coordinator { id, end, .. }, Ok(_)) => process.shards.committed(id, end),
                 (Token::Coordinator { id, .. }, Err(_)) => _ = process.shards.append_failed(self.now(process), id),
             }
@@ -215,6 +226,10 @@ impl Replication<'_> {
         self.poll_proposer(process);
         if self.config.has_transactions {
             self.poll_transactions(process)?;
+        }
+        if self.config.queue.is_some() {
+            self.poll_queue(process)?;
+            self.poll_share_coordinator(process)?;
         }
         self.poll_coordinator(process)
     }

@@ -126,7 +126,7 @@ impl Replication<'_> {
     }
 
     /// As [`Replication::travel`], but some messages take longer than a whole transaction.
-    fn travel_slowly(&mut self, ends: &[NodeId]) -> Option<u64> {
+    pub(super) fn travel_slowly(&mut self, ends: &[NodeId]) -> Option<u64> {
         let random = &mut self.transactions.random;
         let delay = if self.is_storm && random.chance(30) { random.between(200, 900) } else { 0 };
         self.travel(ends).map(|arrival| arrival + delay)
@@ -144,7 +144,7 @@ impl Replication<'_> {
     }
 
     /// The leader of a partition, according to a process that is handling an event, and so is not on its machine.
-    fn leader_for(&self, process: &Process, partition: Partition) -> Option<(NodeId, u64)> {
+    pub(super) fn leader_for(&self, process: &Process, partition: Partition) -> Option<(NodeId, u64)> {
         let leader = partition.state(&process.image).leader;
         if leader == Some(process.node) { Some((process.node, process.life)) } else { self.address(leader) }
     }

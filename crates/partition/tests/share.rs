@@ -1,0 +1,190 @@
+//! A share partition against a model with one entry per offset, with reloads and failed writes at random points.
+
+use std::time::Duration;
+
+use stream_partition::share::{AcknowledgeType, Acknowledgement, Demand, LogBatch, ShareConfig, SharePartition};
+use stream_types::share::{DeliveryState, StateRange, StoredState};
+use stream_types::{LeaderEpoch, Monotonic, Offset};
+
+const END: usize = 120;
+const CONFIG: ShareConfig = ShareConfig {
+    lock_duration: Duration::from_millis(100),
+    delivery_count_limit: 5,
+    locks_max: 20,
+    allows_renewal: true,
+    backoff: Duration::from_millis(10),
+    backoff_max: Duration::from_millis(50),
+    has_dead_letters: true,
+};
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum State {
+    Available { from: u64 },
+    Locked { member: usize, until: u64 },
+    Archiving,
+    Finished,
+}
+
+struct World {
+    random: u64,
+    millis: u64,
+    log: Vec<LogBatch>,
+    machine: SharePartition,
+    /// The state and delivery count of each offset.
+    model: Vec<(State, i16)>,
+    stored: Vec<(DeliveryState, i16)>,
+}
+
+fn load(stored: &[(DeliveryState, i16)]) -> SharePartition {
+    let known = (0..).map(Offset).zip(stored).filter(|(_, entry)| **entry != (DeliveryState::Available, 0));
+    let ranges =
+        known.map(|(first, &(state, delivery_count))| StateRange { first, last: first, state, delivery_count });
+    let state = StoredState {
+        state_epoch: 0,
+        leader_epoch: LeaderEpoch(0),
+        start_offset: Offset::ZERO,
+        ranges: ranges.collect(),
+    };
+    SharePartition::load(CONFIG, &state, Offset(END as i64))
+}
+
+fn released(millis: u64, count: i16) -> State {
+    if count >= 5 { State::Archiving } else { State::Available { from: millis + (10 << (count - 1)).min(50) } }
+}
+
+impl World {
+    fn new(seed: u64) -> World {
+        let stored = vec![(DeliveryState::Available, 0); END];
+        let mut world =
+            World { random: seed, millis: 0, log: Vec::new(), machine: load(&stored), model: Vec::new(), stored };
+        let mut next = 0;
+        while next < END {
+            let first = (next + world.below(2) * world.below(3)).min(END - 1);
+            next = (first + 1 + world.below(9)).min(END);
+            let is_deliverable = world.below(5) > 0;
+            world.log.push(LogBatch { offsets: Offset(first as i64)..Offset(next as i64), is_deliverable });
+        }
+        world.reload();
+        world
+    }
+
+    fn below(&mut self, bound: usize) -> usize {
+        self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (self.random >> 33) as usize % bound
+    }
+
+    fn now(&self) -> Monotonic {
+        Monotonic::from_millis(self.millis)
+    }
+
+    fn reload(&mut self) {
+        self.machine = load(&self.stored);
+        let has_record =
+            |offset| self.log.iter().any(|batch| batch.is_deliverable && batch.offsets.contains(&Offset(offset)));
+        let entry = |(offset, &(state, count))| match state {
+            DeliveryState::Available if has_record(offset) => (State::Available { from: 0 }, count),
+            DeliveryState::Archiving => (State::Archiving, count),
+            _ => (State::Finished, count),
+        };
+        self.model = (0..).zip(&self.stored).map(entry).collect();
+    }
+
+    fn acquire(&mut self, member: usize) {
+        let (records_max, is_strict) = (1 + self.below(8) as u64, self.below(2) == 0);
+        let Some(from) = self.machine.next_offset() else { return };
+        let batches: Vec<_> = self.log.iter().filter(|batch| batch.offsets.end > from).take(4).cloned().collect();
+        let demand = Demand { owner: member.to_string().into(), records_max, is_strict, is_first: true };
+        let acquisition = self.machine.acquire(self.now(), &demand, from, &batches);
+        assert!(!is_strict || acquisition.count <= records_max);
+        for range in acquisition.ranges {
+            assert!(range.delivery_count < 5 || acquisition.count == 1, "the last delivery is alone");
+            for entry in &mut self.model[range.offsets.start.0 as usize..range.offsets.end.0 as usize] {
+                assert!(matches!(entry.0, State::Available { from } if from <= self.millis), "{entry:?}");
+                *entry = (State::Locked { member, until: self.millis + 100 }, entry.1 + 1);
+                assert_eq!(entry.1, range.delivery_count);
+            }
+        }
+    }
+
+    fn acknowledge(&mut self, sender: usize) {
+        let is_held = |entry: &(State, i16)| matches!(entry.0, State::Locked { member, .. } if member == sender);
+        let first = (self.model.iter().position(is_held).unwrap_or(0) + self.below(2)).min(END - 1);
+        let end = (first + 1 + self.below(3)).min(END);
+        let kind = AcknowledgeType::from_code(1 + self.below(4) as i8).expect("a known type");
+        let acknowledgement = Acknowledgement { offsets: Offset(first as i64)..Offset(end as i64), kind };
+        let result = self.machine.acknowledge(self.now(), &sender.to_string(), &[acknowledgement]);
+        assert_eq!(result.is_ok(), self.model[first..end].iter().all(is_held));
+        for (state, count) in self.model[first..end].iter_mut().filter(|_| result.is_ok()) {
+            *state = match kind {
+                AcknowledgeType::Accept | AcknowledgeType::Gap => State::Finished,
+                AcknowledgeType::Release => released(self.millis, *count),
+                AcknowledgeType::Reject => State::Archiving,
+                AcknowledgeType::Renew => State::Locked { member: sender, until: self.millis + 100 },
+            };
+        }
+    }
+
+    /// Time passes, and perhaps a session closes.
+    fn expire(&mut self) {
+        self.millis += self.below(25) as u64;
+        let closed = self.below(20);
+        self.machine.expire(self.now());
+        self.machine.release_all(self.now(), &closed.to_string());
+        for (state, count) in &mut self.model {
+            if matches!(*state, State::Locked { member, until } if member == closed || until <= self.millis) {
+                *state = released(self.millis, *count);
+            }
+        }
+    }
+
+    fn write(&mut self) {
+        let Some(write) = self.machine.begin_write() else { return };
+        if self.below(5) == 0 {
+            return self.machine.end_write(false);
+        }
+        self.machine.end_write(true);
+        self.stored[..write.start_offset.0 as usize].fill((DeliveryState::Archived, 0));
+        for range in write.ranges {
+            self.stored[range.first.0 as usize..=range.last.0 as usize].fill((range.state, range.delivery_count));
+        }
+        for (&(state, count), stored) in self.model.iter().zip(&self.stored) {
+            match state {
+                State::Available { .. } => assert_eq!(*stored, (DeliveryState::Available, count)),
+                State::Locked { .. } => assert_eq!(*stored, (DeliveryState::Available, count - 1)),
+                State::Archiving => assert_eq!(*stored, (DeliveryState::Archiving, count)),
+                State::Finished => assert!(stored.0.is_finished() || count == 0),
+            }
+        }
+    }
+
+    fn write_dead_letter(&mut self) {
+        let Some(letter) = self.machine.dead_letters(Offset::ZERO).next() else { return };
+        for offset in letter.offsets.start.0 as usize..letter.offsets.end.0 as usize {
+            assert_eq!((self.model[offset].0, self.stored[offset].0), (State::Archiving, DeliveryState::Archiving));
+            self.model[offset].0 = State::Finished;
+        }
+        self.machine.dead_letters_written(letter.offsets);
+    }
+}
+
+#[test]
+fn ranges_match_a_model_of_single_offsets() {
+    for seed in 0..200 {
+        let mut world = World::new(seed);
+        while world.machine.start_offset() < Offset(END as i64) {
+            assert!(world.millis < 100_000, "seed {seed} makes no progress: {:?}", world.machine);
+            let member = world.below(3);
+            match world.below(100) {
+                0 => world.reload(),
+                1..25 => world.acquire(member),
+                25..65 => world.acknowledge(member),
+                65..80 => world.expire(),
+                80..90 => world.write(),
+                _ => world.write_dead_letter(),
+            }
+            let locked = world.model.iter().filter(|(state, _)| matches!(state, State::Locked { .. })).count();
+            assert_eq!(world.machine.counts().locked, locked as u64, "seed {seed}");
+        }
+        assert!(world.model.iter().all(|(state, _)| *state == State::Finished), "seed {seed}");
+    }
+}
