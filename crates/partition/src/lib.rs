@@ -13,6 +13,7 @@ pub mod dirs;
 pub mod share;
 
 mod append;
+mod dedup;
 mod delete_records;
 mod election;
 mod follow;

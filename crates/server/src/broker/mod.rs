@@ -5,6 +5,7 @@ mod authorization;
 mod change;
 mod dead_letter_target;
 mod give_up;
+mod guarantee_keys;
 mod names;
 mod producer_ids;
 
@@ -31,6 +32,7 @@ use crate::partitions::{Partition, Workers};
 use crate::quotas::ClientQuotas;
 use crate::registry::Schemas;
 use crate::replication::Replication;
+use crate::retention_groups::RetentionGroups;
 use crate::share::Queues;
 use crate::share_state::ShareState;
 use crate::store::StoreState;
@@ -62,6 +64,7 @@ pub(crate) struct Broker {
     pub(crate) share_state: Arc<ShareState>,
     pub(crate) transactions: Arc<Transactions>,
     pub(crate) lag: Lag,
+    pub(crate) retention_groups: Arc<RetentionGroups>,
     pub(crate) schemas: Arc<Schemas>,
     pub(crate) validation: Arc<Validation>,
     pub(crate) queues: Arc<Queues>,

@@ -109,14 +109,14 @@ impl Measurement<'_> {
             found.into_iter().filter(|(_, backlog)| backlog.is_leader).collect();
         self.confirm_losses(&image, &mut backlogs);
         let lags = rows.into_iter().map(|(group, topic, position, is_share, state)| GroupLag {
+            backlog: backlogs
+                .get(&position)
+                .and_then(|backlog| if is_share { Some(backlog.without_finished(state?)) } else { Some(*backlog) })
+                .map(|backlog| backlog.under_hold(&image, &topic, &group)),
             group,
             topic,
             partition: Some(position.partition.get()),
             committed: position.offset.get(),
-            backlog: backlogs.get(&position).and_then(|backlog| match is_share {
-                true => Some(backlog.without_finished(state?)),
-                false => Some(*backlog),
-            }),
         });
         lags.collect()
     }

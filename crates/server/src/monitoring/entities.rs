@@ -27,6 +27,8 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     });
     state.tiering.write(&mut series);
     super::queues::write(&mut series, &state.queues);
+    state.dedup.write(&mut series);
+    state.holds.write(&mut series);
     super::archive::write(&mut series, &state.archives);
     let mut topics = BTreeSet::new();
     let blockers = state.open_transactions.iter();

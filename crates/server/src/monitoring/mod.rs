@@ -3,6 +3,7 @@
 mod archive;
 mod backup;
 pub(crate) mod capture;
+mod dedup;
 mod entities;
 mod exporter_names;
 mod families;
@@ -15,6 +16,7 @@ mod queues;
 mod remote_reads;
 mod replication;
 mod rest;
+mod retention_groups;
 mod sampler;
 mod scrape;
 mod series;

@@ -53,6 +53,7 @@ use crate::net::{self, Admission, BoundListener, ListenerInfo, ListenerTls, Memo
 use crate::partitions::{DiskSpace, Flusher, LogDirs, Partition, PartitionTable, WorkerContext, Workers};
 use crate::quotas::ClientQuotas;
 use crate::registry::Schemas;
+use crate::retention_groups::RetentionGroups;
 use crate::share::Queues;
 use crate::share_state::ShareState;
 use crate::stopping::Stopping;
@@ -181,7 +182,8 @@ fn assemble(
     let group_metadata = Arc::new(GroupMetadata::new(&context.static_config));
     let groups = Arc::new(GroupCoordinator::start(clock, config, &group_metadata, cores));
     let share_state = ShareState::start(shared(), Arc::clone(&groups));
-    let store = Arc::new(StoreState::new(shared(), Arc::clone(&groups), &memory));
+    let retention_groups = Arc::new(RetentionGroups::new(shared(), Arc::clone(&groups), Arc::clone(&share_state)));
+    let store = Arc::new(StoreState::new(shared(), Arc::clone(&groups), Arc::clone(&retention_groups), &memory));
     let schemas = Arc::new(Schemas::new(shared()));
     let audit = Arc::new(AuditTrail::new(clock, config.audit_topic.clone()));
     let validation = Arc::new(Validation::new(shared(), Arc::clone(&schemas)));
@@ -203,6 +205,7 @@ fn assemble(
         share_state,
         validation,
         queues,
+        retention_groups,
         schemas,
         store,
         forwarding: Forwarding::new(shared()),
