@@ -13,7 +13,8 @@ const BROKER_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Leaves out a broker that does not respond, or is Apache Kafka: the rest of the description is still of use.
 pub(super) async fn find(client: &Client, group: &DescribedGroup) -> Vec<InFlight> {
     let mut rows = Vec::new();
-    if group.protocol_type == "share" && client.refresh_brokers().await.is_ok() {
+    if group.protocol_type == "share" {
+        // The client has learned of them with the group's offsets.
         for broker in client.brokers() {
             if let Ok(Ok(found)) = timeout(BROKER_WAIT_MAX, client.in_flight(&group.group_id, broker.id)).await {
                 rows.extend(found);

@@ -67,7 +67,8 @@ impl Queues {
     ) -> Result<Applied, AcknowledgeFailure> {
         self.led_partition(id).map_err(AcknowledgeFailure::Refused)?;
         let not_held = AcknowledgeFailure::Illegal(AcknowledgeError::NotHeld);
-        let queue = self.find(group_id, id).ok_or(not_held)?;
+        let queue = self.find(group_id, id).filter(|queue| queue.lock().machine.is_some());
+        let queue = queue.ok_or(AcknowledgeFailure::Refused(ErrorCode::UnknownTopicOrPartition))?;
         let failed_writes = queue.lock().failed_writes;
         let version = queue.update(change).ok_or(not_held)?.map_err(AcknowledgeFailure::Illegal)?;
         Ok(Applied { queue, version, failed_writes })

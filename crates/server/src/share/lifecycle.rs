@@ -27,7 +27,7 @@ impl Queues {
                 () = self.run_timer(&queue) => {}
                 () = self.write_dead_letters(&queue) => {}
             },
-            Err(ErrorCode::GroupIdNotFound) => queue.close(Closed::Uninitialized),
+            Err(ErrorCode::GroupIdNotFound | ErrorCode::InvalidGroupId) => queue.close(Closed::Uninitialized),
             Err(ErrorCode::FencedLeaderEpoch) => queue.close(Closed::Fenced),
             Err(error) => {
                 tracing::debug!("share partition {} is not loaded: {error}", queue.key);

@@ -83,7 +83,9 @@ impl Queues {
         let results = self.commit(request.receipts.iter().map(apply).collect());
         let outcome = |result| match result {
             Ok(()) => ReceiptOutcome::Ok,
-            Err(AcknowledgeFailure::Illegal(_)) => ReceiptOutcome::Stale,
+            Err(AcknowledgeFailure::Illegal(_) | AcknowledgeFailure::Refused(ErrorCode::UnknownTopicOrPartition)) => {
+                ReceiptOutcome::Stale
+            }
             Err(_) => ReceiptOutcome::Unconfirmed,
         };
         async move { Ok(results.await.into_iter().map(outcome).collect()) }

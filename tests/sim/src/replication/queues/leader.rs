@@ -8,7 +8,7 @@ use stream_partition::share::{
 use stream_types::share::{StateOperation, StateResult};
 use stream_types::{LeaderEpoch, Offset};
 
-use super::{LOCK_MILLIS, ShareEvent, each};
+use super::{LOCK_MILLIS, ShareEvent, each, unreadable};
 use crate::replication::config::Partition;
 use crate::replication::process::Process;
 use crate::replication::{REQUEST_TIMEOUT_MILLIS, Replication};
@@ -106,9 +106,14 @@ impl Replication<'_> {
         let now = self.now(process).monotonic;
         let Some(Queue { epoch, machine: Some(machine), .. }) = &mut process.share.queue else { return Ok(()) };
         let Some(from) = machine.next_offset() else { return Ok(()) };
-        let (slice, aborted) = process.replicas[&self.source()].reader().read_committed(from, 1000, true)?;
-        let batches: Vec<_> =
-            slice.headers(from, u64::MAX)?.iter().map(|header| LogBatch::of(header, &aborted)).collect();
+        let (slice, aborted) =
+            process.replicas[&self.source()].reader().read_committed(from, 1000, true).map_err(unreadable)?;
+        let batches: Vec<_> = slice
+            .headers(from, u64::MAX)
+            .map_err(unreadable)?
+            .iter()
+            .map(|header| LogBatch::of(header, &aborted))
+            .collect();
         let acquisition = machine.acquire(now, &demand, from, &batches);
         if acquisition.count == 0 {
             return Ok(());

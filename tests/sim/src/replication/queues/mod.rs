@@ -205,11 +205,15 @@ fn each(offsets: &Range<Offset>) -> impl Iterator<Item = Offset> + use<> {
     (offsets.start.get()..offsets.end.get()).map(Offset)
 }
 
+fn unreadable(error: impl std::fmt::Display) -> Violation {
+    Violation(format!("a log of the share group cannot be read: {error}"))
+}
+
 fn read_all(log: &LogReader) -> Result<Vec<Batch>, Violation> {
     let mut all: Vec<Batch> = Vec::new();
     loop {
         let next = all.last().map_or(Offset::ZERO, |last| last.header().next_offset());
-        let batches = log.read_intact(next, 1 << 20, ReadBound::HighWatermark)?;
+        let batches = log.read_intact(next, 1 << 20, ReadBound::HighWatermark).map_err(unreadable)?;
         if batches.is_empty() {
             return Ok(all);
         }
