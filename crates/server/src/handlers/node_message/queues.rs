@@ -27,7 +27,7 @@ pub(super) fn acknowledge(broker: &Broker, request: &Request, content: Bytes) ->
 pub(super) fn in_flight(broker: Arc<Broker>, request: &Request, content: Bytes) -> Pending {
     let session = request.session.clone();
     respond_blocking(request, &READ_PERMITS, move || {
-        let mut rows = broker.queues.in_flight(command_line::group_id(&content)?);
+        let mut rows = broker.queues.in_flight(command_line::resource_name(&content)?);
         rows.retain(|row| broker.would_let(&session, Operation::Describe, ResourceType::Topic, &row.topic));
         Ok(to_json(&rows))
     })
