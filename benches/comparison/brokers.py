@@ -210,6 +210,7 @@ class Brokers:
             lines += ["hanzo.cluster.id=compare"] if is_cluster else []
         else:
             lines += [f"offsets.topic.replication.factor={setup.nodes}", "log.segment.delete.delay.ms=500", *setup.kafka_settings]
+            lines += [f"share.coordinator.state.topic.{key}={setup.nodes}" for key in ("replication.factor", "min.isr") if setup.nodes == 1]
             lines += ["log.initial.task.delay.ms=500"]
         config = self.directory / f"{node}.properties"
         config.write_text("\n".join(lines) + "\n")

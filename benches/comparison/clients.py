@@ -86,10 +86,14 @@ class Generator:
 
     @staticmethod
     def java() -> "Generator":
-        if is_stale(BUILD / "JavaLoad.class", SOURCES / "JavaLoad.java"):
-            output("javac", "-proc:none", "-cp", f"{KAFKA}/lib/*", "-d", BUILD, SOURCES / "JavaLoad.java")
+        return Generator.java_program("JavaLoad", events_file())
+
+    @staticmethod
+    def java_program(name: str, *arguments: object) -> "Generator":
+        if is_stale(BUILD / f"{name}.class", SOURCES / f"{name}.java"):
+            output("javac", "-proc:none", "-cp", f"{KAFKA}/lib/*", "-d", BUILD, SOURCES / f"{name}.java")
         flags = ["-Xms512M", "-Xmx512M", "-XX:+UseSerialGC", f"-Dlog4j2.configurationFile={KAFKA}/log4j2.properties"]
-        return Generator("java", *flags, "-cp", f"{BUILD}:{KAFKA}/lib/*", "JavaLoad", events_file())
+        return Generator("java", *flags, "-cp", f"{BUILD}:{KAFKA}/lib/*", name, *arguments)
 
     def await_ready(self) -> None:
         while not self.is_ready:

@@ -11,6 +11,7 @@ from . import security, standard
 from .brokers import CPUS, NEVER, Brokers, Setup, touch_memory
 from .clients import EVENT_BYTES, Figures
 from .replay import age, evict, replay
+from .share import share_consumers
 from .target import UNLIMITED, Client, Rows, Run, Target, repeated
 from .waiting import completed, waiting_fetches
 
@@ -167,6 +168,8 @@ LOADS = {
     "read": Load("read", "librdkafka, first read", first_read),
     "read-java": Load("read", "Java, first read", partial(first_read, is_java=True)),
     "read-large": Load("read", "1 MB batches", partial(large_batches, is_read=True)),
+    "share-4": Load("share", "4 partitions", partial(share_consumers, 4)),
+    "share-16": Load("share", "16 partitions", partial(share_consumers, 16)),
     **by_client("max", "clients-flat", partial(produce, 16, 0), OLD_NAGLE),
     **by_client("max-tls", "clients-flat", partial(produce, 16, 0), TLS_OLD_NAGLE, TLS_NEW),
     **by_client("tls", "clients-paced", partial(produce, 16, RATE), TLS_OLD_NAGLE, TLS_OLD, TLS_NEW_NAGLE, TLS_NEW),

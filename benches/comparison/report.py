@@ -11,6 +11,7 @@ NAMES = {"hanzo": "hanzo-stream", "kafka": "Kafka", "baseline": "baseline", "nev
 EMPHASIS = {"kafka": "**", "baseline": "*"}
 HEADINGS = {
     "mb_per_second": "MB/s",
+    "records_per_second": "Acknowledged records/s",
     "cpu_us": "CPU µs/event",
     "p50_ms": "p50 ms",
     "p99_ms": "p99 ms",
@@ -35,6 +36,7 @@ SECTIONS = {
     "handshake": ("Connect to first Metadata response", ["p50_ms", "p99_ms"]),
     "replay": ("Replay of 800 MB", ["mb_per_second", "cpu_us"]),
     "read": ("Fetch of a recent backlog", ["mb_per_second", "cpu_us"]),
+    "share": ("16 Java share consumers", ["records_per_second", "cpu_us"]),
     "end-to-end": ("Producer to consumer, 5,000 events/s", ["cpu_us", "p50_ms", "p99_ms"]),
     "idle": ("One `acks=all` record on three brokers", ["cpu_us", "p50_ms"]),
     "start": ("Start-up", ["start_ms", "idle_mib"]),
