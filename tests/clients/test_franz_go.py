@@ -62,5 +62,5 @@ def test_kgo(hosts, own_broker, tmp_path):
 
     print(f"{len(named('PASS'))} tests and subtests passed; skipped: {named('SKIP')}")
     assert (done.returncode, named("FAIL")) == (0, []), f"see kgo.out and kgo.log in {tmp_path}"
-    assert {"TestTxnEtl", "TestGroupETL", "TestSCRAMAuth"} <= set(named("PASS"))
-    assert set(named("SKIP")) <= {*SHARE_GROUPS, OLD_PRODUCE}
+    assert {"TestTxnEtl", "TestGroupETL", "TestSCRAMAuth", *SHARE_GROUPS} <= set(named("PASS"))
+    assert set(named("SKIP")) <= {OLD_PRODUCE}

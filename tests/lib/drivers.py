@@ -143,6 +143,11 @@ def seek(client: Client, bootstrap: str, topic: str, partition: int, time_ms: in
     return [] if answers == [{"offset": -1}] else [Record.of(answer) for answer in answers]
 
 
+def share(client: Client, bootstrap: str, topic: str, group: str, count: int, security: Security) -> list[tuple]:
+    """The partition, offset and delivery count of so many deliveries."""
+    return [tuple(delivery) for delivery in _run(client, "share", bootstrap, topic, group, str(count), security=security)]
+
+
 class Member:
     """A member of a consumer group, in a process of its own."""
 

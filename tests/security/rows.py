@@ -312,6 +312,9 @@ ROWS = (
     Row("OffsetDelete", "OffsetDelete", 0, lambda names: {
         "group_id": names.group, "topics": _rows({"partitions": [{"partition_index": 0}]})(names.topics)},
         (sweep("group DELETE", "topic READ"), sweep("topic READ", "group DELETE")), True, "topics"),
+    # Without a session, so that nothing changes. queues/test_delivery.py has the permissions on topics.
+    *(Row(api, api, 2, lambda names: {"group_id": names.group, "member_id": "nobody", "share_session_epoch": 1}, (sweep("group READ"),))
+      for api in ("ShareFetch", "ShareAcknowledge")),
     Row("DescribeClientQuotas", "DescribeClientQuotas", 1, lambda names: {"components": [{"entity_type": "user", "match_type": 2, "match": None}], "strict": False},
         (sweep("cluster DESCRIBE_CONFIGS"),)),
     Row("AlterClientQuotas", "AlterClientQuotas", 1, lambda names: {

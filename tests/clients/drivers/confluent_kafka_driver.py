@@ -2,7 +2,7 @@
 
 import sys
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import AcknowledgeType, Consumer, KafkaException, Producer, ShareConsumer, TopicPartition
 from lines import CONSUMER_PROTOCOL, commands, next_command, records, run, say, say_record, security, steps
 
 
@@ -121,4 +121,20 @@ def copy(bootstrap: str, source: str, target: str, group: str, transactional_id:
     consumer.close()
 
 
-run(produce, member, seek, copy)
+def share(bootstrap: str, topic: str, group: str, count: int) -> None:
+    types = {b"release": AcknowledgeType.RELEASE, b"reject": AcknowledgeType.REJECT}
+    settings = {"bootstrap.servers": bootstrap, "group.id": group, "share.acknowledgement.mode": "explicit", "fetch.wait.max.ms": 100}
+    with ShareConsumer(settings | secure()) as consumer:
+        consumer.subscribe([topic])
+        while count > 0:
+            for message in consumer.poll(0.1):
+                if message.error():
+                    raise KafkaException(message.error())
+                print([message.partition(), message.offset(), message.delivery_count()])
+                consumer.acknowledge(message, types.get(message.value(), AcknowledgeType.ACCEPT))
+                count -= 1
+            for error in filter(None, consumer.commit_sync().values()):
+                raise error
+
+
+run(produce, member, seek, copy, share)

@@ -73,7 +73,7 @@ def steps():
         say(done=True)
 
 
-def run(produce, member, seek, copy) -> None:
+def run(produce, member, seek, copy, share=None) -> None:
     """Calls the command that the arguments name."""
     command, *arguments = sys.argv[1:]
     if command == "produce":
@@ -86,5 +86,7 @@ def run(produce, member, seek, copy) -> None:
         seek(bootstrap, topic, int(partition), int(time_ms), int(count))
     elif command == "copy":
         copy(*arguments)
+    elif command == "share" and share:
+        share(*arguments[:3], int(arguments[3]))
     else:
         sys.exit(f"unknown command {command}")

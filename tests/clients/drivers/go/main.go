@@ -177,6 +177,8 @@ func run(arguments []string) error {
 			return err
 		}
 		return runSteps(copier)
+	case "share":
+		return library.(franzGo).share(arguments[1], arguments[2], arguments[3], must(strconv.Atoi(arguments[4])))
 	case "seek":
 		partition, err := strconv.Atoi(arguments[3])
 		if err != nil {

@@ -22,10 +22,12 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 
+import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.consumer.OffsetAndTimestamp;
 import org.apache.kafka.clients.producer.KafkaProducer;
@@ -46,6 +48,7 @@ public final class Driver {
             case "seek" -> seek(arguments[1], new TopicPartition(arguments[2], Integer.parseInt(arguments[3])),
                 Long.parseLong(arguments[4]), Integer.parseInt(arguments[5]));
             case "copy" -> copy(arguments[1], arguments[2], arguments[3], arguments[4], arguments[5]);
+            case "share" -> share(arguments[1], arguments[2], arguments[3], Integer.parseInt(arguments[4]));
             default -> throw new IllegalArgumentException(arguments[0]);
         }
     }
@@ -111,6 +114,39 @@ public final class Driver {
             settings.put("heartbeat.interval.ms", 500);
         }
         return new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+    }
+
+    private static void share(String bootstrap, String topic, String group, int count) throws Exception {
+        Properties settings = settings(bootstrap);
+        settings.put("group.id", group);
+        settings.put("share.acknowledgement.mode", "explicit");
+        settings.put("fetch.max.wait.ms", 100);
+        // A later poll returns these again.
+        List<JsonNode> renewed = new ArrayList<>();
+        try (var consumer = new KafkaShareConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+            consumer.subscribe(List.of(topic));
+            while (count > 0 || !renewed.isEmpty()) {
+                for (var record : consumer.poll(Duration.ofMillis(100))) {
+                    var delivery = JSON.createArrayNode().add(record.partition()).add(record.offset()).add(record.deliveryCount().get());
+                    if (renewed.remove(delivery)) {
+                        consumer.acknowledge(record);
+                        continue;
+                    }
+                    var type = AcknowledgeType.valueOf(new String(record.value(), StandardCharsets.UTF_8).toUpperCase());
+                    if (type == AcknowledgeType.RENEW) {
+                        renewed.add(delivery);
+                    }
+                    consumer.acknowledge(record, type);
+                    System.out.println(delivery);
+                    count--;
+                }
+                for (var error : consumer.commitSync().values()) {
+                    if (error.isPresent()) {
+                        throw error.get();
+                    }
+                }
+            }
+        }
     }
 
     private static void member(String bootstrap, String topic, String group) throws Exception {
