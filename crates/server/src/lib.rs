@@ -56,6 +56,7 @@ mod released_messages;
 mod replication;
 mod reports;
 mod retention_groups;
+mod share;
 mod share_state;
 mod store;
 mod tasks;

@@ -131,6 +131,11 @@ fn raft_replication_and_tiering_fail_together() {
 }
 
 #[test]
+fn every_record_of_a_queue_ends_accepted_or_dead_lettered() {
+    assert_reached(&run("queues"), replication::QUEUE_OUTCOMES.iter().copied());
+}
+
+#[test]
 fn events_are_stored_once_and_kept_until_they_are_read() {
     assert_reached(&run("guarantees"), replication::GUARANTEE_OUTCOMES.iter().copied());
 }

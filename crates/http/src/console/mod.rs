@@ -24,6 +24,7 @@ mod frame;
 mod groups;
 mod guarantees;
 mod history;
+mod in_flight;
 mod inbound;
 mod login;
 mod messages;
@@ -66,9 +67,9 @@ pub use guarantees::TopicDedup;
 pub use history::{History, Past, PastOf, Track};
 pub use messages::{Cursor, CursorPosition};
 pub use model::{
-    Address as ClientAddress, BrokerRow, Cluster, DirState, Group, GroupRow, InvalidRecord, Log, LogDir, Member,
-    OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember, Reader, Setting, TieredLog, Topic,
-    TopicRow, Transaction,
+    Address as ClientAddress, BrokerRow, Cluster, DirState, Group, GroupRow, InFlightRow, InvalidRecord, Log, LogDir,
+    Member, OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember, Reader, Setting, TieredLog,
+    Topic, TopicRow, Transaction,
 };
 pub use new_record::{Content, NewRecord, StoredPayload, StoredRecord};
 pub use parts::missing::{Missing, Partial};

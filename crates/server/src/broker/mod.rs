@@ -33,6 +33,7 @@ use crate::quotas::ClientQuotas;
 use crate::registry::Schemas;
 use crate::replication::Replication;
 use crate::retention_groups::RetentionGroups;
+use crate::share::Queues;
 use crate::share_state::ShareState;
 use crate::store::StoreState;
 use crate::telemetry::metrics::Metrics;
@@ -65,7 +66,8 @@ pub(crate) struct Broker {
     pub(crate) lag: Lag,
     pub(crate) retention_groups: Arc<RetentionGroups>,
     pub(crate) schemas: Arc<Schemas>,
-    pub(crate) validation: Validation,
+    pub(crate) validation: Arc<Validation>,
+    pub(crate) queues: Arc<Queues>,
     pub(crate) store: Arc<StoreState>,
     pub(crate) forwarding: Forwarding,
     /// Set when capture starts.

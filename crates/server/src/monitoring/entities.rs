@@ -26,6 +26,7 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
         family.integer(&[("state", state)], *count as u64);
     });
     state.tiering.write(&mut series);
+    super::queues::write(&mut series, &state.queues);
     state.dedup.write(&mut series);
     state.holds.write(&mut series);
     super::archive::write(&mut series, &state.archives);

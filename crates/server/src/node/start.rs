@@ -54,6 +54,7 @@ use crate::partitions::{DiskSpace, Flusher, LogDirs, Partition, PartitionTable, 
 use crate::quotas::ClientQuotas;
 use crate::registry::Schemas;
 use crate::retention_groups::RetentionGroups;
+use crate::share::Queues;
 use crate::share_state::ShareState;
 use crate::stopping::Stopping;
 use crate::store::StoreState;
@@ -185,6 +186,8 @@ fn assemble(
     let store = Arc::new(StoreState::new(shared(), Arc::clone(&groups), Arc::clone(&retention_groups), &memory));
     let schemas = Arc::new(Schemas::new(shared()));
     let audit = Arc::new(AuditTrail::new(clock, config.audit_topic.clone()));
+    let validation = Arc::new(Validation::new(shared(), Arc::clone(&schemas)));
+    let queues = Queues::new(shared(), &share_state, &store, &validation, &memory);
     let broker = Broker {
         context: shared(),
         incarnation_id: Uuid::from_random(clock::random_16()),
@@ -200,8 +203,9 @@ fn assemble(
         group_metadata,
         lag: Lag::new(shared(), Arc::clone(&store), Arc::clone(&share_state)),
         share_state,
+        validation,
+        queues,
         retention_groups,
-        validation: Validation::new(shared(), Arc::clone(&schemas)),
         schemas,
         store,
         forwarding: Forwarding::new(shared()),

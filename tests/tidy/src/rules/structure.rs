@@ -11,6 +11,7 @@ const FEATURES: &[&str] = &[
     "lag/",
     "registry/",
     "retention_groups/",
+    "share/",
     "share_state/",
     "store/",
     "transactions/",
