@@ -73,6 +73,11 @@ impl HttpMemory {
         self.state.lock().total_bytes
     }
 
+    /// Fails while requests have all of their share.
+    pub(crate) fn check_room(&self) -> Result<(), NoMemory> {
+        if self.state.lock().request_bytes < self.budget_bytes / 4 { Ok(()) } else { Err(NoMemory) }
+    }
+
     pub(crate) fn connections_max(&self, is_tls: bool) -> usize {
         (self.budget_bytes / 8 * 5 / connection_bytes(is_tls)).min(self.descriptors_max).clamp(1, CONNECTIONS_MAX)
     }
@@ -103,6 +108,14 @@ impl Charge {
     /// If they do not fit; the charge is unchanged then.
     pub fn grow(&mut self, bytes: usize) -> Result<(), NoMemory> {
         self.change(self.class, self.bytes + bytes)
+    }
+
+    /// Adds `bytes` of work that cannot be taken back. [`HttpMemory::check_room`] comes before that work.
+    pub(crate) fn grow_beyond_limits(&mut self, bytes: usize) {
+        let mut state = self.memory.state.lock();
+        state.add(self.class, bytes);
+        self.bytes += bytes;
+        state.report();
     }
 
     /// Lowers the charge to at most `bytes`.

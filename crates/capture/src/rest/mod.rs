@@ -218,13 +218,13 @@ impl<B: RestBackend> Service<B> {
         if action.is_some() {
             return Ok(self.backend.serve_queue(&session, (name, topic_id), request).await?.encode());
         }
-        // A long poll holds no memory. The trial avoids most acquisitions whose response would have to be dropped.
+        // A long poll holds no memory. It is refused before it acquires: dropping its response would cost the records a delivery.
         drop(charge);
         let no_memory = |error: NoMemory| Refusal::new(503, error.to_string());
-        self.memory.charge().grow(queue::BODY_BYTES_MAX).map_err(no_memory)?;
+        self.memory.check_room().map_err(no_memory)?;
         let response = self.backend.serve_queue(&session, (name, topic_id), request).await?.encode();
         let mut charge = self.memory.charge();
-        charge.grow(response.body().len()).map_err(no_memory)?;
+        charge.grow_beyond_limits(response.body().len());
         Ok(response.map(|bytes| Bytes::from_owner(ChargedBody { bytes, _charge: charge })))
     }
 

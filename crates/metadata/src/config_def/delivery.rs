@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::validate::whole_number;
 use super::{StaticConfig, group_key};
-use crate::features::are_share_dead_letters_enabled;
+use crate::features::{are_share_dead_letters_enabled, are_share_groups_enabled};
 use crate::image::{ConfigResource, MetadataImage};
 
 /// The group key that names the dead-letter topic.
@@ -121,7 +121,11 @@ pub(crate) fn check_delivery(
     if number(BACKOFF).zip(number(BACKOFF_MAX)).is_some_and(|(first, max)| first > max) {
         return Err(format!("{BACKOFF} must not be above {BACKOFF_MAX}"));
     }
-    own.get(DEAD_LETTER_TOPIC_KEY).map_or(Ok(()), |topic| check_dead_letter_prefix(image, config, topic.trim()))
+    let topic = own.get(DEAD_LETTER_TOPIC_KEY).map_or("", |topic| topic.trim());
+    if !topic.is_empty() && are_share_groups_enabled(image) && !are_share_dead_letters_enabled(image) {
+        return Err(format!("{DEAD_LETTER_TOPIC_KEY} needs share.version 2; run: hanzo-stream cluster upgrade"));
+    }
+    check_dead_letter_prefix(image, config, topic)
 }
 
 /// Compares the name of a share group's dead-letter topic with the broker's prefix. The error is one sentence.

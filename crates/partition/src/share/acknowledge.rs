@@ -112,7 +112,8 @@ impl SharePartition {
         // As in Kafka, offsets below the start offset succeed. But not if that could confirm the acceptance of a second member.
         let start = self.start_offset().max(offsets.start).min(offsets.end);
         let is_contested = !intersection(&(offsets.start..start), &self.contested).is_empty();
-        if is_contested || !self.is_held(owner, &(start..offsets.end)) {
+        let renews_finished = *kind == AcknowledgeType::Renew && start > offsets.start;
+        if is_contested || renews_finished || !self.is_held(owner, &(start..offsets.end)) {
             return Err(AcknowledgeError::NotHeld);
         }
         Ok(())

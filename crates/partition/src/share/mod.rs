@@ -68,7 +68,7 @@ pub struct SharePartition {
     pub config: ShareConfig,
     unfinished: Unfinished,
     end: Offset,
-    /// Covers every offset that a member may still be processing although it has lost the lock.
+    /// Covers every offset that more than one member may have received.
     contested: Range<Offset>,
     changes: Changes,
 }

@@ -20,7 +20,7 @@ impl SharePartition {
         }
         for span in self.unfinished.take(Offset::ZERO..self.end, |span| is_due(span.deadline())) {
             match span.state {
-                State::Acquired { .. } => self.revoke(now, span),
+                State::Acquired { .. } => self.release(now, span),
                 _ => self.unfinished.insert(Span { state: State::Available, ..span }),
             }
         }
@@ -30,12 +30,16 @@ impl SharePartition {
     /// Releases the records of a member whose session has closed. Their delivery counts.
     pub fn release_all(&mut self, now: Monotonic, owner: &str) {
         for span in self.unfinished.take(Offset::ZERO..self.end, |span| span.is_held_by(owner)) {
-            self.revoke(now, span);
+            self.release(now, span);
         }
     }
 
     pub(super) fn release(&mut self, now: Monotonic, span: Span) {
         assert!(matches!(span.state, State::Acquired { .. }));
+        self.contested = match self.contested.is_empty() {
+            true => span.offsets.clone(),
+            false => self.contested.start.min(span.offsets.start)..self.contested.end.max(span.offsets.end),
+        };
         if span.delivery_count >= self.config.delivery_count_limit {
             return self.archive(span, Cause::DeliveryLimit);
         }
@@ -44,14 +48,5 @@ impl SharePartition {
         let state = if backoff.is_zero() { State::Available } else { State::Waiting { until: now.plus(backoff) } };
         self.changes.push(&span, DeliveryState::Available);
         self.unfinished.insert(Span { state, ..span });
-    }
-
-    /// Releases records without their member's knowledge.
-    fn revoke(&mut self, now: Monotonic, span: Span) {
-        self.contested = match self.contested.is_empty() {
-            true => span.offsets.clone(),
-            false => self.contested.start.min(span.offsets.start)..self.contested.end.max(span.offsets.end),
-        };
-        self.release(now, span);
     }
 }

@@ -79,6 +79,14 @@ impl Broker {
             if !self.may(session, Operation::Write, ResourceType::Topic, value) {
                 return Err(format!("{key}: {principal} needs Write on topic '{value}'"));
             }
+            let creates = self.static_config.effective(&image, "errors.deadletterqueue.auto.create.topics.enable");
+            if creates.is_some_and(|creates| creates.trim().eq_ignore_ascii_case("true"))
+                && image.topic(value).is_none()
+                && !self.would_let_on_cluster(session, Operation::Create)
+                && !self.may(session, Operation::Create, ResourceType::Topic, value)
+            {
+                return Err(format!("{key}: {principal} needs Create on topic '{value}', which does not exist"));
+            }
         }
         Ok(())
     }

@@ -74,13 +74,15 @@ fn begin(
     validate(&body, &batches)?;
     let (epoch, mut results) = (update.epoch, Results::default());
     let ShareSession { mut partitions, ended } = broker.queues.update_session(&request.session, &member.key, update)?;
+    // A partition that is loading must not delay the confirmation of others.
+    let awaits_loading = batches.is_empty();
     let acknowledged = member.acknowledge(batches, body.is_renew_ack, epoch);
     partitions.retain(|id| member.authorize(id.0).inspect_err(|error| results.fail(*id, *error)).is_ok());
     let wait = if results.partitions.is_empty() { wait } else { Duration::ZERO };
     if epoch == INITIAL_EPOCH {
         partitions.iter().for_each(|id| _ = results.entry(*id));
     }
-    let plan = plan(&member, request, &body, partitions, wait);
+    let plan = FetchPlan { awaits_loading, ..plan(&member, request, &body, partitions, wait) };
     let client_id = request.client_id.as_ref().map(Str::detached);
     Ok(Pending::parked(async move {
         results.add_acknowledged(acknowledged.await);
@@ -153,6 +155,8 @@ fn plan(
         bytes_max,
         bytes_min: usize::try_from(body.min_bytes).unwrap_or(0).min(bytes_max),
         deadline: broker.clock.deadline(wait),
+        awaits_loading: true,
+        subscribes: false,
     }
 }
 
@@ -162,13 +166,9 @@ impl Results {
     }
 
     fn fail(&mut self, id: PartitionId, error: ErrorCode) {
-        let data = self.entry(id);
-        data.error_code = error.code();
-        if error == ErrorCode::GroupIdNotFound {
-            // Clients treat this code as temporary, and that one as fatal.
-            data.error_code = ErrorCode::UnknownTopicOrPartition.code();
-            data.error_message = Some(Str::from_static("no member of the share group has subscribed to this topic"));
-        }
+        // These concern an HTTP worker of the same group, and are fatal to Kafka's clients.
+        let is_refusal = matches!(error, ErrorCode::GroupIdNotFound | ErrorCode::InvalidGroupId);
+        self.entry(id).error_code = if is_refusal { ErrorCode::UnknownTopicOrPartition } else { error }.code();
     }
 
     fn add_acknowledged(&mut self, acknowledged: Acknowledged) {
@@ -181,7 +181,8 @@ impl Results {
         }
     }
 
-    fn add_delivery(&mut self, id: PartitionId, Delivery { records, acquisition }: Delivery) {
+    fn add_delivery(&mut self, id: PartitionId, delivery: Delivery) {
+        let (records, acquisition) = delivery.send();
         self.bytes += records.len;
         let parts = records.parts.into_iter().map(|part| match part {
             SlicePart::Bytes(bytes) => RecordPart::Bytes(bytes),

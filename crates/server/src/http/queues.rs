@@ -8,7 +8,7 @@ use stream_metadata::features::are_share_groups_enabled;
 use stream_partition::share::AcknowledgeType;
 use stream_security::acl::{Operation, ResourceType};
 use stream_security::quota::QuotaType;
-use stream_types::{ErrorCode, Uuid};
+use stream_types::{ErrorCode, Uuid, limits};
 
 use crate::broker::Broker;
 use crate::net::Session;
@@ -29,6 +29,9 @@ pub(super) fn admit(
         if !broker.may(session, Operation::Read, resource_type, name) {
             return Err(Refusal::forbidden(format!("{} may not Read the {noun} {name}", session.principal)));
         }
+    }
+    if group.len() > limits::SHARE_GROUP_ID_BYTES_MAX {
+        return Err(Refusal::new(422, format!("a group id may have {} bytes", limits::SHARE_GROUP_ID_BYTES_MAX)));
     }
     let image = broker.image();
     if !are_share_groups_enabled(&image) {

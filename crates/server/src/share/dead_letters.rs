@@ -73,6 +73,7 @@ impl Queues {
                         written.into_iter().for_each(|letter| machine.dead_letters_written(letter.offsets))
                     });
                     self.write([queue]);
+                    offsets_max = (offsets_max * 4).min(BATCH_OFFSETS);
                 }
                 Err(Failure::Rejected(_)) if offsets_max > 1 => offsets_max = 1,
                 Err(Failure::Rejected(reason)) => {
@@ -176,7 +177,7 @@ impl Draft {
             }
             let (key, value, mut headers) =
                 record.map(|record| (record.key, record.value, record.headers)).unwrap_or_default();
-            headers.extend(self.headers(&self.due[index]));
+            headers.extend(self.headers(&self.due[index], records.is_none()));
             builder.push(self.timestamp, key.as_deref(), value.as_deref(), &headers);
             true
         };
@@ -191,7 +192,7 @@ impl Draft {
         Ok(builder)
     }
 
-    fn headers(&self, letter: &DeadLetter) -> [RecordHeader; 6] {
+    fn headers(&self, letter: &DeadLetter, is_deleted: bool) -> [RecordHeader; 6] {
         let source = &self.queue.partition.id;
         let message = match letter.cause {
             Cause::Rejected => "rejected by a consumer",
@@ -203,7 +204,10 @@ impl Draft {
             ("offset", letter.offsets.start.to_string()),
             ("group", self.queue.key.group_id.clone()),
             ("delivery.count", letter.delivery_count.to_string()),
-            ("message", message.to_owned()),
+            (
+                "message",
+                if is_deleted { format!("{message}; the log has deleted the record") } else { message.to_owned() },
+            ),
         ]
         .map(|(name, value)| RecordHeader {
             key: format!("__dlq.errors.{name}").into(),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_log::LogSlice;
-use stream_partition::share::{Acquisition, Demand};
+use stream_partition::share::{Acquisition, Demand, Owner};
 use stream_types::ErrorCode;
 use tokio::time::{Instant, timeout_at};
 
@@ -17,6 +17,8 @@ use crate::partitions::FetchWaiter;
 
 /// A fetch without records waits this long for state and tiered records, even if its own wait is shorter.
 pub(super) const LOAD_WAIT_MAX: Duration = Duration::from_secs(5);
+/// How many offsets are searched for each record that is delivered again.
+const REDELIVERY_SCAN_FACTOR: u64 = 8;
 
 /// What to fetch.
 #[derive(Debug)]
@@ -29,13 +31,19 @@ pub(crate) struct FetchPlan {
     pub(crate) bytes_max: usize,
     pub(crate) bytes_min: usize,
     pub(crate) deadline: Instant,
+    /// Whether it waits beyond its deadline for state and tiered records.
+    pub(crate) awaits_loading: bool,
+    /// Whether a missing group or state is created.
+    pub(crate) subscribes: bool,
 }
 
-/// Acquired records, and the whole batches that contain them.
+/// Acquired records, and the whole batches that contain them. Dropping it cancels the acquisition, which then counts as no delivery.
 #[derive(Debug)]
 pub(crate) struct Delivery {
-    pub(crate) records: LogSlice,
-    pub(crate) acquisition: Acquisition,
+    pub(super) records: LogSlice,
+    pub(super) acquisition: Acquisition,
+    pub(super) queue: Arc<Queue>,
+    pub(super) owner: Owner,
 }
 
 /// What one pass over the queues has found.
@@ -61,7 +69,7 @@ struct Registered<'a> {
 }
 
 impl Queues {
-    /// Returns as soon as there are records or errors, or at the deadline. GROUP_ID_NOT_FOUND is a partition without state.
+    /// Returns as soon as there are records or errors, or at the deadline.
     pub(crate) async fn fetch(self: &Arc<Self>, plan: &FetchPlan) -> Pass {
         let (clock, stopping) = (self.context.clock, &self.context.stopping);
         let load_deadline = plan.deadline.max(clock.deadline(LOAD_WAIT_MAX));
@@ -70,7 +78,11 @@ impl Queues {
             // Most fetches find records at once, and need not register.
             let registered = (!std::mem::take(&mut is_first)).then(|| Registered::new(&sources));
             let pass = self.pass_with_min_bytes(plan, &sources).await;
-            let deadline = if pass.is_loading || pass.is_outdated { load_deadline } else { plan.deadline };
+            let deadline = if (pass.is_loading && plan.awaits_loading) || pass.is_outdated {
+                load_deadline
+            } else {
+                plan.deadline
+            };
             if pass.is_complete(plan) || clock.has_passed(deadline) || stopping.is_requested() {
                 return pass;
             }
@@ -86,7 +98,7 @@ impl Queues {
             drop(registered);
             for (id, source) in &mut sources {
                 if source.as_ref().is_ok_and(|queue| queue.lock().closed == Some(Closed::Outdated)) {
-                    *source = self.open(&plan.group_id, *id);
+                    *source = self.open(&plan.group_id, *id, plan.subscribes);
                 }
             }
         }
@@ -99,7 +111,7 @@ impl Queues {
     }
 
     fn sources(self: &Arc<Self>, plan: &FetchPlan) -> Sources {
-        plan.partitions.iter().map(|id| (*id, self.open(&plan.group_id, *id))).collect()
+        plan.partitions.iter().map(|id| (*id, self.open(&plan.group_id, *id, plan.subscribes))).collect()
     }
 
     async fn pass_with_min_bytes(self: &Arc<Self>, plan: &FetchPlan, sources: &Sources) -> Pass {
@@ -172,8 +184,9 @@ impl Queues {
         }
         let is_read_committed = queue.config().is_read_committed;
         let offset = offset.filter(|offset| *offset < readable_end(log, is_read_committed))?;
-        // Available records may be anywhere among finished ones.
-        let records = if counts.available > 0 { u64::MAX } else { demand.records_max };
+        // Available records lie among finished ones.
+        let records =
+            if counts.available > 0 { demand.records_max * REDELIVERY_SCAN_FACTOR } else { demand.records_max };
         Some(ReadPlan {
             offset,
             bytes_max: bytes_max.min(READ_BYTES_MAX),
@@ -187,7 +200,8 @@ impl Queues {
         let closed = queue.lock().closed;
         match closed {
             Some(Closed::Fenced) => pass.errors.push((id, ErrorCode::NotLeaderOrFollower)),
-            Some(Closed::Uninitialized) => pass.errors.push((id, ErrorCode::GroupIdNotFound)),
+            Some(Closed::Uninitialized) => pass.errors.push((id, ErrorCode::UnknownTopicOrPartition)),
+            Some(Closed::Refused(error)) => pass.errors.push((id, error)),
             // A queue wakes its fetches when it is loaded and when it is unloaded.
             _ if self.find(&queue.key.group_id, id).is_some_and(|current| Arc::ptr_eq(&current, queue)) => {
                 pass.is_loading = true
@@ -218,7 +232,22 @@ impl Queues {
         }
         let records = batches.select(|offsets| acquisition.find(offsets).is_some());
         queue.partition.traffic.fetched(records.len as u64);
-        Some(Delivery { records, acquisition })
+        Some(Delivery { records, acquisition, queue: Arc::clone(queue), owner: Arc::clone(&demand.owner) })
+    }
+}
+
+impl Delivery {
+    /// The records go into a response.
+    pub(crate) fn send(mut self) -> (LogSlice, Acquisition) {
+        (std::mem::take(&mut self.records), std::mem::take(&mut self.acquisition))
+    }
+}
+
+impl Drop for Delivery {
+    fn drop(&mut self) {
+        for range in self.acquisition.ranges.drain(..) {
+            self.queue.update(|machine, _| machine.cancel(&self.owner, range.offsets));
+        }
     }
 }
 

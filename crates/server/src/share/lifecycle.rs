@@ -21,13 +21,17 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 const LOAD_BACKOFF: Duration = Duration::from_millis(200);
 
 impl Queues {
-    pub(super) async fn run(self: Arc<Self>, queue: Arc<Queue>) {
-        match Box::pin(self.load(&queue)).await {
+    pub(super) async fn run(self: Arc<Self>, queue: Arc<Queue>, subscribes: bool) {
+        match Box::pin(self.load(&queue, subscribes)).await {
             Ok(()) => tokio::select! {
                 () = self.run_timer(&queue) => {}
                 () = self.write_dead_letters(&queue) => {}
             },
-            Err(ErrorCode::GroupIdNotFound | ErrorCode::InvalidGroupId) => queue.close(Closed::Uninitialized),
+            Err(error @ (ErrorCode::GroupIdNotFound | ErrorCode::InvalidGroupId)) => {
+                // Clients retry without a pause.
+                sleep(LOAD_BACKOFF).await;
+                queue.close(if subscribes { Closed::Refused(error) } else { Closed::Uninitialized });
+            }
             Err(ErrorCode::FencedLeaderEpoch) => queue.close(Closed::Fenced),
             Err(error) => {
                 tracing::debug!("share partition {} is not loaded: {error}", queue.key);
@@ -41,12 +45,19 @@ impl Queues {
         queue.fetch_waiters.wake_all();
     }
 
-    async fn load(&self, queue: &Queue) -> Result<(), ErrorCode> {
+    async fn load(&self, queue: &Queue, subscribes: bool) -> Result<(), ErrorCode> {
         let Queue { key, partition, leader_epoch, .. } = queue;
         if *leader_epoch == LeaderEpoch::NONE {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        let mut stored = self.state.read(key, *leader_epoch).await?;
+        let mut stored = match self.state.read(key, *leader_epoch).await {
+            Err(ErrorCode::GroupIdNotFound) if subscribes => {
+                self.state.subscribe(&key.group_id, key.topic_id).await?;
+                // This broker's metadata may lack the internal topics that were just created.
+                self.state.read(key, *leader_epoch).await.map_err(|_| ErrorCode::CoordinatorNotAvailable)?
+            }
+            result => result?,
+        };
         stored.leader_epoch = *leader_epoch;
         if stored.start_offset >= Offset::ZERO {
             queue.install(&stored, partition.online_reader()?.log_end());

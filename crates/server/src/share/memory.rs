@@ -39,6 +39,10 @@ impl Allowance {
 }
 
 impl Charge {
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.allowance.is_exhausted()
+    }
+
     pub(super) fn resize(&mut self, bytes: usize) {
         let bytes = bytes.next_multiple_of(STEP_BYTES);
         if bytes != self.bytes {

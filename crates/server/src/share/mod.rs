@@ -105,8 +105,8 @@ impl Queues {
         self.by_group.read().get(group_id).into_iter().flat_map(HashMap::values).cloned().collect()
     }
 
-    /// The queue, which may still be loading or already be closed.
-    fn open(self: &Arc<Self>, group_id: &str, id: PartitionId) -> Result<Arc<Queue>, ErrorCode> {
+    /// The queue, which may still be loading or already be closed. With `subscribes`, loading it creates a missing group or state.
+    fn open(self: &Arc<Self>, group_id: &str, id: PartitionId, subscribes: bool) -> Result<Arc<Queue>, ErrorCode> {
         let partition = self.led_partition(id)?;
         if let Some(queue) = self.find(group_id, id) {
             return Ok(queue);
@@ -118,7 +118,7 @@ impl Queues {
         let mut by_group = self.by_group.write();
         let queue = by_group.entry(group_id.to_owned()).or_default().entry(id).or_insert_with(|| {
             let queue = Arc::new(Queue::new(&self.context, group_id, partition, &self.allowance));
-            self.context.spawn("share partition", Arc::clone(self).run(Arc::clone(&queue)));
+            self.context.spawn("share partition", Arc::clone(self).run(Arc::clone(&queue), subscribes));
             queue
         });
         Ok(Arc::clone(queue))

@@ -7,7 +7,7 @@ use stream_metadata::MetadataImage;
 use stream_metadata::config_def::DeliveryConfig;
 use stream_partition::share::{ShareConfig, SharePartition};
 use stream_types::share::{ShareKey, StoredState};
-use stream_types::{LeaderEpoch, Monotonic, Offset};
+use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Offset};
 use tokio::sync::Notify;
 
 use super::memory::{Allowance, Charge};
@@ -26,7 +26,7 @@ pub(super) struct Queue {
     state: Mutex<QueueState>,
     /// Woken when records may have become available, apart from new ones in the log.
     pub(super) fetch_waiters: FetchWaiters,
-    /// Notifies all waiters when the queue is loaded or closed, and when a write ends.
+    /// Notifies all waiters when a write ends or the queue closes.
     pub(super) progressed: Notify,
     /// Wakes the timer.
     pub(super) rescheduled: Notify,
@@ -59,6 +59,8 @@ pub(super) enum Closed {
     Fenced,
     /// No share group has state for this partition.
     Uninitialized,
+    /// The group cannot be created.
+    Refused(ErrorCode),
 }
 
 impl Queue {
@@ -109,7 +111,6 @@ impl Queue {
         let mut state = self.lock_configured();
         state.machine = Some(SharePartition::load(machine_config(&state.config), stored, delivered_end));
         drop(state);
-        self.progressed.notify_waiters();
         self.fetch_waiters.wake_all();
     }
 
@@ -127,8 +128,10 @@ impl Queue {
         let (after, locks_max) = (machine.counts(), machine.config.locks_max);
         let is_timer_late = machine.deadline().is_some_and(|deadline| deadline < state.timer);
         state.charge.resize(QUEUE_BYTES + self.key.group_id.len() + machine.memory_bytes());
+        let is_short = state.charge.is_exhausted();
         drop(guard);
-        if after.available > before.available || (before.total() >= locks_max && after.total() < locks_max) {
+        let fell_below = |limit| before.total() >= limit && after.total() < limit;
+        if after.available > before.available || fell_below(locks_max) || (is_short && fell_below(1)) {
             self.fetch_waiters.wake_all();
         }
         if is_timer_late {

@@ -111,6 +111,7 @@ impl Sessions {
         if update.epoch != entry.next_epoch {
             return Err(ErrorCode::InvalidShareSessionEpoch);
         }
+        entry.connection = connection;
         entry.next_epoch = update.epoch.checked_add(1).unwrap_or(1);
         let before = entry.partitions.len();
         entry.partitions.extend(update.added);

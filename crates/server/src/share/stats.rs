@@ -6,6 +6,7 @@ use std::sync::Arc;
 use stream_client::Finding;
 use stream_metadata::ConfigResource;
 use stream_metadata::config_def::DEAD_LETTER_TOPIC_KEY;
+use stream_metadata::features::are_share_dead_letters_enabled;
 use stream_types::InFlight;
 
 use super::{Queue, Queues};
@@ -58,12 +59,10 @@ impl Queues {
         queues.sort_by(|left, right| left.partition.id.cmp(&right.partition.id));
         let mut findings = BTreeMap::new();
         for queue in &queues {
-            let Some(reason) = queue.lock().dead_letter_error.clone() else { continue };
             let (group, partition) = (&queue.key.group_id, &queue.partition.id);
+            let Some(reason) = self.dead_letter_problem(queue) else { continue };
             let finding = findings.entry(group).or_insert_with(|| {
-                let message = format!(
-                    "share group {group} cannot write the dead letters of {partition}, and keeps retrying: {reason}"
-                );
+                let message = format!("share group {group} cannot write the dead letters of {partition}, {reason}");
                 Finding::problem("dead-letters-blocked", group.clone(), message)
             });
             finding.partitions.push(partition.to_string());
@@ -78,6 +77,15 @@ impl Queues {
             self.prune(&mut counts);
         }
         *counts.entry(key).or_default() += count;
+    }
+
+    fn dead_letter_problem(&self, queue: &Queue) -> Option<String> {
+        let image = self.context.image();
+        let topic = image.configs().value(&ConfigResource::group(&queue.key.group_id), DEAD_LETTER_TOPIC_KEY);
+        if !are_share_dead_letters_enabled(&image) && topic.is_some_and(|topic| !topic.trim().is_empty()) {
+            return Some("and drops them, because share.version is 1; run: hanzo-stream cluster upgrade".to_owned());
+        }
+        queue.lock().dead_letter_error.as_ref().map(|reason| format!("and keeps retrying: {reason}"))
     }
 
     /// Counters outlive their queues, but not their topic or their group's dead-letter key.

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use stream_rpc::to_json;
 use stream_security::acl::{Operation, ResourceType};
+use stream_types::ErrorCode;
+use stream_types::panics::isolated;
 
 use super::{READ_PERMITS, Request, command_line, respond_blocking, serve};
 use crate::broker::Broker;
@@ -12,7 +14,11 @@ use crate::net::Pending;
 use crate::share::http::{AcknowledgeRequest, AcquireRequest, WatchRequest};
 
 pub(super) fn acquire(broker: &Broker, request: &Request, content: Bytes) -> Pending {
-    serve(request, content, |acquire: AcquireRequest| Arc::clone(&broker.queues).serve_acquire(acquire))
+    serve(request, content, |acquire: AcquireRequest| {
+        // Spawned, because the requests of a connection are polled one at a time.
+        let response = tokio::spawn(isolated(Arc::clone(&broker.queues).serve_acquire(acquire)));
+        async { response.await.unwrap_or(Err(ErrorCode::UnknownServerError)) }
+    })
 }
 
 pub(super) fn watch(broker: &Broker, request: &Request, content: Bytes) -> Pending {

@@ -72,7 +72,7 @@ impl Member {
         if !are_share_groups_enabled(&broker.image()) {
             return Err(ErrorCode::UnsupportedVersion.into());
         }
-        let group_id = group_id.filter(|id| i16::try_from(id.len()).is_ok());
+        let group_id = group_id.filter(|id| id.len() <= limits::SHARE_GROUP_ID_BYTES_MAX);
         let group_id = group_id.ok_or(Rejection::invalid("the group id is missing or too long"))?;
         if !broker.may(&request.session, Operation::Read, ResourceType::Group, group_id) {
             return Err(ErrorCode::GroupAuthorizationFailed.into());

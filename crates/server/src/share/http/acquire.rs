@@ -20,7 +20,7 @@ use crate::clock;
 use crate::share::Queues;
 use crate::share::fetch::LOAD_WAIT_MAX;
 
-const ROUTE: Route = Route { lane: Lane::QueueAcquire, timeout: Duration::from_secs(5) };
+const ROUTE: Route = Route { lane: Lane::QueueAcquire, timeout: Duration::from_secs(10) };
 /// Before a leader that has failed is called again.
 const BACKOFF: Duration = Duration::from_millis(200);
 
@@ -34,24 +34,36 @@ impl Queues {
         request: &AcquireRequest,
         deadline: Instant,
     ) -> Result<Vec<Box<RawValue>>, ErrorCode> {
-        let clock = self.context.clock;
-        let (mut candidates, mut outcome) = (self.leaders(request)?, Err(ErrorCode::LeaderNotAvailable));
+        let (clock, mut candidates) = (self.context.clock, self.leaders(request)?);
+        let load_deadline = deadline.max(clock.deadline(LOAD_WAIT_MAX));
+        let (mut loading, mut outcome) = (BTreeSet::new(), Err(ErrorCode::LeaderNotAvailable));
         loop {
-            for node in candidates {
+            for node in candidates.drain(..) {
                 match self.acquire_from(node, request).await {
-                    Ok(records) if !records.is_empty() => return Ok(records),
-                    Err(error @ (ErrorCode::GroupIdNotFound | ErrorCode::InvalidGroupId)) => return Err(error),
-                    result => outcome = outcome.or(result),
+                    Ok(response) if !response.records.is_empty() => return Ok(response.records),
+                    Ok(response) if response.is_loading => _ = loading.insert(node),
+                    result => outcome = outcome.or(result.map(|response| response.records)),
                 }
             }
+            let deadline = if loading.is_empty() { deadline } else { load_deadline };
             if clock.has_passed(deadline) {
                 return outcome;
             }
-            candidates = tokio::select! {
-                ready = self.any_ready(request) => ready?.into_iter().collect(),
+            let watched = tokio::select! {
+                watched = self.first_watch(request, &loading) => watched?,
                 () = sleep_until(deadline) => return outcome,
-                () = self.http.stopping.requested() => return outcome,
+                () = self.http.stopping.requested() => return Ok(Vec::new()),
             };
+            let Some((node, result)) = watched else { continue };
+            let was_loading = loading.remove(&node);
+            match result {
+                Ok(true) => candidates.push(node),
+                Ok(false) => outcome = Ok(Vec::new()),
+                Err(error @ (ErrorCode::GroupIdNotFound | ErrorCode::InvalidGroupId)) => return Err(error),
+                Err(error) if was_loading => outcome = outcome.or(Err(error)),
+                // A new partition gets its state from an acquisition.
+                Err(_) => candidates.push(node),
+            }
         }
     }
 
@@ -66,48 +78,38 @@ impl Queues {
         Ok(leaders)
     }
 
-    /// Waits only while the leader loads state or tiered records.
     async fn acquire_from(
         self: &Arc<Self>,
         node: NodeId,
         request: &AcquireRequest,
-    ) -> Result<Vec<Box<RawValue>>, ErrorCode> {
-        let deadline = self.context.clock.deadline(2 * LOAD_WAIT_MAX);
-        loop {
-            let AcquireResponse { records, is_loading } = match node == self.context.node_id() {
-                true => Arc::clone(self).serve_acquire(request.clone()).await?,
-                false => self.context.router.call(node, ROUTE, request).await.map_err(|error| error.code())?,
-            };
-            if !records.is_empty() && is_loading {
-                // A new partition gets its state from a watch, which a busy worker would never start.
-                self.watch(node, request, false);
-            }
-            if !records.is_empty() || !is_loading || self.context.clock.has_passed(deadline) {
-                return Ok(records);
-            }
-            if !result_of(self.watch(node, request, false)).await? {
-                return Ok(records);
-            }
+    ) -> Result<AcquireResponse, ErrorCode> {
+        if node == self.context.node_id() {
+            return Arc::clone(self).serve_acquire(request.clone()).await;
         }
+        self.context.router.call(node, ROUTE, request).await.map_err(|error| error.code())
     }
 
-    /// A leader that is worth another call. `None` if the watches have to be renewed.
-    async fn any_ready(self: &Arc<Self>, request: &AcquireRequest) -> Result<Option<NodeId>, ErrorCode> {
+    /// Watches every leader, those in `loading` only until they have loaded. `None` if there is no leader.
+    async fn first_watch(
+        self: &Arc<Self>,
+        request: &AcquireRequest,
+        loading: &BTreeSet<NodeId>,
+    ) -> Result<Option<(NodeId, Result<bool, ErrorCode>)>, ErrorCode> {
         let mut watches = JoinSet::new();
         for node in self.leaders(request)? {
-            let watch = self.watch(node, request, true);
+            let watch = self.watch(node, request, !loading.contains(&node));
             watches.spawn(isolated(async move {
                 let result = result_of(watch).await;
                 if result.is_err() {
                     sleep(BACKOFF).await;
                 }
-                (result == Ok(true)).then_some(node)
+                (node, result)
             }));
         }
         if watches.is_empty() {
             sleep(BACKOFF).await;
         }
-        Ok(watches.join_next().await.and_then(|joined| joined.ok()?))
+        Ok(watches.join_next().await.and_then(Result::ok))
     }
 
     /// Joins the watch at `node`, or starts it. It outlives its workers, because abandoning a call would close its connection.

@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use stream_partition::share::{AcknowledgeType, Acknowledgement, Demand};
 use stream_rpc::{NodeRequest, json_content};
-use stream_types::{ErrorCode, Offset, TopicPartition, Uuid};
+use stream_types::{ErrorCode, Offset, Uuid};
 use stream_wire::node_message::MessageKind;
 
 use super::Receipt;
 use crate::clock;
 use crate::share::read::{READ_BYTES_MAX, each_record, record_bytes};
-use crate::share::{Closed, Delivery, FetchPlan, Queues};
+use crate::share::{Delivery, FetchPlan, Queues};
 
 /// How long a leader holds a [`WatchRequest`].
 pub(super) const WATCH_WAIT: Duration = Duration::from_secs(5);
@@ -74,15 +74,12 @@ impl Queues {
         let mut plan = self.plan_topic(&request.group_id, request.topic_id, "", 0)?;
         if request.waits {
             plan.deadline += WATCH_WAIT;
-        }
-        if self.lacks_state(&plan).await {
-            self.state.subscribe(&request.group_id, request.topic_id).await?;
+            // It may outlive its workers, and must not bring back a group that was deleted.
+            plan.subscribes = false;
         }
         let pass = self.fetch(&plan).await;
         match pass.errors.first() {
             _ if pass.available_bytes > 0 => Ok(true),
-            // The group was deleted meanwhile. The next request creates it again.
-            Some((_, ErrorCode::GroupIdNotFound)) => Err(ErrorCode::CoordinatorLoadInProgress),
             Some((_, error)) => Err(*error),
             None if pass.is_loading => Err(ErrorCode::CoordinatorLoadInProgress),
             None => Ok(false),
@@ -94,41 +91,25 @@ impl Queues {
         let pass = self.fetch_now(&self.plan_topic(&group_id, topic_id, &owner, records_max)?).await;
         let (is_loading, has_acquired) = (pass.is_loading || !pass.errors.is_empty(), !pass.deliveries.is_empty());
         let mut response = AcquireResponse { records: Vec::new(), is_loading };
-        for (id, delivery) in pass.deliveries {
-            let Some(queue) = self.find(&group_id, id) else { continue };
-            let (source, holder, min_one) = (queue.partition.id.clone(), owner.clone(), response.records.is_empty());
-            match self.decompressing(move || decode(&source, &holder, &delivery, bytes_max, min_one)).await {
-                Ok(Decoded { records, gaps, excess }) => {
-                    queue.update(|machine, now| {
-                        machine.cancel(&owner, excess);
-                        // If the lock has expired, the next acquisition finds these gaps.
-                        let _ = machine.acknowledge(now, &owner, &gaps);
-                    });
-                    self.write([&queue]);
-                    bytes_max = bytes_max.saturating_sub(records.iter().map(|record| record.get().len()).sum());
-                    response.records.extend(records);
-                }
-                // Their locks expire, so that they do not block the partition.
-                Err(reason) => {
-                    tracing::warn!(partition = %queue.partition.id, "records cannot be delivered over HTTP: {reason}")
-                }
-            }
+        let mut deliveries = Vec::new();
+        for (_, delivery) in pass.deliveries {
+            let min_one = response.records.is_empty();
+            let decoded = self.decompressing(move || Ok((decode(&delivery, bytes_max, min_one), delivery))).await;
+            let (Decoded { records, gaps, excess }, delivery) = decoded.map_err(|_| ErrorCode::UnknownServerError)?;
+            delivery.queue.update(|machine, now| {
+                machine.cancel(&owner, excess);
+                // If the lock has expired, the next acquisition finds these gaps.
+                let _ = machine.acknowledge(now, &owner, &gaps);
+            });
+            self.write([&delivery.queue]);
+            bytes_max = bytes_max.saturating_sub(records.iter().map(|record| record.get().len()).sum());
+            response.records.extend(records);
+            deliveries.push(delivery);
         }
+        deliveries.into_iter().for_each(|delivery| _ = delivery.send());
         // More may follow the gaps.
         response.is_loading |= has_acquired && response.records.is_empty();
         Ok(response)
-    }
-
-    /// Loads the partitions, and says whether the group has no state for one of them.
-    async fn lacks_state(self: &Arc<Self>, plan: &FetchPlan) -> bool {
-        let queues: Vec<_> = plan.partitions.iter().flat_map(|id| self.open(&plan.group_id, *id)).collect();
-        let mut lacks_state = false;
-        for queue in queues {
-            let closed =
-                queue.wait_for(|state| (state.machine.is_some() || state.closed.is_some()).then_some(state.closed));
-            lacks_state |= closed.await == Some(Closed::Uninitialized);
-        }
-        lacks_state
     }
 
     /// For the topic's partitions that this broker leads, from a random one on.
@@ -153,21 +134,18 @@ impl Queues {
             bytes_max: READ_BYTES_MAX,
             bytes_min: 1,
             deadline: self.context.clock.deadline(Duration::ZERO),
+            awaits_loading: true,
+            subscribes: true,
         })
     }
 }
 
-fn decode(
-    source: &TopicPartition,
-    owner: &str,
-    delivery: &Delivery,
-    bytes_max: usize,
-    min_one: bool,
-) -> Result<Decoded, String> {
+fn decode(delivery: &Delivery, bytes_max: usize, min_one: bool) -> Decoded {
+    let (source, owner) = (&delivery.queue.partition.id, &*delivery.owner);
     let (mut decoded, mut offsets, mut bytes) = (Decoded::default(), Vec::new(), 0);
     let end = delivery.acquisition.ranges.last().map_or(Offset::ZERO, |last| last.offsets.end);
     decoded.excess = end..end;
-    each_record(&delivery.records, |offset, timestamp, record| {
+    let result = each_record(&delivery.records, |offset, timestamp, record| {
         let Some(acquired) = delivery.acquisition.find(&(offset..offset.plus(1))) else { return offset < end };
         if bytes + record_bytes(&record) > bytes_max && !(min_one && offsets.is_empty()) {
             decoded.excess.start = offset;
@@ -182,11 +160,20 @@ fn decode(
         decoded.records.push(json);
         offsets.push(offset);
         true
-    })?;
+    });
+    match (result, offsets.last()) {
+        (Ok(()), _) => {}
+        (Err(_), Some(last)) => decoded.excess.start = last.plus(1),
+        // Their locks expire, so that they do not block the partition.
+        (Err(reason), None) => {
+            tracing::warn!(partition = %source, "records cannot be delivered over HTTP: {reason}");
+            return decoded;
+        }
+    }
     let acquired =
         delivery.acquisition.ranges.iter().flat_map(|range| range.offsets.start.0..range.offsets.end.0).map(Offset);
     let gaps = acquired.filter(|offset| *offset < decoded.excess.start && offsets.binary_search(offset).is_err());
     decoded.gaps =
         gaps.map(|offset| Acknowledgement { offsets: offset..offset.plus(1), kind: AcknowledgeType::Gap }).collect();
-    Ok(decoded)
+    decoded
 }
