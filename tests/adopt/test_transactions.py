@@ -10,7 +10,7 @@ from lib.apache_kafka import ApacheKafka
 from lib.broker import Broker, HanzoStream, release_binary, wait_for
 from lib.commands import kcat, run
 from lib.router import GROUP, Coordinator, Partition, Router, error_name
-from lib.share_groups import ACCEPTED, SETTINGS, ShareGroup
+from lib.share_groups import ACCEPTED, SETTINGS, SHARE, ShareGroup
 from lib.transactional import TransactionalProducer
 
 pytestmark = pytest.mark.timeout(600)
@@ -84,6 +84,9 @@ def test_there_and_back_in_the_middle_of_transactions(tmp_path):
             write(old, ledger, "aborted-here", 3, old_protocol=True)
             member.join(router)
             workers = ShareGroup(router, "share:workers", "ledger")
+            # Kafka's own first lookup of the share coordinator can take half a minute.
+            workers.ask("FindCoordinator", 6, lambda it: it.coordinators[0], key_type=SHARE, coordinator_keys=[f"any:{'A' * 21}Q:0"])
+            workers.summary()
             workers.reset({0: 1})
             workers.assignment("worker", 1)
             workers.store(3, 4)

@@ -76,6 +76,8 @@ def test_records_wait_for_their_topic_also_across_a_crash(deployment, make_queue
     assert metric(deployment.scrape(), "hanzo_share_archiving_records", group=queue.name) == 2
     deployment.kill()
     deployment.start()
+    # No consumer has fetched from the new leader.
+    await_problem(deployment, "needs errors.deadletterqueue.group.enable=true")
     assert acquired(queue.member().fetch()) == []
     assert queue.offsets() == {0: (0, 2)}
     queue.configure(TAKES_DEAD_LETTERS, "late")

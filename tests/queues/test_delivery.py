@@ -143,6 +143,14 @@ def test_a_reset_reaches_the_leader(make_queue):
 
 
 @in_cluster
+def test_lost_state_begins_again_at_the_log_start(make_queue):
+    queue = make_queue()
+    queue.produce(5)
+    queue.reset({0: 3})
+    assert queue.state("DeleteShareGroupState").error_code == 0
+    assert queue.member().take() == [(0, 4, 1)]
+
+
 def test_another_broker_names_the_leader(deployment, make_queue):
     queue = make_queue()
     member, leader = queue.member(broker=1), deployment.leader_of(queue.topic)

@@ -295,6 +295,13 @@ fn answer(broker: &Arc<Broker>, request: &Request) -> Pending {
         ApiKey::WriteShareGroupState => write_share_group_state::handle(broker, request),
         ApiKey::DeleteShareGroupState => delete_share_group_state::handle(broker, request),
         ApiKey::ReadShareGroupStateSummary => read_share_group_state_summary::handle(broker, request),
+        _ => answer_administration(broker, request),
+    }
+}
+
+/// The rest of that table.
+fn answer_administration(broker: &Arc<Broker>, request: &Request) -> Pending {
+    match request.responder.api {
         ApiKey::AlterClientQuotas => alter_client_quotas::handle(broker, request),
         ApiKey::AlterConfigs => alter_configs::handle(broker, request),
         ApiKey::CreateAcls => create_acls::handle(broker, request),

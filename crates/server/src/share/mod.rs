@@ -80,6 +80,11 @@ impl Queues {
             dead_letter_counts: Mutex::default(),
         });
         let weak = Arc::downgrade(&queues);
+        state.on_archiving(move |key: &ShareKey| {
+            // After a failure the coordinator names the key again.
+            let _ = weak.upgrade().map(|queues| queues.open(&key.group_id, (key.topic_id, key.partition), false));
+        });
+        let weak = Arc::downgrade(&queues);
         state.on_reset(move |key: &ShareKey| {
             if let Some(queue) =
                 weak.upgrade().and_then(|queues| queues.find(&key.group_id, (key.topic_id, key.partition)))

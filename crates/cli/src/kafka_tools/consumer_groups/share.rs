@@ -149,7 +149,10 @@ async fn delete_groups(client: &Client, groups: &[String]) -> Result<(), ToolErr
     let (listed, mut results) = (share_groups(client).await?, Vec::new());
     for group in groups {
         let result = match listed.iter().find(|listed| listed.group_id == *group) {
-            None => Err(format!("java.lang.IllegalArgumentException: Group '{group}' is not a share group.")),
+            None => Err(java::exception(
+                ErrorCode::GroupIdNotFound,
+                Some(&format!("Group '{group}' is not a share group.")),
+            )),
             Some(listed) if listed.state != "Empty" => {
                 Err(java::exception(ErrorCode::NonEmptyGroup, Some(&format!("Share group '{group}' is not EMPTY."))))
             }

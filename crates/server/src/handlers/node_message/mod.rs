@@ -99,10 +99,6 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         }),
         MessageKind::Voters => ready(controller::voters(&broker, &content)),
         MessageKind::Clock => ready(Ok(broker.clock.wall().0.to_be_bytes().to_vec().into())),
-        MessageKind::ShareState => share_state::operate(&broker, request, content),
-        MessageKind::ShareSubscribe => share_state::subscribe(broker, request, content),
-        MessageKind::ShareStateReset => share_state::reset(&broker, request, content),
-        MessageKind::ShareArchiving => share_state::archiving(&broker, request, content),
         MessageKind::Findings => command_line::findings(&broker, request, &content),
         MessageKind::Symptoms => command_line::symptoms(broker, request),
         MessageKind::KnownNode => ready(Ok(known_nodes::respond(&broker, sender).encode())),
@@ -119,15 +115,6 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::ReadSchemas => {
             serve(request, content, |read: ReadRequest| async move { broker.schemas.serve_read(read).await })
         }
-        MessageKind::Backlogs => {
-            serve_blocking(request, content, move |backlogs: BacklogsRequest| broker.lag.serve(&backlogs))
-        }
-        MessageKind::QueueAcquire => queues::acquire(&broker, request, content),
-        MessageKind::QueueWatch => queues::watch(&broker, request, content),
-        MessageKind::QueueAcknowledge => queues::acknowledge(&broker, request, content),
-        MessageKind::InFlight => queues::in_flight(broker, request, content),
-        MessageKind::LostRecords => command_line::lost_records(&broker, request, &content),
-        MessageKind::PendingOffsets => command_line::pending_offsets(broker, request, &content),
         MessageKind::ForwardedRequest | MessageKind::ForwardedQuery => {
             in_process::handle_forwarded(&broker, request, kind, &content)
         }
@@ -145,15 +132,36 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         | MessageKind::BackUpNow
         | MessageKind::TakeOverStore
         | MessageKind::TakeOverArchive => backup::handle(Arc::clone(&broker.store), request, kind, &content),
+        MessageKind::RejectedBatch => {
+            serve(request, content, |batch: RejectedBatch| broker.transactions.serve_rejected(&batch))
+        }
+        _ => dispatch_for_groups(broker, request, kind, content),
+    }
+}
+
+/// The kinds about groups and their positions.
+fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: Bytes) -> Pending {
+    match kind {
+        MessageKind::ShareState => share_state::operate(&broker, request, content),
+        MessageKind::ShareSubscribe => share_state::subscribe(broker, request, content),
+        MessageKind::ShareStateReset => share_state::reset(&broker, request, content),
+        MessageKind::ShareArchiving => share_state::archiving(&broker, request, content),
+        MessageKind::QueueAcquire => queues::acquire(&broker, request, content),
+        MessageKind::QueueWatch => queues::watch(&broker, request, content),
+        MessageKind::QueueAcknowledge => queues::acknowledge(&broker, request, content),
+        MessageKind::InFlight => queues::in_flight(broker, request, content),
+        MessageKind::Backlogs => {
+            serve_blocking(request, content, move |backlogs: BacklogsRequest| broker.lag.serve(&backlogs))
+        }
+        MessageKind::LostRecords => command_line::lost_records(&broker, request, &content),
+        MessageKind::PendingOffsets => command_line::pending_offsets(broker, request, &content),
         MessageKind::ArchiveGroup => serve(request, content, |offsets: ArchiveGroupRequest| async move {
             broker.store.serve_archive_group(&offsets).await
         }),
         MessageKind::GroupPositions => holds::positions(broker, request, content),
         MessageKind::ReleaseHold => holds::release(&broker, request, content),
         MessageKind::TopicHolds | MessageKind::GroupHolds => holds::describe(broker, request, kind, &content),
-        MessageKind::RejectedBatch => {
-            serve(request, content, |batch: RejectedBatch| broker.transactions.serve_rejected(&batch))
-        }
+        _ => request.ready(&response(Err(ErrorCode::InvalidRequest))),
     }
 }
 
