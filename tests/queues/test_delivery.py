@@ -151,6 +151,7 @@ def test_lost_state_begins_again_at_the_log_start(make_queue):
     assert queue.member().take() == [(0, 4, 1)]
 
 
+@in_cluster
 def test_another_broker_names_the_leader(deployment, make_queue):
     queue = make_queue()
     member, leader = queue.member(broker=1), deployment.leader_of(queue.topic)
