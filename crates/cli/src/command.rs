@@ -7,8 +7,8 @@ use clap::Subcommand;
 
 use crate::error::CliError;
 use crate::{
-    acls, backup, catalog, cluster, completions, configs, consume, dead_letters, dump, groups, man, perf, produce,
-    schemas, topics, users,
+    acls, backup, catalog, cluster, completions, configs, consume, dead_letters, dump, groups, man, mirror, perf,
+    produce, schemas, topics, users,
 };
 
 /// A command that is a client, or needs no broker at all.
@@ -46,6 +46,9 @@ pub enum Command {
     /// List and take backups, and take over the object store
     #[command(subcommand)]
     Backup(backup::BackupCommand),
+    /// Copy another cluster with equal offsets, to migrate from it or to stand by for it
+    #[command(subcommand)]
+    Mirror(mirror::MirrorCommand),
     /// Print log segments, indexes and snapshots, without a broker
     Dump(dump::DumpArguments),
     /// Measure produce, consume and end-to-end latency
@@ -103,6 +106,7 @@ fn dispatch(command: Command, whole: clap::Command) -> Result<(), CliError> {
         Command::Configs(command) => block_on(configs::run(command))?,
         Command::Cluster(command) => block_on(cluster::run(command))?,
         Command::Backup(command) => block_on(backup::run(command))?,
+        Command::Mirror(command) => block_on(mirror::run(command))?,
         Command::Perf(command) => block_on(perf::run(command))?,
     }
 }

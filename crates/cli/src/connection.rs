@@ -120,6 +120,20 @@ pub fn client_config(
     Ok(arguments.silent_client()?.config().clone())
 }
 
+/// The client configuration in a properties file, without the defaults of the command line and its environment.
+///
+/// # Errors
+/// If the file is invalid, or has no `bootstrap.servers`.
+pub fn client_config_of_file(path: &Path, default_client_id: &str) -> Result<ClientConfig, CliError> {
+    let mut properties = ClientProperties::load(path)?;
+    properties.client_id.get_or_insert_with(|| default_client_id.to_owned());
+    let servers = properties
+        .bootstrap_servers
+        .take()
+        .ok_or_else(|| CliError::usage(format!("{} has no bootstrap.servers", path.display())))?;
+    Ok(connect(&servers, "bootstrap.servers", properties, None)?.config().clone())
+}
+
 /// As [`client`], with properties that were read already.
 pub(crate) fn client_with(
     bootstrap_server: &str,

@@ -235,7 +235,7 @@ impl Connection {
     }
 
     /// What the broker offers of an API.
-    pub(crate) fn offers(&self, key: ApiKey) -> Option<(i16, i16)> {
+    pub fn offers(&self, key: ApiKey) -> Option<(i16, i16)> {
         self.offered.versions(key)
     }
 

@@ -35,6 +35,13 @@ pub struct ReadBatch {
     pub transaction: Option<Uncommitted>,
 }
 
+impl ReadBatch {
+    /// `None` above the last stable offset.
+    pub fn is_committed(&self) -> Option<bool> {
+        (self.transaction != Some(Uncommitted::Unstable)).then_some(self.transaction.is_none())
+    }
+}
+
 /// The result of one read.
 #[derive(Clone, Debug, Default)]
 pub struct PartitionRead {

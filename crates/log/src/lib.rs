@@ -31,6 +31,7 @@ mod last_batch;
 mod log;
 mod lookup;
 mod memory;
+mod mirror;
 mod name;
 mod offset_file;
 mod open;

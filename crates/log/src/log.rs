@@ -65,6 +65,8 @@ pub struct Log {
     pub(crate) set_aside: Vec<SetAside>,
     /// See `gaps.rs`.
     pub(crate) compacted_end: OffsetFile,
+    /// See `mirror.rs`.
+    pub(crate) promotion_offset: Option<Offset>,
     /// The journal of the log directory, and this log's partition number.
     pub(crate) journal: Option<(Arc<Journal>, PartitionIndex)>,
     pub(crate) dedup: Option<Box<Dedup>>,
@@ -125,6 +127,8 @@ pub struct Recovery {
     pub abandons_transactions: bool,
     /// From the last checkpoint, unless an earlier release or Apache Kafka has run since.
     pub extent: Option<Extent>,
+    /// Of a promoted mirror: producer state starts empty there.
+    pub promotion_offset: Option<Offset>,
 }
 
 pub(crate) struct Parts {
@@ -255,6 +259,7 @@ impl Log {
             journal: None,
             dedup: None,
             unsynced_samples: None,
+            promotion_offset: None,
         }
     }
 

@@ -348,7 +348,13 @@ impl Log {
         }
         let segments = self.reader.view.read().segments.clone();
         let tombstone_horizon = self.reader.tombstone_horizon.get();
-        let snapshots = Snapshots { disk: &**self.disk(), dir: &dir, offsets: &snapshots, tombstone_horizon };
+        let snapshots = Snapshots {
+            disk: &**self.disk(),
+            dir: &dir,
+            offsets: &snapshots,
+            tombstone_horizon,
+            promotion_offset: self.promotion_offset,
+        };
         let Replay { mut producers, transactions, .. } = snapshots.load(&segments, end, now)?;
         if let Some(last) = self.reader.abandoned_transactions().iter().rfind(|last| last.first_offset < end) {
             producers.abandon_before(last.first_offset.plus(1));

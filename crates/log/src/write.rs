@@ -38,6 +38,7 @@ impl Log {
         let written = self.try_write_group(group, now);
         if written.is_err() {
             self.undo(&group.undo);
+            self.expect_promotion();
         }
         written
     }

@@ -68,6 +68,11 @@ pub(crate) fn require_version_2(
     }
 }
 
+/// Whether every node knows mirror topics.
+pub fn are_mirrors_enabled(image: &MetadataImage) -> bool {
+    are_identity_checks_enabled(image)
+}
+
 /// The record that gives a cluster its founding id, if that is due.
 pub fn founding_record(image: &MetadataImage, random: &mut dyn RandomSource) -> Option<MetadataRecord> {
     (image.founding_id().is_none() && are_identity_checks_enabled(image)).then(|| {

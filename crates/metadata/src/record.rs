@@ -13,7 +13,8 @@ use stream_codec::stored::metadata::{
     AbortTransactionRecord, AccessControlEntryRecord, ArchiveProgressRecord, BeginTransactionRecord,
     BrokerRegistrationChangeRecord, ClearElrRecord, ClientQuotaRecord, ConfigRecord, ConsoleSessionRecord,
     DeclaredAclsRecord, DelegationTokenRecord, EndTransactionRecord, FeatureLevelRecord, FenceBrokerRecord,
-    FoundingIdRecord, NoOpRecord, PartitionChangeRecord, PartitionRecord, PartitionRecoveryRecord, ProducerIdsRecord,
+    FoundingIdRecord, MirrorMarkRecord, MirrorPartitionRecord, MirrorSourceRecord, MirrorTopicRecord, NoOpRecord,
+    PartitionChangeRecord, PartitionEpochsRecord, PartitionRecord, PartitionRecoveryRecord, ProducerIdsRecord,
     RegisterBrokerRecord, RegisterControllerRecord, RemoveAccessControlEntryRecord, RemoveConsoleSessionRecord,
     RemoveDelegationTokenRecord, RemoveTopicRecord, RemoveUserScramCredentialRecord, StoreClaimRecord,
     StoreCloneRecord, StoreGenerationRecord, TieredManifestRecord, TieredTopicRemovalRecord, TopicRecord,
@@ -114,6 +115,11 @@ metadata_records! {
     10601 StoreClaim(StoreClaimRecord)
     10602 StoreClone(StoreCloneRecord)
     10700 FoundingId(FoundingIdRecord)
+    10800 MirrorSource(MirrorSourceRecord)
+    10801 MirrorTopic(MirrorTopicRecord)
+    10802 MirrorPartition(MirrorPartitionRecord)
+    10803 MirrorMark(MirrorMarkRecord)
+    10804 PartitionEpochs(PartitionEpochsRecord)
 }
 
 /// The bytes of one Raft entry: the records of one decision in their order.

@@ -63,6 +63,10 @@ pub enum Refusal {
     Offline,
     /// The topic was deleted before the batch was committed.
     Deleted,
+    /// The topic is a mirror.
+    Mirror,
+    /// The topic is being promoted, or is demoted. Producers retry.
+    Switching,
 }
 
 /// An append that waits for the high watermark.
@@ -130,6 +134,11 @@ impl<Token: Appender> Writer<'_, Token> {
         let (mut batches, mut waiting) = (Vec::with_capacity(appends.len()), Vec::with_capacity(appends.len()));
         let reader = log.reader();
         for append in appends {
+            if let Some(refusal) = self.replica.mirror_refusal(append.batch.header().attributes.is_control()) {
+                gaps.note(now.monotonic, append.batch.header(), &refusal);
+                effects.replies.push((append.token, Err(refusal)));
+                continue;
+            }
             if let Err(refusal) = append.check(now, epoch, has_enough_replicas, &reader, &mut gaps) {
                 effects.replies.push((append.token, Err(refusal)));
                 continue;

@@ -82,6 +82,8 @@ impl<Token> Replica<Token> {
         let is_replicated = self.standing.lock().assignment.replicas.len() > 1;
         match clock {
             _ if !self.is_leading() || (is_damaged && is_replicated) => RetentionRole::Follower,
+            // A mirror deletes only below its source's log start.
+            _ if self.is_mirror() => RetentionRole::Follower,
             ClockCheck::Agrees => RetentionRole::Leader,
             ClockCheck::Unknown | ClockCheck::Ahead { .. } => RetentionRole::LeaderWithoutClock,
         }
@@ -183,6 +185,9 @@ impl<Token> Replica<Token> {
         }
         if epoch == current {
             return Some((epoch, log_end));
+        }
+        if let Some(end) = self.end_of_mirrored_epoch(epoch, reader) {
+            return Some((epoch, end));
         }
         reader.epoch_end_offset(epoch).or(Some((latest.unwrap_or(epoch), log_end)))
     }

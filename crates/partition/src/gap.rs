@@ -63,6 +63,7 @@ impl Gaps {
             Refusal::EarlierBatchRejected(error) => *error,
             Refusal::TooFewReplicas
             | Refusal::TooFewReplicasLeft
+            | Refusal::Switching
             | Refusal::Log(AppendError::TransactionEnded { .. }) => ErrorCode::NotEnoughReplicas,
             Refusal::Offline
             | Refusal::Log(AppendError::NoSpace(_) | AppendError::Offline { .. } | AppendError::Damaged { .. }) => {
@@ -73,7 +74,7 @@ impl Gaps {
             | Refusal::Log(AppendError::OffsetGoesBack { .. } | AppendError::EpochGoesBack { .. }) => {
                 ErrorCode::NotLeaderOrFollower
             }
-            Refusal::Log(_) | Refusal::Deleted => return,
+            Refusal::Log(_) | Refusal::Deleted | Refusal::Mirror => return,
         };
         self.insert(now, header, Gap::new(now, header, error));
     }

@@ -17,6 +17,7 @@ mod delete_records;
 mod election;
 mod follow;
 mod gap;
+mod mirror;
 mod open;
 mod reject;
 mod replica;
@@ -31,6 +32,7 @@ pub use dirs::{
     Relocation, RunFacts,
 };
 pub use follow::{Answered, FollowError, Pace};
+pub use mirror::MirrorAppend;
 pub use open::{OpenPlan, Opened, Shared, Unsynced};
 pub use reject::{EarlyRejections, TopicRef};
 pub use replica::{Effects, Replica, Writer};

@@ -82,7 +82,15 @@ impl<Token> Replica<Token> {
         plan.journal.release(self.topic_id, self.id.partition)?;
         let disk = Arc::clone(&shared.disk);
         let opened = if plan.exists {
-            Log::open(disk, &plan.dir, self.topic_id, plan.config, plan.recovery, now.wall)
+            let promotion_offset = self.standing.lock().assignment.promotion_offset();
+            Log::open(
+                disk,
+                &plan.dir,
+                self.topic_id,
+                plan.config,
+                Recovery { promotion_offset, ..plan.recovery },
+                now.wall,
+            )
         } else {
             Log::create(disk, &plan.dir, self.topic_id, plan.config, now.wall)
         };

@@ -17,10 +17,13 @@ impl<Token> Replica<Token> {
     /// Decides whether a batch that has just arrived may go on to validation and the append.
     ///
     /// # Errors
-    /// When the log is not open, or this replica does not lead.
+    /// When the log is not open, this replica does not lead, or the topic is read-only.
     pub fn admit(&self, now: Monotonic, header: Option<&BatchHeader>) -> Result<(), Refusal> {
         let refusal = match self.reader() {
-            Some(_) if self.is_leading() => return Ok(()),
+            Some(_) if self.is_leading() => match self.mirror_refusal(false) {
+                Some(refusal) => refusal,
+                None => return Ok(()),
+            },
             Some(_) => self.not_leading(),
             None => Refusal::NotOpen,
         };
@@ -134,6 +137,7 @@ fn is_final(error: ErrorCode) -> bool {
             | ErrorCode::InvalidTopicException
             | ErrorCode::InvalidTxnState
             | ErrorCode::MessageTooLarge
+            | ErrorCode::PolicyViolation
             | ErrorCode::TransactionAbortable
             | ErrorCode::TopicAuthorizationFailed
             | ErrorCode::TransactionalIdAuthorizationFailed

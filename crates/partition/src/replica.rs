@@ -1,7 +1,7 @@
 //! What a replica is made of, and how it begins and ends.
 
 use std::cmp::Ordering;
-use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, Ordering as Memory};
+use std::sync::atomic::{AtomicBool, AtomicI8, AtomicI32, AtomicI64, Ordering as Memory};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -25,6 +25,8 @@ pub struct Replica<Token> {
     pub(crate) standing: Mutex<Standing<Token>>,
     /// The epoch in which this broker leads; -1 while it does not.
     pub(crate) leading_epoch: AtomicI32,
+    /// The code of the assigned mirror state; -1 for an ordinary topic.
+    pub(crate) mirror_state: AtomicI8,
     is_deleted: AtomicBool,
     /// For whoever writes.
     pub(crate) gaps: Mutex<Gaps>,
@@ -93,6 +95,7 @@ impl<Token> Replica<Token> {
             reader: OnceLock::new(),
             standing: Mutex::new(Standing::new(assignment)),
             leading_epoch: AtomicI32::new(LeaderEpoch::NONE.get()),
+            mirror_state: AtomicI8::new(-1),
             is_deleted: AtomicBool::new(false),
             gaps: Mutex::default(),
             dedup: DedupState::new(),
@@ -170,6 +173,7 @@ impl<Token> Replica<Token> {
         }
         standing.resume_after_remote(terms.node, log);
         standing.apply_missed_deletion(terms.node, log);
+        log.set_promotion_offset(standing.assignment.promotion_offset());
         standing.open(now, terms, &reader, synced);
         self.note_role(&standing);
         assert!(self.reader.set(reader).is_ok(), "a replica is opened once");

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering as Memory;
 
 use stream_log::{LogReader, RemoteRange};
 use stream_replica::{EpochEnd, FlushPolicy, Follower, Leader, SyncNeed};
+use stream_types::mirror::MirrorRole;
 use stream_types::recovery::Election;
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch, planted};
 
@@ -35,6 +36,8 @@ pub struct Assignment {
     pub eligible: Vec<NodeId>,
     /// The last election by log comparison.
     pub election: Option<Election>,
+    /// `None` for an ordinary topic.
+    pub mirror: Option<MirrorRole>,
 }
 
 impl Assignment {
@@ -51,6 +54,7 @@ impl Assignment {
             unproven: 0,
             eligible: Vec::new(),
             election: None,
+            mirror: None,
         }
     }
 }
@@ -83,15 +87,22 @@ pub(crate) struct Standing<Token> {
     pub(crate) role: Role<Token>,
     /// The committed remote range, once it is known.
     pub(crate) remote: Option<Option<RemoteRange>>,
+    /// It has no role until `Writer::truncate_mirror` has run.
+    pub(crate) awaits_truncation: bool,
 }
 
 impl<Token> Standing<Token> {
     pub(crate) fn new(assignment: Assignment) -> Standing<Token> {
-        Standing { assignment, replicas_min: 1, terms: None, role: Role::Idle, remote: None }
+        Standing { assignment, replicas_min: 1, terms: None, role: Role::Idle, remote: None, awaits_truncation: false }
     }
 
     pub(crate) fn is_in_sync(&self, node: NodeId) -> bool {
         self.assignment.isr.contains(&node)
+    }
+
+    /// Whether the controller counts on this replica's log.
+    pub(crate) fn is_electable(&self) -> bool {
+        self.terms.is_some_and(|terms| self.is_in_sync(terms.node) || self.assignment.eligible.contains(&terms.node))
     }
 
     /// Whether this replica is outside the ISR and may hold records that the leader has deleted.
@@ -155,12 +166,13 @@ impl<Token> Standing<Token> {
     /// Takes up the role that is assigned. `gaps` learns what may be cut off now.
     fn play(&mut self, now: Monotonic, reader: &LogReader, synced: Offset, gaps: &mut Gaps) -> Effects<Token> {
         let Some(Terms { node, flush_policy, flush_messages }) = self.terms else { return Effects::default() };
+        self.awaits_truncation |= self.due_truncation(reader).is_some();
         let Assignment { leader, leader_epoch, partition_epoch, replicas, isr, eligible, .. } = &self.assignment;
         let (epoch, partition_epoch) = (*leader_epoch, *partition_epoch);
         let mut committed = Vec::new();
         let mut sent_away = Vec::new();
         let mut too_few = Vec::new();
-        match (leader, &mut self.role) {
+        match (&leader.filter(|_| !self.awaits_truncation), &mut self.role) {
             (Some(leader), Role::Leading(leading)) if *leader == node => {
                 if epoch > leading.epoch() {
                     leading.begin_epoch(epoch);
@@ -251,6 +263,7 @@ impl<Token> Writer<'_, Token> {
             standing.resume_after_remote(terms.node, log);
             standing.apply_missed_deletion(terms.node, log);
         }
+        log.set_promotion_offset(standing.assignment.promotion_offset());
         let reader = log.reader();
         let synced = reader.synced_offset();
         let effects = standing.play(now, &reader, synced, &mut self.replica.gaps.lock());
@@ -266,6 +279,7 @@ impl<Token> Replica<Token> {
     }
 
     pub(crate) fn note_role(&self, standing: &Standing<Token>) {
+        self.mirror_state.store(standing.assignment.mirror.map_or(-1, |mirror| mirror.state as i8), Memory::Release);
         let epoch = standing.leading_epoch();
         self.leading_epoch.store(epoch.get(), Memory::Release);
         if epoch == LeaderEpoch::NONE {

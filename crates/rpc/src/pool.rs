@@ -44,6 +44,10 @@ pub enum Lane {
     SchemaChange,
     /// Requests for the end of `_schemas`, which must not wait behind a change.
     SchemaCatchUp,
+    /// Requests for the progress of mirror partitions.
+    MirrorProgress,
+    /// The mirror coordinator's other requests, which wait for a disk or a commit.
+    Mirror,
 }
 
 /// The client ids of connections between nodes.

@@ -46,6 +46,7 @@ mod internal_topics;
 mod lag;
 mod large_work;
 mod maintenance;
+mod mirror;
 mod monitoring;
 mod net;
 mod partitions;

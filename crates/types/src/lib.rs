@@ -14,6 +14,7 @@ mod uuid;
 pub mod cow_map;
 pub mod lag;
 pub mod limits;
+pub mod mirror;
 pub mod panics;
 pub mod planted;
 pub mod recovery;

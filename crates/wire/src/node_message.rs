@@ -47,6 +47,8 @@ pub enum Permission {
     DescribeGroup,
     /// Describe on the topic that the content names.
     DescribeTopic,
+    /// Read on the topics that the request covers, which its handler checks.
+    ReadTopics,
 }
 
 /// Whether client quotas count a kind.
@@ -165,4 +167,14 @@ kinds! {
     100 DeclaredUsers: Broker, DescribeCluster, Apply;
     /// Which stored SCRAM credentials equal the passwords in a broker's configuration.
     101 RedundantCredentials: Any, ClusterAction, Exempt;
+    /// Starts, promotes or demotes mirror topics, for the mirror coordinator.
+    110 MirrorChange: Broker, AlterCluster, Apply;
+    /// The state of all mirrors, for the mirror coordinator.
+    111 MirrorStatus: Broker, DescribeCluster, Apply;
+    /// The promotion offsets, for a former primary that rejoins.
+    112 MirrorPromotions: Broker, DescribeCluster, Apply;
+    /// Offsets and records of the source, for `mirror verify`.
+    113 MirrorVerify: Broker, ReadTopics, Apply;
+    /// A request of the mirror coordinator for leaders and group coordinators.
+    114 MirrorPeer: Broker, ClusterAction, Exempt;
 }

@@ -29,6 +29,7 @@ pub(crate) mod list_offsets;
 pub(crate) mod list_partition_reassignments;
 pub(crate) mod lost_records;
 pub(crate) mod members;
+mod mirrors;
 mod next_record;
 pub(crate) mod offset_commit;
 pub(crate) mod offset_delete;

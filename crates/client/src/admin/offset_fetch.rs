@@ -38,19 +38,20 @@ impl Client {
         &self,
         group: &str,
     ) -> Result<BTreeMap<(String, i32), CommittedOffset>, ClientError> {
-        let request = |version: i16| {
-            let mut request = OffsetFetchRequest::default();
-            if version >= SEVERAL_GROUPS {
-                let asked = OffsetFetchRequestGroup { group_id: group.into(), topics: None, ..Default::default() };
-                request.groups = vec![asked];
-            } else {
-                request.group_id = group.into();
-                request.topics = None;
-            }
-            request
-        };
-        let response = self.call_coordinator(group, BY_NAME, request, |response| check(group, response)).await?;
+        let response =
+            self.call_coordinator(group, BY_NAME, all_of(group, false), |response| check(group, response)).await?;
         Ok(offsets(response))
+    }
+
+    /// As [`Client::committed_offsets`]; none while an open transaction has offsets of the group.
+    ///
+    /// # Errors
+    /// As [`Client::committed_offsets`].
+    pub async fn all_stable_offsets(
+        &self,
+        group: &str,
+    ) -> Result<Option<BTreeMap<(String, i32), CommittedOffset>>, ClientError> {
+        self.offsets_if_stable(group, all_of(group, true)).await
     }
 
     /// The committed offsets of these partitions; none while an open transaction has offsets for one of them.
@@ -79,6 +80,14 @@ impl Client {
             }
             request
         };
+        self.offsets_if_stable(group, request).await
+    }
+
+    async fn offsets_if_stable(
+        &self,
+        group: &str,
+        request: impl Fn(i16) -> OffsetFetchRequest + Send + Sync,
+    ) -> Result<Option<BTreeMap<(String, i32), CommittedOffset>>, ClientError> {
         let check_stable = |response: &OffsetFetchResponse| match check(group, response) {
             Err(error) if error.code() == Some(ErrorCode::UnstableOffsetCommit) => Ok(false),
             result => result.map(|()| true),
@@ -86,6 +95,21 @@ impl Client {
         let response =
             self.call_coordinator(group, BY_NAME, request, |response| check_stable(response).map(drop)).await?;
         Ok(check_stable(&response)?.then(|| offsets(response)))
+    }
+}
+
+/// The request for every offset of a group, by version.
+fn all_of(group: &str, require_stable: bool) -> impl Fn(i16) -> OffsetFetchRequest {
+    move |version| {
+        let mut request = OffsetFetchRequest { require_stable, ..Default::default() };
+        if version >= SEVERAL_GROUPS {
+            let asked = OffsetFetchRequestGroup { group_id: group.into(), topics: None, ..Default::default() };
+            request.groups = vec![asked];
+        } else {
+            request.group_id = group.into();
+            request.topics = None;
+        }
+        request
     }
 }
 

@@ -300,6 +300,67 @@ messages! {
         founding_id: Uuid;
     }
 
+    /// Ours: the cluster that mirror topics copy.
+    MirrorSourceRecord, versions 0..=0, flexible 0 {
+        cluster_id: Str;
+        is_all: bool;
+        except: Vec<Str>;
+        first_producer_id: i64;
+    }
+
+    /// Ours: the state of a mirrored, promoted or demoted topic. State -1 makes it an ordinary one.
+    MirrorTopicRecord, versions 0..=0, flexible 0 {
+        topic_id: Uuid;
+        state: i8;
+        epoch: i32;
+        source_topic_id: Uuid;
+        reason: Str;
+        is_rejoining: bool;
+        started_at: i64;
+        deadline: i64;
+        promoted_at: i64;
+        copied_keys: Vec<Str>;
+    }
+
+    /// Ours: one partition of such a topic. An offset of -1 means none.
+    MirrorPartitionRecord, versions 0..=0, flexible 0 {
+        topic_id: Uuid;
+        partition_id: i32;
+        start_offset: i64;
+        first_epoch: i32;
+        copy_began: i64;
+        copy_window_ms: i64;
+        source_end: i64;
+        source_epoch: i32;
+        seen_at: i64;
+        complete_at: i64;
+        complete_end: i64;
+        missed_start: i64;
+        missed_end: i64;
+        missed_count: i64;
+        truncation_epoch: i32;
+        truncation_offset: i64;
+        valid_end: i64;
+        previous_end: i64;
+        copied_end: i64;
+        promotion_offset: i64;
+        promotion_epoch: i32;
+    }
+
+    /// Ours: a group that a mirror no longer copies, or an ACL or a quota that it has copied.
+    MirrorMarkRecord, versions 0..=0, flexible 0 {
+        kind: i8;
+        name: Str;
+        is_set: bool;
+    }
+
+    /// Ours: raises the partition epoch by one, and the leader epoch to at least this, without an election.
+    PartitionEpochsRecord, versions 0..=0, flexible 0 {
+        topic_id: Uuid;
+        partition_id: i32;
+        leader_epoch: i32;
+    }
+
     /// Ours: a console session has ended.
     RemoveConsoleSessionRecord, versions 0..=0, flexible 0 {
         id: Str;
@@ -371,4 +432,9 @@ metadata_records! {
     10601 StoreClaimRecord;
     10602 StoreCloneRecord;
     10700 FoundingIdRecord;
+    10800 MirrorSourceRecord;
+    10801 MirrorTopicRecord;
+    10802 MirrorPartitionRecord;
+    10803 MirrorMarkRecord;
+    10804 PartitionEpochsRecord;
 }

@@ -21,6 +21,8 @@ messages! {
         commit_timestamp: i64;
         expire_timestamp: i64 = -1, since 1, until 1, ignorable;
         @0 topic_id: Uuid, since 4, ignorable;
+        // Not in Apache Kafka: a mirror has copied it from another cluster.
+        @10000 is_copied: bool, since 4, ignorable;
     }
 
     /// The key under the number that old versions of Kafka gave it.

@@ -1,7 +1,10 @@
 //! What a group shard can be asked, in the broker's words.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use stream_codec::Str;
+use stream_types::mirror::{GroupScope, OffsetCopy};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 
 /// A command to one group shard.
@@ -43,6 +46,10 @@ pub enum GroupCommand {
     PartitionsEmptied(PartitionsEmptied),
     /// Partitions have lost their latest records: offsets beyond the new log end move back to it.
     LogsTruncated(Vec<crate::TruncatedLog>),
+    /// The groups of this shard, as a mirror needs to know them.
+    ListMirrored(Arc<GroupScope>),
+    /// Store offsets that a mirror has copied.
+    CopyOffsets(Arc<GroupScope>, OffsetCopy),
 }
 
 impl GroupCommand {
@@ -69,6 +76,8 @@ impl GroupCommand {
             | GroupCommand::Delete(_)
             | GroupCommand::TopicsDeleted(_)
             | GroupCommand::LogsTruncated(_)
+            | GroupCommand::ListMirrored(_)
+            | GroupCommand::CopyOffsets(..)
             | GroupCommand::PartitionsEmptied(_) => usize::MAX,
         }
     }

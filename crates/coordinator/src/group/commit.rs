@@ -145,6 +145,7 @@ fn committed_offset(
         commit_timestamp: now,
         expire_timestamp,
         topic_id,
+        is_copied: false,
     }
 }
 

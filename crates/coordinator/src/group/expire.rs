@@ -71,6 +71,7 @@ impl<Token> Groups<Token> {
         for (topic, partition, committed) in self.offsets.of_group(group_id) {
             if group.has_expired(topic, committed, now.wall, self.config.offsets_retention)
                 && !self.keeps_offset(group_id, topic, partition)
+                && !self.is_kept_for_mirror(now.wall, topic, committed)
             {
                 expired.push((topic.clone(), partition));
             } else {

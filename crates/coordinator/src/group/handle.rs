@@ -118,6 +118,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
                 | GroupCommand::Delete(_)
                 | GroupCommand::TopicsDeleted(_)
                 | GroupCommand::LogsTruncated(_)
+                | GroupCommand::CopyOffsets(..)
                 | GroupCommand::PartitionsEmptied(_)
         );
         let mut step = Step { is_atomic: !is_bulk, ..Step::new() };
@@ -147,6 +148,13 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
             GroupCommand::List(list) => self.list_groups(&list, token, &mut step),
             GroupCommand::Delete(delete) => self.delete_group(now, delete, token, &mut step),
             GroupCommand::TopicsDeleted(deleted) => self.topics_deleted(&deleted, token, &mut step),
+            GroupCommand::ListMirrored(scope) => {
+                step.replies.push((token, GroupReply::ListMirrored(self.mirrored_groups(&scope))))
+            }
+            GroupCommand::CopyOffsets(scope, copy) => {
+                let is_stored = self.copy_offsets(now, &scope, &copy, &mut step);
+                step.replies.push((token, GroupReply::CopyOffsets(is_stored)));
+            }
             GroupCommand::LogsTruncated(logs) => self.logs_truncated(now, &logs, token, &mut step),
             GroupCommand::PartitionsEmptied(emptied) => self.partitions_emptied(now, &emptied, token, &mut step),
         }

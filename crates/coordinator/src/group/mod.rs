@@ -22,6 +22,7 @@ mod expire;
 mod fetch;
 mod handle;
 mod list;
+mod mirror;
 mod offsets;
 mod partitions_emptied;
 mod replay;

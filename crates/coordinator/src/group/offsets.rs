@@ -24,6 +24,8 @@ pub(crate) struct CommittedOffset {
     pub(crate) commit_timestamp: WallMillis,
     pub(crate) expire_timestamp: Option<WallMillis>,
     pub(crate) topic_id: Uuid,
+    /// A mirror has copied it from another cluster.
+    pub(crate) is_copied: bool,
 }
 
 impl CommittedOffset {
@@ -35,6 +37,7 @@ impl CommittedOffset {
             commit_timestamp: WallMillis(value.commit_timestamp),
             expire_timestamp: (value.expire_timestamp != -1).then_some(WallMillis(value.expire_timestamp)),
             topic_id: value.topic_id,
+            is_copied: value.is_copied,
         }
     }
 
@@ -46,6 +49,7 @@ impl CommittedOffset {
             commit_timestamp: self.commit_timestamp.0,
             expire_timestamp: self.expire_timestamp.map_or(-1, |expire| expire.0),
             topic_id: self.topic_id,
+            is_copied: self.is_copied,
         }
     }
 }

@@ -39,6 +39,10 @@ pub enum GroupReply {
     Delete(ErrorCode),
     /// To `TopicsDeleted`.
     TopicsDeleted,
+    /// To `ListMirrored`.
+    ListMirrored(Vec<stream_types::mirror::LocalGroup>),
+    /// To `CopyOffsets`: whether they were stored.
+    CopyOffsets(bool),
     /// To `PartitionsEmptied` and `LogsTruncated`.
     OffsetsRewound {
         /// Whether the command has to be repeated.

@@ -39,6 +39,7 @@ mod schemas;
 mod site;
 mod topic;
 mod topic_archive;
+mod topic_mirror;
 mod topics;
 mod transactions;
 
@@ -77,6 +78,7 @@ pub use record::{Fault, FileFormat, Message, MessageQuery, Messages, Order, Payl
 pub use schemas::{Schema, Subject};
 pub(crate) use site::router;
 pub use topic_archive::TopicArchive;
+pub use topic_mirror::TopicMirror;
 
 /// What somebody would see.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -168,6 +168,8 @@ pub struct Topic {
     pub dedup: Option<super::TopicDedup>,
     /// The groups that its retention waits for.
     pub retention_holds: Vec<stream_admin::holds::GroupHold>,
+    /// None for an ordinary topic.
+    pub mirror: Option<super::TopicMirror>,
     /// Groups that have committed offsets in it.
     pub readers: Vec<Reader>,
     /// Records that failed schema validation since the brokers started.

@@ -14,6 +14,7 @@ use super::parts::table::{Column, choose, paged, plain, table};
 use super::parts::text::foreign;
 use super::parts::time::time;
 use super::topic_archive::archive_figure;
+use super::topic_mirror::mirror_figure;
 use super::topics::{remote_size, state, total};
 use super::{Action, Asked};
 
@@ -192,6 +193,7 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
             @if let Some(dedup) = &topic.dedup { (dedup_figures(dedup)) }
             @if topic.is_deletion_protected { (figure("Deletion", "Protected", &html! { "by hanzo.deletion.protection" })) }
             @if let Some(archive) = &topic.archive { (archive_figure(archive)) }
+            @if let Some(mirror) = &topic.mirror { (mirror_figure(mirror)) }
         }
         h2 { "Consumer groups" }
         @if topic.readers.is_empty() {

@@ -293,7 +293,13 @@ impl Opening<'_> {
 
     fn snapshots(&self) -> Snapshots<'_> {
         let (disk, tombstone_horizon) = (&**self.disk, self.tombstone_horizon);
-        Snapshots { disk, dir: self.dir, offsets: &self.snapshots, tombstone_horizon }
+        Snapshots {
+            disk,
+            dir: self.dir,
+            offsets: &self.snapshots,
+            tombstone_horizon,
+            promotion_offset: self.recovery.promotion_offset,
+        }
     }
 
     /// Loads the producers and the aborted transactions as they were at `offset`.

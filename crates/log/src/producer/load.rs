@@ -41,6 +41,8 @@ pub(crate) struct Snapshots<'a> {
     pub(crate) offsets: &'a [Offset],
     /// Below it, compaction may have removed the marker of a transaction that is open in a snapshot.
     pub(crate) tombstone_horizon: Offset,
+    /// See `promoted.rs`.
+    pub(crate) promotion_offset: Option<Offset>,
 }
 
 impl Snapshots<'_> {
@@ -58,6 +60,7 @@ impl Snapshots<'_> {
                 break;
             }
         }
+        replay.producers.expect_promotion(self.promotion_offset, from);
         let first = segments.partition_point(|segment| segment.base_offset <= from).saturating_sub(1);
         for segment in segments.iter().skip(first).take_while(|segment| from < offset && segment.base_offset < offset) {
             replay.walk(segment, from..offset)?;

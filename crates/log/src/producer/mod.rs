@@ -7,6 +7,7 @@
 mod check;
 mod entry;
 mod load;
+mod promoted;
 mod restored;
 mod snapshot;
 mod verification;
@@ -48,11 +49,18 @@ pub(crate) struct Producers {
     open: BTreeMap<Offset, ProducerId>,
     /// The highest `last_marker` of the producers that have expired.
     last_expired_marker: Offset,
+    /// A promotion offset that the log has not reached yet.
+    promotion_ahead: Option<Offset>,
 }
 
 impl Default for Producers {
     fn default() -> Producers {
-        Producers { entries: HashMap::new(), open: BTreeMap::new(), last_expired_marker: Offset::NONE }
+        Producers {
+            entries: HashMap::new(),
+            open: BTreeMap::new(),
+            last_expired_marker: Offset::NONE,
+            promotion_ahead: None,
+        }
     }
 }
 
@@ -95,6 +103,7 @@ impl Producers {
     /// Notes a batch that is in the log, and returns the transaction that its `marker` ends. `seen` is when it came, which expiry
     /// counts from.
     pub(crate) fn apply(&mut self, header: &BatchHeader, marker: Option<Marker>, seen: WallMillis) -> Option<Ended> {
+        self.forget_if_promoted(header.base_offset);
         if !header.has_producer_id() {
             return None;
         }

@@ -76,7 +76,8 @@ impl LogReader {
             };
             let (disk, tombstone_horizon) = (&*self.disk, self.tombstone_horizon.get());
             let replay = list_snapshots(disk, &dir).and_then(|offsets| {
-                Snapshots { disk, dir: &dir, offsets: &offsets, tombstone_horizon }.load(&segments, offset, now)
+                Snapshots { promotion_offset: None, disk, dir: &dir, offsets: &offsets, tombstone_horizon }
+                    .load(&segments, offset, now)
             });
             // Snapshots go with their segments, and without one the state would silently lack producers.
             if segments.iter().any(|segment| segment.is_retired()) {

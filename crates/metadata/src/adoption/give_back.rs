@@ -72,6 +72,14 @@ impl WayBack {
                 list(others)
             ));
         }
+        let mirrors: Vec<_> =
+            image.mirrors().map(|(topic, _)| topic.name.to_string()).filter(|name| image.is_read_only(name)).collect();
+        if !mirrors.is_empty() {
+            back.refused.push(format!(
+                "Kafka would accept writes to mirror or demoted topics: {}; promote or delete them",
+                list(mirrors)
+            ));
+        }
         let level = back.features(image, before);
         back.take_records(image, level);
         back

@@ -61,6 +61,10 @@ impl Controller {
             let outcome = if counts[topic.name.as_str()] > 1 {
                 let message = format!("topic {} is in the request more than once", topic.name);
                 Err(ApiError::new(ErrorCode::InvalidRequest, message))
+            } else if self.image.is_read_only(&topic.name) {
+                let message =
+                    format!("topic {} is a mirror or is demoted: add partitions in the primary cluster", topic.name);
+                Err(ApiError::new(ErrorCode::PolicyViolation, message))
             } else {
                 self.grow_topic(random, topic, partitions_left)
             };
@@ -75,7 +79,7 @@ impl Controller {
         Decision { records, reply: CreatePartitionsReply { topics } }
     }
 
-    fn grow_topic(
+    pub(super) fn grow_topic(
         &self,
         random: &mut dyn RandomSource,
         wanted: &NewPartitions,

@@ -29,6 +29,7 @@ mod elect_leaders;
 mod eligible;
 mod grow_internal_topics;
 mod leadership;
+pub mod mirror;
 mod offline_log_dirs;
 mod placement;
 mod register_broker;
@@ -148,6 +149,7 @@ pub enum Command {
     ElectLeaders(ElectLeaders),
     CommitArchive(CommitArchive),
     ClaimStore(ClaimStore),
+    AlterMirrors(mirror::AlterMirrors),
     DeclareAcls(DeclareAcls),
     CreateAcls(CreateAcls),
     DeleteAcls(DeleteAcls),
@@ -188,6 +190,7 @@ pub enum Reply {
     ElectLeaders(ElectLeadersReply),
     CommitArchive(Result<(), ApiError>),
     ClaimStore(()),
+    AlterMirrors(mirror::AlterMirrorsReply),
     DeclareAcls(DeclareAclsReply),
     CreateAcls(CreateAclsReply),
     DeleteAcls(DeleteAclsReply),
@@ -273,6 +276,7 @@ impl Controller {
             }
             Command::ElectLeaders(c) => self.elect_leaders(now, c).map(Reply::ElectLeaders),
             Command::CommitArchive(c) => self.commit_archive(c).map(Reply::CommitArchive),
+            Command::AlterMirrors(c) => self.alter_mirrors(now, random, c).map(Reply::AlterMirrors),
             Command::ClaimStore(c) => self.claim_store(c).map(Reply::ClaimStore),
             Command::DeclareAcls(c) => self.declare_acls(random, c).map(Reply::DeclareAcls),
             Command::CreateAcls(c) => self.create_acls(random, c).map(Reply::CreateAcls),

@@ -13,6 +13,8 @@ mod archive_gap;
 mod changes;
 mod cluster;
 mod configs;
+mod mirror;
+mod mirror_records;
 mod recovery;
 mod replay;
 mod security;
@@ -34,6 +36,8 @@ pub use changes::TopicChanges;
 pub(crate) use cluster::holds;
 pub use cluster::{BrokerRegistration, ControllerRegistration, Endpoint, SecurityProtocol, SupportedVersions};
 pub use configs::{ConfigResource, ConfigResourceType, ConfigsImage};
+pub use mirror::{MirrorMark, MirrorPartition, MirrorSource, MirrorTopic, SourceObservation};
+pub(crate) use mirror_records::mark_record;
 pub use recovery::{DiskState, PartitionRecovery, RecordLoss, ReplicaEvidence};
 pub use security::{QuotaEntity, SecurityImage};
 pub(crate) use snapshot::{partition_record, register_broker, register_controller};
@@ -53,6 +57,7 @@ pub struct MetadataImage {
     pub(crate) tiered: Arc<tiered::TieredImage>,
     pub(crate) configs: Arc<ConfigsImage>,
     pub(crate) archive: Arc<archive::ArchiveImage>,
+    pub(crate) mirrors: Arc<mirror::MirrorsImage>,
     pub(crate) features: Arc<BTreeMap<String, i16>>,
     pub(crate) security: Arc<SecurityImage>,
     pub(crate) next_producer_id: i64,

@@ -58,6 +58,11 @@ impl MetadataImage {
             MetadataRecord::TieredManifest(record) => self.replay_tiered_manifest(record)?,
             MetadataRecord::TieredTopicRemoval(record) => self.replay_tiered_topic_removal(record),
             MetadataRecord::ArchiveProgress(record) => self.replay_archive_progress(record)?,
+            MetadataRecord::MirrorSource(record) => self.replay_mirror_source(record),
+            MetadataRecord::MirrorTopic(record) => self.replay_mirror_topic(record)?,
+            MetadataRecord::MirrorPartition(record) => self.replay_mirror_partition(record)?,
+            MetadataRecord::MirrorMark(record) => self.replay_mirror_mark(record),
+            MetadataRecord::PartitionEpochs(record) => self.replay_partition_epochs(record)?,
             MetadataRecord::Config(record) => self.replay_config(record)?,
             MetadataRecord::FeatureLevel(record) => {
                 let features = Arc::make_mut(&mut self.features);
@@ -263,6 +268,7 @@ impl MetadataImage {
         }
         self.remove_tiered_topic(&topic);
         self.remove_archive_progress(topic_id);
+        self.remove_mirror(&topic);
         let resource = ConfigResource::topic(&topic.name);
         if self.configs.get(&resource).is_some() {
             Arc::make_mut(&mut self.configs).remove(&resource);

@@ -48,6 +48,7 @@ impl MetadataImage {
         self.config_records(&mut records);
         self.tiered_records(&mut records);
         self.archive_records(&mut records);
+        self.mirror_records(&mut records);
         self.security_records(&mut records);
         if self.next_producer_id > 0 {
             let ids = ProducerIdsRecord { next_producer_id: self.next_producer_id, ..Default::default() };

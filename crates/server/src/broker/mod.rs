@@ -27,6 +27,7 @@ use crate::fetch_sessions::FetchSessions;
 use crate::forwarding::Forwarding;
 use crate::history::History;
 use crate::lag::Lag;
+use crate::mirror::Mirrors;
 use crate::net::{Admission, ListenerTls, Memory};
 use crate::partitions::{Partition, Workers};
 use crate::quotas::ClientQuotas;
@@ -65,6 +66,7 @@ pub(crate) struct Broker {
     pub(crate) schemas: Arc<Schemas>,
     pub(crate) validation: Validation,
     pub(crate) store: Arc<StoreState>,
+    pub(crate) mirrors: Arc<Mirrors>,
     pub(crate) forwarding: Forwarding,
     /// Set when capture starts.
     pub(crate) capture: OnceLock<stream_capture::Capture>,

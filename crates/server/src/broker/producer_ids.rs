@@ -28,7 +28,8 @@ impl ProducerIds {
     /// COORDINATOR_LOAD_IN_PROGRESS, which clients retry, while the controller gives no block.
     pub(crate) async fn next(&self, broker: &Broker) -> Result<ProducerId, ErrorCode> {
         let mut block = self.block.lock().await;
-        if block.next >= block.end {
+        // A mirror's source may have issued the ids of an older block.
+        if block.next >= block.end || !broker.image().may_issue_producer_id(block.next) {
             let command = AllocateProducerIds { broker_id: broker.node_id(), broker_epoch: broker.broker_epoch() };
             match broker.controller.submit_within(Command::AllocateProducerIds(command), LEADERLESS_MAX).await {
                 Ok(Reply::AllocateProducerIds(Ok(ids))) => {

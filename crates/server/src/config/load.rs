@@ -304,6 +304,8 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         cluster,
         authorizer: authorizer::resolve(reader)?,
         allow_unsecured: reader.bool("hanzo.allow.unsecured")?,
+        mirror_source_file: reader.text("hanzo.mirror.source.file").map(Into::into),
+        mirror_sync_interval: millis(reader, "hanzo.mirror.sync.interval.ms")?,
         start_wait: millis(reader, "hanzo.start.wait.ms")?,
         backup_interval: backup_interval(reader)?,
         backup_retention: millis(reader, "hanzo.backup.retention.ms")?,

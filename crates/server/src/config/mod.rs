@@ -325,6 +325,10 @@ pub struct ServerConfig {
     pub archive_url: Option<StoreUrl>,
     /// `hanzo.audit.topic`
     pub audit_topic: Option<String>,
+    /// `hanzo.mirror.source.file`
+    pub mirror_source_file: Option<PathBuf>,
+    /// `hanzo.mirror.sync.interval.ms`
+    pub mirror_sync_interval: Duration,
     /// Users and ACLs of `hanzo.catalog.file` and of the environment.
     pub declared: DeclaredAccess,
     /// `--ephemeral`

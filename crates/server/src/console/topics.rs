@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use stream_http::console::{
-    InvalidRecord, Log, Missing, Partial, Partition, Reader, Setting, Topic, TopicDedup, TopicRow,
+    InvalidRecord, Log, Missing, Partial, Partition, Reader, Setting, Topic, TopicDedup, TopicMirror, TopicRow,
 };
 use stream_metadata::config_def::{self, ConfigEntry, ConfigSource};
 use stream_metadata::{PartitionImage, TopicImage};
@@ -78,6 +78,11 @@ pub(super) fn one(pages: &Pages, name: &str) -> Option<Topic> {
         ),
         dedup: reports.reports.values().filter_map(|report| report.dedup).reduce(TopicDedup::combine),
         retention_holds: HoldScope::Topic(name.to_owned()).collect(pages),
+        mirror: reports.image.mirror(topic.id).map(|mirror| TopicMirror {
+            state: mirror.state.name().to_owned(),
+            is_read_only: reports.image.is_read_only(name),
+            reason: mirror.reason.clone(),
+        }),
         partition_list: partitions.collect(),
         configuration,
         is_deletion_protected: reports.image.is_deletion_protected(name),

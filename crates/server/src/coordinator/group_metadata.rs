@@ -10,7 +10,7 @@ use stream_codec::Str;
 use stream_coordinator::{Assignor, ClusterMetadata, ConsumerSettings};
 use stream_metadata::config_def::{StaticConfig, effective_consumer_group_config};
 use stream_metadata::{ConfigResourceType, MetadataImage, TopicChanges, TopicImage, features};
-use stream_types::Uuid;
+use stream_types::{Uuid, WallMillis};
 
 const ASSIGNORS: &str = "group.consumer.assignors";
 
@@ -89,6 +89,12 @@ impl ClusterMetadata for GroupMetadata {
 
     fn holds_retention(&self, group_id: &str, topic: &str) -> bool {
         self.snapshot.load().image.is_held_by(topic, group_id)
+    }
+
+    fn mirrored_until(&self, topic: &str) -> Option<WallMillis> {
+        let snapshot = self.snapshot.load();
+        let mirror = snapshot.image.mirror(snapshot.image.topic(topic)?.id)?;
+        if mirror.state.is_mirror() { Some(WallMillis(i64::MAX)) } else { mirror.promoted_at }
     }
 
     fn version(&self) -> u64 {

@@ -4,7 +4,8 @@
 //!   OFFSET_OUT_OF_RANGE. The answer has the partition's first offset.
 //! - Needs Delete on each topic.
 //! - POLICY_VIOLATION where `cleanup.policy` has no `delete`, INVALID_TOPIC_EXCEPTION for Kafka's own topics.
-//! - POLICY_VIOLATION also for records of an archived topic that are not archived yet, and with `hanzo.deletion.protection`.
+//! - POLICY_VIOLATION also for records of an archived topic that are not archived yet, with `hanzo.deletion.protection`, and for
+//!   mirrored and demoted topics.
 //! - The new start is noted durably, then readers see it, then the answer leaves. Where it cannot be noted, the answer is
 //!   KAFKA_STORAGE_ERROR and the records stay. Segments wholly below the start go with the next look at retention.
 //! - The response waits until every replica that can be elected has stored the new start; REQUEST_TIMED_OUT after `timeout_ms`, though
@@ -94,7 +95,7 @@ fn find(broker: &Broker, image: &MetadataImage, name: &str, index: i32) -> Resul
         return Err(ErrorCode::InvalidTopicException);
     }
     let partition = broker.partition(topic, index)?;
-    if image.is_deletion_protected(name) {
+    if image.is_deletion_protected(name) || image.is_read_only(name) {
         return Err(ErrorCode::PolicyViolation);
     }
     if partition.reader().is_some() && !partition.is_leading() {

@@ -2,6 +2,7 @@
 //!
 //! - Needs Read on each topic.
 //! - The producers whose sequence numbers a partition's leader keeps (KIP-664), to find transactions that hang.
+//! - A mirror's transactions have their coordinators in the source. They are not shown as open, or tools would call them hanging.
 //! - A partition that is named twice is answered once: it may have many.
 
 use std::collections::HashSet;
@@ -67,7 +68,11 @@ fn describe(broker: &Broker, image: &MetadataImage, topic: &str, index: i32) -> 
     }
     let partition = broker.partitions.get(known.id, index).ok_or(ErrorCode::NotLeaderOrFollower)?;
     let reader = partition.online_reader()?;
-    Ok(reader.active_producers().into_iter().map(state).collect())
+    let mut producers = reader.active_producers();
+    if partition.is_mirror() {
+        producers.iter_mut().for_each(|producer| producer.current_transaction_first_offset = None);
+    }
+    Ok(producers.into_iter().map(state).collect())
 }
 
 fn state(producer: ActiveProducer) -> ProducerState {

@@ -16,6 +16,7 @@ pub(crate) mod inter_broker;
 mod journal;
 pub(crate) mod known_nodes;
 pub(crate) mod min_isr;
+mod mirror;
 pub(crate) mod open_transactions;
 pub(crate) mod readiness;
 mod reassigned;
@@ -57,6 +58,7 @@ const SOURCES: &[Source] = &[
     tiering::findings,
     open_transactions::findings,
     archive::findings,
+    mirror::findings,
     capture::findings,
     credentials::findings,
     feature_level::findings,

@@ -31,6 +31,7 @@ pub(crate) fn blockers(broker: &Broker, image: &MetadataImage) -> Vec<Blocker> {
         let id = &partition.id;
         let leader = image.topic(&id.topic).and_then(|topic| topic.partition(id.partition)?.leader);
         if leader == Some(broker.node_id())
+            && !partition.is_mirror()
             && let Some(open) = partition.reader().and_then(|reader| reader.oldest_open_transaction())
         {
             blockers.push(Blocker {

@@ -29,6 +29,7 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     state.dedup.write(&mut series);
     state.holds.write(&mut series);
     super::archive::write(&mut series, &state.archives);
+    super::mirror::write(&mut series, &state.mirrors);
     let mut topics = BTreeSet::new();
     let blockers = state.open_transactions.iter();
     let blockers = blockers.filter(|blocker| settings.partition_labels || topics.insert(&blocker.partition.topic));

@@ -11,6 +11,7 @@ mod fetch_sessions;
 mod health;
 pub(crate) mod http;
 mod lag;
+mod mirror;
 mod process;
 mod remote_reads;
 mod replication;

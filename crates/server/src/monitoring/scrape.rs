@@ -81,6 +81,8 @@ pub(crate) struct ClusterState {
     pub(crate) refused_connections: Vec<(&'static str, u64)>,
     /// Records that did not fit their schema, by topic.
     pub(crate) misfits: Vec<(Arc<str>, u64)>,
+    /// The mirror topics.
+    pub(crate) mirrors: super::mirror::MirrorMetrics,
     /// The archived topics.
     pub(crate) archives: Vec<super::archive::ArchivedTopic>,
     /// The age and size of backups.

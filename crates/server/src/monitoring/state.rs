@@ -44,6 +44,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         topics: image.topics().iter().map(|topic| ((&*topic.name).into(), topic.partitions.len())).collect(),
         refused_connections: broker.admission.refused().collect(),
         misfits: broker.validation.invalid_records.counts(),
+        mirrors: super::mirror::take(broker, &image),
         archives: super::archive::take(broker, &image),
         audit: broker.audit.count(),
         memory: memory(broker),

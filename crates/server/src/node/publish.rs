@@ -11,9 +11,9 @@ use stream_log::delete::{Cause, Mark};
 use stream_log::{Log, LogError};
 use stream_metadata::config_def::dedup::DedupSettings;
 use stream_metadata::config_def::{self, ConfigKey};
-use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, PartitionImage, TopicChanges, TopicImage};
+use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, TopicChanges, TopicImage};
 use stream_partition::Assignment;
-use stream_types::{TopicPartition, Uuid, planted};
+use stream_types::{PartitionIndex, TopicPartition, Uuid, planted};
 use tokio::sync::{mpsc, oneshot};
 
 use super::open_logs::Opening;
@@ -129,7 +129,7 @@ impl Publisher {
     /// get other names now. Only those of deleted topics are removed without a confirmation (`reassigned`).
     async fn remove_gone(&self, image: &MetadataImage, changes: &TopicChanges<'_>) {
         let broker = &self.broker;
-        let moved = changes.changed.iter().flat_map(|topic| self.moved_away(topic)).collect::<Vec<_>>();
+        let moved = changes.changed.iter().flat_map(|topic| self.moved_away(image, topic)).collect::<Vec<_>>();
         if changes.gone.is_empty() && moved.is_empty() {
             return;
         }
@@ -179,11 +179,11 @@ impl Publisher {
     }
 
     /// The partitions of a topic that were reassigned to others. Whoever waits for them here is told so first.
-    fn moved_away(&self, topic: &TopicImage) -> Vec<Arc<Partition>> {
+    fn moved_away(&self, metadata: &MetadataImage, topic: &TopicImage) -> Vec<Arc<Partition>> {
         let elsewhere = topic.partitions.iter().filter(|(_, image)| !image.replicas.contains(&self.broker.node_id()));
-        let held = elsewhere.filter_map(|(index, image)| {
+        let held = elsewhere.filter_map(|(index, _)| {
             let partition = self.broker.partitions.get(topic.id, *index)?;
-            partition.assign(self.broker.clock.monotonic(), assignment(&self.broker, topic, image));
+            partition.assign(self.broker.clock.monotonic(), assignment(&self.broker, metadata, topic, *index));
             Some(partition)
         });
         held.collect()
@@ -193,7 +193,7 @@ impl Publisher {
     fn change_partitions(&mut self, image: &MetadataImage, changes: &TopicChanges<'_>) -> Vec<Opening> {
         let mut opening = Vec::new();
         let broker = Arc::clone(&self.broker);
-        changes.changed.iter().for_each(|topic| self.assign(topic));
+        changes.changed.iter().for_each(|topic| self.assign(image, topic));
         let node = broker.node_id();
         let lacks = |topic: &TopicImage| {
             let missing = topic.partitions.iter().filter(|(index, image)| {
@@ -218,10 +218,10 @@ impl Publisher {
     }
 
     /// Tells the partitions that are here already what they are to do now.
-    fn assign(&self, topic: &TopicImage) {
-        for (index, assigned) in &topic.partitions {
+    fn assign(&self, image: &MetadataImage, topic: &TopicImage) {
+        for index in topic.partitions.keys() {
             if let Some(partition) = self.broker.partitions.get(topic.id, *index) {
-                let assignment = assignment(&self.broker, topic, assigned);
+                let assignment = assignment(&self.broker, image, topic, *index);
                 if !partition.is_assigned(&assignment) {
                     partition.assign(self.broker.clock.monotonic(), assignment);
                 }
@@ -260,7 +260,7 @@ impl Publisher {
                 worker,
                 &settings,
                 Arc::clone(&traffic),
-                assignment(&self.broker, topic, assigned),
+                assignment(&self.broker, image, topic, *index),
             ));
             if dedup.is_some() {
                 partition.configure_dedup(dedup.clone());
@@ -350,7 +350,8 @@ fn roles(broker: &Broker) -> Roles {
     }
 }
 
-fn assignment(broker: &Broker, topic: &TopicImage, image: &PartitionImage) -> Assignment {
+fn assignment(broker: &Broker, metadata: &MetadataImage, topic: &TopicImage, index: PartitionIndex) -> Assignment {
+    let image = &topic.partitions[&index];
     // A single node is elected by its registration, before it knows its epoch.
     let is_registered = broker.broker_epoch() >= 0 || broker.controller.started_alone();
     Assignment {
@@ -363,6 +364,7 @@ fn assignment(broker: &Broker, topic: &TopicImage, image: &PartitionImage) -> As
         unproven: topic.unproven_replicas(image, &image.replicas),
         eligible: image.eligible_or_last_known(),
         election: image.recovery.election,
+        mirror: metadata.mirror_role(topic.id, index),
     }
 }
 

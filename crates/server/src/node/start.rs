@@ -48,6 +48,7 @@ use crate::history::History;
 use crate::http::{capture, registry, rest};
 use crate::lag::Lag;
 use crate::maintenance::Maintenance;
+use crate::mirror::Mirrors;
 use crate::monitoring::http;
 use crate::net::{self, Admission, BoundListener, ListenerInfo, ListenerTls, Memory};
 use crate::partitions::{DiskSpace, Flusher, LogDirs, Partition, PartitionTable, WorkerContext, Workers};
@@ -193,6 +194,12 @@ fn assemble(
         disk_watch,
         fetch_sessions: FetchSessions::new(config.network.fetch_sessions_max),
         producer_ids: ProducerIds::default(),
+        mirrors: Arc::new(Mirrors::new(
+            shared(),
+            Arc::clone(&groups),
+            Arc::clone(&audit),
+            Arc::clone(&retention_groups),
+        )),
         transactions: Transactions::start(shared(), Arc::clone(&groups), cores),
         groups,
         group_metadata,
@@ -457,6 +464,7 @@ async fn start_writing(broker: &Arc<Broker>) -> Result<(), StartError> {
     register::declare_acls(broker).await?;
     audit::start(&broker.context, &broker.audit);
     broker.schemas.start();
+    broker.mirrors.start();
     expired_tokens::start(broker);
     redundant_credentials::start(broker);
     broker.store.start(broker.replication.remote_starts());

@@ -128,6 +128,14 @@ impl Partition {
             Refusal::TooFewReplicas => AppendOutcome::refused(ErrorCode::NotEnoughReplicas, None),
             Refusal::TooFewReplicasLeft => AppendOutcome::refused(ErrorCode::NotEnoughReplicasAfterAppend, None),
             Refusal::Offline => AppendOutcome::refused(ErrorCode::KafkaStorageError, None),
+            Refusal::Mirror => AppendOutcome::refused(
+                ErrorCode::PolicyViolation,
+                format!("{} is a mirror topic, and read-only until it is promoted", self.id.topic),
+            ),
+            Refusal::Switching => AppendOutcome::refused(
+                ErrorCode::NotEnoughReplicas,
+                format!("{} is being promoted, or is demoted", self.id.topic),
+            ),
             Refusal::Deleted => AppendOutcome::refused(ErrorCode::UnknownTopicOrPartition, None),
         }
     }

@@ -17,6 +17,7 @@ mod fetch_waiter;
 mod flusher;
 mod journal_writer;
 mod log_dirs;
+mod mirror;
 mod other_replicas;
 mod partition;
 mod produce_job;

@@ -19,6 +19,7 @@ use super::append::{Gathered, append_all, gather, refuse};
 use super::direct::DirectPath;
 use super::flusher::{Arriving, Flusher};
 use super::log_dirs::LogDirs;
+use super::mirror::MirrorWork;
 use super::partition::Partition;
 use super::produce_job::{AppendOutcome, AppendReply};
 use super::sync_round::SyncRound;
@@ -86,6 +87,8 @@ pub(crate) enum WorkerEvent {
     Follow { partition: Arc<Partition>, answered: Box<Answered>, log_dirs: Arc<LogDirs>, reply: oneshot::Sender<Pace> },
     /// Give up a damaged log, to copy the leader's from its start; whether it could be done now.
     BeginAnew { partition: Arc<Partition>, log_dirs: Arc<LogDirs>, reply: oneshot::Sender<bool> },
+    /// Append what a mirror has copied, or truncate for it.
+    Mirror { partition: Arc<Partition>, work: Box<MirrorWork> },
     /// Take over a changed configuration.
     Configure { partition: Arc<Partition>, settings: Box<TopicSettings> },
     /// The topic is deleted: write no more to its log, and give it up; `None` where it is not open. Giving its directory free may wait
@@ -385,6 +388,7 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
             let _ = reply.send(partition.begin_anew(context.clock.now(), &log_dirs));
         }
         WorkerEvent::Configure { partition, settings } => configure(&partition, *settings),
+        WorkerEvent::Mirror { partition, work } => mirror(context, partition, *work),
         WorkerEvent::Delete { partition, reply } => {
             let log = partition.retire();
             drop(partition.clear_unopened());
@@ -427,6 +431,11 @@ fn configure(partition: &Arc<Partition>, settings: TopicSettings) {
 
 fn load_ids(context: &WorkerContext, partition: Arc<Partition>) {
     let sync = partition.load_ids(context.clock.now());
+    context.flusher.submit(sync.map(|work| (partition, work)));
+}
+
+fn mirror(context: &WorkerContext, partition: Arc<Partition>, work: MirrorWork) {
+    let sync = partition.run_mirror_work(context.clock.now(), work);
     context.flusher.submit(sync.map(|work| (partition, work)));
 }
 

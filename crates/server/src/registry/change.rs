@@ -1,6 +1,7 @@
 //! Decides and stores changes, one at a time, on the leader of `_schemas`.
 
 use stream_codec::batch::BatchBuilder;
+use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_schema::registry::{RegistryError, Request};
 use stream_types::panics::isolated_fn;
 use stream_types::{ErrorCode, Offset, PartitionIndex, Uuid};
@@ -46,6 +47,13 @@ impl Schemas {
         let decision = decided.unwrap_or_else(|_| Err(check_failed()))?;
         if decision.records.is_empty() {
             return Ok(Some(Served { response: decision.answer, is_changed: false, topic, end }));
+        }
+        // Checked only now: registering an existing schema needs no record, and returns its id.
+        if self.context.image().is_read_only(SCHEMAS_TOPIC) {
+            return Err(RegistryError::new(
+                42205,
+                "the registry is read-only while _schemas is a mirror or is demoted",
+            ));
         }
         let mut builder = BatchBuilder::new();
         for record in &decision.records {

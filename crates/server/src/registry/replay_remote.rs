@@ -6,11 +6,12 @@ use stream_codec::batch::BatchIter;
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_rpc::{CallError, Lane, Route};
 use stream_schema::registry::Registry;
-use stream_types::{ErrorCode, Offset, Uuid};
+use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid};
 
 use super::read_on_leader::{Read, ReadRequest, ReadResponse};
 use super::replay_local::replay_batch;
 use super::{Replayed, Schemas, SchemasPartition};
+use crate::context::Context;
 
 const ROUTE: Route = Route { lane: Lane::SchemaFetch, timeout: Duration::from_secs(10) };
 const RETRY_BACKOFF: Duration = Duration::from_millis(250);
@@ -22,7 +23,11 @@ pub(super) async fn replay(schemas: &Schemas, topic: Uuid) {
     let (context, partition) = (&schemas.context, SchemasPartition::id());
     let (mut registry, mut next) = (Registry::default(), Offset::ZERO);
     let mut failures = 0_u32;
+    let mut epoch = truncating_epoch(context, topic);
     while SchemasPartition::find(context).is_some_and(|found| found.topic == topic && !found.has_local_replica) {
+        if std::mem::replace(&mut epoch, truncating_epoch(context, topic)) != epoch {
+            (registry, next) = (Registry::default(), Offset::ZERO);
+        }
         let read = Read(ReadRequest { topic_id: topic, offset: next });
         // A broker that leads has a replica, which ends this loop.
         let local = || async { Err(ErrorCode::NotLeaderOrFollower) };
@@ -52,4 +57,11 @@ pub(super) async fn replay(schemas: &Schemas, topic: Uuid) {
             }
         }
     }
+}
+
+/// The leader epoch of a mirror that was truncated. Records that were replayed in an earlier one may be set aside.
+fn truncating_epoch(context: &Context, topic: Uuid) -> Option<LeaderEpoch> {
+    let image = context.image();
+    image.mirror_partition(topic, PartitionIndex(0)).truncation?;
+    Some(image.topics().by_id(topic)?.partition(PartitionIndex(0))?.leader_epoch)
 }

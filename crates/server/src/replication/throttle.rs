@@ -21,7 +21,7 @@ impl Default for Throttle {
 }
 
 impl Throttle {
-    pub(super) fn set_rate(&self, bytes_per_second: i64) {
+    pub(crate) fn set_rate(&self, bytes_per_second: i64) {
         self.bytes_per_second.store(bytes_per_second.max(1), Ordering::Relaxed);
         *self.paid_at.lock() = Monotonic::default();
     }

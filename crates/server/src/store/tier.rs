@@ -92,7 +92,10 @@ impl TierHost for Host {
         // An upload would pass for complete.
         replica.online_reader().ok().filter(|reader| reader.missing_offsets().is_none())?;
         let config = effective_topic_config(&image, &self.0.context.static_config, &topic.name);
-        let retention = |limit: i64| Some(limit).filter(|limit| *limit >= 0 && config.cleanup_policy.delete);
+        // A mirror deletes only below its source's log start.
+        let retention = |limit: i64| {
+            Some(limit).filter(|limit| *limit >= 0 && config.cleanup_policy.delete && !image.is_mirror(&topic.name))
+        };
         let policy = TierPolicy {
             committed: image.tiered(topic_id, index),
             sequence: image.tiered_sequence(topic_id, index),

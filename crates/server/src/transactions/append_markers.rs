@@ -57,7 +57,8 @@ impl Transactions {
         if id.topic == OFFSETS_TOPIC {
             return Ok(Some(Box::pin(self.groups.write_marker(id.partition, marker))));
         }
-        if self.has_only_broker_records(&partition) {
+        // A mirror's transactions are the source's, and end with its markers.
+        if self.has_only_broker_records(&partition) || partition.is_mirror() {
             return Ok(None);
         }
         let marker = Marker { producer_id: producer.id, producer_epoch: producer.epoch, is_commit, coordinator_epoch };

@@ -34,6 +34,13 @@ impl Validation {
         let topic = &rules.dead_letter_topic;
         for batch in batches {
             if let Err(error) = self.append(topic, &partition.id.topic, batch).await {
+                if self.context.image().is_read_only(topic)
+                    && matches!(error, ErrorCode::PolicyViolation | ErrorCode::NotEnoughReplicas)
+                {
+                    let message =
+                        format!("an invalid record cannot be moved to {topic}, which is a mirror or is demoted");
+                    return Err(AppendOutcome::refused(error, message));
+                }
                 if error == ErrorCode::MessageTooLarge {
                     // A retry would fail again, and hold up the producer's later batches.
                     let message =

@@ -22,8 +22,9 @@ pub const TABLE: &[(&str, &[&str])] = &[
     ("rpc", &["types", "wire", "metadata", "client"]),
     ("admin", &["types", "codec", "client", "catalog"]),
     ("http", &["types", "admin", "metadata", "security", "schema", "catalog"]),
-    ("cli", &["types", "codec", "wire", "client", "admin", "catalog", "schema", "security", "log"]),
+    ("cli", &["types", "codec", "wire", "client", "admin", "catalog", "schema", "security", "log", "mirror"]),
     ("capture", &["types", "codec", "schema", "client", "http"]),
+    ("mirror", &["types", "codec", "log", "partition", "metadata"]),
     ("remote", &["types", "codec", "log"]),
     ("store", &["types", "codec", "log", "remote"]),
     (
@@ -50,6 +51,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
             "capture",
             "remote",
             "store",
+            "mirror",
         ],
     ),
     ("tidy", &[]),
@@ -71,6 +73,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
             "schema",
             "catalog",
             "remote",
+            "mirror",
         ],
     ),
 ];

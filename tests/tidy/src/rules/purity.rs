@@ -19,6 +19,7 @@ const MACHINES: &[&str] = &[
     "security",
     "schema",
     "catalog",
+    "mirror",
 ];
 
 /// What no machine may name, and what to do instead.

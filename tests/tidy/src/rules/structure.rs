@@ -5,8 +5,17 @@ use crate::source::{line_of, words};
 
 const SERVER: &str = "crates/server/src/";
 /// They take a `Context`.
-const FEATURES: &[&str] =
-    &["audit/", "internal_topics/", "lag/", "registry/", "retention_groups/", "store/", "transactions/", "validation/"];
+const FEATURES: &[&str] = &[
+    "audit/",
+    "internal_topics/",
+    "lag/",
+    "mirror/",
+    "registry/",
+    "retention_groups/",
+    "store/",
+    "transactions/",
+    "validation/",
+];
 /// They work on a client's input, where a panic must not end the process.
 const REQUEST_CODE: &[&str] = &["console/", "handlers/", "http/", "registry/"];
 

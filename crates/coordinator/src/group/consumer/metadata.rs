@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::Str;
-use stream_types::Uuid;
+use stream_types::{Uuid, WallMillis};
 
 use crate::Assignor;
 
@@ -23,6 +23,11 @@ pub trait ClusterMetadata: fmt::Debug + Send + Sync {
     /// Whether the topic's retention waits for the group, whose offsets there then never expire.
     fn holds_retention(&self, _group_id: &str, _topic: &str) -> bool {
         false
+    }
+
+    /// When a mirror topic was promoted; the end of time while it is a mirror.
+    fn mirrored_until(&self, _topic: &str) -> Option<WallMillis> {
+        None
     }
 
     /// Increases when topics are created, deleted or get more partitions, and when permissions change.

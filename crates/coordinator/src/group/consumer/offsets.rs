@@ -1,13 +1,18 @@
 //! What a consumer group has to say about its offsets: who may commit and fetch them, and when they expire.
 
 use stream_codec::Str;
-use stream_types::{ErrorCode, Now, PartitionIndex};
+use stream_types::{ErrorCode, Now, PartitionIndex, WallMillis};
 
 use super::{ConsumerGroup, Member};
 use crate::group::Groups;
 use crate::{CommitOffsets, FetchOffsets, Step};
 
 impl ConsumerGroup {
+    /// When its members last changed.
+    pub(in crate::group) fn last_assigned(&self) -> Option<WallMillis> {
+        self.durable.target_epoch.map(|target| target.timestamp)
+    }
+
     /// Validates a commit, transactional or not.
     ///
     /// An older member epoch is valid for the partitions that the member has held since that epoch (KIP-1251), so that a rebalance
@@ -67,7 +72,11 @@ impl<Token> Groups<Token> {
         for (topic, partition, committed) in self.offsets.of_group(group_id) {
             let by_retention = committed.commit_timestamp.0.max(empty_since).saturating_add(retention_ms);
             let is_due = now.wall.0 >= committed.expire_timestamp.map_or(by_retention, |expiry| expiry.0);
-            if is_due && !group.index.topics.contains_key(topic) && !self.keeps_offset(group_id, topic, partition) {
+            if is_due
+                && !group.index.topics.contains_key(topic)
+                && !self.keeps_offset(group_id, topic, partition)
+                && !self.is_kept_for_mirror(now.wall, topic, committed)
+            {
                 expired.push((topic.clone(), partition));
             } else {
                 keeps_offsets = true;

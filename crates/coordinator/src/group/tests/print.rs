@@ -207,6 +207,7 @@ pub(super) fn reply(names: &Names, reply: &GroupReply) -> Vec<String> {
             }
         }
         GroupReply::TopicsDeleted | GroupReply::OffsetsRewound { has_more: false } => lines.push("done".to_owned()),
+        GroupReply::ListMirrored(_) | GroupReply::CopyOffsets(_) => unreachable!("scripts have no mirror"),
         GroupReply::OffsetsRewound { has_more: true } => lines.push("repeat".to_owned()),
     }
     lines

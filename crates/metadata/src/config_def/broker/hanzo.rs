@@ -167,6 +167,19 @@ pub(super) static KEYS: &[ConfigKey] = &[
     boolean("hanzo.metrics.partition.labels", "true")
         .honoured()
         .doc("Whether metrics have a value for each partition, or a sum for each topic."),
+    long("hanzo.mirror.bytes.per.second", "0")
+        .from(0)
+        .cluster_wide()
+        .live()
+        .doc("How fast each broker copies mirror topics from their source; 0 sets no limit."),
+    string("hanzo.mirror.source.file", "")
+        .honoured()
+        .doc("A client properties file with `bootstrap.servers`, TLS and SASL of the cluster that mirror topics copy.")
+        .note("Every broker needs it. A change of the file needs no restart (docs/mirror.md)."),
+    long("hanzo.mirror.sync.interval.ms", "5000")
+        .range(100, 3_600_000)
+        .honoured()
+        .doc("How often topics, their configuration, group offsets, ACLs and quotas are compared with a mirror's source."),
     string("hanzo.registry.listener", "localhost:8081")
         .honoured()
         .doc("The address for the schema registry, with https:// before it for TLS; empty turns it off.")

@@ -9,6 +9,7 @@ use std::io::ErrorKind;
 
 use stream_codec::batch::{Batch, BatchIter, check_checksum};
 use stream_log::{LogReader, LogSlice, ReadError, SlicePart};
+use stream_types::ErrorCode;
 use stream_types::Offset;
 
 use super::{Plan, Read, ReadFailure};
@@ -52,6 +53,12 @@ impl Plan {
         limits: (usize, bool),
     ) -> Result<Read, ReadFailure> {
         self.read_local(reader, offset, limits.0, limits.1).or_else(|error| match error {
+            // The mirror has yet to copy that offset. OFFSET_OUT_OF_RANGE would reset the consumer.
+            ReadError::OffsetOutOfRange { log_end, .. }
+                if offset > log_end && self.follower.is_none() && partition.is_mirror() =>
+            {
+                Err(ReadFailure::Answer(ErrorCode::OffsetNotAvailable))
+            }
             ReadError::Tiered { .. } => self.read_remote(broker, partition, offset, limits),
             ReadError::OffsetOutOfRange { log_start, .. }
                 if (Offset::ZERO..log_start).contains(&offset)

@@ -208,7 +208,7 @@ fn locate(
     partition.check_leader_epoch(LeaderEpoch(wanted.current_leader_epoch))?;
     let at = |offset: Offset| (offset.get(), -1, epoch_at(reader, offset));
     // Read before the high watermark is.
-    let is_settled = partition.is_settled();
+    let is_settled = partition.is_settled() && !partition.is_copied_again(reader);
     Ok(match wanted.timestamp {
         // What earlier leaders have shown must not seem to be gone (KIP-207).
         LATEST if !is_settled => return Err(ErrorCode::OffsetNotAvailable),

@@ -10,6 +10,7 @@ mod backup;
 mod command_line;
 mod controller;
 mod holds;
+mod mirror;
 mod poll_quorum;
 
 use std::sync::Arc;
@@ -30,6 +31,7 @@ use crate::credentials::RedundantCredentialsRequest;
 use crate::health::{duplicate_broker, known_nodes};
 use crate::internal_topics::{self, AppendRequest};
 use crate::lag::BacklogsRequest;
+use crate::mirror::PeerRequest;
 use crate::net::{Pending, Session};
 use crate::registry::{ForwardedRequest, ReadRequest};
 use crate::replication::leader_logs::{self, LeaderLogsRequest};
@@ -64,6 +66,7 @@ fn admit(broker: &Broker, session: &Session, body: &NodeMessageRequest) -> Resul
             let topic = command_line::resource_name(&body.content)?;
             (broker.may(session, Operation::Describe, ResourceType::Topic, topic), ErrorCode::TopicAuthorizationFailed)
         }
+        Permission::ReadTopics => (true, ErrorCode::TopicAuthorizationFailed),
         Permission::DescribeGroup => {
             let group = command_line::resource_name(&body.content)?;
             (broker.may(session, Operation::Describe, ResourceType::Group, group), ErrorCode::GroupAuthorizationFailed)
@@ -141,6 +144,13 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::GroupPositions => holds::positions(broker, request, content),
         MessageKind::ReleaseHold => holds::release(&broker, request, content),
         MessageKind::TopicHolds | MessageKind::GroupHolds => holds::describe(broker, request, kind, &content),
+        MessageKind::MirrorChange
+        | MessageKind::MirrorStatus
+        | MessageKind::MirrorPromotions
+        | MessageKind::MirrorVerify => mirror::handle(broker, request, kind, content),
+        MessageKind::MirrorPeer => {
+            serve(request, content, |peer: PeerRequest| async move { broker.mirrors.serve_peer(peer).await })
+        }
         MessageKind::RejectedBatch => {
             serve(request, content, |batch: RejectedBatch| broker.transactions.serve_rejected(&batch))
         }

@@ -82,6 +82,7 @@ pub fn outcome(reply: &Reply) -> &'static str {
         Reply::UnregisterBroker(_)
         | Reply::ShutDownBroker(_)
         | Reply::ReportLogs(_)
+        | Reply::AlterMirrors(_)
         | Reply::OfflineLogDirs(_)
         | Reply::ElectLeaders(_)
         | Reply::AlterUserScramCredentials(_)

@@ -1,0 +1,186 @@
+//! `mirror promote`. The brokers decide; the command waits, and cancels what is not done in time.
+
+use std::collections::BTreeSet;
+
+use clap::Args;
+use serde_json::json;
+use stream_mirror::api::{Change, ChangeRequest, Status, TopicStatus};
+use stream_types::mirror::MirrorState;
+
+use super::TopicSelection;
+use super::session::{POLL_INTERVAL, Session, summary};
+use super::status::LagTrend;
+use crate::connection::ConnectionArguments;
+use crate::error::CliError;
+use crate::output::{Rows, cell, escaped, print_json};
+use crate::time::format_moment;
+
+const EXAMPLES: &str = "\
+Examples:
+  hanzo-stream mirror promote --all --dry-run
+      what a promotion would wait for
+  hanzo-stream mirror promote --all
+      after the source's clients have stopped; --timeout is 60s by default
+  hanzo-stream mirror promote --all --force
+      after the source was lost";
+
+const RENEW_INTERVAL: std::time::Duration = std::time::Duration::from_secs(3);
+
+/// Arguments of `mirror promote`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct PromoteArguments {
+    #[command(flatten)]
+    selection: TopicSelection,
+    /// Do not wait for the source: abort open transactions, and lose the records that are not copied yet
+    #[arg(long)]
+    force: bool,
+    /// Check whether the topics could be promoted now, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    connection: ConnectionArguments,
+}
+
+pub(super) async fn run(arguments: &PromoteArguments) -> Result<(), CliError> {
+    let session = Session::new(&arguments.connection, "promoting")?;
+    let before = session.status(false).await?;
+    // A request that is retried after a lost response does not name the topics that it has promoted.
+    let mut names: BTreeSet<_> =
+        before.copying().filter(|_| arguments.selection.all).map(|topic| topic.name.clone()).collect();
+    if arguments.force && !before.topics.is_empty() {
+        warn_of_losses(&before);
+    }
+    let status = loop {
+        let timeout_ms = millis_left(&session);
+        let change = if arguments.force { Change::Force } else { Change::Promote { timeout_ms } };
+        let changed = session.change(&arguments.selection.request(change, arguments.dry_run)).await?;
+        session.check(&changed.refused)?;
+        names.extend(changed.topics);
+        if arguments.dry_run {
+            break preview(&session, arguments.force).await?;
+        }
+        let status = wait(&session, &names, arguments.force).await?;
+        // The source may have got another topic meanwhile.
+        let has_more = arguments.selection.all && status.copying().next().is_some();
+        if !has_more || unpromoted(&status, &names).next().is_some() {
+            break status;
+        }
+    };
+    if let Some(problem) = status.problems.first().filter(|_| names.is_empty() && status.all) {
+        return Err(session.refused(&problem.message));
+    }
+    if status.topics.is_empty() && !before.all {
+        return Err(session.refused("there are no mirror topics"));
+    }
+    let topics: Vec<&TopicStatus> = status.topics.iter().filter(|topic| names.contains(&topic.name)).collect();
+    if arguments.connection.is_json() {
+        print_json(&json!({"topics": topics, "dry_run": arguments.dry_run}))?;
+    } else {
+        table(&topics, arguments.force).print_or("every mirror topic is promoted already")?;
+    }
+    match (obstacles(&status, &names), arguments.dry_run) {
+        _ if unpromoted(&status, &names).next().is_none() => Ok(()),
+        (obstacles, true) if arguments.force || obstacles.is_empty() => Ok(()),
+        (obstacles, true) => Err(session.refused(obstacles)),
+        (obstacles, false) if arguments.force => {
+            Err(session.refused(format!("not complete yet, and goes on: {obstacles}")))
+        }
+        (obstacles, false) if obstacles.is_empty() => {
+            Err(session.refused("not complete in time, and cancelled: use a longer --timeout"))
+        }
+        (obstacles, false) => Err(session.refused(format!("refused: {obstacles}"))),
+    }
+}
+
+fn millis_left(session: &Session) -> u32 {
+    u32::try_from(session.time_left().as_millis()).unwrap_or(u32::MAX)
+}
+
+/// What `--force` loses besides the newest records.
+fn warn_of_losses(status: &Status) {
+    for problem in status.problems.iter().filter(|problem| problem.kind == "mirror-incomplete") {
+        eprintln!("hanzo-stream: warning: {}", escaped(&problem.message));
+    }
+    let time = status.synced_timestamp.map_or("an unknown time".to_owned(), format_moment);
+    eprintln!("hanzo-stream: warning: copied groups continue from their offsets of {time}");
+}
+
+/// A status whose obstacles were found after this command began.
+async fn preview(session: &Session, is_forced: bool) -> Result<Status, CliError> {
+    let mut status = session.status(!is_forced).await?;
+    let began = status.timestamp;
+    while !is_forced && status.copying().next().is_some() && status.checked_timestamp < Some(began) {
+        if session.time_left().is_zero() {
+            return Err(session.refused("the source did not respond in time"));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        status = session.status(false).await?;
+    }
+    Ok(status)
+}
+
+async fn wait(session: &Session, names: &BTreeSet<String>, is_forced: bool) -> Result<Status, CliError> {
+    let (mut trend, mut status) = (LagTrend::default(), session.status(false).await?);
+    let mut renewed_at = session.elapsed();
+    while unpromoted(&status, names).next().is_some() {
+        if session.time_left().is_zero()
+            || unpromoted(&status, names).any(|topic| topic.state != MirrorState::Promoting.name())
+        {
+            return if is_forced { Ok(status) } else { cancel(session, &status, names).await };
+        }
+        if !is_forced && session.elapsed() - renewed_at >= RENEW_INTERVAL {
+            renewed_at = session.elapsed();
+            let change = Change::RenewPromotion { timeout_ms: millis_left(session) };
+            session
+                .change(&ChangeRequest { topics: Some(names.iter().cloned().collect()), is_dry_run: false, change })
+                .await?;
+        }
+        trend.report(session, &status, &obstacles(&status, names));
+        tokio::time::sleep(POLL_INTERVAL).await;
+        status = session.status(false).await?;
+    }
+    Ok(status)
+}
+
+/// A topic may have been promoted at the last moment, so the status is read again.
+async fn cancel(session: &Session, last: &Status, names: &BTreeSet<String>) -> Result<Status, CliError> {
+    let topics = Some(unpromoted(last, names).map(|topic| topic.name.clone()).collect());
+    session.change(&ChangeRequest { topics, is_dry_run: false, change: Change::CancelPromotion }).await?;
+    let mut status = session.status(false).await?;
+    for topic in status.topics.iter_mut().filter(|topic| topic.is_copying()) {
+        if let Ok(index) = last.topics.binary_search_by_key(&&topic.name, |before| &before.name) {
+            topic.obstacles.clone_from(&last.topics[index].obstacles);
+        }
+    }
+    Ok(status)
+}
+
+fn unpromoted<'a>(status: &'a Status, names: &BTreeSet<String>) -> impl Iterator<Item = &'a TopicStatus> {
+    status.topics.iter().filter(|topic| names.contains(&topic.name) && topic.state != MirrorState::Promoted.name())
+}
+
+fn obstacles(status: &Status, names: &BTreeSet<String>) -> String {
+    summary(unpromoted(status, names).flat_map(|topic| topic.obstacles.iter().map(|obstacle| (&topic.name, obstacle))))
+}
+
+fn table(topics: &[&TopicStatus], is_forced: bool) -> Rows {
+    if !is_forced {
+        let mut rows = Rows::new(&["TOPIC", "STATE", "PARTITIONS"]);
+        topics.iter().for_each(|topic| {
+            rows.push(vec![topic.name.clone(), topic.state.clone(), topic.partitions.len().to_string()])
+        });
+        return rows;
+    }
+    let mut rows =
+        Rows::new(&["TOPIC", "STATE", "PARTITION", "COPIED TO", "PROMOTION OFFSET", "SOURCE END", "SEEN AT"]);
+    for (topic, partition) in
+        topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
+    {
+        let mut row = vec![topic.name.clone(), topic.state.clone(), partition.partition.to_string()];
+        row.extend([partition.copied_offset, partition.promotion_offset, partition.source_offset].map(cell));
+        row.push(cell(partition.source_timestamp.map(format_moment)));
+        rows.push(row);
+    }
+    rows
+}

@@ -1,0 +1,35 @@
+//! The third way to append: as the leader of a mirror topic, with the offsets of another cluster.
+//!
+//! That cluster's producer ids mean nothing here. Every replica forgets them where its log reaches the promotion offset.
+
+use bytes::Bytes;
+use stream_codec::batch::{Batch, BatchHeader};
+use stream_types::{LeaderEpoch, Now, Offset};
+
+use crate::{AppendError, Log};
+
+impl Log {
+    /// Appends batches at their own offsets, in this leader's `epoch`. Only checksums and the order of offsets are checked. Returns
+    /// the log's new end.
+    pub fn append_mirrored(&mut self, now: Now, epoch: LeaderEpoch, batches: &[Batch]) -> Result<Offset, AppendError> {
+        let mut records = Vec::with_capacity(batches.iter().map(|batch| batch.bytes().len()).sum());
+        for batch in batches {
+            records.extend_from_slice(&BatchHeader { partition_leader_epoch: epoch, ..*batch.header() }.to_bytes());
+            records.extend_from_slice(&batch.stored_body());
+        }
+        // As for any leader that was elected before it had caught up.
+        self.follow_tombstone_horizon(Offset::ZERO)?;
+        self.append_as_follower(now, &Bytes::from(records))
+    }
+
+    /// Sets the promotion offset. Call it before a batch at that offset is appended.
+    pub fn set_promotion_offset(&mut self, offset: Option<Offset>) {
+        self.promotion_offset = offset;
+        self.expect_promotion();
+    }
+
+    pub(crate) fn expect_promotion(&self) {
+        let end = self.log_end();
+        self.reader.producers.lock().expect_promotion(self.promotion_offset, end);
+    }
+}

@@ -1,0 +1,20 @@
+//! Producer state starts empty at a mirror's promotion offset.
+
+use stream_types::Offset;
+
+use super::Producers;
+
+impl Producers {
+    /// For state that stands for the batches below `end`.
+    pub(crate) fn expect_promotion(&mut self, promotion: Option<Offset>, end: Offset) {
+        self.promotion_ahead = promotion.filter(|promotion| end <= *promotion);
+        self.forget_if_promoted(end);
+    }
+
+    /// The log has reached `offset`. No transaction is open at a promotion, unless an election has lost its marker since.
+    pub(super) fn forget_if_promoted(&mut self, offset: Offset) {
+        if self.promotion_ahead.take_if(|promotion| offset >= *promotion).is_some() {
+            self.entries.retain(|_, entry| entry.transaction.is_some());
+        }
+    }
+}

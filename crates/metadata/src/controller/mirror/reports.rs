@@ -1,0 +1,147 @@
+//! What the leaders of mirror partitions report. The last promotion offset of a topic promotes all its partitions at once.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use stream_types::mirror::{MirrorState, Promotion, Truncation};
+use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid};
+
+use super::{Draft, Transition, next_epoch, same_epoch};
+use crate::TopicImage;
+use crate::image::{MirrorSource, MirrorTopic, SourceObservation};
+use crate::restore::SKIPPED_EPOCHS;
+
+/// A report about one partition. That of a former leader is ignored.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct LeaderReport {
+    pub topic_id: Uuid,
+    pub partition: PartitionIndex,
+    pub leader_epoch: LeaderEpoch,
+    pub observed: SourceObservation,
+    /// `None` for a checkpoint.
+    pub event: Option<LeaderEvent>,
+}
+
+/// What a leader needs recorded before it goes on.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum LeaderEvent {
+    /// The partition cannot be copied, for this reason.
+    Failed(String),
+    /// The source has deleted these offsets before they were copied.
+    Missed { start: Offset, end: Offset },
+    /// Tombstones or markers may be missing, so the partition has to be copied again.
+    Outdated { log_end: Offset },
+    /// The leader fetches no more, and its whole log is committed. Unless that is final, it has transactions to abort.
+    Stopped { log_end: Offset, is_final: bool },
+}
+
+impl Draft<'_> {
+    pub(super) fn reports(&mut self, reports: &[LeaderReport]) {
+        reports.iter().for_each(|report| self.report(report));
+        let topics: BTreeSet<Uuid> = reports.iter().map(|report| report.topic_id).collect();
+        let promoted = topics.into_iter().filter(|id| self.promote_if_stopped(*id)).count();
+        if promoted > 0 {
+            self.end_all();
+        }
+    }
+
+    pub(super) fn end_all(&mut self) {
+        let is_live = |mirror: &MirrorTopic| mirror.state.is_copying() || mirror.state.is_stopping();
+        if self.image().mirror_source().all_except.is_some()
+            && !self.image().mirrors().any(|(_, mirror)| is_live(mirror))
+        {
+            // This cluster is the primary now, and takes no more topics, ACLs or quotas from the source.
+            self.write([MirrorSource { all_except: None, ..self.image().mirror_source().clone() }.to_record()]);
+        }
+    }
+
+    fn report(&mut self, report: &LeaderReport) {
+        let (id, index) = (report.topic_id, report.partition);
+        let Some((topic, mirror)) = self.topic(id).zip(self.image().mirror(id).cloned()) else { return };
+        if !mirror.state.is_mirror() || topic.partition(index).is_none_or(|it| it.leader_epoch != report.leader_epoch) {
+            return;
+        }
+        self.change_partition(id, index, |stored| stored.observed = report.observed);
+        match report.event {
+            Some(LeaderEvent::Failed(ref reason)) => self.fail(&topic, index, reason),
+            Some(LeaderEvent::Missed { start, end }) => self.change_partition(id, index, |stored| {
+                if stored.missed.is_none_or(|(_, known)| known < end) {
+                    stored.missed = Some((start, end));
+                    stored.missed_count += end.get() - start.get();
+                }
+            }),
+            Some(LeaderEvent::Outdated { log_end }) if mirror.state.is_copying() => {
+                self.copy_again(&topic, report, log_end)
+            }
+            Some(LeaderEvent::Stopped { log_end, is_final }) if mirror.state.is_stopping() => {
+                let is_exact = is_final && self.image().mirror_partition(id, index).copied_end == Some(log_end);
+                if mirror.state == MirrorState::Stopping && !is_exact {
+                    return self.set_state(&topic, MirrorTopic { state: MirrorState::Promoting, ..mirror }, same_epoch);
+                }
+                self.change_partition(id, index, |stored| {
+                    // Later reports include the abort markers.
+                    stored.copied_end = Some(stored.copied_end.map_or(log_end, |first| first.min(log_end)));
+                    stored.promotion =
+                        is_final.then_some(Promotion { offset: log_end, leader_epoch: report.leader_epoch });
+                });
+            }
+            _ => {}
+        }
+    }
+
+    fn fail(&mut self, topic: &TopicImage, index: PartitionIndex, reason: &str) {
+        self.transition(topic, &Transition::Fail(format!("partition {index}: {reason}")))
+            .expect("a failure is never refused");
+    }
+
+    fn copy_again(&mut self, topic: &TopicImage, report: &LeaderReport, log_end: Offset) {
+        let (index, leader_epoch, now) = (report.partition, next_epoch(report.leader_epoch), self.now);
+        if self.image().tiered(topic.id, index).is_some() {
+            return self.fail(topic, index, "the source has deleted transaction markers before they were copied");
+        }
+        if self.image().archive_limit(&topic.name, index).is_some_and(|limit| limit < log_end)
+            || self.image().hold_settings(&topic.name).is_some()
+        {
+            return self.fail(
+                topic,
+                index,
+                "it has to be copied again, but the archive or a retention group holds its records",
+            );
+        }
+        self.change_partition(topic.id, index, |stored| {
+            // A copy that always takes longer than `delete.retention.ms` would otherwise start over for ever.
+            let is_repeated = stored.observed.complete.take().is_none() && stored.truncation.is_some();
+            stored.copy_window_ms = if is_repeated { (now.0 - stored.copy_began.0).saturating_mul(2) } else { 0 };
+            stored.copy_began = now;
+            let valid_end = stored.truncation.map_or(log_end, |earlier| earlier.valid_end.max(log_end));
+            stored.truncation =
+                Some(Truncation { leader_epoch, offset: Offset::ZERO, valid_end, previous_end: valid_end });
+        });
+        self.raise_epochs(topic.id, index, leader_epoch);
+    }
+
+    /// An offset counts only from the current leader: an election may have lost records since.
+    fn promote_if_stopped(&mut self, id: Uuid) -> bool {
+        let Some((topic, mirror)) = self.topic(id).zip(self.image().mirror(id).cloned()) else { return false };
+        let reported = |index| self.image().mirror_partition(id, index).promotion.map(|it| it.leader_epoch);
+        if !mirror.state.is_stopping()
+            || topic.partitions.iter().any(|(index, it)| reported(*index) != Some(it.leader_epoch))
+        {
+            return false;
+        }
+        for (index, partition) in &topic.partitions {
+            // Clients that were not restarted ignore a leader with a lower epoch than the source's.
+            let highest = partition.leader_epoch.max(self.image().mirror_partition(id, *index).observed.leader_epoch);
+            let leader_epoch = LeaderEpoch(highest.get().saturating_add(SKIPPED_EPOCHS));
+            self.change_partition(id, *index, |stored| {
+                stored.promotion = stored.promotion.map(|promotion| Promotion { leader_epoch, ..promotion });
+            });
+            self.raise_epochs(id, *index, leader_epoch);
+        }
+        let (state, epoch) = (MirrorState::Promoted, mirror.epoch.wrapping_add(1));
+        self.write([
+            MirrorTopic { state, epoch, reason: String::new(), promoted_at: Some(self.now), ..mirror }.to_record(id)
+        ]);
+        true
+    }
+}

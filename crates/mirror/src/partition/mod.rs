@@ -1,0 +1,164 @@
+//! The leader of one mirror partition, for one leader epoch.
+//!
+//! ```text
+//! CheckEpoch -> Compare -> Copy        a new source leader, a new connection and any error start at the left
+//!                  ^--- Bounds <-'     after OFFSET_OUT_OF_RANGE, or a high watermark below the log end
+//! ```
+//! - Batches are appended, and the log start is followed, only after the source was seen to have this log's last batch.
+//! - A response counts only if neither the log nor the phase has changed since its request.
+//! - Nothing is fetched while an event waits for the controller.
+
+mod progress;
+mod records;
+mod report;
+mod request;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use stream_codec::batch::Batch;
+use stream_log::LogReader;
+use stream_metadata::MetadataImage;
+use stream_metadata::controller::mirror::LeaderEvent;
+use stream_metadata::image::{MirrorPartition, SourceObservation};
+use stream_partition::MirrorAppend;
+use stream_types::mirror::MirrorState;
+use stream_types::{LeaderEpoch, Monotonic, Offset, PartitionIndex, WallMillis};
+
+pub use progress::Progress;
+pub use records::Fetched;
+pub use report::Step;
+pub use request::{Query, Request, Response};
+
+/// Copies one partition. It reads only what its log has in memory.
+#[derive(Debug)]
+pub struct PartitionMirror {
+    log: Arc<LogReader>,
+    index: PartitionIndex,
+    leader_epoch: LeaderEpoch,
+    state: MirrorState,
+    stored: MirrorPartition,
+    /// `delete.retention.ms`, if the topic is compacted.
+    tombstone_retention_ms: Option<i64>,
+
+    phase: Phase,
+    /// Counts the restarts of the phases, which void the requests in flight.
+    attempt: u64,
+    event: Option<LeaderEvent>,
+    error: Option<String>,
+    retry_at: Monotonic,
+    /// The next fetch waits until this offset is committed, so that followers keep up.
+    commit_first: Offset,
+
+    source_epoch: LeaderEpoch,
+    source_start: Offset,
+    observed: SourceObservation,
+    /// Ends of the source that are not committed here yet, and when they were requested.
+    pending_ends: VecDeque<(WallMillis, Offset)>,
+    last_copied: Option<LastCopied>,
+    /// When the copy began with an empty log, until it is complete.
+    copy_began: Option<WallMillis>,
+    /// Since when the source ends below this log.
+    short_since: Option<Monotonic>,
+    /// Since when the source returns nothing below this high watermark.
+    empty_since: Option<(Monotonic, Offset)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Phase {
+    CheckEpoch,
+    Compare,
+    Bounds,
+    Copy,
+}
+
+/// The last batch as the source has it.
+#[derive(Clone, Copy, Debug)]
+struct LastCopied {
+    end: Offset,
+    source_epoch: LeaderEpoch,
+    timestamp: WallMillis,
+}
+
+impl PartitionMirror {
+    /// For the leader that `image` names. `previous` is this broker's machine of an earlier epoch, which knows more than the checkpoint.
+    pub fn new(
+        image: &MetadataImage,
+        log: Arc<LogReader>,
+        index: PartitionIndex,
+        leader_epoch: LeaderEpoch,
+        previous: Option<&PartitionMirror>,
+    ) -> PartitionMirror {
+        let stored = image.mirror_partition(log.topic_id(), index);
+        let is_newer = |it: &&PartitionMirror| {
+            it.stored.truncation == stored.truncation && it.observed.seen_at >= stored.observed.seen_at
+        };
+        let mut observed = previous.filter(is_newer).map_or(stored.observed, |previous| previous.observed);
+        // An election may have lost records.
+        observed.complete.take_if(|(_, end)| *end > log.log_end());
+        let has_own_records = log.epoch_of(log.log_start()).is_some_and(|epoch| epoch < stored.first_epoch);
+        PartitionMirror {
+            index,
+            leader_epoch,
+            state: image.mirror(log.topic_id()).map_or(MirrorState::Failed, |mirror| mirror.state),
+            stored,
+            tombstone_retention_ms: None,
+            phase: Phase::Compare,
+            attempt: 0,
+            event: has_own_records
+                .then(|| LeaderEvent::Failed("it got records here before it became a mirror".to_owned())),
+            error: None,
+            retry_at: Monotonic::default(),
+            commit_first: Offset::ZERO,
+            source_epoch: LeaderEpoch::NONE,
+            source_start: stored.start_offset,
+            observed,
+            pending_ends: VecDeque::new(),
+            last_copied: None,
+            copy_began: observed.complete.is_none().then_some(stored.copy_began),
+            short_since: None,
+            empty_since: None,
+            log,
+        }
+    }
+
+    /// Takes over an image with the same leader epoch, and `delete.retention.ms` if the topic is compacted.
+    pub fn update(&mut self, image: &MetadataImage, tombstone_retention_ms: Option<i64>) {
+        self.state = image.mirror(self.log.topic_id()).map_or(MirrorState::Failed, |mirror| mirror.state);
+        self.stored = image.mirror_partition(self.log.topic_id(), self.index);
+        self.tombstone_retention_ms = tombstone_retention_ms;
+        let recorded = self.stored.missed.map(|(_, end)| end);
+        self.event.take_if(|event| matches!(event, LeaderEvent::Missed { end, .. } if Some(*end) <= recorded));
+    }
+
+    /// The epoch in which this broker leads.
+    pub fn leader_epoch(&self) -> LeaderEpoch {
+        self.leader_epoch
+    }
+
+    /// Whether it needs the source.
+    pub fn is_copying(&self) -> bool {
+        self.state.is_copying()
+    }
+
+    /// Where the log is to start, if that is later than now.
+    pub fn due_log_start(&self) -> Option<Offset> {
+        let start = self.source_start.min(self.log.high_watermark());
+        (self.phase == Phase::Copy && self.event.is_none() && self.is_copying() && start > self.log.log_start())
+            .then_some(start)
+    }
+
+    /// The next offset to copy.
+    fn position(&self) -> Offset {
+        self.log.log_end().max(self.source_start)
+    }
+
+    /// Whether the log has offsets that the source has too.
+    fn overlaps_source(&self) -> bool {
+        self.log.log_end() > self.log.log_start().max(self.source_start)
+    }
+
+    fn append(&self, log_end: Offset, batches: Vec<Batch>) -> MirrorAppend {
+        MirrorAppend { leader_epoch: self.leader_epoch, log_end, batches }
+    }
+}

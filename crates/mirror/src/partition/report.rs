@@ -1,0 +1,67 @@
+//! What a leader does without the source: reports to the controller, and its part in a promotion.
+
+use stream_metadata::controller::mirror::{LeaderEvent, LeaderReport};
+use stream_partition::MirrorAppend;
+use stream_types::mirror::{MirrorState, Promotion};
+use stream_types::{WallMillis, planted};
+
+use super::PartitionMirror;
+use crate::batch::{abort_markers, placeholder};
+
+/// The interval of checkpoints while the source gets records.
+const CHECKPOINT_MILLIS: i64 = 30_000;
+const IDLE_CHECKPOINT_MILLIS: i64 = 600_000;
+
+/// The next thing to do. It is returned again until it has had its effect.
+#[derive(Clone, Debug)]
+pub enum Step {
+    /// Send this to the controller.
+    Report(LeaderReport),
+    /// Append these batches.
+    Append(MirrorAppend),
+}
+
+impl PartitionMirror {
+    /// Call it a few times a second.
+    pub fn poll(&mut self, now: WallMillis) -> Option<Step> {
+        self.note_committed();
+        if self.state.is_stopping() {
+            return self.stop(now);
+        }
+        (self.is_copying() && (self.event.is_some() || self.is_checkpoint_due()))
+            .then(|| self.report(self.event.clone()))
+    }
+
+    fn stop(&self, now: WallMillis) -> Option<Step> {
+        let log_end = self.log.log_end();
+        let is_committed = self.log.high_watermark() == log_end || planted::is("a-promotion-precedes-the-last-commit");
+        if !is_committed
+            || self.stored.promotion == Some(Promotion { offset: log_end, leader_epoch: self.leader_epoch })
+        {
+            return None;
+        }
+        let mut batches = abort_markers(&self.log, now);
+        // In the middle of a second copy, groups are further than the log. New records must not get offsets that they have passed.
+        let valid_end = self.stored.truncation.map(|truncation| truncation.valid_end);
+        batches.extend(valid_end.filter(|end| *end > log_end.plus(batches.len() as i64)).map(placeholder));
+        // The end of the source's records is recorded first: a later leader could not tell it from the markers.
+        let is_recorded = self.stored.copied_end.is_some_and(|end| end <= log_end);
+        if self.state == MirrorState::Forcing && is_recorded && !batches.is_empty() {
+            return Some(Step::Append(self.append(log_end, batches)));
+        }
+        Some(self.report(Some(LeaderEvent::Stopped { log_end, is_final: batches.is_empty() })))
+    }
+
+    /// Intervals are aligned, so that all partitions of a broker share one command.
+    fn is_checkpoint_due(&self) -> bool {
+        let (own, stored) = (self.observed, self.stored.observed);
+        let is_idle = own.end == stored.end && own.complete.map(|(_, end)| end) == stored.complete.map(|(_, end)| end);
+        let interval = if is_idle { IDLE_CHECKPOINT_MILLIS } else { CHECKPOINT_MILLIS };
+        own.seen_at.0 / interval != stored.seen_at.0 / interval || own.complete.is_some() != stored.complete.is_some()
+    }
+
+    fn report(&self, event: Option<LeaderEvent>) -> Step {
+        let (topic_id, leader_epoch) = (self.log.topic_id(), self.leader_epoch);
+        Step::Report(LeaderReport { topic_id, partition: self.index, leader_epoch, observed: self.observed, event })
+    }
+}

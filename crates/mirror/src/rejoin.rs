@@ -1,0 +1,93 @@
+//! A former primary becomes the mirror of the cluster that was promoted in its place.
+
+use serde::{Deserialize, Serialize};
+use stream_metadata::controller::mirror::{RejoinPoint, TopicTransition, Transition};
+use stream_metadata::{MetadataImage, TopicImage};
+use stream_types::mirror::{GroupOffset, LocalGroup, OffsetChange, OffsetCopy};
+use stream_types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition, Uuid, WallMillis};
+
+/// What the new primary tells of a promoted topic.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PromotedTopic {
+    pub name: String,
+    /// The topic that it had mirrored.
+    pub source_topic_id: Uuid,
+    pub promoted_at: WallMillis,
+    /// The leader epoch that the promotion gave its first partition.
+    pub leader_epoch: LeaderEpoch,
+    /// For each partition, where the copied records end.
+    pub copied_ends: Vec<Offset>,
+}
+
+impl PromotedTopic {
+    /// `None` unless the topic was promoted, and has not become a mirror again.
+    pub fn of(image: &MetadataImage, topic: &TopicImage) -> Option<PromotedTopic> {
+        let mirror = image.mirror(topic.id)?;
+        let copied_end =
+            |index: &PartitionIndex| image.mirror_partition(topic.id, *index).copied_end.unwrap_or_default();
+        Some(PromotedTopic {
+            name: topic.name.to_string(),
+            source_topic_id: mirror.source_topic_id,
+            promoted_at: mirror.promoted_at?,
+            leader_epoch: image.mirror_partition(topic.id, PartitionIndex(0)).promotion?.leader_epoch,
+            copied_ends: topic.partitions.keys().map(copied_end).collect(),
+        })
+    }
+
+    /// Whether this cluster's `topic` may rejoin it.
+    ///
+    /// # Errors
+    /// The reason why not.
+    pub fn check(&self, image: &MetadataImage, topic: &TopicImage) -> Result<(), String> {
+        if self.source_topic_id != topic.id {
+            return Err("the source's topic was not a mirror of this one".to_owned());
+        }
+        // Each promotion raises the epoch above that of its source.
+        if PromotedTopic::of(image, topic).is_some_and(|own| own.leader_epoch > self.leader_epoch) {
+            return Err(
+                "it was promoted here after it was promoted in the source: rejoin the other cluster instead".to_owned()
+            );
+        }
+        Ok(())
+    }
+
+    /// Where the copied records of a partition end.
+    pub fn copied_end(&self, index: PartitionIndex) -> Offset {
+        usize::try_from(index.get()).ok().and_then(|index| self.copied_ends.get(index)).copied().unwrap_or_default()
+    }
+
+    /// Where a log rejoins. The caller compares the batch before the common end. A compacted log with records of its own starts over,
+    /// because those may have replaced values that the source still has.
+    pub fn point(&self, index: PartitionIndex, log_end: Offset, is_compacted: bool) -> RejoinPoint {
+        let common_end = self.copied_end(index).min(log_end);
+        RejoinPoint {
+            common_end,
+            offset: if is_compacted && log_end > common_end { Offset::ZERO } else { common_end },
+            log_end,
+        }
+    }
+}
+
+/// Lowers a group's offsets of rejoining topics to the common ends, and makes them copies.
+pub fn lowered_offsets(image: &MetadataImage, group: &LocalGroup) -> Option<OffsetCopy> {
+    let change = |(partition, own): &(TopicPartition, GroupOffset)| {
+        let truncation = image.mirror_partition(image.topic(&partition.topic)?.id, partition.partition).truncation;
+        let end = truncation.map_or(Offset::ZERO, |truncation| truncation.valid_end);
+        let new = if own.offset > end { GroupOffset { offset: end, metadata: String::new() } } else { own.clone() };
+        Some(OffsetChange { partition: partition.clone(), expected: Some(own.offset), new: Some(new) })
+    };
+    let changes: Vec<_> = group.offsets.iter().filter_map(change).collect();
+    (!changes.is_empty()).then(|| OffsetCopy { group: group.id.clone(), is_rejoin: true, changes })
+}
+
+/// To record once all those offsets are committed.
+pub fn completions(image: &MetadataImage) -> Vec<TopicTransition> {
+    let topics = image.mirrors().filter(|(_, mirror)| mirror.is_rejoining);
+    topics
+        .map(|(topic, it)| TopicTransition {
+            topic_id: topic.id,
+            epoch: Some(it.epoch),
+            transition: Transition::CompleteRejoin,
+        })
+        .collect()
+}

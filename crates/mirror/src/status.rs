@@ -1,0 +1,219 @@
+//! What operators are told about mirrors.
+
+use std::collections::BTreeMap;
+
+use stream_metadata::config_def::{StaticConfig, effective_topic_config};
+use stream_metadata::image::MirrorTopic;
+use stream_metadata::{MetadataImage, TopicImage};
+use stream_types::mirror::MirrorState;
+use stream_types::{Offset, PartitionIndex, Uuid, WallMillis};
+
+use crate::api::{Finding, GroupStatus, PartitionStatus, Status, TopicStatus};
+use crate::{ClusterProgress, Survey};
+
+/// An error of a partition is a problem from this lag on. An election in the source takes less.
+const STALLED_MILLIS: i64 = 10_000;
+
+/// What the mirror coordinator's last round has found.
+#[derive(Clone, Debug, Default)]
+pub struct Round {
+    pub began: Option<WallMillis>,
+    /// Why it has ended early, other than by an error of the source.
+    pub local_error: Option<String>,
+    /// Why the source could not be read.
+    pub source_error: Option<String>,
+    /// What else is not copied, by the name of a topic or another subject.
+    pub errors: BTreeMap<String, String>,
+    /// The ACLs and quotas that are left out, and why.
+    pub skipped: Vec<String>,
+    pub groups: Vec<GroupStatus>,
+    pub obstacles: BTreeMap<Uuid, Vec<String>>,
+    pub progress: ClusterProgress,
+    pub synced_at: Option<WallMillis>,
+    /// The offsets that the source has beyond the copied ends of promoted topics.
+    pub late_records: BTreeMap<Uuid, i64>,
+}
+
+/// The groups of a survey.
+pub fn groups(survey: &Survey) -> Vec<GroupStatus> {
+    let groups = survey.source_groups.iter().filter(|(_, group)| !group.offsets.is_empty());
+    let statuses = groups.map(|(id, group)| {
+        let pairs = || {
+            group.offsets.iter().map(|(it, source)| (source.offset, survey.local_offset(id, it).map(|own| own.offset)))
+        };
+        GroupStatus {
+            group: id.clone(),
+            copied: !survey.has_moved(id),
+            members_in_source: group.has_members,
+            offsets_equal: !group.is_unstable && pairs().all(|(source, own)| own == Some(source)),
+            behind: pairs()
+                .map(|(source, own)| source.0.saturating_sub(own.unwrap_or_default().0).max(0))
+                .fold(0, i64::saturating_add),
+        }
+    });
+    statuses.collect()
+}
+
+/// `retention.ms`, if the topic deletes by time.
+fn retention_ms(image: &MetadataImage, config: &StaticConfig, topic: &str) -> Option<i64> {
+    let config = effective_topic_config(image, config, topic);
+    (config.cleanup_policy.delete && config.retention_ms >= 0).then_some(config.retention_ms)
+}
+
+impl Round {
+    /// The status by the current `image`, which may be newer than the round.
+    pub fn status(&self, image: &MetadataImage, config: &StaticConfig, now: WallMillis) -> Status {
+        let mut status = Status {
+            source_cluster_id: image.mirror_source().cluster_id.clone(),
+            all: image.mirror_source().all_except.is_some(),
+            timestamp: now.0,
+            checked_timestamp: self.began.map(|at| at.0),
+            synced_timestamp: self.synced_at.map(|at| at.0),
+            ..Status::default()
+        };
+        if image.is_mirroring() {
+            status.groups.clone_from(&self.groups);
+            status.notes.extend(
+                self.local_error
+                    .iter()
+                    .map(|error| finding("mirror-waiting", "", format!("the copying of group offsets waits: {error}"))),
+            );
+            status.problems.extend(self.source_error.iter().map(|error| finding("mirror-source", "", error.clone())));
+            status
+                .problems
+                .extend(self.errors.iter().map(|(name, error)| finding("mirror-incomplete", name, error.clone())));
+            status.notes.extend(
+                (!self.skipped.is_empty())
+                    .then(|| finding("mirror-skipped", "", format!("not copied: {}", self.skipped.join("; ")))),
+            );
+        } else if let Some(error) = &self.source_error {
+            status.notes.push(finding(
+                "mirror-waiting",
+                "",
+                format!("late records in the source would go unnoticed: {error}"),
+            ));
+        }
+        let mut mirrors: Vec<_> = image.mirrors().collect();
+        mirrors.sort_by_key(|(topic, _)| &topic.name);
+        for (topic, mirror) in mirrors {
+            let described = self.topic(image, topic, mirror);
+            status.problems.extend(self.problem(topic, mirror));
+            let second_copy = self.progress.second_copy(image, topic);
+            status.problems.extend(second_copy.map(|message| finding("mirror-incomplete", &topic.name, message)));
+            let retention =
+                described.lag_ms.and_then(|lag| retention_ms(image, config, &topic.name).filter(|ms| lag > ms / 2));
+            status.notes.extend(retention.map(|ms| near_retention(&described, ms)));
+            status.notes.extend(missed(image, topic).filter(|_| mirror.state.is_mirror()));
+            status.topics.push(described);
+        }
+        status
+    }
+
+    fn topic(&self, image: &MetadataImage, topic: &TopicImage, mirror: &MirrorTopic) -> TopicStatus {
+        let reports = || {
+            topic.partitions.keys().map(|index| self.progress.get(topic, *index).filter(|_| mirror.state.is_copying()))
+        };
+        let obstacles = match mirror.state {
+            MirrorState::Failed => vec![format!("it has failed: {}", mirror.reason)],
+            MirrorState::Promoted | MirrorState::Demoted => Vec::new(),
+            MirrorState::Stopping | MirrorState::Forcing => {
+                let waiting = topic.partitions.iter().filter(|(index, partition)| {
+                    image
+                        .mirror_partition(topic.id, **index)
+                        .promotion
+                        .is_none_or(|it| it.leader_epoch != partition.leader_epoch)
+                });
+                waiting
+                    .take(1)
+                    .map(|(index, _)| format!("partition {index} has no leader that has committed all its records"))
+                    .collect()
+            }
+            MirrorState::Mirroring | MirrorState::Promoting => {
+                self.obstacles.get(&topic.id).cloned().unwrap_or_else(|| {
+                    vec![
+                        self.source_error
+                            .clone()
+                            .or(self.local_error.clone())
+                            .unwrap_or_else(|| "it is not compared with the source yet".to_owned()),
+                    ]
+                })
+            }
+        };
+        TopicStatus {
+            name: topic.name.to_string(),
+            state: mirror.state.name().to_owned(),
+            reason: (mirror.state == MirrorState::Failed).then(|| mirror.reason.clone()),
+            lag_records: reports().map(|report| report?.lag_records).sum(),
+            lag_ms: reports().try_fold(0, |lag, report| Some(report?.lag_ms.max(lag))),
+            obstacles,
+            partitions: topic.partitions.keys().map(|index| self.partition(image, topic, mirror, *index)).collect(),
+        }
+    }
+
+    fn partition(
+        &self,
+        image: &MetadataImage,
+        topic: &TopicImage,
+        mirror: &MirrorTopic,
+        index: PartitionIndex,
+    ) -> PartitionStatus {
+        let (stored, report) = (image.mirror_partition(topic.id, index), self.progress.get(topic, index));
+        let observed = Some(report.map_or(stored.observed, |report| report.observed)).filter(|it| it.seen_at.0 > 0);
+        let copied =
+            if mirror.state.is_mirror() { report.map(|report| report.high_watermark) } else { stored.copied_end };
+        PartitionStatus {
+            partition: index.get(),
+            copied_offset: copied.map(Offset::get),
+            source_offset: observed.map(|it| it.end.get()),
+            source_timestamp: observed.map(|it| it.seen_at.0),
+            promotion_offset: stored.promotion.filter(|_| !mirror.state.is_mirror()).map(|it| it.offset.get()),
+            missed_records: stored.missed_count,
+        }
+    }
+
+    fn problem(&self, topic: &TopicImage, mirror: &MirrorTopic) -> Option<Finding> {
+        let name = &*topic.name;
+        match mirror.state {
+            MirrorState::Failed => {
+                let message = format!(
+                    "the mirror of {name} has failed, and keeps its records: {}; promote it with --force, or delete it and copy it again",
+                    mirror.reason
+                );
+                Some(finding("mirror-failed", name, message))
+            }
+            MirrorState::Promoted => self.late_records.get(&topic.id).map(|count| {
+                let message = format!("{name} is promoted, but the source has {count} later records that are not here: stop its producers there");
+                finding("mirror-late-records", name, message)
+            }),
+            state if state.is_copying() && self.source_error.is_none() && !self.errors.contains_key(name) => {
+                let reports = topic.partitions.keys().filter_map(|index| self.progress.get(topic, *index));
+                let (index, error) = reports.filter(|it| it.lag_ms >= STALLED_MILLIS).find_map(|it| Some((it.partition, it.error.as_ref()?)))?;
+                Some(finding("mirror-stalled", name, format!("{name}-{index} is not being copied: {error}")))
+            }
+            _ => None,
+        }
+    }
+}
+
+fn near_retention(topic: &TopicStatus, retention_ms: i64) -> Finding {
+    let (name, lag, retention) = (&topic.name, topic.lag_ms.unwrap_or_default() / 1000, retention_ms / 1000);
+    let message = format!(
+        "the mirror of {name} is {lag} s behind, and the source deletes records after {retention} s: raise retention.ms there"
+    );
+    finding("mirror-near-retention", name, message)
+}
+
+fn missed(image: &MetadataImage, topic: &TopicImage) -> Option<Finding> {
+    let partitions = || topic.partitions.keys().map(|index| (index, image.mirror_partition(topic.id, *index)));
+    let (index, (start, end)) = partitions().find_map(|(index, stored)| Some((index, stored.missed?)))?;
+    let (name, count) = (&*topic.name, partitions().map(|(_, stored)| stored.missed_count).sum::<i64>());
+    let message = format!(
+        "the source deleted {count} records of {name} before they were copied, such as offsets {start} to {} of partition {index}",
+        end.plus(-1)
+    );
+    Some(finding("mirror-missed-records", name, message))
+}
+
+fn finding(kind: &str, name: &str, message: String) -> Finding {
+    Finding { kind: kind.to_owned(), name: name.to_owned(), message }
+}

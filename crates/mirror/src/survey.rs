@@ -1,0 +1,120 @@
+//! One look at both clusters.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stream_metadata::image::{MirrorMark, MirrorTopic};
+use stream_metadata::{MetadataImage, TopicImage};
+use stream_types::mirror::{GroupOffset, GroupScope, LocalGroup};
+use stream_types::{LeaderEpoch, Now, Offset, PartitionIndex, TopicPartition, Uuid};
+
+use crate::Progress;
+
+/// What the mirror coordinator has read, in the order of the fields. The ends are read after the groups, so they include every record
+/// that a group had consumed or produced at its commit.
+#[derive(Clone, Debug, Default)]
+pub struct Survey {
+    pub began: Now,
+    pub image: Arc<MetadataImage>,
+    pub local_groups: BTreeMap<String, LocalGroup>,
+    /// With an entry, perhaps an empty one, for every group that has copied offsets.
+    pub source_groups: BTreeMap<String, SourceGroup>,
+    /// By the topic's id here. A topic is missing unless all its partitions have responded.
+    pub ends: BTreeMap<Uuid, Vec<SourceEnd>>,
+    /// Why groups may be missing. Nothing is promoted then.
+    pub group_errors: Vec<String>,
+    /// Why topics, by name, are not copied as they are in the source.
+    pub topic_errors: BTreeMap<String, String>,
+}
+
+/// A group in the source.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct SourceGroup {
+    pub has_members: bool,
+    /// An open transaction has offsets, so none are copied this time.
+    pub is_unstable: bool,
+    /// Of the topics that are copied.
+    pub offsets: BTreeMap<TopicPartition, GroupOffset>,
+}
+
+/// The end of a source partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SourceEnd {
+    pub high_watermark: Offset,
+    pub last_stable: Offset,
+    pub leader_epoch: LeaderEpoch,
+}
+
+/// The reports of the leaders.
+#[derive(Clone, Debug, Default)]
+pub struct ClusterProgress(BTreeMap<(Uuid, PartitionIndex, LeaderEpoch), Progress>);
+
+impl FromIterator<Progress> for ClusterProgress {
+    fn from_iter<T: IntoIterator<Item = Progress>>(reports: T) -> ClusterProgress {
+        ClusterProgress(reports.into_iter().map(|it| ((it.topic_id, it.partition, it.leader_epoch), it)).collect())
+    }
+}
+
+impl ClusterProgress {
+    /// The report of the current leader.
+    pub fn get(&self, topic: &TopicImage, index: PartitionIndex) -> Option<&Progress> {
+        self.0.get(&(topic.id, index, topic.partition(index)?.leader_epoch))
+    }
+
+    /// Describes a partition that is copied again, and lacks records that it had before.
+    pub fn second_copy(&self, image: &MetadataImage, topic: &TopicImage) -> Option<String> {
+        image.mirror(topic.id).filter(|mirror| mirror.state.is_mirror())?;
+        topic.partitions.keys().find_map(|index| {
+            let stored = image.mirror_partition(topic.id, *index);
+            let end = stored.truncation.filter(|it| it.offset < it.valid_end)?.valid_end;
+            let checkpoint = stored.observed.complete.map_or(Offset::ZERO, |(_, end)| end);
+            let (name, copied) = (&topic.name, self.get(topic, *index).map_or(checkpoint, |it| it.high_watermark));
+            (copied < end).then(|| {
+                format!(
+                    "{name}-{index} is being copied again: its offsets {copied} to {end} are only in hanzo-set-aside"
+                )
+            })
+        })
+    }
+
+    /// The first partition that has not committed the source's records up to its end.
+    pub(crate) fn first_behind(&self, topic: &TopicImage, ends: &[SourceEnd]) -> Option<(PartitionIndex, SourceEnd)> {
+        (0..).map(PartitionIndex).zip(ends.iter().copied()).find(|(index, end)| {
+            self.get(topic, *index)
+                .is_none_or(|it| it.high_watermark < end.high_watermark || it.verified_epoch < Some(end.leader_epoch))
+        })
+    }
+}
+
+impl Survey {
+    /// The topics that were copied when it began.
+    pub fn topics(&self) -> impl Iterator<Item = (&Arc<TopicImage>, &MirrorTopic)> {
+        self.image.mirrors().filter(|(_, mirror)| mirror.state.is_copying())
+    }
+
+    /// Whether the group's copying has stopped.
+    pub fn has_moved(&self, group: &str) -> bool {
+        self.local_groups.get(group).is_some_and(|local| local.has_moved)
+            || self.image.has_mirror_mark(MirrorMark::MovedGroup(group))
+    }
+
+    /// The groups whose move is not recorded yet. The record outlasts their expiry or deletion here.
+    pub fn newly_moved(&self) -> Vec<String> {
+        let groups = self.source_groups.iter().filter(|(id, group)| !group.offsets.is_empty() && self.has_moved(id));
+        groups.map(|(id, _)| id).filter(|id| !self.image.has_mirror_mark(MirrorMark::MovedGroup(id))).cloned().collect()
+    }
+
+    pub(crate) fn local_offset(&self, group: &str, partition: &TopicPartition) -> Option<&GroupOffset> {
+        self.local_groups.get(group)?.offset(partition)
+    }
+}
+
+/// The topics whose offsets are copied, or with `is_rejoin` those whose offsets have to be lowered first.
+pub fn group_scope(image: &MetadataImage, is_rejoin: bool) -> GroupScope {
+    let topics =
+        || image.mirrors().filter(|(_, it)| it.is_rejoining == is_rejoin && (is_rejoin || it.state.is_copying()));
+    GroupScope {
+        topics: topics().map(|(topic, _)| (topic.name.to_string(), topic.id)).collect(),
+        since: topics().map(|(_, mirror)| mirror.started_at).min().unwrap_or_default(),
+    }
+}

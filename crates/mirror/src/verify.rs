@@ -1,0 +1,84 @@
+//! Compares the records of one partition in both clusters.
+//!
+//! The two cleaners of a compacted topic differ legitimately. There a record may be on one side only, if each key ends with the same
+//! value on both.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use stream_codec::batch::RecordHeader;
+
+/// A record as a consumer gets it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Record {
+    pub offset: i64,
+    pub timestamp: i64,
+    pub key: Option<Bytes>,
+    pub value: Option<Bytes>,
+    pub headers: Vec<RecordHeader>,
+    /// `None` above the last stable offset.
+    pub is_committed: Option<bool>,
+}
+
+/// The comparison of one partition, in the order of offsets.
+#[derive(Debug, Default)]
+pub struct Comparison {
+    is_compacted: bool,
+    /// The offset of each key's last value in the source and here; `None` after a tombstone.
+    last_values: HashMap<Vec<u8>, [Option<i64>; 2]>,
+    /// Records that both have.
+    pub compared: u64,
+}
+
+impl Comparison {
+    /// For a partition with or without compaction.
+    pub fn new(is_compacted: bool) -> Comparison {
+        Comparison { is_compacted, ..Comparison::default() }
+    }
+
+    /// Takes what the source and this cluster have at one offset.
+    ///
+    /// # Errors
+    /// The difference.
+    pub fn add(&mut self, source: Option<&Record>, own: Option<&Record>) -> Result<(), String> {
+        let Some(record) = source.or(own) else { return Ok(()) };
+        let offset = record.offset;
+        match (source, own) {
+            (Some(source), Some(own)) => {
+                if let Some(field) = differing_field(source, own) {
+                    return Err(format!("offset {offset} differs in its {field}"));
+                }
+                self.compared += 1;
+            }
+            _ if self.is_compacted => {}
+            (Some(_), None) => return Err(format!("offset {offset} is missing here")),
+            (None, _) => return Err(format!("offset {offset} is missing in the source")),
+        }
+        let is_aborted = source.into_iter().chain(own).any(|record| record.is_committed == Some(false));
+        if let Some(key) = record.key.as_ref().filter(|_| self.is_compacted && !is_aborted) {
+            let sides = self.last_values.entry(key.to_vec()).or_default();
+            for (last, record) in sides.iter_mut().zip([source, own]) {
+                *last = record.map_or(*last, |record| record.value.as_ref().map(|_| offset));
+            }
+        }
+        Ok(())
+    }
+
+    /// The first key whose last values differ. Records that were written meanwhile may still explain it.
+    pub fn differing_key(&self) -> Option<String> {
+        let [source, own] = self.last_values.values().filter(|[source, own]| source != own).min()?;
+        let describe = |last: &Option<i64>| last.map_or("absent".to_owned(), |offset| format!("at offset {offset}"));
+        Some(format!("a key's last value is {} in the source, and {} here", describe(source), describe(own)))
+    }
+}
+
+fn differing_field(source: &Record, own: &Record) -> Option<&'static str> {
+    let fields = [
+        ("key", source.key != own.key),
+        ("value", source.value != own.value),
+        ("headers", source.headers != own.headers),
+        ("timestamp", source.timestamp != own.timestamp),
+        ("transaction's outcome", source.is_committed.zip(own.is_committed).is_some_and(|(source, own)| source != own)),
+    ];
+    fields.into_iter().find_map(|(name, differs)| differs.then_some(name))
+}

@@ -1,0 +1,170 @@
+//! The requests of `hanzo-stream mirror` that the coordinator serves.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stream_metadata::controller::mirror::AlterMirrors;
+use stream_metadata::controller::mirror::{TopicTransition, Transition, check_mirrors_enabled};
+use stream_metadata::{MetadataImage, TopicImage};
+use stream_mirror::api::{Change, ChangeRequest, Changed, Refusal, Status};
+use stream_mirror::rejoin::PromotedTopic;
+use stream_mirror::status::Round;
+use stream_types::WallMillis;
+use stream_types::mirror::MirrorState;
+
+use super::Mirrors;
+
+/// A status does not wait longer for a round with a source that hangs.
+const ROUND_WAIT_MAX: Duration = Duration::from_secs(5);
+/// The command line cancels its promotion itself. The coordinator does so this much later, if the command is gone.
+const CANCEL_DELAY_MILLIS: i64 = 3_000;
+/// A promotion lasts only while its command renews it.
+const LEASE_MILLIS: i64 = 15_000;
+
+impl Mirrors {
+    /// With `is_fresh`, the source is read for it.
+    pub(crate) async fn status(&self, is_fresh: bool) -> Result<Status, Refusal> {
+        let (image, now) = (self.context.image(), self.context.clock.wall());
+        if !self.is_coordinator(&image) {
+            return Err(Refusal::retriable("the mirror coordinator is moving to another broker"));
+        }
+        if is_fresh && self.has_rounds(&image) {
+            self.needs_round.notify_one();
+            drop(
+                tokio::time::timeout(ROUND_WAIT_MAX, self.round.subscribe().wait_for(|round| round.began >= Some(now)))
+                    .await,
+            );
+        }
+        // Taken first: every broker that reports has then applied the states that the status shows.
+        let image = self.context.image();
+        let round = Round { progress: self.progress().await, ..Round::clone(&self.round.borrow()) };
+        Ok(round.status(&image, &self.context.static_config, now))
+    }
+
+    /// For a former primary. Outdated offsets would make it set aside too much.
+    pub(crate) async fn promotions(&self) -> Result<Vec<PromotedTopic>, stream_types::ErrorCode> {
+        self.context.metadata.catch_up().await?;
+        let image = self.context.image();
+        Ok(image.mirrors().filter_map(|(topic, _)| PromotedTopic::of(&image, topic)).collect())
+    }
+
+    /// `users` are those whose passwords are in this broker's configuration.
+    pub(crate) async fn change(&self, request: &ChangeRequest, users: &[String]) -> Result<Changed, Refusal> {
+        self.context
+            .metadata
+            .catch_up()
+            .await
+            .map_err(|_| Refusal::retriable("this cluster has no active controller"))?;
+        check_mirrors_enabled(&self.context.image()).map_err(|error| error.message)?;
+        let changed = match &request.change {
+            Change::Start(options) => Box::pin(self.start_topics(request, options, users)).await,
+            Change::Promote { timeout_ms } => self.change_states(request, self.promotion(*timeout_ms)).await,
+            Change::RenewPromotion { timeout_ms } => return self.renew(request, self.promotion(*timeout_ms)).await,
+            Change::CancelPromotion => self.change_states(request, Transition::Cancel).await,
+            Change::Force => self.change_states(request, Transition::Force).await,
+            Change::Demote => self.change_states(request, Transition::Demote).await,
+            Change::UndoDemote => self.change_states(request, Transition::UndoDemote).await,
+        };
+        self.needs_round.notify_one();
+        // When the command returns, the other brokers have applied it too.
+        self.progress().await;
+        changed
+    }
+
+    fn promotion(&self, timeout_ms: u32) -> Transition {
+        let lease = i64::from(timeout_ms).min(LEASE_MILLIS);
+        Transition::Promote { deadline: WallMillis(self.context.clock.wall().0 + lease + CANCEL_DELAY_MILLIS) }
+    }
+
+    /// A topic whose leaders are stopping gets no more time, because it is not compared with the source any more.
+    async fn renew(&self, request: &ChangeRequest, promotion: Transition) -> Result<Changed, Refusal> {
+        let image = self.context.image();
+        let renewal = |name: &String| {
+            let topic_id = image.topic(name)?.id;
+            let mirror = image.mirror(topic_id).filter(|mirror| mirror.state == MirrorState::Promoting)?;
+            Some(TopicTransition { topic_id, epoch: Some(mirror.epoch), transition: promotion.clone() })
+        };
+        let renewals = request.topics.iter().flatten().filter_map(renewal).collect();
+        self.submit_transitions(renewals).await.map(|_| Changed::default())
+    }
+
+    /// Changes nothing if one of the topics is in the wrong state.
+    async fn change_states(&self, request: &ChangeRequest, transition: Transition) -> Result<Changed, Refusal> {
+        let (image, mut changed, mut transitions) = (self.context.image(), Changed::default(), Vec::new());
+        let all = || {
+            image
+                .topics()
+                .iter()
+                .filter(|topic| self.is_meant_by_all(&image, topic, &transition))
+                .map(|it| it.name.to_string())
+        };
+        for name in request.topics.clone().unwrap_or_else(|| all().collect()) {
+            match self.check_state(&image, &name, &transition) {
+                Ok(topic) => {
+                    transitions.push(TopicTransition {
+                        topic_id: topic.id,
+                        epoch: None,
+                        transition: transition.clone(),
+                    });
+                    changed.topics.push(name);
+                }
+                Err(_) if transition == Transition::Cancel => {}
+                Err(reason) => _ = changed.refused.insert(name, reason),
+            }
+        }
+        if transition == Transition::Force && request.topics.is_none() {
+            let progress = self.progress().await;
+            for (topic, _) in image.mirrors() {
+                let reason = progress
+                    .second_copy(&image, topic)
+                    .map(|hole| format!("{hole}; to lose them, promote it by name first"));
+                changed.refused.extend(reason.map(|reason| (topic.name.to_string(), reason)));
+            }
+        }
+        if !changed.refused.is_empty() {
+            changed.topics.clear();
+        } else if !request.is_dry_run {
+            let is_complete = matches!(transition, Transition::Promote { .. }) && self.round.borrow().errors.is_empty();
+            if transitions.is_empty() && request.topics.is_none() && (is_complete || transition == Transition::Force) {
+                self.submit(AlterMirrors::EndAll).await?;
+            }
+
+            changed.refused.extend(self.submit_transitions(transitions).await?);
+            changed.topics.retain(|name| !changed.refused.contains_key(name));
+        }
+        Ok(changed)
+    }
+
+    fn is_meant_by_all(&self, image: &MetadataImage, topic: &TopicImage, transition: &Transition) -> bool {
+        match transition {
+            Transition::Demote => self.check_state(image, &topic.name, transition).is_ok(),
+            Transition::UndoDemote => image.mirror_state(&topic.name) == Some(MirrorState::Demoted),
+            _ => image.is_mirror(&topic.name),
+        }
+    }
+
+    fn check_state<'a>(
+        &self,
+        image: &'a MetadataImage,
+        name: &str,
+        transition: &Transition,
+    ) -> Result<&'a Arc<TopicImage>, String> {
+        let topic = image.topic(name).ok_or("it does not exist")?;
+        let is_brokers_own = topic.is_internal() || self.context.config.audit_topic.as_deref() == Some(name);
+        match (transition, image.mirror(topic.id)) {
+            _ if is_brokers_own => Err("it is an internal topic".to_owned()),
+            (Transition::Demote | Transition::UndoDemote, _) if image.is_mirror(name) => {
+                Err("it is a mirror topic".to_owned())
+            }
+            (Transition::Demote | Transition::UndoDemote, _) => Ok(topic),
+            (_, None) => Err("it is not a mirror topic".to_owned()),
+            (_, Some(mirror)) if mirror.state == MirrorState::Demoted => {
+                Err("it is demoted: 'mirror demote --undo' allows writes again".to_owned())
+            }
+            (Transition::Promote { .. }, Some(mirror)) if mirror.state == MirrorState::Failed => {
+                Err(format!("it has failed ({}): delete it, or promote it with --force", mirror.reason))
+            }
+            _ => Ok(topic),
+        }
+    }
+}

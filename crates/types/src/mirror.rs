@@ -1,0 +1,149 @@
+//! What the metadata, the replicas and the group coordinator share about mirror topics.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{LeaderEpoch, Offset, TopicPartition, Uuid, WallMillis};
+
+/// The state of a topic that is, or was, part of a mirror. The numbers are stored.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum MirrorState {
+    /// Its leaders copy the source.
+    Mirroring = 0,
+    /// Copying has stopped, and all records stay.
+    Failed = 1,
+    /// Copying goes on until a promotion loses nothing.
+    Promoting = 2,
+    /// The second step of a promotion: leaders stop fetching, and report their log ends.
+    Stopping = 3,
+    /// The same for `promote --force`. Leaders abort open transactions, so there is no way back.
+    Forcing = 4,
+    /// An ordinary topic with promotion offsets.
+    Promoted = 5,
+    /// An ordinary topic whose writes are stopped for a planned switch.
+    Demoted = 6,
+}
+
+impl MirrorState {
+    /// The state with this number.
+    pub fn from_code(code: i8) -> Option<MirrorState> {
+        use MirrorState::*;
+        [Mirroring, Failed, Promoting, Stopping, Forcing, Promoted, Demoted]
+            .into_iter()
+            .find(|state| *state as i8 == code)
+    }
+
+    /// What users see. All steps of a promotion have one name.
+    pub fn name(self) -> &'static str {
+        match self {
+            MirrorState::Mirroring => "Mirroring",
+            MirrorState::Failed => "Failed",
+            MirrorState::Promoting | MirrorState::Stopping | MirrorState::Forcing => "Promoting",
+            MirrorState::Promoted => "Promoted",
+            MirrorState::Demoted => "Demoted",
+        }
+    }
+
+    /// Whether the source assigns the topic's offsets.
+    pub fn is_mirror(self) -> bool {
+        !matches!(self, MirrorState::Promoted | MirrorState::Demoted)
+    }
+
+    /// Whether leaders fetch from the source.
+    pub fn is_copying(self) -> bool {
+        matches!(self, MirrorState::Mirroring | MirrorState::Promoting)
+    }
+
+    /// Whether leaders report their log ends for a promotion.
+    pub fn is_stopping(self) -> bool {
+        matches!(self, MirrorState::Stopping | MirrorState::Forcing)
+    }
+}
+
+/// Where a promoted partition's own records begin.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Promotion {
+    /// The log end at the promotion.
+    pub offset: Offset,
+    /// The first leader epoch that accepts writes. Until the whole topic is promoted, the epoch of the leader that reported the offset.
+    pub leader_epoch: LeaderEpoch,
+}
+
+/// An order for every replica to set records aside: for a rejoin, or to copy a partition again.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Truncation {
+    /// It applies to logs whose last record has an earlier epoch.
+    pub leader_epoch: LeaderEpoch,
+    /// Where those logs end afterwards.
+    pub offset: Offset,
+    /// Offsets below keep their meaning, and are copied again if they were removed.
+    pub valid_end: Offset,
+    /// The leader's log end before.
+    pub previous_end: Offset,
+}
+
+/// What a replica has to know of its topic's mirror.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct MirrorRole {
+    pub state: MirrorState,
+    /// Only once the whole topic is promoted.
+    pub promotion: Option<Promotion>,
+    /// The latest one.
+    pub truncation: Option<Truncation>,
+}
+
+/// The mirror topics whose group offsets are read or written.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct GroupScope {
+    /// Their ids in this cluster, by name.
+    pub topics: BTreeMap<String, Uuid>,
+    /// Earlier members, and earlier commits for other topics, do not stop the copying of a group.
+    pub since: WallMillis,
+}
+
+/// A committed offset with its metadata.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct GroupOffset {
+    pub offset: Offset,
+    pub metadata: String,
+}
+
+/// A group of this cluster.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct LocalGroup {
+    pub id: String,
+    /// It has members, or offsets in an open transaction.
+    pub is_active: bool,
+    /// It has had a member or a commit here.
+    pub has_moved: bool,
+    /// Of the topics in scope, sorted.
+    pub offsets: Vec<(TopicPartition, GroupOffset)>,
+}
+
+impl LocalGroup {
+    /// Its offset for a partition.
+    pub fn offset(&self, partition: &TopicPartition) -> Option<&GroupOffset> {
+        let index = self.offsets.binary_search_by(|(own, _)| own.cmp(partition)).ok()?;
+        Some(&self.offsets[index].1)
+    }
+}
+
+/// Offsets that a mirror writes for one group.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct OffsetCopy {
+    pub group: String,
+    /// For a rejoin: the group's own offsets become copies.
+    pub is_rejoin: bool,
+    pub changes: Vec<OffsetChange>,
+}
+
+/// A compare-and-set, so that a delayed copy cannot replace a newer one.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct OffsetChange {
+    pub partition: TopicPartition,
+    /// The offset here before the source was read.
+    pub expected: Option<Offset>,
+    /// `None` deletes the offset.
+    pub new: Option<GroupOffset>,
+}
