@@ -9,6 +9,7 @@ pub mod backup;
 pub mod broker;
 pub mod cluster;
 mod journal;
+pub mod mirror;
 pub mod random;
 pub mod regressions;
 pub mod replication;

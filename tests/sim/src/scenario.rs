@@ -38,6 +38,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "broker", seeds: 400, run: run_broker },
     Scenario { name: "archive", seeds: 100, run: crate::archive::run },
     Scenario { name: "replication", seeds: 500, run: run_replication },
+    Scenario { name: "mirror", seeds: 100, run: crate::mirror::run },
     Scenario { name: "tier", seeds: 400, run: crate::tier::run },
     Scenario { name: "transactions", seeds: 200, run: run_transactions },
     Scenario { name: "combined", seeds: 40, run: run_combined },

@@ -141,6 +141,11 @@ fn consumers_never_share_a_partition() {
 }
 
 #[test]
+fn mirrors_keep_records_and_group_offsets() {
+    assert_reached(&run("mirror"), stream_sim::mirror::OUTCOMES.iter().copied());
+}
+
+#[test]
 fn every_small_workload_survives_a_power_loss_at_every_operation() {
     let mut points = 0;
     for workload in every_workload(3) {

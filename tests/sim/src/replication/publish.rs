@@ -37,6 +37,7 @@ impl Replication<'_> {
                     .map_or(0, |topic| topic.unproven_replicas(state, &state.replicas)),
                 eligible: state.eligible_or_last_known(),
                 election: state.recovery.election,
+                mirror: None,
             };
             if let Some((hosted, range)) = process.replicas.get(&partition).zip(self.remote_range(process, partition)) {
                 hosted.replica.set_remote(range);
