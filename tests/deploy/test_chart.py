@@ -52,6 +52,13 @@ def test_what_the_chart_makes_fits_and_the_broker_takes_it(settings, tmp_path):
     assert ("log.retention.hours=24" in checked.stdout) == ("args" in container(made))
 
 
+def test_the_source_file_of_a_mirror_comes_from_a_secret():
+    made = objects("mirror.existingSecret=old-kafka")
+    assert only(made, "StatefulSet")["spec"]["template"]["spec"]["volumes"] == [{"name": "mirror", "secret": {"secretName": "old-kafka"}}]
+    [mount] = [mount for mount in container(made)["volumeMounts"] if mount["name"] == "mirror"]
+    assert environment(made)["KAFKA_CFG_HANZO_MIRROR_SOURCE_FILE"] == f"{mount['mountPath']}/source.properties"
+
+
 def test_a_volume_that_is_there_is_used():
     pod = only(objects(*SECURED), "StatefulSet")["spec"]
     assert "volumeClaimTemplates" not in pod

@@ -116,6 +116,11 @@ capture:
 rest:
   enabled: false
 
+# The cluster to migrate from, or to be a standby of (docs/mirror.md).
+mirror:
+  # Its key source.properties has the client properties. Other keys, such as ca.crt, are files in /etc/hanzo-stream/mirror.
+  existingSecret: ""
+
 # For the archive, tiered storage and backups (docs/object-storage.md).
 objectStore:
   url: ""                   # s3://bucket/prefix

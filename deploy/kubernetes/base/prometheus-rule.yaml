@@ -226,6 +226,29 @@ spec:
             summary: "retention deleted records of {{ $labels.topic }} that were held for group {{ $labels.group }}"
             action: "They exceeded hanzo.retention.groups.max.bytes, or a disk was nearly full. The leader's log has their number. Let the group catch up before more are deleted."
 
+        - alert: KafkaMirrorBehind
+          expr: max by (job, namespace, topic) (hanzo_mirror_lag_seconds) > 60
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "the mirror of {{ $labels.topic }} is more than a minute behind its source"
+            action: "A failover now would lose those records. `hanzo-stream mirror status` shows the cause and the time left."
+
+        - alert: KafkaMirrorProblem
+          expr: max by (job, namespace, kind) (hanzo_mirror_problems) > 0
+          for: 2m
+          labels: {severity: critical}
+          annotations:
+            summary: "a mirror has the problem {{ $labels.kind }}"
+            action: "`hanzo-stream mirror status` names the topic and the cause."
+
+        - alert: KafkaMirrorMissedRecords
+          expr: max by (job, namespace, topic) (increase(hanzo_mirror_missed_records_total[1h])) > 0
+          labels: {severity: critical}
+          annotations:
+            summary: "the source deleted records of {{ $labels.topic }} before they were mirrored"
+            action: "Raise the topic's retention in the source, or hanzo.mirror.bytes.per.second here."
+
         - alert: KafkaDeduplicationWindowShortened
           expr: max by (job, namespace, topic) (hanzo_dedup_window_shortened) > 0
           labels: {severity: warning}

@@ -4,7 +4,7 @@
   terminationGracePeriodSeconds, podLabels, podAnnotations, nodeSelector, tolerations, affinity, topologySpreadConstraints,
   priorityClassName, serviceAccount, podSecurityContext, containerSecurityContext, podAntiAffinityPreset, rack, pdb, config, extraEnvVars,
   extraVolumes, extraVolumeMounts, initContainers, sidecars, listeners, sasl, tls, schemaRegistry, capture, rest, objectStore,
-  diagnosticMode, persistence, resources, networkPolicy, metrics]
+  mirror, diagnosticMode, persistence, resources, networkPolicy, metrics]
 image.: [registry, repository, tag, digest, pullPolicy, pullSecrets]
 serviceAccount.: [name]
 rack.: [topologyKey, names]
@@ -22,6 +22,7 @@ schemaRegistry.: [serviceName]
 capture.: [enabled, tokens, topic, trustedProxies]
 rest.: [enabled]
 objectStore.: [url, endpoint, region, existingSecret, serviceAccountName, archiveUrl, tieredStorage, backupIntervalMs]
+mirror.: [existingSecret]
 diagnosticMode.: [enabled]
 persistence.: [size, storageClass, existingClaim]
 resources.: [limits, requests, claims]

@@ -88,6 +88,9 @@ spec:
             {{- if .Values.capture.enabled }}
             {{- include "hanzo-stream.env.capture" . | nindent 12 }}
             {{- end }}
+            {{- if (.Values.mirror).existingSecret }}
+            - {name: KAFKA_CFG_HANZO_MIRROR_SOURCE_FILE, value: /etc/hanzo-stream/mirror/source.properties}
+            {{- end }}
             {{- if .Values.objectStore.url }}
             {{- include "hanzo-stream.env.store" .Values.objectStore | nindent 12 }}
             {{- end }}
@@ -130,14 +133,21 @@ spec:
             {{- if or $speaksTls $logsIn }}
             - {name: client, mountPath: /etc/hanzo-stream/client, readOnly: true}
             {{- end }}
+            {{- if (.Values.mirror).existingSecret }}
+            - {name: mirror, mountPath: /etc/hanzo-stream/mirror, readOnly: true}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
         {{- with .Values.sidecars }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      {{- if or $speaksTls $logsIn .Values.persistence.existingClaim .Values.extraVolumes }}
+      {{- if or $speaksTls $logsIn .Values.persistence.existingClaim .Values.extraVolumes (.Values.mirror).existingSecret }}
       volumes:
+        {{- with (.Values.mirror).existingSecret }}
+        - name: mirror
+          secret: {secretName: {{ quote . }}}
+        {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
