@@ -146,6 +146,7 @@ fn committed_offset(
         commit_timestamp: now,
         expire_timestamp,
         topic_id,
+        is_copied: false,
     }
 }
 

@@ -27,6 +27,7 @@ use crate::fetch_sessions::FetchSessions;
 use crate::forwarding::Forwarding;
 use crate::history::History;
 use crate::lag::Lag;
+use crate::mirror::Mirrors;
 use crate::net::{Admission, ListenerTls, Memory};
 use crate::partitions::{Partition, Workers};
 use crate::quotas::ClientQuotas;
@@ -69,6 +70,7 @@ pub(crate) struct Broker {
     pub(crate) validation: Arc<Validation>,
     pub(crate) queues: Arc<Queues>,
     pub(crate) store: Arc<StoreState>,
+    pub(crate) mirrors: Arc<Mirrors>,
     pub(crate) forwarding: Forwarding,
     /// Set when capture starts.
     pub(crate) capture: OnceLock<stream_capture::Capture>,

@@ -9,6 +9,7 @@ const FEATURES: &[&str] = &[
     "audit/",
     "internal_topics/",
     "lag/",
+    "mirror/",
     "registry/",
     "retention_groups/",
     "share/",

@@ -10,6 +10,7 @@ mod backup;
 mod command_line;
 mod controller;
 mod holds;
+mod mirror;
 mod poll_quorum;
 mod queues;
 mod share_state;
@@ -32,6 +33,7 @@ use crate::credentials::RedundantCredentialsRequest;
 use crate::health::{duplicate_broker, known_nodes};
 use crate::internal_topics::{self, AppendRequest};
 use crate::lag::BacklogsRequest;
+use crate::mirror::PeerRequest;
 use crate::net::{Pending, Session};
 use crate::registry::{ForwardedRequest, ReadRequest};
 use crate::replication::leader_logs::{self, LeaderLogsRequest};
@@ -66,6 +68,7 @@ fn admit(broker: &Broker, session: &Session, body: &NodeMessageRequest) -> Resul
             let topic = command_line::resource_name(&body.content)?;
             (broker.may(session, Operation::Describe, ResourceType::Topic, topic), ErrorCode::TopicAuthorizationFailed)
         }
+        Permission::ReadTopics => (true, ErrorCode::TopicAuthorizationFailed),
         Permission::DescribeGroup => {
             let group = command_line::resource_name(&body.content)?;
             (broker.may(session, Operation::Describe, ResourceType::Group, group), ErrorCode::GroupAuthorizationFailed)
@@ -139,7 +142,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
     }
 }
 
-/// The kinds about groups and their positions.
+/// The kinds about groups, their positions and their mirrors.
 fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: Bytes) -> Pending {
     match kind {
         MessageKind::ShareState => share_state::operate(&broker, request, content),
@@ -161,6 +164,13 @@ fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind
         MessageKind::GroupPositions => holds::positions(broker, request, content),
         MessageKind::ReleaseHold => holds::release(&broker, request, content),
         MessageKind::TopicHolds | MessageKind::GroupHolds => holds::describe(broker, request, kind, &content),
+        MessageKind::MirrorChange
+        | MessageKind::MirrorStatus
+        | MessageKind::MirrorPromotions
+        | MessageKind::MirrorVerify => mirror::handle(broker, request, kind, content),
+        MessageKind::MirrorPeer => {
+            serve(request, content, |peer: PeerRequest| async move { broker.mirrors.serve_peer(peer).await })
+        }
         _ => request.ready(&response(Err(ErrorCode::InvalidRequest))),
     }
 }
