@@ -100,7 +100,7 @@ impl GroupCopier {
                 self.dropped.insert(key);
             }
             if !changes.is_empty() {
-                copies.push(OffsetCopy { group: id.clone(), is_rejoin: false, changes });
+                copies.push(OffsetCopy { group: id.clone(), is_share: group.is_share, is_rejoin: false, changes });
             }
         }
         copies

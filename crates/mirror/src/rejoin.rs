@@ -77,7 +77,12 @@ pub fn lowered_offsets(image: &MetadataImage, group: &LocalGroup) -> Option<Offs
         Some(OffsetChange { partition: partition.clone(), expected: Some(own.offset), new: Some(new) })
     };
     let changes: Vec<_> = group.offsets.iter().filter_map(change).collect();
-    (!changes.is_empty()).then(|| OffsetCopy { group: group.id.clone(), is_rejoin: true, changes })
+    (!changes.is_empty()).then(|| OffsetCopy {
+        group: group.id.clone(),
+        is_share: group.is_share,
+        is_rejoin: true,
+        changes,
+    })
 }
 
 /// To record once all those offsets are committed.

@@ -30,6 +30,8 @@ pub struct Survey {
 /// A group in the source.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SourceGroup {
+    /// Its offsets are the start offsets of a share group.
+    pub is_share: bool,
     pub has_members: bool,
     /// An open transaction has offsets, so none are copied this time.
     pub is_unstable: bool,

@@ -113,6 +113,8 @@ pub struct GroupOffset {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct LocalGroup {
     pub id: String,
+    /// Its offsets are the start offsets of a share group.
+    pub is_share: bool,
     /// It has members, or offsets in an open transaction.
     pub is_active: bool,
     /// It has had a member or a commit here.
@@ -133,6 +135,7 @@ impl LocalGroup {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OffsetCopy {
     pub group: String,
+    pub is_share: bool,
     /// For a rejoin: the group's own offsets become copies.
     pub is_rejoin: bool,
     pub changes: Vec<OffsetChange>,

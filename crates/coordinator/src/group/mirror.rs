@@ -10,10 +10,11 @@ use stream_types::{LeaderEpoch, Now, TopicPartition, WallMillis};
 use super::Groups;
 use super::any_group::Group;
 use super::offsets::CommittedOffset;
-use crate::Step;
 use crate::record::TEXT_BYTES_MAX;
+use crate::{GroupType, Step};
 
 impl<Token> Groups<Token> {
+    /// Share groups come without their offsets, which the share coordinator has.
     pub(super) fn mirrored_groups(&self, scope: &GroupScope) -> Vec<LocalGroup> {
         let describe = |id: &Str| {
             let offsets = self.offsets.of_group(id).filter(|(topic, _, committed)| is_in(scope, topic, committed));
@@ -22,9 +23,19 @@ impl<Token> Groups<Token> {
                 (TopicPartition::new(topic.as_str(), index), offset)
             });
             let (is_active, has_moved) = (self.is_active(id), self.has_moved(id, scope));
-            LocalGroup { id: id.to_string(), is_active, has_moved, offsets: offsets.collect() }
+            LocalGroup {
+                id: id.to_string(),
+                is_share: self.type_of(id) == Some(GroupType::Share),
+                is_active,
+                has_moved,
+                offsets: offsets.collect(),
+            }
         };
-        self.groups.keys().map(describe).filter(|group| group.has_moved || !group.offsets.is_empty()).collect()
+        self.groups
+            .keys()
+            .map(describe)
+            .filter(|group| group.is_share || group.has_moved || !group.offsets.is_empty())
+            .collect()
     }
 
     /// Writes all of the changes, or none; whether it did.
@@ -43,7 +54,8 @@ impl<Token> Groups<Token> {
                 && current.map(|it| it.offset) == *expected
                 && longest <= TEXT_BYTES_MAX
         };
-        if (!copy.is_rejoin && self.has_moved(&copy.group, scope)) || !copy.changes.iter().all(is_valid) {
+        let is_share = self.type_of(&copy.group) == Some(GroupType::Share);
+        if is_share || (!copy.is_rejoin && self.has_moved(&copy.group, scope)) || !copy.changes.iter().all(is_valid) {
             return false;
         }
         let group_id = Str::from(&copy.group);
@@ -80,6 +92,7 @@ impl<Token> Groups<Token> {
         let last_member = self.groups.get(group_id).and_then(|group| match group {
             Group::Classic(group) => group.state_since.filter(|_| group.protocol_type.is_some()),
             Group::Consumer(group) => group.last_assigned(),
+            Group::Share(group) => group.last_assigned(),
         });
         let mut own = self.offsets.of_group(group_id).filter(|(.., committed)| !committed.is_copied);
         self.is_active(group_id)

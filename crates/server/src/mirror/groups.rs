@@ -1,9 +1,9 @@
 //! Reads the groups of both clusters, and writes those of this one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
-use stream_client::{ClientError, ListedGroup};
+use stream_client::ClientError;
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::topic_key;
 use stream_metadata::controller::mirror::AlterMirrors;
@@ -68,26 +68,37 @@ impl Mirrors {
     }
 }
 
-pub(super) fn is_share_group(group: &ListedGroup) -> bool {
-    group.group_type.eq_ignore_ascii_case("share")
-}
-
 impl Source {
     /// Adds the source's groups to a survey that has the local ones.
     pub(super) async fn read_groups(&self, scope: &GroupScope, survey: &mut Survey) -> Result<(), String> {
         // Only OffsetFetch proves that offsets are gone: a listing lacks the groups of a coordinator that is down.
         let known = survey.local_groups.values().filter(|group| !group.offsets.is_empty());
-        let mut has_members: BTreeMap<String, bool> = known.map(|group| (group.id.clone(), false)).collect();
+        let mut has_members: BTreeMap<String, bool> = known.clone().map(|group| (group.id.clone(), false)).collect();
+        let mut share_groups: BTreeSet<String> =
+            known.filter(|group| group.is_share).map(|group| group.id.clone()).collect();
         for group in self.client.list_groups().await.map_err(unreadable)? {
-            if !is_share_group(&group) {
-                *has_members.entry(group.group_id).or_default() |= !matches!(group.state.as_str(), "Empty" | "Dead");
+            if group.is_share() {
+                share_groups.insert(group.group_id.clone());
+            } else {
+                share_groups.remove(&group.group_id);
             }
+            *has_members.entry(group.group_id).or_default() |= !matches!(group.state.as_str(), "Empty" | "Dead");
         }
         for group in archive_groups(&survey.image) {
             has_members.remove(&group);
         }
         for some in Vec::from_iter(has_members).chunks(GROUPS_AT_ONCE) {
-            let reads: Vec<_> = some.iter().map(|(id, has_members)| self.group(scope, id, *has_members)).collect();
+            let reads: Vec<_> = some
+                .iter()
+                .map(|(id, has_members)| {
+                    let listed = SourceGroup {
+                        has_members: *has_members,
+                        is_share: share_groups.contains(id),
+                        ..SourceGroup::default()
+                    };
+                    self.group(scope, id, listed)
+                })
+                .collect();
             for (group, (id, _)) in join_all(reads).await.into_iter().zip(some) {
                 match group {
                     Ok(group) => drop(survey.source_groups.insert(id.clone(), group)),
@@ -103,10 +114,14 @@ impl Source {
         Ok(())
     }
 
-    async fn group(&self, scope: &GroupScope, id: &str, has_members: bool) -> Result<SourceGroup, ClientError> {
+    async fn group(&self, scope: &GroupScope, id: &str, listed: SourceGroup) -> Result<SourceGroup, ClientError> {
         let mut stable = None;
         for _ in 0..STABLE_ATTEMPTS {
-            stable = self.client.all_stable_offsets(id).await?;
+            stable = match listed.is_share {
+                true if self.client.find_share_group(id).await?.is_none() => Some(BTreeMap::new()),
+                true => Some(self.client.group_positions(id, true).await?),
+                false => self.client.all_stable_offsets(id).await?,
+            };
             if stable.is_some() {
                 break;
             }
@@ -124,7 +139,7 @@ impl Source {
                 )
             },
         );
-        Ok(SourceGroup { has_members, is_unstable, offsets: offsets.collect() })
+        Ok(SourceGroup { is_unstable, offsets: offsets.collect(), ..listed })
     }
 }
 

@@ -13,6 +13,7 @@ mod peers;
 mod plan;
 mod rounds;
 mod routes;
+mod share_groups;
 mod source;
 mod source_leader;
 mod start;
@@ -37,6 +38,7 @@ use crate::controller::LEADERLESS_MAX;
 use crate::coordinator::GroupCoordinator;
 use crate::replication::Throttle;
 use crate::retention_groups::RetentionGroups;
+use crate::share_state::ShareState;
 
 /// The one refusal after which a change may have happened.
 pub(crate) const UNCONFIRMED: &str = "this cluster's controller has not confirmed the change";
@@ -50,6 +52,7 @@ type PartitionKey = (Uuid, PartitionIndex);
 pub(crate) struct Mirrors {
     context: Arc<Context>,
     groups: Arc<GroupCoordinator>,
+    share_state: Arc<ShareState>,
     audit: Arc<AuditTrail>,
     retention_groups: Arc<RetentionGroups>,
     led: watch::Sender<Arc<BTreeMap<PartitionKey, Arc<leaders::Led>>>>,
@@ -66,12 +69,14 @@ impl Mirrors {
     pub(crate) fn new(
         context: Arc<Context>,
         groups: Arc<GroupCoordinator>,
+        share_state: Arc<ShareState>,
         audit: Arc<AuditTrail>,
         retention_groups: Arc<RetentionGroups>,
     ) -> Mirrors {
         Mirrors {
             context,
             groups,
+            share_state,
             audit,
             retention_groups,
             led: watch::Sender::default(),

@@ -106,8 +106,12 @@ impl Mirrors {
                     response.logs = tokio::task::spawn_blocking(read).await.unwrap_or_default();
                 }
                 PeerQuery::Groups(scope) => {
-                    for (shard, reply) in self.groups.submit_to_each(&GroupCommand::ListMirrored(Arc::new(scope))) {
-                        if let Ok(GroupReply::ListMirrored(groups)) = reply.wait().await {
+                    for (shard, reply) in
+                        self.groups.submit_to_each(&GroupCommand::ListMirrored(Arc::new(scope.clone())))
+                    {
+                        if let Ok(GroupReply::ListMirrored(groups)) = reply.wait().await
+                            && let Some(groups) = self.with_start_offsets(&scope, groups).await
+                        {
                             response.groups.insert(shard, groups);
                         }
                     }
@@ -123,12 +127,17 @@ impl Mirrors {
 
     async fn store_offsets(&self, scope: Arc<GroupScope>, copies: Vec<OffsetCopy>) -> usize {
         let (image, mut replies, mut stored) = (self.context.image(), Vec::new(), 0);
+        let mut resets = Vec::new();
         for copy in copies {
             // A delayed request must not reach a topic that was promoted, or has rejoined, meanwhile.
             let mut mirrors =
                 copy.changes.iter().map(|change| image.mirror(*scope.topics.get(&change.partition.topic)?));
             if mirrors.all(|mirror| mirror.is_some_and(|it| it.state.is_mirror() && it.is_rejoining == copy.is_rejoin))
             {
+                if copy.is_share {
+                    resets.push(self.copy_start_offsets(&scope, copy));
+                    continue;
+                }
                 replies
                     .push(self.groups.submit(&copy.group.clone(), GroupCommand::CopyOffsets(Arc::clone(&scope), copy)));
             }
@@ -136,7 +145,7 @@ impl Mirrors {
         for reply in replies {
             stored += usize::from(reply.wait().await == Ok(GroupReply::CopyOffsets(true)));
         }
-        stored
+        stored + futures_util::future::join_all(resets).await.into_iter().flatten().count()
     }
 }
 

@@ -16,7 +16,6 @@ use stream_types::TopicPartition;
 use stream_types::mirror::{GroupScope, MirrorState};
 use stream_types::{ErrorCode, Uuid};
 
-use super::groups::is_share_group;
 use super::plan::{Planner, TopicPlan};
 use super::source::{Source, unreadable};
 use super::{Mirrors, commands_of};
@@ -226,9 +225,12 @@ impl Mirrors {
             survey.source_groups.into_iter().filter(|(_, group)| !group.offsets.is_empty()).map(|(id, _)| id).collect();
         plan.not_copied.extend(survey.group_errors.iter().map(|error| format!("group offsets ({error})")));
         let listed = source.client.list_groups().await.map_err(unreadable)?;
-        plan.not_copied.extend(
-            listed.iter().filter(|group| is_share_group(group)).map(|group| format!("share group {}", group.group_id)),
-        );
+        plan.not_copied.extend(listed.iter().filter(|group| group.is_share()).map(|group| {
+            format!(
+                "the configuration of share group {}, and its acknowledgements after the start offsets",
+                group.group_id
+            )
+        }));
         plan.quotas = source
             .quotas()
             .await

@@ -202,6 +202,7 @@ fn assemble(
         mirrors: Arc::new(Mirrors::new(
             shared(),
             Arc::clone(&groups),
+            Arc::clone(&share_state),
             Arc::clone(&audit),
             Arc::clone(&retention_groups),
         )),

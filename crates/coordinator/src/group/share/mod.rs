@@ -24,7 +24,7 @@ use stream_codec::Str;
 use stream_codec::stored::share_group::{
     ShareGroupMemberMetadataValue, ShareGroupMetadataValue, ShareGroupTargetAssignmentMetadataValue,
 };
-use stream_types::{ErrorCode, Now, Uuid};
+use stream_types::{ErrorCode, Now, Uuid, WallMillis};
 
 use super::{Group, Groups};
 use crate::{GroupReply, Rejection, Step};
@@ -123,6 +123,11 @@ impl<Token> ShareGroup<Token> {
 
     pub(super) fn member_count(&self) -> usize {
         self.durable.members.len()
+    }
+
+    /// When its members last changed.
+    pub(super) fn last_assigned(&self) -> Option<WallMillis> {
+        self.durable.target_epoch.as_ref().map(|target| WallMillis(target.assignment_timestamp))
     }
 
     pub(super) fn state(&self) -> &'static str {
