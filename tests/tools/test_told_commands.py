@@ -22,6 +22,8 @@ LEFT_OUT = {
     "hanzo-stream adopt": "takes over a directory of Apache Kafka: the suite adopt",
     "hanzo-stream backup": "needs an object store: the suite store",
     "hanzo-stream capture": "runs until it is stopped: the suite capture",
+    **{f"hanzo-stream mirror {name}": "needs two clusters: the suite mirror" for name in ("start", "verify", "promote", "demote")},
+    "mirror status --wait": "needs two clusters",
     "hanzo-stream restore": "needs a stopped node: the suite cluster",
     "hanzo-stream replay-journal": "needs a stopped node: the suite power",
     "hanzo-stream repair-log": "needs a stopped node: the suite faults",
