@@ -112,7 +112,7 @@ impl console::Permissions for Shown {
 }
 
 impl Clients for Shown {
-    fn clients(&self) -> (Vec<console::ClientList>, Vec<console::Missing>) {
+    fn clients(&self, _: Option<&str>) -> (Vec<console::ClientList>, Vec<console::Missing>) {
         let clients = vec![Client { client_id: "secret".to_owned(), ..Client::default() }];
         (vec![console::ClientList { clients, ..console::ClientList::default() }], Vec::new())
     }

@@ -27,6 +27,7 @@ mod audit;
 mod authorization;
 mod bearer_keys;
 mod broker;
+mod client_metrics;
 mod clients;
 mod console;
 mod context;

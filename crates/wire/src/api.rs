@@ -211,8 +211,8 @@ table! {
     68 ConsumerGroupHeartbeat on BROKER, 0..=1, flexible 0, served 0..=1;
     69 ConsumerGroupDescribe on BROKER, 0..=1, flexible 0, served 0..=1;
     70 ControllerRegistration on CONTROLLER, 0..=0, flexible 0;
-    71 GetTelemetrySubscriptions on BROKER, 0..=0, flexible 0;
-    72 PushTelemetry on BROKER, 0..=0, flexible 0;
+    71 GetTelemetrySubscriptions on BROKER, 0..=0, flexible 0, served 0..=0;
+    72 PushTelemetry on BROKER, 0..=0, flexible 0, served 0..=0;
     73 AssignReplicasToDirs on CONTROLLER, 0..=0, flexible 0;
     74 ListConfigResources on BROKER, 0..=1, flexible 0, served 0..=1;
     75 DescribeTopicPartitions on BROKER, 0..=0, flexible 0, served 0..=0;

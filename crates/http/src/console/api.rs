@@ -164,8 +164,13 @@ const ROUTES: &[Route] = &[
     Route {
         method: "get",
         path: "/clients",
-        does: "The clients of all brokers, and rejected connections and requests.",
-        takes: TABLE,
+        does: "The clients of all brokers, the metrics that they push, and rejected connections and requests.",
+        takes: &[
+            TABLE[0],
+            TABLE[1],
+            TABLE[2],
+            ("instance", "string", "The client instance whose metrics are included."),
+        ],
         gives: of::<ClientsPage>,
     },
     Route {

@@ -12,6 +12,7 @@ use stream_admin::problems::RefusalKind;
 
 use super::Asked;
 use super::address::Address;
+use super::client_metrics::{self, ClientInstance};
 use super::frame::Page;
 use super::parts::figure::{count, duration, many};
 use super::parts::missing::{Missing, banner};
@@ -26,12 +27,12 @@ const REFUSALS_MAX: usize = 100;
 
 /// The cluster's clients.
 pub trait Clients {
-    /// The list of each broker that responded, and what is missing.
-    fn clients(&self) -> (Vec<ClientList>, Vec<Missing>);
+    /// The list of each broker that responded, and what is missing. Only `instance` comes with its metrics.
+    fn clients(&self, instance: Option<&str>) -> (Vec<ClientList>, Vec<Missing>);
 }
 
 /// The clients of one broker.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct ClientList {
     /// Those that are connected, or were recently.
     pub clients: Vec<Client>,
@@ -39,6 +40,9 @@ pub struct ClientList {
     pub unlisted: usize,
     /// The last rejections.
     pub refusals: Vec<TurnedAway>,
+    /// Those that push metrics.
+    #[serde(default)]
+    pub instances: Vec<ClientInstance>,
 }
 
 /// The connections of one program from one address.
@@ -263,15 +267,17 @@ pub(super) struct ClientsPage {
     rows: Rows<Client>,
     unlisted_connections: usize,
     refusals: Vec<TurnedAway>,
+    /// The clients that push metrics.
+    instances: Vec<ClientInstance>,
     /// What this result lacks; empty if it is complete.
     missing: Vec<Missing>,
 }
 
 pub(crate) fn answer(asked: &Asked) -> Response {
-    let (lists, missing) = asked.visit.console.clients();
-    let ClientList { clients, unlisted, refusals } = merge(lists);
+    let (lists, missing) = asked.visit.console.clients(asked.address.text("instance"));
+    let ClientList { clients, unlisted, refusals, instances } = merge(lists);
     let rows = choose(&asked.address, COLUMNS, clients, Some(|client| &client.client_id));
-    let model = ClientsPage { rows, unlisted_connections: unlisted, refusals, missing };
+    let model = ClientsPage { rows, unlisted_connections: unlisted, refusals, instances, missing };
     asked.show(&model, |model| page(&asked.address, model))
 }
 
@@ -281,6 +287,7 @@ fn merge(lists: Vec<ClientList>) -> ClientList {
     for list in lists {
         merged.unlisted += list.unlisted;
         merged.refusals.extend(list.refusals);
+        merged.instances.extend(list.instances);
         for client in list.clients {
             let Client { client_id, software, version, address, user, listener, .. } = &client;
             match clients.entry([client_id, software, version, address, user, listener].map(String::clone)) {
@@ -296,6 +303,7 @@ fn merge(lists: Vec<ClientList>) -> ClientList {
     merged.clients.sort_by_cached_key(|client| Reverse(client.requests()));
     merged.refusals.sort_by_key(|refusal| Reverse(refusal.at));
     merged.refusals.truncate(REFUSALS_MAX);
+    client_metrics::merge(&mut merged.instances);
     merged
 }
 
@@ -313,6 +321,7 @@ fn page(address: &Address, model: &ClientsPage) -> Page {
         h2 #refused { "Rejected connections and requests" }
         @if model.refusals.is_empty() { p.empty { "None since the brokers started." } }
         @else { (plain("Rejections", REFUSALS, &model.refusals)) }
+        (client_metrics::section(address, &model.instances))
     };
     Page { title: "Clients".to_owned(), live, still: Markup::default() }
 }
@@ -338,7 +347,13 @@ mod tests {
         let refusal = TurnedAway { why: "<i>".into(), count: 1000, ..TurnedAway::default() };
         let page = page(
             &address,
-            &ClientsPage { rows, unlisted_connections: 3, refusals: vec![refusal], missing: Vec::new() },
+            &ClientsPage {
+                rows,
+                unlisted_connections: 3,
+                refusals: vec![refusal],
+                instances: Vec::new(),
+                missing: Vec::new(),
+            },
         )
         .live
         .into_string();

@@ -8,6 +8,7 @@ mod give_up;
 mod guarantee_keys;
 mod names;
 mod producer_ids;
+mod subscription_selectors;
 
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -17,6 +18,7 @@ use stream_types::{NodeId, PartitionIndex, Uuid};
 
 use crate::audit::AuditTrail;
 use crate::authorization::Authorization;
+use crate::client_metrics::ClientMetrics;
 use crate::clients::Clients;
 use crate::context::Context;
 use crate::coordinator::{GroupCoordinator, GroupMetadata};
@@ -86,6 +88,7 @@ pub(crate) struct Broker {
     pub(crate) metrics: Metrics,
     pub(crate) history: History,
     pub(crate) clients: Clients,
+    pub(crate) client_metrics: ClientMetrics,
 }
 
 impl Broker {

@@ -7,8 +7,9 @@ use crate::reports::Query;
 use crate::reports::gather::gather;
 
 impl Clients for Pages {
-    fn clients(&self) -> (Vec<ClientList>, Vec<Missing>) {
-        let gathered = gather(self, &Query { clients: true, ..Query::default() });
+    fn clients(&self, instance: Option<&str>) -> (Vec<ClientList>, Vec<Missing>) {
+        let gathered =
+            gather(self, &Query { clients: true, client_instance: instance.map(str::to_owned), ..Query::default() });
         let missing = gathered.missing_brokers("The clients");
         (gathered.reports.into_values().map(|report| report.clients).collect(), missing)
     }

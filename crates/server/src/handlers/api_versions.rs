@@ -2,6 +2,7 @@
 //!
 //! - Says which APIs this listener answers and in which versions, from the one table that dispatch
 //!   reads too; Produce is advertised from 0 for old librdkafka (KAFKA-18659).
+//! - The telemetry APIs are named only while a subscription exists: every client that sees them sends requests, and librdkafka logs a line.
 //! - An unknown version is answered in version 0 with UNSUPPORTED_VERSION and the whole list
 //!   (KIP-511), and the connection stays open.
 //! - v3: supported and finalized features (KIP-584); a client name that is no name is INVALID_REQUEST.
@@ -38,7 +39,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     if request.version() >= 3 {
         request.session.visit.is_made_with(&body.client_software_name, &body.client_software_version);
     }
-    let mut response = ApiVersionsResponse { api_keys: versions(&request.session), ..Default::default() };
+    let mut response = ApiVersionsResponse { api_keys: versions(broker, &request.session), ..Default::default() };
     if request.version() >= 3 {
         add_features(broker, request.version(), &mut response);
     }
@@ -63,19 +64,21 @@ fn check(cluster_id: &str, node_id: NodeId, version: i16, body: &ApiVersionsRequ
 }
 
 /// The answer to a version that nobody here knows.
-pub(crate) fn unsupported_version(session: &Session, correlation_id: i32) -> Answer {
+pub(crate) fn unsupported_version(broker: &Broker, session: &Session, correlation_id: i32) -> Answer {
     let response = ApiVersionsResponse {
         error_code: ErrorCode::UnsupportedVersion.code(),
-        api_keys: versions(session),
+        api_keys: versions(broker, session),
         ..Default::default()
     };
     Responder { api: ApiKey::ApiVersions, version: 0, correlation_id }.respond(&response)
 }
 
-fn versions(session: &Session) -> Vec<ApiVersion> {
+fn versions(broker: &Broker, session: &Session) -> Vec<ApiVersion> {
+    let has_telemetry = broker.client_metrics.has_subscriptions();
     API_TABLE
         .iter()
         .filter(|api| super::is_answered(api, session))
+        .filter(|api| has_telemetry || !matches!(api.key, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry))
         .filter_map(|api| {
             let (min_version, max_version) = api.advertised()?;
             Some(ApiVersion { api_key: api.code, min_version, max_version })

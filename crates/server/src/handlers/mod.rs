@@ -54,6 +54,7 @@ mod end_txn;
 mod expire_delegation_token;
 mod fetch;
 mod find_coordinator;
+mod get_telemetry_subscriptions;
 mod heartbeat;
 mod incremental_alter_configs;
 mod init_producer_id;
@@ -72,6 +73,7 @@ mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
+mod push_telemetry;
 mod quota_exemption;
 mod read_share_group_state;
 mod read_share_group_state_summary;
@@ -210,7 +212,7 @@ fn dispatch(broker: &Arc<Broker>, session: &mut Session, authentication: &mut Au
     }
     if !is_answered(key.api(), session) || !key.api().serves(api_version) {
         if key == ApiKey::ApiVersions {
-            return Pending::Ready(api_versions::unsupported_version(session, correlation_id));
+            return Pending::Ready(api_versions::unsupported_version(broker, session, correlation_id));
         }
         return close(format!("request {key} v{api_version} is not served on listener {}", session.listener.name));
     }
@@ -322,6 +324,8 @@ fn answer(broker: &Arc<Broker>, request: &Request) -> Pending {
         ApiKey::UnregisterController => unregister_controller::handle(broker, request),
         ApiKey::UpdateFeatures => update_features::handle(broker, request),
         ApiKey::WriteTxnMarkers => write_txn_markers::handle(broker, request),
+        ApiKey::GetTelemetrySubscriptions => get_telemetry_subscriptions::handle(broker, request),
+        ApiKey::PushTelemetry => push_telemetry::handle(broker, request),
         ApiKey::NodeMessage => node_message::handle(broker, request),
         ApiKey::TopicProblems => topic_problems::handle(broker, request),
         ApiKey::OffsetForLeaderEpoch => offset_for_leader_epoch::handle(broker, request),

@@ -36,6 +36,7 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     if let Some(exporters) = &state.exporters {
         exporters.write(&mut series, metrics, state, &partitions);
     }
+    super::client_metrics::write(&mut series, &state.client_metrics);
     series.finish();
 }
 

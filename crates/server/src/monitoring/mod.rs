@@ -4,6 +4,7 @@ mod archive;
 mod backup;
 pub(crate) mod capture;
 mod dedup;
+mod client_metrics;
 mod entities;
 mod exporter_names;
 mod families;

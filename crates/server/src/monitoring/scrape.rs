@@ -17,6 +17,7 @@ use super::store::StoreMetrics;
 use super::tiering::TieringMetrics;
 use super::{entities, process, remote_reads};
 use crate::audit::AuditCount;
+use crate::client_metrics::ClientMetricsSnapshot;
 use crate::config::MetricsSettings;
 use crate::fetch_sessions::FetchSessionStats;
 use crate::health::open_transactions::Blocker;
@@ -85,6 +86,7 @@ pub(crate) struct ClusterState {
     pub(crate) archives: Vec<super::archive::ArchivedTopic>,
     /// The age and size of backups.
     pub(crate) backup: BackupMetrics,
+    pub(crate) client_metrics: ClientMetricsSnapshot,
     /// What the audit trail has seen.
     pub(crate) audit: AuditCount,
     /// What the broker's memory is used for now.

@@ -45,6 +45,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         refused_connections: broker.admission.refused().collect(),
         misfits: broker.validation.invalid_records.counts(),
         archives: super::archive::take(broker, &image),
+        client_metrics: broker.client_metrics.snapshot(broker.clock.monotonic()),
         audit: broker.audit.count(),
         memory: memory(broker),
         offline_log_dirs: broker.log_dirs.offline().len() + broker.log_dirs.missing().len(),

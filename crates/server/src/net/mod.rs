@@ -1,6 +1,7 @@
 //! Sockets to frames to handlers, and answers back in request order.
 
 mod admission;
+mod allowance;
 mod authentication;
 mod connection;
 mod frame_buffers;
@@ -20,6 +21,7 @@ mod tls;
 mod transport;
 
 pub(crate) use admission::Admission;
+pub(crate) use allowance::{Allowance, Charge};
 pub(crate) use authentication::{Authentication, HandshakeError, Outcome, note_failure};
 pub(crate) use connection::{Closer, ListenerInfo, Session};
 pub(crate) use frame_reader::Frame;

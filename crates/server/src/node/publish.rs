@@ -90,6 +90,7 @@ impl Publisher {
         if !before.shares_configs_with(image) {
             self.change_configs(&before, image);
             self.warn_of_no_use(&before, image);
+            self.broker.client_metrics.follow(image);
             self.broker.replication.throttle(&self.broker.static_config, image);
             self.broker.store.remote_reads.configure(&self.broker.static_config, image);
             let (config, listeners) = (&self.broker.static_config, &self.broker.config.listeners);

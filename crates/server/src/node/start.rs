@@ -31,6 +31,7 @@ use crate::audit::{self, AuditTrail};
 use crate::authorization::Authorization;
 use crate::bearer_keys::BearerKeys;
 use crate::broker::{Broker, ProducerIds};
+use crate::client_metrics::ClientMetrics;
 use crate::clients::Clients;
 use crate::clock::{self, Clock};
 use crate::config::{FlushPolicy, Listener, ServerConfig, TlsSettings};
@@ -214,6 +215,7 @@ fn assemble(
         audit,
         admission: Arc::new(Admission::new(clock, config.network.connections.clone(), config.quotas.window)),
         quotas: ClientQuotas::new(clock, &config.quotas),
+        client_metrics: ClientMetrics::new(&context.static_config, &memory),
         memory,
         metrics,
         history: History::new(clock.wall()),

@@ -1,11 +1,11 @@
 //! This broker's clients, and those that it rejected.
 
-use stream_http::console::{ApiUse, Client, ClientList};
+use stream_http::console::{ApiUse, Client, ClientInstance, ClientList};
 
 use super::status::refusals;
 use crate::broker::Broker;
 
-pub(super) fn clients(broker: &Broker) -> ClientList {
+pub(super) fn clients(broker: &Broker, instances: Vec<ClientInstance>) -> ClientList {
     let clients = broker.clients.all(broker.clock.now()).into_iter().map(|client| {
         let (identity, counts) = (&client.identity, client.counts());
         let software = identity.software.clone();
@@ -28,5 +28,10 @@ pub(super) fn clients(broker: &Broker) -> ClientList {
             paused_ms: counts.paused_millis,
         }
     });
-    ClientList { clients: clients.collect(), unlisted: broker.clients.unlisted(), refusals: refusals(broker) }
+    ClientList {
+        clients: clients.collect(),
+        unlisted: broker.clients.unlisted(),
+        refusals: refusals(broker),
+        instances,
+    }
 }

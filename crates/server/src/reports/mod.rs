@@ -4,6 +4,7 @@
 //! - A report has only what the user may see: the reporting broker authorizes the user's principal and address.
 //! - Queries and reports travel between brokers as JSON, so every new field needs a default.
 
+mod client_metrics;
 mod clients;
 pub(crate) mod gather;
 pub(crate) mod group_rows;
@@ -62,6 +63,8 @@ pub(crate) struct Query {
     pub(crate) findings: bool,
     pub(crate) transactions: bool,
     pub(crate) clients: bool,
+    /// With `clients`: the instance whose metrics are wanted.
+    pub(crate) client_instance: Option<String>,
     /// With the number of hours.
     pub(crate) history: Option<(HistoryOf, u32)>,
 }
@@ -159,7 +162,7 @@ pub(crate) fn report(broker: &Broker, session: &Session, query: &Query) -> Repor
             report.status = status::status(broker);
         }
         if query.clients {
-            report.clients = clients::clients(broker);
+            report.clients = clients::clients(broker, reporter.client_instances(query.client_instance.as_deref()));
         }
         if query.findings {
             report.findings = status::findings(broker);

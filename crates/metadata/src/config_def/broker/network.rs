@@ -141,5 +141,9 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("socket.send.buffer.bytes", "102400")
         .high()
         .doc("The send buffer of a connection; -1 is the system's default."),
-    int("telemetry.max.bytes", "1048576").from(1).low().doc("How many bytes of metrics a client may push at a time."),
+    int("telemetry.max.bytes", "1048576")
+        .from(1)
+        .low()
+        .honoured()
+        .doc("How many bytes of metrics a client may push at a time, before and after decompression."),
 ];
