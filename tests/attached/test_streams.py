@@ -9,12 +9,20 @@ from confluent_kafka import Producer
 from lib import isolation
 from lib.broker import TOOLS
 from lib.process import JAVA, Process, properties
+from lib.router import Router
+from lib.streams_group import StreamsGroup
 
 APPLICATION, SOURCE, TARGET = "totals", "usage", "usage-totals"
 PARTITIONS = 3
 TEAMS = 12
 ROUND = 300
 SECONDS = 120
+SETTINGS = {
+    "transaction.state.log.num.partitions": "4",
+    "offsets.topic.num.partitions": "4",
+    "group.streams.heartbeat.interval.ms": "200",
+    "group.streams.initial.rebalance.delay.ms": "0",
+}
 
 
 class Usage:
@@ -62,7 +70,15 @@ def transaction_coordinator(deployment) -> int:
     return number
 
 
-def application_settings(deployment, directory):
+def remove_members(deployment) -> None:
+    """Saves waiting for the session of the killed application."""
+    with Router(deployment.connect, deployment.running()) as router:
+        group = StreamsGroup(router, APPLICATION, SOURCE)
+        (member,) = group.describe().members
+        assert group.heartbeat(member.member_id, -1).error_code == 0
+
+
+def application_settings(deployment, directory, protocol: str):
     user = deployment.new_user() if deployment.tls else "anonymous"
     if deployment.tls:
         deployment.allow(user, "--operation", "read", "--topic", SOURCE)
@@ -78,8 +94,9 @@ def application_settings(deployment, directory):
         "state.dir": str(directory / "state"),
         # Every update reaches the output.
         "statestore.cache.max.bytes": "0",
+        "group.protocol": protocol,
         # The restarted application does not wait for the session of the killed one.
-        "group.instance.id": "totals-0",
+        **({"group.instance.id": "totals-0"} if protocol == "classic" else {}),
         # Longer than the test waits: only fencing can abort the transaction of the killed application in time.
         "producer.transaction.timeout.ms": str(3 * SECONDS * 1000),
     })  # fmt: skip
@@ -87,7 +104,15 @@ def application_settings(deployment, directory):
 
 @pytest.mark.timeout(600)
 def test_totals_are_exact_when_application_and_broker_are_killed(own_deployment, tmp_path):
-    deployment = own_deployment({"transaction.state.log.num.partitions": "4", "offsets.topic.num.partitions": "4"})
+    check_totals(own_deployment(SETTINGS), tmp_path, "classic")
+
+
+@pytest.mark.timeout(600)
+def test_totals_are_exact_in_a_streams_group(own_production, tmp_path):
+    check_totals(own_production(SETTINGS), tmp_path, "streams")
+
+
+def check_totals(deployment, tmp_path, protocol: str) -> None:
     deployment.start()
     for topic in (SOURCE, TARGET):
         deployment.create_topic(topic, PARTITIONS)
@@ -96,7 +121,7 @@ def test_totals_are_exact_when_application_and_broker_are_killed(own_deployment,
     usage = Usage(client)
     command = [
         *JAVA, f"-Djava.io.tmpdir={tmp_path}", f"-Dlog4j2.configurationFile={TOOLS}/kafka/log4j2.properties", f"@{TOOLS}/streams/classpath",
-        "Totals", application_settings(deployment, tmp_path), SOURCE, TARGET, holds,
+        "Totals", application_settings(deployment, tmp_path, protocol), SOURCE, TARGET, holds,
     ]  # fmt: skip
 
     def hold_in_transaction(application: Process):
@@ -118,6 +143,8 @@ def test_totals_are_exact_when_application_and_broker_are_killed(own_deployment,
         hold = hold_in_transaction(application)
         application.kill()
     hold.unlink()
+    if protocol == "streams":
+        remove_members(deployment)
 
     # It discards its store, and restores it from a changelog that ends with aborted records.
     with Process(command, tmp_path / "restarted.log") as application:

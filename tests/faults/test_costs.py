@@ -13,7 +13,7 @@ from collections.abc import Callable
 
 import pytest
 
-from lib import costly, filled
+from lib import costly, filled, otlp
 from lib.batch import Batch
 from lib.broker import HanzoStream
 from lib.coordinator import wait_for_coordinator
@@ -38,6 +38,7 @@ SETTINGS = {
     "listener.name.client.plain.sasl.jaas.config":
         f'org.apache.kafka.common.security.plain.PlainLoginModule required user_owner="{PASSWORD}";',
     "delegation.token.secret.key": "costs-token-key-secret-77b0",
+    "group.streams.initial.rebalance.delay.ms": "0",
 }  # fmt: skip
 
 
@@ -70,7 +71,10 @@ def world(costly_broker) -> costly.World:
         )  # fmt: skip
         assert joined.error_code == 0, joined
         (log_dir,) = connection.ask("DescribeLogDirs", 1, topics=[]).results
-    return costly.World(node.node_id, topic, deletable, "committed", "rebalancing", joined.member_id, joined.generation_id, log_dir.log_dir)
+        otlp.subscribe(connection, "all", metrics="*")
+        instance = connection.ask("GetTelemetrySubscriptions", 0)
+        telemetry_ids = instance.client_instance_id.bytes + costly.i32(instance.subscription_id)
+    return costly.World(node.node_id, topic, deletable, "committed", "rebalancing", joined.member_id, joined.generation_id, log_dir.log_dir, telemetry_ids)
 
 
 class Waits:

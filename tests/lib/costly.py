@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 import zstandard
 
+from lib import otlp
 from lib.batch import Batch, uvarint
 from lib.wire import framed, request_header
 
@@ -31,6 +32,8 @@ class World:
     member_id: str
     generation_id: int
     log_dir: str
+    # The instance id and subscription id of a client that is to push all its metrics.
+    telemetry_ids: bytes = bytes(20)
 
 
 def i8(value: int) -> bytes:
@@ -86,6 +89,20 @@ def opened(size: int) -> bytes:
             return packed
 
     return Packed([None], attributes=ZSTD).encode()
+
+
+def _streams_group_heartbeat(world: World) -> bytes:
+    """A join with as many tasks as a group may have."""
+    empty = compact_array(0, b"")
+    subtopologies = compact_array(20, each(20, COMPACT_SIX, compact_array(1, compact_text(world.topic)) + 5 * empty + b"\0"))
+    member = compact_text("costly-streams") + compact_text("member") + i32(0) + i32(0) + b"\0\0" + i32(30_000)
+    return member + i8(1) + i32(0) + subtopologies + b"\0" + 3 * empty + compact_text("process") + i8(-1) + b"\0\0\0" + FALSE + b"\0"
+
+
+def _push_telemetry(world: World) -> bytes:
+    """Half a million empty data points of one gauge."""
+    payload = otlp.payload(otlp.field(1, b"name") + otlp.field(5, otlp.field(1, b"") * 500_000))
+    return world.telemetry_ids + FALSE + i8(ZSTD) + compact_text(zstandard.compress(payload)) + b"\0"
 
 
 def _consumer_group_heartbeat(world: World) -> bytes:
@@ -244,6 +261,12 @@ REQUESTS = {
     "WriteShareGroupState": (0, lambda _: _share_partitions(bytes(16), bytes(16) + compact_array(20, bytes(20 * 20)) + b"\0")),
     "DeleteShareGroupState": (0, lambda _: _share_partitions(bytes(16), bytes(1))),
     "ReadShareGroupStateSummary": (1, lambda _: _share_partitions(bytes(16), bytes(5))),
+    "StreamsGroupHeartbeat": (1, _streams_group_heartbeat),
+    "StreamsGroupDescribe": (0, lambda _: compact_array(200_000, each(200_000, COMPACT_SIX)) + TRUE + b"\0"),
+    "StreamsGroupTopologyDescriptionUpdate":
+        (0, lambda _: 2 * compact_text("any") + i32(0) + compact_array(100_000, each(100_000, COMPACT_SIX, b"\1\0")) + b"\1\0\0"),
+    "GetTelemetrySubscriptions": (0, lambda _: bytes(16) + b"\0"),
+    "PushTelemetry": (0, _push_telemetry),
     "InitProducerId": (1, lambda _: NULL + i32(1)),
     "AddPartitionsToTxn": (4, _add_partitions_to_txn),
     "AddOffsetsToTxn": (1, lambda _: text("t" * 32_767) + _PRODUCER + text("g" * 32_767)),

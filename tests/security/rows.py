@@ -241,6 +241,15 @@ ROWS = (
     *(Row(api, api, 0, lambda names: {"group_id": names.group, "topics": [{"topic_id": names.id("m-topic"), "partitions": [{"partition": 0}]}]},
           (sweep("cluster CLUSTER_ACTION"),))
       for api in ("InitializeShareGroupState", "ReadShareGroupState", "WriteShareGroupState", "DeleteShareGroupState", "ReadShareGroupStateSummary")),
+    # A topology outside a join is INVALID_REQUEST once it is authorized, so no group is created.
+    Row("StreamsGroupHeartbeat", "StreamsGroupHeartbeat", 1, lambda names: {
+        "group_id": names.group, "member_id": "nobody", "member_epoch": 1,
+        "topology": {"subtopologies": [{"subtopology_id": "0", "source_topics": list(names.topics)}]}},
+        (sweep("group READ", "topic DESCRIBE"), sweep("topic DESCRIBE", "group READ")), several="topics"),
+    Row("StreamsGroupDescribe", "StreamsGroupDescribe", 1, lambda names: {"group_ids": list(names.groups), "include_authorized_operations": True},
+        (sweep("group DESCRIBE"),), several="groups"),
+    Row("StreamsGroupTopologyDescriptionUpdate", "StreamsGroupTopologyDescriptionUpdate", 0, lambda names: {
+        "group_id": names.group, "member_id": "nobody", "topology_description": {"subtopologies": [], "global_stores": []}}, (sweep("group READ"),)),
     Row("CreateTopics", "CreateTopics", 7, create_topics, (
         sweep("topic CREATE"), sweep("cluster CREATE"), sweep("topic DESCRIBE_CONFIGS", "topic CREATE")), True, "topics", ("configs",)),
     Row("DeleteTopics", "DeleteTopics", 6, lambda names: {

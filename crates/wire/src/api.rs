@@ -228,12 +228,12 @@ table! {
     85 WriteShareGroupState on BROKER, 0..=1, flexible 0, served 0..=1;
     86 DeleteShareGroupState on BROKER, 0..=0, flexible 0, served 0..=0;
     87 ReadShareGroupStateSummary on BROKER, 0..=1, flexible 0, served 0..=1;
-    88 StreamsGroupHeartbeat on BROKER, 0..=1, flexible 0;
-    89 StreamsGroupDescribe on BROKER, 0..=1, flexible 0;
+    88 StreamsGroupHeartbeat on BROKER, 0..=1, flexible 0, served 0..=1;
+    89 StreamsGroupDescribe on BROKER, 0..=1, flexible 0, served 0..=1;
     90 DescribeShareGroupOffsets on BROKER, 0..=1, flexible 0, served 0..=1;
     91 AlterShareGroupOffsets on BROKER, 0..=0, flexible 0, served 0..=0;
     92 DeleteShareGroupOffsets on BROKER, 0..=0, flexible 0, served 0..=0;
-    93 StreamsGroupTopologyDescriptionUpdate on BROKER, 0..=0, flexible 0;
+    93 StreamsGroupTopologyDescriptionUpdate on BROKER, 0..=0, flexible 0, served 0..=0;
     94 UnregisterController on BOTH, 0..=0, flexible 0, served 0..=0;
     10000 NodeMessage on BOTH, 0..=0, flexible 0, served 0..=0;
     10001 TopicProblems on BROKER, 0..=0, flexible 0, served 0..=0;

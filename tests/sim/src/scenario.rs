@@ -38,6 +38,7 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "broker", seeds: 400, run: run_broker },
     Scenario { name: "archive", seeds: 100, run: crate::archive::run },
     Scenario { name: "replication", seeds: 500, run: run_replication },
+    Scenario { name: "streams", seeds: 40, run: run_streams },
     Scenario { name: "tier", seeds: 400, run: crate::tier::run },
     Scenario { name: "transactions", seeds: 200, run: run_transactions },
     Scenario { name: "combined", seeds: 40, run: run_combined },
@@ -132,6 +133,10 @@ fn run_damaged_replica(seed: u64, trace: &mut Trace) -> Checked {
 
 fn run_replication(seed: u64, trace: &mut Trace) -> Checked {
     Replication::new(seed, false, trace).run()
+}
+
+fn run_streams(seed: u64, trace: &mut Trace) -> Checked {
+    Replication::new(seed, false, trace).with_stream_threads().run()
 }
 
 fn run_transactions(seed: u64, trace: &mut Trace) -> Checked {

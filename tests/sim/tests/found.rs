@@ -62,6 +62,7 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("a-backup-ignores-truncation", "backup", 40),
     ("a-backup-misses-tombstones", "backup", 40),
     ("a-backup-reads-across-a-compaction", "backup", 40),
+    ("a-task-has-two-active-owners", "streams", 10),
     ("a-partition-is-owned-by-two-members", "consumers", 10),
     ("an-id-is-remembered-across-a-truncation", "guarantees", 100),
     ("a-repeat-is-acknowledged-before-its-original-commits", "guarantees", 20),

@@ -136,6 +136,11 @@ fn events_are_stored_once_and_kept_until_they_are_read() {
 }
 
 #[test]
+fn stream_threads_never_share_a_task() {
+    assert_reached(&run("streams"), replication::STREAMS_OUTCOMES.iter().copied());
+}
+
+#[test]
 fn consumers_never_share_a_partition() {
     assert_reached(&run("consumers"), replication::CONSUMER_OUTCOMES.iter().copied());
 }

@@ -4,6 +4,7 @@
 
 mod range;
 pub(crate) mod simple;
+pub(crate) mod sticky;
 #[cfg(test)]
 mod tests;
 mod uniform;

@@ -7,6 +7,7 @@ use super::consumer::ConsumerGroup;
 use super::namespace::GroupType;
 use super::reply::ListedGroup;
 use super::share::ShareGroup;
+use super::streams::StreamsGroup;
 use super::{CONSUMER_PROTOCOL_TYPE, Groups};
 
 #[derive(Debug)]
@@ -14,6 +15,7 @@ pub(super) enum Group<Token> {
     Classic(Box<ClassicGroup<Token>>),
     Consumer(Box<ConsumerGroup>),
     Share(Box<ShareGroup<Token>>),
+    Streams(Box<StreamsGroup>),
 }
 
 impl<Token> Group<Token> {
@@ -22,6 +24,7 @@ impl<Token> Group<Token> {
             Group::Classic(_) => GroupType::Classic,
             Group::Consumer(_) => GroupType::Consumer,
             Group::Share(_) => GroupType::Share,
+            Group::Streams(_) => GroupType::Streams,
         }
     }
 
@@ -33,6 +36,7 @@ impl<Token> Group<Token> {
         match self {
             Group::Classic(group) => group.state != GroupState::Empty,
             Group::Consumer(group) => group.has_members(),
+            Group::Streams(group) => group.has_members(),
             Group::Share(group) => group.member_count() > 0,
         }
     }
@@ -41,6 +45,7 @@ impl<Token> Group<Token> {
         match self {
             Group::Classic(group) => group.members.len(),
             Group::Consumer(group) => group.member_count(),
+            Group::Streams(group) => group.member_count(),
             Group::Share(group) => group.member_count(),
         }
     }
@@ -50,6 +55,7 @@ impl<Token> Group<Token> {
         match self {
             Group::Classic(group) => group.is_subscribed_to(topic),
             Group::Consumer(group) => group.is_subscribed_to(topic),
+            Group::Streams(group) => group.is_subscribed_to(topic),
             // It has no committed offsets that a subscription would protect.
             Group::Share(_) => false,
         }
@@ -60,6 +66,7 @@ impl<Token> Group<Token> {
         match self {
             Group::Classic(group) => group.generation,
             Group::Consumer(group) => group.rebalances(),
+            Group::Streams(group) => group.rebalances(),
             // A new assignment stops no member.
             Group::Share(_) => 0,
         }
@@ -70,6 +77,7 @@ impl<Token> Group<Token> {
             Group::Classic(group) => (group.protocol_type.clone().unwrap_or_default(), group.state.name()),
             Group::Consumer(group) => (Str::from_static(CONSUMER_PROTOCOL_TYPE), group.state()),
             Group::Share(group) => (Str::from_static(GroupType::Share.name()), group.state()),
+            Group::Streams(group) => (Str::from_static(GroupType::Streams.name()), group.state()),
         };
         let (state, group_type) = (Str::from_static(state), Str::from_static(self.group_type().name()));
         ListedGroup { group_id: group_id.clone(), protocol_type, state, group_type }

@@ -23,6 +23,8 @@ pub enum GroupCommand {
     DescribeConsumer(Str),
     /// A command to the share group with this id.
     Share(Str, Box<crate::share::ShareCommand>),
+    /// A command to a streams group.
+    Streams(super::streams::StreamsCommand),
     /// The type of the group with this id.
     TypeOf(Str),
     /// Store offsets.
@@ -62,6 +64,7 @@ impl GroupCommand {
             }
             GroupCommand::DescribeConsumer(_) | GroupCommand::TypeOf(_) => 1,
             GroupCommand::Share(_, command) => command.weight(),
+            GroupCommand::Streams(command) => command.weight(),
             GroupCommand::StoreAssignment(_) => usize::MAX,
             GroupCommand::Leave(leave) => leave.members.len(),
             GroupCommand::CommitOffsets(commit) => commit.topics.iter().map(|topic| topic.partitions.len()).sum(),

@@ -93,6 +93,7 @@ impl<Token> Groups<Token> {
         match self.groups.get(&commit.group_id) {
             Some(Group::Classic(group)) => group.check_commit(commit),
             Some(Group::Consumer(group)) => group.check_commit(commit),
+            Some(Group::Streams(group)) => group.check_commit(commit),
             Some(Group::Share(_)) => Err(ErrorCode::GroupIdNotFound),
             None if commit.generation_id_or_member_epoch < 0 => Ok(()),
             None if commit.transaction.is_some() => Err(ErrorCode::GroupIdNotFound),

@@ -24,6 +24,7 @@ impl<Token> Groups<Token> {
                     self.remove_group(&delete.group_id);
                 }
                 Group::Consumer(_) => self.delete_consumer_group(now, &delete.group_id, step),
+                Group::Streams(_) => self.delete_streams_group(&delete.group_id, step),
                 Group::Share(_) => {
                     return self.change_share_group(now, &delete.group_id, ShareChange::DeleteGroup, token, step);
                 }

@@ -13,7 +13,7 @@ impl<Token> Groups<Token> {
             Some(Group::Classic(group)) if group.state != GroupState::Empty && !group.uses_consumer_protocol() => {
                 ErrorCode::NonEmptyGroup
             }
-            Some(Group::Classic(_) | Group::Consumer(_)) => ErrorCode::None,
+            Some(Group::Classic(_) | Group::Consumer(_) | Group::Streams(_)) => ErrorCode::None,
         };
         let mut topics = Vec::new();
         if error.is_none() {

@@ -46,6 +46,7 @@ impl<Token> Groups<Token> {
             match self.groups[&group_id] {
                 Group::Classic(_) => self.expire_classic_group(now, &group_id, step),
                 Group::Consumer(_) => self.expire_consumer_group(now, &group_id, step),
+                Group::Streams(_) => self.expire_streams_group(now, &group_id, step),
                 // As in Kafka, it stays until it is deleted.
                 Group::Share(_) => {}
             }
@@ -61,6 +62,36 @@ impl<Token> Groups<Token> {
     pub(super) fn keeps_offset(&self, group_id: &str, topic: &str, partition: PartitionIndex) -> bool {
         self.offsets.is_pending(group_id, topic, partition)
             || self.consumer.metadata.as_ref().is_some_and(|metadata| metadata.holds_retention(group_id, topic))
+    }
+
+    /// For consumer and streams groups. Deletes the offsets of unsubscribed topics once the retention has passed since the commit and,
+    /// in an empty group, since its last assignment. Returns whether the group has neither members nor offsets left.
+    pub(super) fn expire_unsubscribed_offsets(
+        &mut self,
+        now: Now,
+        group_id: &Str,
+        last_assigned: WallMillis,
+        step: &mut Step<Token>,
+    ) -> bool {
+        let group = &self.groups[group_id];
+        let is_empty = !group.has_members();
+        let empty_since = if is_empty { last_assigned.0 } else { 0 };
+        let retention_ms = i64::try_from(self.config.offsets_retention.as_millis()).unwrap_or(i64::MAX);
+        let mut expired: Vec<(Str, PartitionIndex)> = Vec::new();
+        let mut keeps_offsets = self.offsets.has_pending(group_id);
+        for (topic, partition, committed) in self.offsets.of_group(group_id) {
+            let by_retention = committed.commit_timestamp.0.max(empty_since).saturating_add(retention_ms);
+            let is_due = now.wall.0 >= committed.expire_timestamp.map_or(by_retention, |expiry| expiry.0);
+            if is_due && !group.is_subscribed_to(topic) && !self.keeps_offset(group_id, topic, partition) {
+                expired.push((topic.clone(), partition));
+            } else {
+                keeps_offsets = true;
+            }
+        }
+        for (topic, partition) in expired {
+            step.records.push(self.offsets.propose(group_id, &topic, partition, None));
+        }
+        is_empty && !keeps_offsets
     }
 
     fn expire_classic_group(&mut self, now: Now, group_id: &Str, step: &mut Step<Token>) {

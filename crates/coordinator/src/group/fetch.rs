@@ -14,7 +14,7 @@ use crate::{FetchOffsets, FetchTopic, Step};
 
 impl<Token> Groups<Token> {
     pub(super) fn fetch_offsets(&mut self, fetch: FetchOffsets, token: Token, step: &mut Step<Token>) {
-        if let Err(error) = self.check_consumer_fetch(&fetch) {
+        if let Err(error) = self.check_consumer_fetch(&fetch).and(self.check_streams_fetch(&fetch)) {
             return step.replies.push((token, GroupReply::FetchOffsets(FetchReply { error, topics: Vec::new() })));
         }
         let mut topics: Vec<FetchedTopic> = match &fetch.topics {

@@ -26,6 +26,7 @@ impl<Token> Groups<Token> {
             groups: BTreeMap::new(),
             consumer: ConsumerProtocol::default(),
             share: share::ShareProtocol::default(),
+            streams: streams::StreamsProtocol::default(),
             timers: Timers::default(),
             retention: Retention::default(),
             record_bytes_max: usize::MAX,
@@ -130,6 +131,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
                 | GroupCommand::DescribeConsumer(_)
                 | GroupCommand::List(_)
                 | GroupCommand::Share(..)
+                | GroupCommand::Streams(_)
                 | GroupCommand::TypeOf(_)
         ) {
             self.activate_groups(now, &mut step);
@@ -139,6 +141,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
             GroupCommand::StoreAssignment(computed) => self.store_assignment(now, computed, token, &mut step),
             GroupCommand::DescribeConsumer(group_id) => self.describe_consumer_group(&group_id, token, &mut step),
             GroupCommand::Share(group_id, command) => self.handle_share(now, &group_id, *command, token, &mut step),
+            GroupCommand::Streams(command) => self.handle_streams(now, command, token, &mut step),
             GroupCommand::TypeOf(group_id) => step.replies.push((token, GroupReply::TypeOf(self.type_of(&group_id)))),
             GroupCommand::Join(join) => self.join(now, join, token, &mut step),
             GroupCommand::Sync(sync) => self.sync(now, sync, token, &mut step),
@@ -185,6 +188,10 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
                     self.expire_share_member(now, &group_id, &member_id, &mut step);
                 }
                 TimerKey::ShareState { group_id } => self.retry_state_job(now, &group_id, &mut step),
+                TimerKey::StreamsSession { group_id, member_id }
+                | TimerKey::StreamsRebalance { group_id, member_id } => {
+                    self.expire_streams_member(now, &group_id, &member_id, &mut step);
+                }
                 TimerKey::Retention => self.expire_offsets(now, &mut step),
             }
         }

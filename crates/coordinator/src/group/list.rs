@@ -8,14 +8,15 @@ use stream_codec::Str;
 use stream_types::{Offset, PartitionIndex, ProducerId, Uuid};
 
 use super::reply::{GroupReply, ListedGroup};
-use super::{Group, GroupState, Groups, consumer};
+use super::{Group, GroupState, Groups, consumer, streams};
 use crate::{GroupType, ListGroups, Step};
 
 impl ListGroups {
     /// What `self` lets through, asked with as few words as there are states and types: a client may send any number.
     #[must_use]
     pub fn shortened(self) -> ListGroups {
-        let states = [&GroupState::ALL.map(GroupState::name)[..], &consumer::REBALANCE_STATES].concat();
+        let states =
+            [&GroupState::ALL.map(GroupState::name)[..], &consumer::REBALANCE_STATES, &[streams::NOT_READY]].concat();
         ListGroups {
             states: shortened(self.states, &states),
             types: shortened(self.types, &GroupType::ALL.map(GroupType::name)),

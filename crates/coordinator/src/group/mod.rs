@@ -13,6 +13,7 @@ pub mod namespace;
 pub mod producers;
 pub mod reply;
 pub mod share;
+pub mod streams;
 
 mod any_group;
 mod classic;
@@ -72,6 +73,7 @@ pub struct Groups<Token> {
     groups: BTreeMap<Str, Group<Token>>,
     consumer: ConsumerProtocol,
     share: share::ShareProtocol,
+    streams: streams::StreamsProtocol,
     timers: Timers,
     retention: Retention,
     /// What key and value of a record may take together; more does not fit into the log.

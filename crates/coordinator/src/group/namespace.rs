@@ -55,6 +55,7 @@ impl<Token> Groups<Token> {
     pub(super) fn activate_groups(&mut self, now: Now, step: &mut Step<Token>) {
         self.activate_consumer_groups(now, step);
         self.activate_share_groups(now, step);
+        self.activate_streams_groups(now, step);
     }
 
     /// Frees the id for a replayed share or streams group. If a later group has it, writes `tombstones` instead and returns false.

@@ -24,6 +24,7 @@ impl<Token> Groups<Token> {
         const OFFSET_COMMITS_AND_CLASSIC_GROUPS: std::ops::RangeInclusive<i16> = 0..=2;
         if !OFFSET_COMMITS_AND_CLASSIC_GROUPS.contains(&record_type(key)?) {
             self.share.replay(key, value);
+            self.streams.replay(key, value);
             // A consumer group in a format that this release cannot read is kept like the other foreign ones.
             if !self.consumer.replay(key, value) || value.is_none() {
                 self.note_foreign_group(key, value.is_some());

@@ -23,6 +23,8 @@ pub enum GroupReply {
     DescribeConsumer(Result<crate::DescribedConsumerGroup, crate::Rejection>),
     /// To `Share`.
     Share(Result<crate::share::ShareReply, crate::Rejection>),
+    /// To `Streams`.
+    Streams(super::streams::StreamsReply),
     /// To `TypeOf`.
     TypeOf(Option<crate::GroupType>),
     /// To `CommitOffsets`.

@@ -18,6 +18,10 @@ pub(crate) enum TimerKey {
     ShareSession { group_id: Str, member_id: Str },
     /// A share group's request to the share coordinator is retried.
     ShareState { group_id: Str },
+    /// A member of a streams group was silent for too long.
+    StreamsSession { group_id: Str, member_id: Str },
+    /// A member of a streams group has not revoked its tasks in time.
+    StreamsRebalance { group_id: Str, member_id: Str },
     /// Old offsets are looked for.
     Retention,
 }

@@ -63,6 +63,7 @@ pub(crate) fn check_group_relations(
     config: &StaticConfig,
     own: &BTreeMap<String, String>,
 ) -> Result<(), String> {
+    super::streams::check_streams_keys(image, config, own)?;
     ["consumer", "share", "streams"].into_iter().try_for_each(|prefix| check_membership(image, config, own, prefix))
 }
 

@@ -74,9 +74,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("streams.assignment.interval.ms", "1000")
         .from(0)
         .synonyms(&[same("group.streams.assignment.interval.ms")])
+        .honoured()
         .doc("The shortest time between two assignments that the broker computes for the streams group."),
     unset("streams.assignor.name", ConfigType::String)
-        .doc("How the broker assigns tasks to the streams group; one of its assignors."),
+        .honoured()
+        .doc("How the broker assigns tasks to the streams group; only sticky exists."),
     boolean("streams.assignor.offload.enable", "true")
         .synonyms(&[same("group.streams.assignor.offload.enable")])
         .internal()
@@ -84,14 +86,17 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("streams.heartbeat.interval.ms", "5000")
         .from(1)
         .synonyms(&[same("group.streams.heartbeat.interval.ms")])
+        .honoured()
         .doc("How often members of the streams group send a heartbeat."),
     int("streams.initial.rebalance.delay.ms", "3000")
         .from(0)
         .synonyms(&[same("group.streams.initial.rebalance.delay.ms")])
+        .honoured()
         .doc("How long an empty streams group waits for more members before it assigns tasks."),
     int("streams.num.standby.replicas", "0")
         .from(0)
         .synonyms(&[same("group.streams.num.standby.replicas")])
+        .honoured()
         .doc("How many standby replicas of each task's state the streams group keeps."),
     int("streams.num.warmup.replicas", "2")
         .from(0)
@@ -105,10 +110,12 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("streams.session.timeout.ms", "45000")
         .from(1)
         .synonyms(&[same("group.streams.session.timeout.ms")])
+        .honoured()
         .doc("The session timeout of the streams group's members."),
     int("streams.task.offset.interval.ms", "60000")
         .from(1)
         .synonyms(&[same("group.streams.task.offset.interval.ms")])
         .internal()
+        .honoured()
         .doc("How often members of the streams group report how far their tasks' state is."),
 ];

@@ -19,6 +19,7 @@ mod group;
 mod key;
 mod nearest;
 mod resolve;
+mod streams;
 mod tiering;
 mod topic;
 mod validate;

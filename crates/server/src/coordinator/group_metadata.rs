@@ -7,12 +7,18 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use stream_codec::Str;
+use stream_coordinator::group::streams::{MemoryCharge, StreamsSettings};
 use stream_coordinator::share::ShareSettings;
 use stream_coordinator::{Assignor, ClusterMetadata, ConsumerSettings};
 use stream_metadata::config_def::{StaticConfig, effective_consumer_group_config, effective_membership_config};
 use stream_metadata::{ConfigResourceType, MetadataImage, TopicChanges, TopicImage, features};
 use stream_types::Uuid;
 
+use super::streams_settings::AllStreamsSettings;
+use crate::net::{Allowance, Memory};
+
+/// The topologies and task offsets of streams groups may take `hanzo.memory.bytes` divided by this.
+const STREAMS_MEMORY_DIVISOR: usize = 16;
 const ASSIGNORS: &str = "group.consumer.assignors";
 
 /// Shared by all shards of the group coordinator.
@@ -20,6 +26,7 @@ const ASSIGNORS: &str = "group.consumer.assignors";
 pub(crate) struct GroupMetadata {
     snapshot: ArcSwap<Snapshot>,
     may_expire: AtomicBool,
+    streams_memory: Arc<Allowance>,
 }
 
 #[derive(Debug)]
@@ -31,6 +38,7 @@ struct Snapshot {
 
 #[derive(Debug)]
 struct AllSettings {
+    streams: AllStreamsSettings,
     share_default: ShareSettings,
     share_by_group: HashMap<String, ShareSettings>,
     default: Arc<ConsumerSettings>,
@@ -40,7 +48,7 @@ struct AllSettings {
 
 impl GroupMetadata {
     /// Consumer groups are disabled until the first [`GroupMetadata::follow`].
-    pub(crate) fn new(config: &StaticConfig) -> GroupMetadata {
+    pub(crate) fn new(config: &StaticConfig, memory: &Arc<Memory>) -> GroupMetadata {
         let image = Arc::new(MetadataImage::empty(""));
         for name in assignor_names(&image, config).iter().filter(|name| Assignor::from_config(name).is_none()) {
             tracing::warn!("{ASSIGNORS}: {name} is ignored; the assignors of this broker are uniform and range");
@@ -49,6 +57,7 @@ impl GroupMetadata {
         GroupMetadata {
             snapshot: ArcSwap::from_pointee(Snapshot { image, version: 0, settings }),
             may_expire: AtomicBool::new(false),
+            streams_memory: Allowance::new(memory, STREAMS_MEMORY_DIVISOR),
         }
     }
 
@@ -110,6 +119,19 @@ impl ClusterMetadata for GroupMetadata {
         features::are_share_groups_enabled(&snapshot.image).then_some(*settings)
     }
 
+    fn streams_settings(&self, group_id: &str) -> Option<Arc<StreamsSettings>> {
+        let snapshot = self.snapshot.load();
+        features::are_streams_groups_enabled(&snapshot.image).then(|| snapshot.settings.streams.of(group_id))
+    }
+
+    fn streams_memory_available(&self) -> usize {
+        self.streams_memory.available()
+    }
+
+    fn charge_streams_memory(&self, bytes: usize) -> Option<MemoryCharge> {
+        Some(Box::new(self.streams_memory.charge(bytes)))
+    }
+
     fn topic_name(&self, topic_id: Uuid) -> Option<Str> {
         self.snapshot.load().image.topics().by_id(topic_id).map(|topic| Str::from(&*topic.name))
     }
@@ -124,6 +146,7 @@ impl AllSettings {
     fn new(image: &MetadataImage, config: &StaticConfig) -> AllSettings {
         let groups = || image.configs().iter().filter(|(resource, _)| resource.kind == ConfigResourceType::Group);
         AllSettings {
+            streams: AllStreamsSettings::new(image, config),
             share_default: share_settings(image, config, &BTreeMap::new()),
             share_by_group: groups()
                 .map(|(resource, own)| (resource.name.clone(), share_settings(image, config, own)))

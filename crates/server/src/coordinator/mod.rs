@@ -14,6 +14,7 @@ mod groups;
 mod mailbox;
 mod owner;
 mod share;
+mod streams_settings;
 #[cfg(test)]
 mod tests;
 mod transactions;

@@ -56,6 +56,7 @@ pub(super) fn is_long(broker: &Broker, request: &Request) -> bool {
         | ApiKey::OffsetFetch
         | ApiKey::OffsetForLeaderEpoch
         | ApiKey::ShareGroupHeartbeat
+        | ApiKey::StreamsGroupHeartbeat
         | ApiKey::SyncGroup
         | ApiKey::TxnOffsetCommit => frame_bytes > limits::QUICK_REQUEST_BYTES_MAX,
         _ => true,
@@ -93,6 +94,7 @@ fn answers_much(api: ApiKey) -> bool {
             | ApiKey::ListGroups
             | ApiKey::ListTransactions
             | ApiKey::OffsetFetch
+            | ApiKey::StreamsGroupDescribe
     )
 }
 

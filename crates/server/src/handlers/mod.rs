@@ -83,6 +83,9 @@ mod sasl_authenticate;
 mod sasl_handshake;
 mod share_group_describe;
 mod share_group_heartbeat;
+mod streams_group_describe;
+mod streams_group_heartbeat;
+mod streams_group_topology_description_update;
 mod sync_group;
 mod topic_problems;
 mod unregister_broker;
@@ -324,6 +327,11 @@ fn answer(broker: &Arc<Broker>, request: &Request) -> Pending {
         ApiKey::UnregisterController => unregister_controller::handle(broker, request),
         ApiKey::UpdateFeatures => update_features::handle(broker, request),
         ApiKey::WriteTxnMarkers => write_txn_markers::handle(broker, request),
+        ApiKey::StreamsGroupHeartbeat => streams_group_heartbeat::handle(broker, request),
+        ApiKey::StreamsGroupDescribe => streams_group_describe::handle(broker, request),
+        ApiKey::StreamsGroupTopologyDescriptionUpdate => {
+            streams_group_topology_description_update::handle(broker, request)
+        }
         ApiKey::GetTelemetrySubscriptions => get_telemetry_subscriptions::handle(broker, request),
         ApiKey::PushTelemetry => push_telemetry::handle(broker, request),
         ApiKey::NodeMessage => node_message::handle(broker, request),

@@ -179,7 +179,7 @@ fn assemble(
     let (metrics, memory) = (Metrics::new(), memory(config));
     let workers = start_workers(config, clock, disk, &metrics, memory.budget(), cores)?;
     let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
-    let group_metadata = Arc::new(GroupMetadata::new(&context.static_config));
+    let group_metadata = Arc::new(GroupMetadata::new(&context.static_config, &memory));
     let groups = Arc::new(GroupCoordinator::start(clock, config, &group_metadata, cores));
     let share_state = ShareState::start(shared(), Arc::clone(&groups));
     let retention_groups = Arc::new(RetentionGroups::new(shared(), Arc::clone(&groups), Arc::clone(&share_state)));

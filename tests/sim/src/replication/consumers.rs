@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::Str;
+use stream_coordinator::group::streams::StreamsSettings;
 use stream_coordinator::{
     AssignedPartition, Assignor, ClusterMetadata, ConsumerHeartbeat, ConsumerHeartbeatReply, ConsumerSettings,
     GroupCommand,
@@ -20,7 +21,7 @@ use stream_types::{LeaderEpoch, Uuid};
 use super::config::Partition;
 use super::groups::{GroupRequest, MEMBERS};
 use super::process::ProcessEvent;
-use super::{Event, Replication};
+use super::{Event, Replication, stream_threads};
 use crate::random::Random;
 use crate::violation::{Checked, promise};
 
@@ -29,14 +30,14 @@ pub const CONSUMER_OUTCOMES: &[&str] =
     &["consumers/assigned", "consumers/fenced", "consumers/left", "consumers/response-lost", "consumers/revoked"];
 
 const CONSUMERS: usize = 3;
-const TOPIC: &str = "consumed";
+pub(super) const TOPIC: &str = "consumed";
 const TOPIC_ID: Uuid = Uuid([7; 16]);
-const PARTITIONS: i32 = 5;
-const SESSION_MILLIS: u64 = 2_000;
+pub(super) const PARTITIONS: i32 = 5;
+pub(super) const SESSION_MILLIS: u64 = 2_000;
 /// Shorter than a session by more than clocks drift.
-const LEASE_MILLIS: u64 = 1_500;
+pub(super) const LEASE_MILLIS: u64 = 1_500;
 
-/// One topic that never changes.
+/// Topics that never change.
 #[derive(Debug)]
 pub(super) struct FixedMetadata;
 
@@ -50,11 +51,15 @@ impl ClusterMetadata for FixedMetadata {
     }
 
     fn topic(&self, name: &str) -> Option<(Uuid, i32)> {
-        (name == TOPIC).then_some((TOPIC_ID, PARTITIONS))
+        [TOPIC, stream_threads::CHANGELOG].contains(&name).then_some((TOPIC_ID, PARTITIONS))
     }
 
     fn topic_name(&self, topic_id: Uuid) -> Option<Str> {
         (topic_id == TOPIC_ID).then(|| TOPIC.into())
+    }
+
+    fn streams_settings(&self, _: &str) -> Option<Arc<StreamsSettings>> {
+        Some(Arc::new(stream_threads::settings()))
     }
 
     fn settings(&self, _: &str) -> Arc<ConsumerSettings> {

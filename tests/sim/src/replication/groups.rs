@@ -15,6 +15,7 @@ use super::config::Partition;
 use super::consumers::{Consumer, FixedMetadata};
 use super::process::{Hosted, Process, ProcessEvent, Token};
 use super::storage_faults::has_met_damage;
+use super::stream_threads::StreamThread;
 use super::transactions::Caller;
 use super::{Event, Replication};
 use crate::broker::groups::config;
@@ -32,7 +33,7 @@ pub(super) const LOAD_CHUNK_BYTES: usize = 1_500;
 #[derive(Debug)]
 pub(super) struct GroupRequest {
     pub(super) shard: usize,
-    /// From [`MEMBERS`] on, a member of the consumer protocol.
+    /// From [`MEMBERS`] on, a member of the consumer or streams protocol.
     pub(super) member: usize,
     pub(super) command: GroupCommand,
 }
@@ -53,6 +54,7 @@ pub(super) enum GroupToken {
 pub(super) struct Group {
     members: [(Member, Weak<GroupRequest>); MEMBERS],
     pub(super) consumers: Vec<Consumer>,
+    pub(super) threads: Vec<StreamThread>,
     oracle: Oracle,
     /// The members send nothing during this time.
     pub(super) pause: Range<u64>,
@@ -61,12 +63,16 @@ pub(super) struct Group {
 impl Group {
     pub(super) fn new() -> Group {
         let members = std::array::from_fn(|number| (Member::new(format!("member-{number}")), Weak::new()));
-        Group { members, consumers: Vec::new(), oracle: Oracle::default(), pause: 0..0 }
+        Group { members, consumers: Vec::new(), threads: Vec::new(), oracle: Oracle::default(), pause: 0..0 }
     }
 
     /// The offsets partition has lost records. The consumers stay: they must recover from that by themselves.
     pub(super) fn forget_history(&mut self) {
-        *self = Group { consumers: std::mem::take(&mut self.consumers), ..Group::new() };
+        *self = Group {
+            consumers: std::mem::take(&mut self.consumers),
+            threads: std::mem::take(&mut self.threads),
+            ..Group::new()
+        };
     }
 }
 
@@ -100,7 +106,10 @@ impl Replication<'_> {
             return;
         }
         if number >= MEMBERS {
-            return self.wake_consumer(shard, number);
+            return match self.groups[shard].threads.is_empty() {
+                true => self.wake_consumer(shard, number),
+                false => self.wake_stream_thread(shard, number),
+            };
         }
         let Some(coordinator) = self.find_leader(Partition::OFFSETS[shard]) else { return };
         let (member, in_flight) = &mut self.groups[shard].members[number];
@@ -228,6 +237,9 @@ impl Replication<'_> {
     }
 
     fn deliver_group_reply(&mut self, request: &Rc<GroupRequest>, reply: &GroupReply, epoch: LeaderEpoch) -> Checked {
+        if let GroupReply::Streams(reply) = reply {
+            return self.deliver_streams_reply(request, reply, epoch);
+        }
         if let GroupReply::ConsumerHeartbeat(reply) = reply {
             return self.deliver_consumer_reply(request, reply, epoch);
         }

@@ -26,6 +26,7 @@ mod producer;
 mod publish;
 mod reassigned;
 mod storage_faults;
+mod stream_threads;
 mod tiering;
 mod transactions;
 mod voters;
@@ -60,6 +61,7 @@ pub use transactions::OUTCOMES as TRANSACTION_OUTCOMES;
 pub use consumers::CONSUMER_OUTCOMES;
 pub use dedup::GUARANTEE_OUTCOMES;
 pub use storage_faults::STORAGE_OUTCOMES;
+pub use stream_threads::STREAMS_OUTCOMES;
 pub use tiering::COMBINED_OUTCOMES;
 
 /// What the scenario aims for; a test demands that each is reached.
@@ -265,6 +267,7 @@ impl<'a> Replication<'a> {
         })?;
         self.unserved = self.config.partitions().iter().copied().collect();
         self.wait_out(Self::outage)?;
+        self.wait_out(Self::unsettled_stream_threads)?;
         self.wait_out(Self::unsettled_consumers)?;
         self.has_load = false;
         self.wait_out(Self::backlog)?;

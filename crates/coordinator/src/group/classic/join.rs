@@ -36,7 +36,8 @@ impl<Token> Groups<Token> {
         }
         let is_new_group = self.classic_group(&join.group_id).is_none();
         if is_new_group {
-            let error = if self.type_of(&join.group_id) == Some(GroupType::Share) {
+            let has_stream_threads = self.streams_group(&join.group_id).is_some_and(|group| group.has_members());
+            let error = if has_stream_threads || self.type_of(&join.group_id) == Some(GroupType::Share) {
                 Some(ErrorCode::InconsistentGroupProtocol)
             } else if !join.member_id.is_empty() {
                 Some(ErrorCode::UnknownMemberId)
@@ -50,7 +51,8 @@ impl<Token> Groups<Token> {
                 step.replies.push((token, GroupReply::Join(reply)));
                 return;
             }
-            // An empty consumer group makes way.
+            // An empty consumer or streams group makes way.
+            self.delete_streams_group(&join.group_id, step);
             if self.consumer_group(&join.group_id).is_some() {
                 self.delete_consumer_group(now, &join.group_id, step);
             }

@@ -8,6 +8,7 @@ use stream_codec::Str;
 use stream_types::Uuid;
 
 use crate::Assignor;
+use crate::group::streams::{MemoryCharge, StreamsSettings};
 
 /// The cluster's current topics and configuration. Groups get no events: each heartbeat compares [`ClusterMetadata::version`], so a
 /// change during a failover is not missed.
@@ -41,6 +42,29 @@ pub trait ClusterMetadata: fmt::Debug + Send + Sync {
     fn share_settings(&self, _group_id: &str) -> Option<crate::share::ShareSettings> {
         None
     }
+
+    /// The settings that apply to a streams group; `None` until streams groups are enabled.
+    fn streams_settings(&self, _group_id: &str) -> Option<Arc<StreamsSettings>> {
+        None
+    }
+
+    /// How many more bytes the topologies and task offsets of streams groups may take.
+    fn streams_memory_available(&self) -> usize {
+        usize::MAX
+    }
+
+    /// Counts `bytes` of them, whether or not they are available. `None` where there is no memory budget.
+    fn charge_streams_memory(&self, _bytes: usize) -> Option<MemoryCharge> {
+        None
+    }
+}
+
+/// FNV-1a over topic ids and partition counts. Kafka's hash differs, which costs an adopted group one epoch.
+pub(in crate::group) fn hash_topics(topics: impl Iterator<Item = (Uuid, i32)>) -> i64 {
+    let bytes = topics.flat_map(|(topic_id, count)| topic_id.0.into_iter().chain(count.to_be_bytes()));
+    let hash =
+        bytes.fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
+    hash.cast_signed()
 }
 
 /// The broker's `group.consumer.*` settings, with a group's own `consumer.*` values in their place.

@@ -1,7 +1,7 @@
 //! What a consumer group has to say about its offsets: who may commit and fetch them, and when they expire.
 
 use stream_codec::Str;
-use stream_types::{ErrorCode, Now, PartitionIndex};
+use stream_types::{ErrorCode, Now};
 
 use super::{ConsumerGroup, Member};
 use crate::group::Groups;
@@ -55,28 +55,11 @@ impl<Token> Groups<Token> {
         }
     }
 
-    /// Deletes the offsets of unsubscribed topics once the retention has passed since the commit and, in an empty group, since the last
-    /// member left. An empty group without offsets is deleted.
+    /// An empty group without offsets is deleted.
     pub(in crate::group) fn expire_consumer_group(&mut self, now: Now, group_id: &Str, step: &mut Step<Token>) {
         let Some(group) = self.consumer_group(group_id).map(|group| &group.durable) else { return };
-        let is_empty = group.members.is_empty();
-        let empty_since = group.target_epoch.filter(|_| is_empty).map_or(0, |target| target.timestamp.0);
-        let retention_ms = i64::try_from(self.config.offsets_retention.as_millis()).unwrap_or(i64::MAX);
-        let mut expired: Vec<(Str, PartitionIndex)> = Vec::new();
-        let mut keeps_offsets = self.offsets.has_pending(group_id);
-        for (topic, partition, committed) in self.offsets.of_group(group_id) {
-            let by_retention = committed.commit_timestamp.0.max(empty_since).saturating_add(retention_ms);
-            let is_due = now.wall.0 >= committed.expire_timestamp.map_or(by_retention, |expiry| expiry.0);
-            if is_due && !group.index.topics.contains_key(topic) && !self.keeps_offset(group_id, topic, partition) {
-                expired.push((topic.clone(), partition));
-            } else {
-                keeps_offsets = true;
-            }
-        }
-        for (topic, partition) in expired {
-            step.records.push(self.offsets.propose(group_id, &topic, partition, None));
-        }
-        if is_empty && !keeps_offsets {
+        let last_assigned = group.target_epoch.map(|target| target.timestamp).unwrap_or_default();
+        if self.expire_unsubscribed_offsets(now, group_id, last_assigned, step) {
             self.delete_consumer_group(now, group_id, step);
         }
     }

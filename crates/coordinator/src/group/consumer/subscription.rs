@@ -6,7 +6,7 @@ use stream_codec::Str;
 use stream_types::{ErrorCode, Now, limits};
 
 use super::command::{ConsumerHeartbeat, Rejection, ResolvedRegex};
-use super::metadata::ConsumerSettings;
+use super::metadata::{ConsumerSettings, hash_topics};
 use super::record::{Record, sorted};
 use super::{ConsumerGroup, Durable, GroupEpoch, Member, RegexTopics, Transition};
 
@@ -106,12 +106,8 @@ impl Transition<'_> {
         }
     }
 
-    /// FNV-1a over the subscribed topics that exist. Kafka's hash differs, which costs an adopted group one epoch.
+    /// Of the subscribed topics that exist.
     pub(super) fn metadata_hash(&self) -> i64 {
-        let topics = self.group().index.topics.keys().filter_map(|name| self.metadata.topic(name));
-        let bytes = topics.flat_map(|(topic_id, count)| topic_id.0.into_iter().chain(count.to_be_bytes()));
-        let hash =
-            bytes.fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
-        hash.cast_signed()
+        hash_topics(self.group().index.topics.keys().filter_map(|name| self.metadata.topic(name)))
     }
 }

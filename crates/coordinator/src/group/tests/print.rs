@@ -196,7 +196,9 @@ pub(super) fn reply(names: &Names, reply: &GroupReply) -> Vec<String> {
         }
         GroupReply::ConsumerHeartbeat(reply) => lines.push(super::consumer_script::print_heartbeat(reply)),
         GroupReply::DescribeConsumer(reply) => lines.extend(super::consumer_script::print_group(names, reply)),
-        GroupReply::Share(_) | GroupReply::TypeOf(_) => unreachable!("scripts have no share groups"),
+        GroupReply::Share(_) | GroupReply::Streams(_) | GroupReply::TypeOf(_) => {
+            unreachable!("scripts have no share or streams groups")
+        }
         GroupReply::StoreAssignment => lines.push("stored".to_owned()),
         GroupReply::List(groups) => {
             for group in groups {

@@ -191,6 +191,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("group.streams.assignment.interval.ms", "1000")
         .from(0)
         .cluster_wide()
+        .honoured()
         .doc("The shortest time between two assignments that the broker computes for a streams group."),
     boolean("group.streams.assignor.offload.enable", "true")
         .cluster_wide()
@@ -201,22 +202,28 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("How the broker assigns tasks to streams groups; the first is the default."),
     int("group.streams.heartbeat.interval.ms", "5000")
         .from(1)
+        .honoured()
         .doc("How often members of streams groups send a heartbeat."),
     int("group.streams.initial.rebalance.delay.ms", "3000")
         .from(0)
+        .honoured()
         .doc("How long an empty streams group waits for more members before it assigns tasks."),
     int("group.streams.max.assignment.interval.ms", "15000")
         .from(0)
+        .honoured()
         .doc("The maximum that a streams group may set as its assignment interval."),
     int("group.streams.max.heartbeat.interval.ms", "15000")
         .from(1)
+        .honoured()
         .doc("The maximum that a streams group may set as its heartbeat interval."),
     int("group.streams.max.session.timeout.ms", "60000")
         .from(1)
+        .honoured()
         .doc("The maximum that a streams group may set as its session timeout."),
-    int("group.streams.max.size", "2147483647").from(1).doc("How many members a streams group can have."),
+    int("group.streams.max.size", "2147483647").from(1).honoured().doc("How many members a streams group can have."),
     int("group.streams.max.standby.replicas", "2")
         .from(0)
+        .honoured()
         .doc("The most standby replicas that a streams group may request."),
     int("group.streams.max.warmup.replicas", "20")
         .from(0)
@@ -224,19 +231,24 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("The most warm-up replicas that a streams group may request."),
     int("group.streams.min.assignment.interval.ms", "0")
         .from(0)
+        .honoured()
         .doc("The minimum that a streams group may set as its assignment interval."),
     int("group.streams.min.heartbeat.interval.ms", "5000")
         .from(1)
+        .honoured()
         .doc("The minimum that a streams group may set as its heartbeat interval."),
     int("group.streams.min.session.timeout.ms", "45000")
         .from(1)
+        .honoured()
         .doc("The minimum that a streams group may set as its session timeout."),
     int("group.streams.min.task.offset.interval.ms", "15000")
         .from(1)
         .internal()
+        .honoured()
         .doc("The minimum that a streams group may set as its interval for reports of task offsets."),
     int("group.streams.num.standby.replicas", "0")
         .from(0)
+        .honoured()
         .doc("How many standby replicas of each task's state a streams group keeps."),
     int("group.streams.num.warmup.replicas", "2")
         .from(0)
@@ -245,10 +257,14 @@ pub(super) static KEYS: &[ConfigKey] = &[
     list("group.streams.rack.aware.assignment.tags", "")
         .low()
         .doc("Tags of clients over whose values the standby replicas of a task are spread."),
-    int("group.streams.session.timeout.ms", "45000").from(1).doc("The session timeout of streams group members."),
+    int("group.streams.session.timeout.ms", "45000")
+        .from(1)
+        .honoured()
+        .doc("The session timeout of streams group members."),
     int("group.streams.task.offset.interval.ms", "60000")
         .from(1)
         .internal()
+        .honoured()
         .doc("How often members of streams groups report how far their tasks' state is."),
     unset("group.streams.topology.description.plugin.class", ConfigType::Class)
         .doc("A class that stores what streams groups say of their topology."),

@@ -1,0 +1,70 @@
+//! Creates an application's repartition and changelog topics, with every check of CreateTopics.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stream_codec::stored::streams_group::TopicInfo;
+use stream_metadata::controller::{CreateTopics, NewTopic};
+use stream_metadata::{Command, Reply};
+use stream_security::acl::{Operation, ResourceType};
+use stream_types::ErrorCode;
+use stream_types::panics::isolated;
+
+use crate::broker::{Broker, OtherKeys};
+use crate::handlers::request::Request;
+use crate::net::Session;
+
+/// A heartbeat waits no longer for the controller. The creation goes on, and the next heartbeat sees its result.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+const BROKER_DEFAULT: i16 = -1;
+
+/// # Errors
+/// A sentence about the first topic that failed.
+pub(super) async fn create(broker: &Arc<Broker>, request: &Request, topics: &[TopicInfo]) -> Result<(), String> {
+    let session = request.session.clone();
+    for topic in topics {
+        check(broker, &session, topic).map_err(|why| failure(&topic.name, &why))?;
+    }
+    let topics = topics.iter().map(new_topic).collect();
+    let client = (&session, request.client_id.as_deref());
+    let topics = broker.quotas.granted_changes(client, topics, |topic: &NewTopic| topic.partition_count.unsigned_abs());
+    if topics.is_empty() {
+        return Err("Their creation is throttled by controller_mutation_rate.".to_owned());
+    }
+    let (broker, command) = (Arc::clone(broker), Command::CreateTopics(CreateTopics { topics, validate_only: false }));
+    let creation = tokio::spawn(isolated(async move { broker.change(&session, command).await }));
+    let Ok(Ok(Ok(Reply::CreateTopics(reply)))) = tokio::time::timeout(WAIT_MAX, creation).await else {
+        return Err("The controller has not created them yet.".to_owned());
+    };
+    reply.topics.into_iter().try_for_each(|(name, result)| match result {
+        // Every member's heartbeat tries to create them.
+        Err(error) if error.code != ErrorCode::TopicAlreadyExists => Err(failure(&name, &error.message)),
+        _ => Ok(()),
+    })
+}
+
+fn check(broker: &Broker, session: &Session, topic: &TopicInfo) -> Result<(), String> {
+    if !broker.would_let_on_cluster(session, Operation::Create)
+        && !broker.may(session, Operation::Create, ResourceType::Topic, &topic.name)
+    {
+        return Err(format!("{} needs Create on it", session.principal));
+    }
+    broker.check_new_topic(&topic.name)?;
+    let configs = topic.topic_configs.iter().map(|config| (&*config.key, Some(&*config.value)));
+    broker.authorize_dead_letters(session, &topic.name, configs, OtherKeys::Removed)
+}
+
+fn new_topic(topic: &TopicInfo) -> NewTopic {
+    NewTopic {
+        name: topic.name.to_string(),
+        partition_count: topic.partitions,
+        replication_factor: if topic.replication_factor == 0 { BROKER_DEFAULT } else { topic.replication_factor },
+        assignments: Default::default(),
+        configs: topic.topic_configs.iter().map(|it| (it.key.to_string(), Some(it.value.to_string()))).collect(),
+    }
+}
+
+/// The reason may quote a long configuration value.
+fn failure(topic: &str, why: &str) -> String {
+    format!("Creating {topic} failed: {why:.500}.")
+}
