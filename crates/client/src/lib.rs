@@ -52,6 +52,7 @@ pub use admin::pending_offsets::PendingOffsets;
 pub use admin::producers::ActiveProducer;
 pub use admin::scram_users::ScramUser;
 pub use admin::share_groups::ShareOffset;
+pub use admin::streams_groups::StreamsTasks;
 pub use admin::transactions::{DescribedTransaction, ListedTransaction, TransactionFilter};
 pub use client::{Client, Target};
 pub use clock::wall_millis;

@@ -64,7 +64,7 @@ fn presence(context: &Context<'_>, found: &[ListedGroup]) -> Comparison {
     };
     // Others use groups for themselves, such as the workers of Kafka Connect, and the command that sends dead letters back.
     let is_of_consumers = |group: &&ListedGroup| {
-        matches!(group.protocol_type.as_str(), "consumer" | "") && group.group_id != REPLAY_GROUP
+        matches!(group.protocol_type.as_str(), "consumer" | "streams" | "") && group.group_id != REPLAY_GROUP
     };
     let odd = found.iter().filter(is_of_consumers).filter(|group| !is_declared(&group.group_id));
     let (used, unused): (Vec<_>, Vec<_>) = odd.partition(|group| has_members(group));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
-use stream_client::{Client, DescribedGroup, GroupMember};
+use stream_client::{Client, DescribedGroup, GroupMember, StreamsTasks};
 use tokio::time::Instant;
 
 use super::blocked::Blockers;
@@ -77,11 +77,13 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
         }
         let pace = pace.map(|pace| format!("{}\n", pace.text())).unwrap_or_default();
         let table = match arguments.members {
+            true if described.is_streams() => thread_rows(&described).render_or("no members"),
             true => member_rows(&described).render_or("no members"),
             false => offset_rows(&described, &rows).render_or("no committed offsets"),
         };
         let summary = escaped(&summary(&described, &rows));
-        texts.push(format!("{summary}\n{pace}{table}{}{}{}", offline(&rows), blockers.lines(), holds.lines("")));
+        let statuses: String = described.statuses.iter().map(|status| format!("{}\n", escaped(status))).collect();
+        texts.push(format!("{summary}\n{statuses}{pace}{table}{}{}{}", offline(&rows), blockers.lines(), holds.lines("")));
     }
     Ok(match (arguments.connection.is_json(), speeds.is_empty()) {
         (true, true) => format!("{:#}\n", Value::from(objects)),
@@ -176,6 +178,25 @@ fn member_rows(group: &DescribedGroup) -> Rows {
     table
 }
 
+/// The members of a streams group.
+fn thread_rows(group: &DescribedGroup) -> Rows {
+    let mut table = Rows::new(&["MEMBER", "INSTANCE", "PROCESS", "HOST", "ACTIVE", "STANDBY", "EPOCH"]);
+    let listed = |tasks: &[String]| cell((!tasks.is_empty()).then(|| tasks.join(" ")));
+    for member in &group.members {
+        let Some(tasks) = &member.tasks else { continue };
+        table.push(vec![
+            member.member_id.clone(),
+            cell(member.instance_id.as_deref()),
+            tasks.process_id.clone(),
+            member.host.clone(),
+            listed(&tasks.active),
+            listed(&tasks.standby),
+            cell(member.epoch),
+        ]);
+    }
+    table
+}
+
 /// Which protocol a member of a consumer group uses.
 fn protocol(member: &GroupMember) -> Option<&'static str> {
     member.upgraded.map(|is_upgraded| if is_upgraded { "consumer" } else { "classic" })
@@ -209,6 +230,7 @@ fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
     let assignment = |partitions: &[(String, i32)]| -> Vec<Value> {
         partitions.iter().map(|(topic, partition)| json!({"topic": topic, "partition": partition})).collect()
     };
+    let tasks = |it: &StreamsTasks| json!({"process_id": it.process_id, "active": it.active, "standby": it.standby});
     let member = |member: &GroupMember| {
         json!({
             "member": member.member_id,
@@ -219,6 +241,7 @@ fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
             "target_assignment": assignment(&member.target_assignment),
             "epoch": member.epoch,
             "protocol": protocol(member),
+            "tasks": member.tasks.as_ref().map(tasks),
         })
     };
     json!({
@@ -226,6 +249,7 @@ fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
         "type": if group.group_epoch.is_some() { group.protocol_type.as_str() } else { "classic" },
         "epoch": group.group_epoch,
         "state": group.state,
+        "statuses": group.statuses,
         "protocol": group.protocol_type,
         "assignor": group.assignor,
         "coordinator": group.coordinator,

@@ -29,6 +29,8 @@ pub struct DescribedGroup {
     pub assignment_epoch: Option<i32>,
     /// Its members.
     pub members: Vec<GroupMember>,
+    /// Why a streams group does not work. Apache Kafka reports none.
+    pub statuses: Vec<String>,
 }
 
 /// A member of a group.
@@ -50,6 +52,8 @@ pub struct GroupMember {
     pub epoch: Option<i32>,
     /// Whether it speaks the protocol of KIP-848; not known of members of classic groups.
     pub upgraded: Option<bool>,
+    /// Only in a streams group.
+    pub tasks: Option<crate::StreamsTasks>,
 }
 
 impl Client {
@@ -89,6 +93,7 @@ impl Client {
             target_assignment: partitions(member.target_assignment),
             epoch: Some(member.member_epoch),
             upgraded: (member.member_type >= 0).then_some(member.member_type > 0),
+            tasks: None,
         });
         Ok(DescribedGroup {
             group_id: group.to_owned(),
@@ -99,6 +104,7 @@ impl Client {
             group_epoch: Some(described.group_epoch),
             assignment_epoch: Some(described.assignment_epoch),
             members: members.collect(),
+            statuses: Vec::new(),
         })
     }
 

@@ -37,5 +37,6 @@ pub(crate) mod pending_offsets;
 pub(crate) mod producers;
 pub(crate) mod scram_users;
 pub(crate) mod share_groups;
+pub(crate) mod streams_groups;
 pub(crate) mod topic_problems;
 pub(crate) mod transactions;

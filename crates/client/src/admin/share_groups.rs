@@ -56,14 +56,17 @@ impl DescribedGroup {
 }
 
 impl Client {
-    /// As [`Client::describe_group`], and also for a share group.
+    /// As [`Client::describe_group`], and also for a share or streams group.
     ///
     /// # Errors
     /// The same.
     pub async fn describe_any_group(&self, group: &str) -> Result<DescribedGroup, ClientError> {
         match self.describe_group(group).await {
             Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {
-                self.find_share_group(group).await?.ok_or(error)
+                match self.find_share_group(group).await? {
+                    Some(described) => Ok(described),
+                    None => self.find_streams_group(group).await?.ok_or(error),
+                }
             }
             described => described,
         }
@@ -110,6 +113,7 @@ impl Client {
             group_epoch: Some(described.group_epoch),
             assignment_epoch: Some(described.assignment_epoch),
             members: described.members.into_iter().map(member).collect(),
+            statuses: Vec::new(),
         })
     }
 

@@ -169,6 +169,7 @@ fn state(state: &str) -> Markup {
         "PreparingRebalance" | "CompletingRebalance" => ("warning", "it is rebalancing"),
         "Assigning" => ("warning", "the coordinator has yet to compute a new assignment"),
         "Reconciling" => ("warning", "members are moving to the new assignment"),
+        "NotReady" => ("warning", "its topics are missing or have the wrong partition counts"),
         _ => ("note", ""),
     };
     html! { span.state.(class) title=(meaning) { (state) } }
@@ -248,6 +249,11 @@ fn client(row: &Member) -> Markup {
 fn reads(row: &Member) -> Markup {
     html! {
         (assignment(&row.assignment))
+        @if let Some(tasks) = &row.tasks {
+            @if !tasks.active.is_empty() { div.note { "Active tasks: " (foreign(&tasks.active.join(", "))) } }
+            @if !tasks.standby.is_empty() { div.note { "Standby tasks: " (foreign(&tasks.standby.join(", "))) } }
+            div.note { "Process " (foreign(&tasks.process_id)) }
+        }
         @if let Some(target) = row.target_assignment.as_ref().filter(|target| **target != row.assignment) {
             div.note { "Target assignment: " (assignment(target)) }
         }
@@ -312,6 +318,7 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
         h1 { (foreign(id)) }
         p.actions { (actions.button(Action::ResetOffsets(id), "Reset offsets")) (actions.button(Action::DeleteGroup(id), "Delete")) }
         (banner(&group.missing))
+        @for status in &group.statuses { p.warning role="status" { (foreign(status)) } }
         dl.figures {
             (figure("Lag", &total_lag(row.lag, row.unknown_partitions), &html! { "records" }))
             @if row.lag > 0 { (figure("Time lag", &row.age_seconds.map_or_else(|| "–".to_owned(), duration), &html! { "age of the oldest" })) }

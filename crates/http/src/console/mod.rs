@@ -69,8 +69,8 @@ pub use history::{History, Past, PastOf, Track};
 pub use messages::{Cursor, CursorPosition};
 pub use model::{
     Address as ClientAddress, BrokerRow, Cluster, DirState, Group, GroupRow, InvalidRecord, Log, LogDir, Member,
-    OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember, Reader, Setting, TieredLog, Topic,
-    TopicRow, Transaction,
+    OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember, Reader, Setting, StreamsTasks,
+    TieredLog, Topic, TopicRow, Transaction,
 };
 pub use new_record::{Content, NewRecord, StoredPayload, StoredRecord};
 pub use parts::missing::{Missing, Partial};

@@ -307,6 +307,8 @@ pub struct Group {
     pub row: GroupRow,
     /// The partition assignor.
     pub assignor: String,
+    /// Why a streams group does not work.
+    pub statuses: Vec<String>,
     /// Its members.
     pub members: Vec<Member>,
     /// Its offsets.
@@ -336,6 +338,20 @@ pub struct Member {
     pub assignment: Vec<(String, Vec<i32>)>,
     /// What it will read once the group is stable; none in a classic group.
     pub target_assignment: Option<Vec<(String, Vec<i32>)>>,
+    /// Only in a streams group.
+    #[serde(default)]
+    pub tasks: Option<StreamsTasks>,
+}
+
+/// What a member of a streams group runs. Tasks are written as `SUBTOPOLOGY_PARTITION`.
+#[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
+pub struct StreamsTasks {
+    /// Shared by the threads of one instance of the application.
+    pub process_id: String,
+    /// The tasks that it processes.
+    pub active: Vec<String>,
+    /// The tasks of whose state it keeps a copy.
+    pub standby: Vec<String>,
 }
 
 /// A group's offset and lag in one partition.

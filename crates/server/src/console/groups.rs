@@ -52,6 +52,7 @@ pub(super) fn one(pages: &Pages, id: &str) -> Result<Option<Group>, String> {
     Ok(Some(Group {
         row,
         assignor: group.assignor.clone(),
+        statuses: group.statuses.clone(),
         members: group.members.clone(),
         missing: missing_lags(&reports, unknown),
         positions,

@@ -23,6 +23,7 @@ pub(crate) struct GroupReport {
     pub(crate) state: String,
     /// Only for [`GroupScope::One`], like `members`.
     pub(crate) assignor: String,
+    pub(crate) statuses: Vec<String>,
     pub(crate) members: Vec<Member>,
     /// By topic. A map in JSON, but a map in memory would be larger than the offsets of most groups.
     #[serde(serialize_with = "as_map", deserialize_with = "from_map")]
@@ -102,6 +103,7 @@ impl Reporter<'_> {
                     instance_id: member.instance_id.map(String::from),
                     assignment: topics(member.assignment),
                     target_assignment: Some(topics(member.target)),
+                    tasks: None,
                 });
                 Some(GroupReport {
                     group_type: "consumer".to_owned(),
@@ -124,7 +126,8 @@ impl Reporter<'_> {
             }
         };
         report.group_shards.extend(groups.partition_of(id).map(PartitionIndex::get));
-        report.groups.extend(group.or_else(|| self.share_group(id)).map(|group| (id.to_owned(), group)));
+        let group = group.or_else(|| self.share_group(id)).or_else(|| self.streams_group(id));
+        report.groups.extend(group.map(|group| (id.to_owned(), group)));
     }
 }
 
@@ -161,5 +164,6 @@ fn classic_member(member: DescribedMember) -> Member {
         instance_id: member.group_instance_id.map(|id| id.to_string()),
         assignment: assignment.collect(),
         target_assignment: None,
+        tasks: None,
     }
 }

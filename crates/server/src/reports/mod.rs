@@ -13,6 +13,7 @@ mod holds;
 mod share_group;
 mod shared_work;
 mod status;
+mod streams_group;
 pub(crate) mod symptoms;
 mod topics;
 mod transactions;

@@ -20,6 +20,7 @@ impl Reporter<'_> {
                 instance_id: None,
                 assignment: visible.map(|topic| (topic.name.into(), topic.partitions)).collect(),
                 target_assignment: None,
+                tasks: None,
             }
         });
         Some(GroupReport {

@@ -11,8 +11,9 @@ use super::{GroupReport, Reporter};
 
 impl Reporter<'_> {
     /// `None` unless this broker coordinates a streams group with this id.
-    pub(super) fn describe_streams_group(self, id: &str) -> Option<GroupReport> {
-        let reply = self.wait(self.broker.groups.submit(id, GroupCommand::Streams(StreamsCommand::Describe(id.into()))))?;
+    pub(super) fn streams_group(self, id: &str) -> Option<GroupReport> {
+        let reply =
+            self.wait(self.broker.groups.submit(id, GroupCommand::Streams(StreamsCommand::Describe(id.into()))))?;
         let GroupReply::Streams(StreamsReply::Describe(Ok(group))) = reply else { return None };
         // Statuses name topics.
         let sees_all = topic_names(&group.topology).all(|name| self.sees(ResourceType::Topic, name));

@@ -171,7 +171,7 @@ async fn groups(client: &Client) -> Result<Value, CliError> {
     let mut groups = Map::new();
     for group in client.list_groups().await.tried(tried)? {
         let is_odd = group.group_id.is_empty() || group.group_id == REPLAY_GROUP;
-        if is_odd || !matches!(group.protocol_type.as_str(), "consumer" | "share" | "") {
+        if is_odd || !matches!(group.protocol_type.as_str(), "consumer" | "share" | "streams" | "") {
             continue;
         }
         let is_read = |(_, by): &(&String, &Vec<(String, i32, i64)>)| by.iter().any(|(id, _, _)| *id == group.group_id);
