@@ -40,6 +40,7 @@ def steps(connection: Connection) -> Iterator[tuple[str, object]]:
     yield "request after that", (instance := get(connection, early))
     assert instance.client_instance_id == early.client_instance_id
     yield "early request", get(connection, instance)
+    instance = get(connection)
     yield "first push", push(connection, instance, payload(gauge("b.size", 1)))
     yield "early push", push(connection, instance)
     yield "terminating push", push(connection, instance, terminating=True)

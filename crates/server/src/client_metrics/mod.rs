@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
-use stream_codec::compression::{Compression, CompressionError};
+use stream_codec::compression::Compression;
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::StaticConfig;
 use stream_types::{ErrorCode, Monotonic, Now, Uuid, WallMillis};
@@ -142,10 +142,7 @@ impl ClientMetrics {
         if payload.is_empty() {
             return Ok(Vec::new());
         }
-        compression.decompress(payload, self.payload_bytes_max).map_err(|error| match error {
-            CompressionError::TooLarge { .. } => ErrorCode::TelemetryTooLarge,
-            CompressionError::Invalid { .. } => ErrorCode::InvalidRecord,
-        })
+        compression.decompress(payload, self.payload_bytes_max).map_err(|_| ErrorCode::InvalidRecord)
     }
 
     fn with_instance<R>(

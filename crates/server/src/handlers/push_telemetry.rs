@@ -2,7 +2,7 @@
 //!
 //! - Needs no permission. Only the metrics that the client's subscriptions request are kept.
 //! - INVALID_REQUEST for a reserved instance id, and after the instance's terminating push.
-//! - TELEMETRY_TOO_LARGE above `telemetry.max.bytes`, before or after decompression; INVALID_RECORD for a malformed payload.
+//! - TELEMETRY_TOO_LARGE above `telemetry.max.bytes`. INVALID_RECORD if the payload decompresses to more, or is malformed.
 
 use std::sync::Arc;
 
