@@ -1,4 +1,4 @@
-"""Open transactions, their pending offsets, KIP-848 groups and share groups go on after `adopt`, and after `adopt --undo`."""
+"""Open transactions, their pending offsets, and consumer, share and streams groups go on after `adopt`, and after `adopt --undo`."""
 
 import json
 import uuid
@@ -6,11 +6,13 @@ import uuid
 import pytest
 
 from adopt.test_adopt import adopt, kafka_data, node  # noqa: F401
+from lib import streams_group
 from lib.apache_kafka import ApacheKafka
 from lib.broker import Broker, HanzoStream, release_binary, wait_for
 from lib.commands import kcat, run
 from lib.router import GROUP, Coordinator, Partition, Router, error_name
 from lib.share_groups import ACCEPTED, SETTINGS, ShareGroup
+from lib.streams_group import StreamsGroup, tasks
 from lib.transactional import TransactionalProducer
 
 pytestmark = pytest.mark.timeout(600)
@@ -18,6 +20,7 @@ SECONDS = 90
 # Not our defaults: the partition counts must come from the metadata.
 KAFKA = {
     **SETTINGS,
+    **streams_group.SETTINGS,
     "transaction.state.log.num.partitions": "3",
     "offsets.topic.num.partitions": "3",
     "group.consumer.session.timeout.ms": "600000",
@@ -66,6 +69,13 @@ def resumed(group: ShareGroup, router: Router) -> ShareGroup:
     return moved
 
 
+def stream_tasks(router: Router, name: str, *joining: str) -> dict[str, list[str]]:
+    """The active tasks of a streams group by member, after a heartbeat of each."""
+    group = StreamsGroup(router, name, "ledger")
+    assert all(group.join(member, topology=group.stateful()).error_code == 0 for member in joining)
+    return {member.member_id: tasks(member.assignment.active_tasks) for member in group.settle().members}
+
+
 def test_there_and_back_in_the_middle_of_transactions(tmp_path):
     kafka = ApacheKafka(tmp_path / "kafka", KAFKA)
     ours = HanzoStream(tmp_path / "ours", {key: value for key, value in KAFKA.items() if key.startswith("group.")}, data=kafka.data)
@@ -87,6 +97,7 @@ def test_there_and_back_in_the_middle_of_transactions(tmp_path):
             workers.reset({0: 1})
             workers.assignment("worker", 1)
             workers.store(3, 4)
+            assert stream_tasks(router, "app", "old") == {"old": ["0_0"]}
         kafka.stop()
 
         report = json.loads(adopt(kafka.data, "--output", "json").stdout)
@@ -117,6 +128,10 @@ def test_there_and_back_in_the_middle_of_transactions(tmp_path):
             workers.assignment("newcomer", 1)
             ShareGroup(router, "deleted", "ledger").reset({0: 0})
             assert ShareGroup(router, "deleted", "ledger").delete().error_code == 0
+            assert stream_tasks(router, "app", "new") == {"old": ["0_0"], "new": []}
+            assert stream_tasks(router, "new-app", "new") == stream_tasks(router, "former-app", "new") == {"new": ["0_0"]}
+            former = StreamsGroup(router, "former-app", "ledger")
+            assert former.heartbeat("new", -1).error_code == former.classic_join().error_code == 0
         ours.stop()
         assert not ours.unexpected_complaints()
 
@@ -136,6 +151,9 @@ def test_there_and_back_in_the_middle_of_transactions(tmp_path):
                 one.heartbeat(router)
                 assert one.assigned == assigned
             assert resumed(workers, router).ranges() == (2, [(3, 4, ACCEPTED), (6, 6, ACCEPTED)])
+            assert stream_tasks(router, "app") == {"old": ["0_0"], "new": []}
+            assert stream_tasks(router, "new-app") == {"new": ["0_0"]}
+            assert error_name(StreamsGroup(router, "former-app", "ledger").describe().error_code) == "GROUP_ID_NOT_FOUND"
     finally:
         for broker in (kafka, ours):
             if broker.is_alive():

@@ -20,6 +20,7 @@ from lib.commands import run
 from lib.prometheus import scrape
 from lib.rest import Rest
 from lib.router import TRANSACTION, Router
+from lib.streams_group import StreamsGroup
 from lib.transactional import TransactionalProducer
 
 HERE = Path(__file__).resolve().parent
@@ -82,7 +83,8 @@ def test_transactions_and_consumer_groups_wait_for_the_upgrade_command(release, 
         found = router.ask(1, "FindCoordinator", 3, key="writer", key_type=TRANSACTION)
         join = {"member_id": "m", "member_epoch": 0, "rebalance_timeout_ms": 1000, "subscribed_topic_names": ["t"], "topic_partitions": []}
         joined = router.ask(1, "ConsumerGroupHeartbeat", 1, group_id="readers", **join)
-        for response in (found, joined):
+        streams = StreamsGroup(router, "application", "t")
+        for response in (found, joined, streams.join("m")):
             assert response.error_code != 0 and "hanzo-stream cluster upgrade" in response.error_message, response
         wait_for(lambda: any("a consumer was rejected" in line for line in broker.log_lines()), 30, broker.log_tail)
         assert "transaction.version raised from 0 to 2" in run([release_binary(), "cluster", "upgrade", "--bootstrap-server", broker.bootstrap])
@@ -93,6 +95,7 @@ def test_transactions_and_consumer_groups_wait_for_the_upgrade_command(release, 
         producer.must(producer.produce, *router.create_topic("after-the-upgrade", 1), b"record")
         producer.must(producer.end, True)
         assert router.query(lambda: router.ask(1, "ConsumerGroupHeartbeat", 1, group_id="readers", **join)).error_code == 0
+        assert streams.join("m").error_code == 0
 
 
 def test_its_flags_are_taken(release):

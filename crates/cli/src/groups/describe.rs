@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
-use stream_client::{Client, DescribedGroup, GroupMember, StreamsTasks};
+use stream_client::{Client, DescribedGroup, GroupMember};
 use tokio::time::Instant;
 
 use super::blocked::Blockers;
@@ -83,7 +83,12 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
         };
         let summary = escaped(&summary(&described, &rows));
         let statuses: String = described.statuses.iter().map(|status| format!("{}\n", escaped(status))).collect();
-        texts.push(format!("{summary}\n{statuses}{pace}{table}{}{}{}", offline(&rows), blockers.lines(), holds.lines("")));
+        texts.push(format!(
+            "{summary}\n{statuses}{pace}{table}{}{}{}",
+            offline(&rows),
+            blockers.lines(),
+            holds.lines("")
+        ));
     }
     Ok(match (arguments.connection.is_json(), speeds.is_empty()) {
         (true, true) => format!("{:#}\n", Value::from(objects)),
@@ -230,9 +235,8 @@ fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
     let assignment = |partitions: &[(String, i32)]| -> Vec<Value> {
         partitions.iter().map(|(topic, partition)| json!({"topic": topic, "partition": partition})).collect()
     };
-    let tasks = |it: &StreamsTasks| json!({"process_id": it.process_id, "active": it.active, "standby": it.standby});
     let member = |member: &GroupMember| {
-        json!({
+        let mut object = json!({
             "member": member.member_id,
             "instance": member.instance_id,
             "client": member.client_id,
@@ -241,8 +245,11 @@ fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
             "target_assignment": assignment(&member.target_assignment),
             "epoch": member.epoch,
             "protocol": protocol(member),
-            "tasks": member.tasks.as_ref().map(tasks),
-        })
+        });
+        if let Some(tasks) = &member.tasks {
+            object["tasks"] = json!({"process_id": tasks.process_id, "active": tasks.active, "standby": tasks.standby});
+        }
+        object
     };
     json!({
         "group": group.group_id,

@@ -138,7 +138,8 @@ impl ListAnswer {
         Answer::Respond(Response { segments, own_bytes: Some(self.own) })
     }
 
-    fn is_too_large(&self) -> bool {
+    /// Further elements are ignored then, and the connection is closed.
+    pub(super) fn is_too_large(&self) -> bool {
         self.own > limits::ANSWER_BYTES_MAX || self.len > i32::MAX as usize
     }
 

@@ -46,6 +46,9 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
                 .then(|| broker.groups.submit(group_id, command))
         };
         for group_ids in body.group_ids.chunks(GROUPS_AT_A_TIME) {
+            if answer.is_too_large() {
+                break;
+            }
             let replies: Vec<_> = group_ids.iter().map(&submit).collect();
             for (group_id, reply) in group_ids.iter().zip(replies) {
                 let reply = match reply {

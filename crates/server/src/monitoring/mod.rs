@@ -3,8 +3,8 @@
 mod archive;
 mod backup;
 pub(crate) mod capture;
-mod dedup;
 mod client_metrics;
+mod dedup;
 mod entities;
 mod exporter_names;
 mod families;
