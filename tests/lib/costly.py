@@ -101,7 +101,7 @@ def _streams_group_heartbeat(world: World) -> bytes:
 
 def _push_telemetry(world: World) -> bytes:
     """Half a million empty data points of one gauge."""
-    payload = otlp.payload(otlp.field(1, b"name") + otlp.field(5, otlp.field(1, b"") * 500_000))
+    payload = otlp.payload(otlp.field(1, b"n" * 256) + otlp.field(5, otlp.field(1, b"") * 500_000))
     return world.telemetry_ids + FALSE + i8(ZSTD) + compact_text(zstandard.compress(payload)) + b"\0"
 
 

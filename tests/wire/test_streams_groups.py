@@ -313,6 +313,17 @@ def test_members_and_tasks_are_limited(group):
     assert "The limits are 20000" in status.status_detail
 
 
+def test_offsets_that_are_reported_before_the_group_is_ready_are_kept(group):
+    group.join("a", topology=group.stateful(), task_offsets=[{"subtopology_id": "0", "partition": 1, "offset": 7}] * 2)
+    assert [task.offset for task in group.settle().members[0].task_offsets] == [7]
+
+
+def test_an_assignment_waits_for_memory(group):
+    group.router.create_topic("twenty", 20)
+    joined = group.join("a", topology=topology(*[{"source_topics": ["twenty"]}] * 1000))
+    assert (joined.active_tasks, "hanzo.memory.bytes" in joined.status[0].status_detail) == ([], True)
+
+
 def test_topologies_are_charged_to_the_memory_budget(group):
     """They may take 4 MiB here, and each of these counts 1.6 MiB."""
     first, second, third = (StreamsGroup(group.router, f"{group.name}-{number}", "events") for number in range(3))

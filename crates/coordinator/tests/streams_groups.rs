@@ -160,6 +160,7 @@ impl Bench {
         }
         let group = self.describe();
         assert_eq!(group.state, if group.members.is_empty() { "Empty" } else { "Stable" });
+        assert_eq!(group.assignment_epoch, group.group_epoch);
         self.check_assignment(&group.members);
         group.members
     }
@@ -225,7 +226,9 @@ fn every_prefix_of_the_log_loads_and_settles() {
         bench.join(member, &[]);
         bench.settle();
     }
-    bench.send("a1", -1, StreamsHeartbeat::default());
+    for member in ["a1", "b1", "a2"] {
+        bench.send(member, -1, StreamsHeartbeat::default());
+    }
     for length in 1..=bench.log.len() {
         Bench::load(bench.cluster, bench.log[..length].to_vec()).settle();
     }

@@ -4,6 +4,8 @@ use bytes::Bytes;
 use stream_codec::Str;
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 
+use super::streams::StreamsCommand;
+
 /// A command to one group shard.
 #[derive(Clone, PartialEq, Debug)]
 pub enum GroupCommand {
@@ -24,7 +26,7 @@ pub enum GroupCommand {
     /// A command to the share group with this id.
     Share(Str, Box<crate::share::ShareCommand>),
     /// A command to a streams group.
-    Streams(super::streams::StreamsCommand),
+    Streams(StreamsCommand),
     /// The type of the group with this id.
     TypeOf(Str),
     /// Store offsets.
@@ -64,7 +66,9 @@ impl GroupCommand {
             }
             GroupCommand::DescribeConsumer(_) | GroupCommand::TypeOf(_) => 1,
             GroupCommand::Share(_, command) => command.weight(),
-            GroupCommand::Streams(command) => command.weight(),
+            // Any heartbeat may run the assignor.
+            GroupCommand::Streams(StreamsCommand::Heartbeat(_)) => usize::MAX,
+            GroupCommand::Streams(_) => 1,
             GroupCommand::StoreAssignment(_) => usize::MAX,
             GroupCommand::Leave(leave) => leave.members.len(),
             GroupCommand::CommitOffsets(commit) => commit.topics.iter().map(|topic| topic.partitions.len()).sum(),

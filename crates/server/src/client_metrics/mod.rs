@@ -104,6 +104,9 @@ impl ClientMetrics {
         let requested = self.subscriptions.load().requested_of(sender);
         let check = |instance: &mut Instance| instance.check_push(now.monotonic, &requested, push);
         let compression = self.with_instance(now.monotonic, sender, &requested, check)?;
+        if requested.prefixes.is_empty() {
+            return Ok(());
+        }
         let payload = self.decompress(compression, &push.metrics)?;
         let mut update = series::Update::default();
         otlp::read(&payload, &mut |point| update.add(&requested, point)).ok_or(ErrorCode::InvalidRecord)?;
@@ -124,13 +127,17 @@ impl ClientMetrics {
         Ok(())
     }
 
-    /// The instances that have values, by id.
+    /// The instances that have values. Principals take turns, so that one cannot fill a scrape alone.
     pub(crate) fn snapshot(&self, now: Monotonic) -> ClientMetricsSnapshot {
         let mut instances = self.instances.lock();
         instances.retain(|_, instance| now < instance.expires);
-        let pushed = instances.values().filter_map(|instance| Some(Arc::clone(&instance.pushed.as_ref()?.0)));
+        let (mut turns, mut ordered) = (BTreeMap::new(), BTreeMap::new());
+        for (pushed, _) in instances.values().filter_map(|instance| instance.pushed.as_ref()) {
+            let turn = turns.entry(&pushed.user).and_modify(|turn| *turn += 1).or_insert(0);
+            ordered.insert((*turn, &pushed.user), Arc::clone(pushed));
+        }
         ClientMetricsSnapshot {
-            instances: pushed.collect(),
+            instances: ordered.into_values().collect(),
             dropped_points: self.dropped_points.load(Ordering::Relaxed),
         }
     }
@@ -154,8 +161,11 @@ impl ClientMetrics {
     ) -> R {
         let key = (sender.instance_id, sender.session.principal.to_string());
         let mut instances = self.instances.lock();
-        if !instances.contains_key(&key) {
-            make_room(&mut instances, now);
+        if instances.len() >= INSTANCES_MAX && !instances.contains_key(&key) {
+            evict(&mut instances, now);
+        }
+        if self.allowance.available() < series::INSTANCE_BYTES_MAX {
+            instances.retain(|_, instance| now < instance.expires);
         }
         let instance = instances.entry(key).or_default();
         let result = change(instance);
@@ -164,12 +174,10 @@ impl ClientMetrics {
     }
 }
 
-/// Instances without values go first, so that a flood of new ids does not displace the clients that push.
-fn make_room(instances: &mut BTreeMap<(Uuid, String), Instance>, now: Monotonic) {
-    instances.retain(|_, instance| now < instance.expires);
-    if instances.len() >= INSTANCES_MAX
-        && let Some((key, _)) = instances.iter().min_by_key(|(_, one)| (one.pushed.is_some(), one.expires))
-    {
-        instances.remove(&key.clone());
+/// Instances without current values go first, so that a flood of new ids does not displace the clients that push.
+fn evict(instances: &mut BTreeMap<(Uuid, String), Instance>, now: Monotonic) {
+    let first = instances.iter().min_by_key(|(_, one)| (one.pushed.is_some() && now < one.expires, one.expires));
+    if let Some(key) = first.map(|(key, _)| key.clone()) {
+        instances.remove(&key);
     }
 }

@@ -6,6 +6,10 @@ use super::Requested;
 use super::otlp::{ATTRIBUTES_MAX, Point};
 
 const SERIES_MAX: usize = 1000;
+/// Of all series of one instance.
+pub(super) const INSTANCE_BYTES_MAX: usize = 512 * 1024;
+/// The points of a push that are examined. The rest are only counted.
+const POINTS_MAX: usize = 5000;
 /// Of a metric's name, and of an attribute's key and value.
 const TEXT_BYTES_MAX: usize = 256;
 /// What a series, and each of its labels, takes beside its texts.
@@ -31,6 +35,7 @@ pub(crate) struct Sample {
 #[derive(Debug, Default)]
 pub(super) struct Update {
     series: SeriesMap,
+    points: usize,
     dropped_points: u64,
 }
 
@@ -47,7 +52,9 @@ impl Update {
         if !point.value.is_finite() {
             return;
         }
-        if self.series.len() >= SERIES_MAX || !is_acceptable(&point) || !requested.includes(point.name) {
+        self.points += 1;
+        let is_full = self.points > POINTS_MAX || self.series.len() >= SERIES_MAX;
+        if is_full || !is_acceptable(&point) || !requested.includes(point.name) {
             self.dropped_points += 1;
             return;
         }
@@ -61,7 +68,7 @@ impl Update {
 
     /// Adds deltas to their totals. A total that the push does not mention stays, because clients may omit a delta of zero.
     pub(super) fn apply(self, before: Option<&SeriesMap>, bytes_max: usize) -> Applied {
-        let Update { mut series, mut dropped_points } = self;
+        let Update { mut series, mut dropped_points, .. } = self;
         for (key, total) in before.into_iter().flatten().filter(|(_, sample)| sample.is_delta) {
             let has_room = series.len() < SERIES_MAX;
             match series.get_mut(key) {
@@ -74,7 +81,7 @@ impl Update {
         }
         let mut bytes = 0;
         series.retain(|key, _| {
-            let fits = bytes + key.bytes() <= bytes_max;
+            let fits = bytes + key.bytes() <= bytes_max.min(INSTANCE_BYTES_MAX);
             match fits {
                 true => bytes += key.bytes(),
                 false => dropped_points += 1,

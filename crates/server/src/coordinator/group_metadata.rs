@@ -17,7 +17,7 @@ use stream_types::Uuid;
 use super::streams_settings::AllStreamsSettings;
 use crate::net::{Allowance, Memory};
 
-/// The topologies and task offsets of streams groups may take `hanzo.memory.bytes` divided by this.
+/// Streams groups may take `hanzo.memory.bytes` divided by this.
 const STREAMS_MEMORY_DIVISOR: usize = 16;
 const ASSIGNORS: &str = "group.consumer.assignors";
 

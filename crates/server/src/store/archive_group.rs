@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use stream_codec::Str;
+use stream_coordinator::group::streams::{StreamsCommand, StreamsReply};
 use stream_coordinator::{CommitOffsets, CommitPartition, CommitTopic, DescribeGroup, GroupCommand, GroupReply};
 use stream_rpc::{CallError, Lane, NodeRequest, Route, json_content};
 use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicPartition, Uuid};
@@ -65,6 +66,7 @@ impl StoreState {
         let commands = match request {
             ArchiveGroupRequest::CheckEmpty { .. } => vec![
                 GroupCommand::Describe(DescribeGroup { group_id: group_id.clone(), unknown_is_error: false }),
+                GroupCommand::Streams(StreamsCommand::Describe(group_id.clone())),
                 GroupCommand::DescribeConsumer(group_id),
             ],
             ArchiveGroupRequest::Commit { topic_id, offsets, .. } => {
@@ -93,6 +95,9 @@ fn check(reply: GroupReply) -> Result<(), ErrorCode> {
     match reply {
         GroupReply::Describe(group) if !group.members.is_empty() => Err(ErrorCode::NonEmptyGroup),
         GroupReply::DescribeConsumer(Ok(group)) if !group.members.is_empty() => Err(ErrorCode::NonEmptyGroup),
+        GroupReply::Streams(StreamsReply::Describe(Ok(group))) if !group.members.is_empty() => {
+            Err(ErrorCode::NonEmptyGroup)
+        }
         GroupReply::CommitOffsets(reply) => {
             let mut errors = reply.topics.iter().flat_map(|topic| &topic.partitions).map(|result| result.error);
             errors.find(|error| !error.is_none()).map_or(Ok(()), Err)

@@ -48,7 +48,7 @@ pub trait ClusterMetadata: fmt::Debug + Send + Sync {
         None
     }
 
-    /// How many more bytes the topologies and task offsets of streams groups may take.
+    /// How many more bytes streams groups may take.
     fn streams_memory_available(&self) -> usize {
         usize::MAX
     }

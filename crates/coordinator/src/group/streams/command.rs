@@ -21,6 +21,8 @@ pub type Member = StreamsGroupMemberMetadataValue;
 pub type TaskOffsets = Vec<(Task, i64)>;
 /// Partitions by topic name.
 pub type Partitions = BTreeMap<Str, BTreeSet<i32>>;
+/// Where the tasks of a group can be queried.
+pub type Endpoints = Arc<[Arc<EndpointPartitions>]>;
 /// Counts against the broker's memory budget until it is dropped.
 pub type MemoryCharge = Box<dyn fmt::Debug + Send + Sync>;
 
@@ -99,7 +101,7 @@ pub struct Accepted {
     /// Changes with the endpoint information.
     pub endpoint_epoch: i32,
     /// `None` if the member knows them.
-    pub endpoints: Option<Arc<[EndpointPartitions]>>,
+    pub endpoints: Option<Endpoints>,
     /// Internal topics that the caller creates with the member's permissions.
     pub topics_to_create: Vec<TopicInfo>,
 }
@@ -202,19 +204,6 @@ pub struct StreamsSettings {
     pub size_max: usize,
     /// `rack.aware.assignment.tags`
     pub required_tags: Vec<String>,
-}
-
-impl StreamsCommand {
-    pub(in crate::group) fn weight(&self) -> usize {
-        match self {
-            StreamsCommand::Heartbeat(heartbeat) if heartbeat.topology.is_some() => usize::MAX,
-            StreamsCommand::Heartbeat(heartbeat) => {
-                let offsets = heartbeat.task_offsets.iter().chain(&heartbeat.task_end_offsets);
-                1 + heartbeat.owned.as_ref().map_or(0, Tasks::len) + offsets.map(Vec::len).sum::<usize>()
-            }
-            StreamsCommand::Describe(_) | StreamsCommand::NoteCreationFailure(..) => 1,
-        }
-    }
 }
 
 impl Status {

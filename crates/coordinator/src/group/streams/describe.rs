@@ -7,8 +7,8 @@ use stream_codec::Str;
 use stream_codec::stored::streams_group::Endpoint;
 
 use super::{
-    DescribedStreamsGroup, DescribedStreamsMember, EndpointPartitions, Member, Role, Soft, Status, StatusCode,
-    StreamsGroup, Tasks, Transition,
+    DescribedStreamsGroup, DescribedStreamsMember, EndpointPartitions, Endpoints, Member, Role, Soft, Status,
+    StatusCode, StreamsGroup, Tasks, Transition,
 };
 
 /// The state that only streams groups have: topics are missing, or have the wrong partition counts.
@@ -39,7 +39,7 @@ impl StreamsGroup {
             }
         }
         let mut statuses: Vec<Status> = self.soft.statuses().filter(|_| self.has_members()).collect();
-        if let Some(reason) = &self.soft.creation_failure {
+        if let Some((reason, _)) = &self.soft.creation_failure {
             Status::add_creation_failure(&mut statuses, reason);
         }
         DescribedStreamsGroup {
@@ -93,25 +93,23 @@ impl Soft {
 
 impl Transition<'_> {
     /// The epoch is random, so that a member does not take that of a former coordinator for current.
-    pub(super) fn endpoints(&mut self) -> (i32, Arc<[EndpointPartitions]>) {
+    pub(super) fn endpoints(&mut self) -> (i32, Endpoints) {
         if let Some(known) = &self.soft.endpoints {
             return known.clone();
         }
-        let mut tasks: BTreeMap<(Str, u16), Tasks> = BTreeMap::new();
+        let mut outdated: BTreeMap<(Str, u16), Tasks> = BTreeMap::new();
         for (member_id, member) in &self.group().members {
-            if let Some(Endpoint { host, port }) = member.user_endpoint.clone() {
-                tasks
-                    .entry((host, port))
-                    .or_default()
-                    .extend(self.group().assignment(member_id).assigned.keys().cloned());
+            let key = member.user_endpoint.clone().map(|endpoint| (endpoint.host, endpoint.port));
+            if let Some(key) = key.filter(|key| !self.soft.endpoint_entries.contains_key(key)) {
+                outdated.entry(key).or_default().extend(self.group().assignment(member_id).assigned.keys().cloned());
             }
         }
-        let endpoints = tasks.into_iter().map(|((host, port), tasks)| EndpointPartitions {
-            endpoint: Endpoint { host, port },
-            active: self.soft.layout.partitions(&tasks, Role::Active),
-            standby: self.soft.layout.partitions(&tasks, Role::Standby),
-        });
-        let endpoints = endpoints.collect();
+        for ((host, port), tasks) in outdated {
+            let [active, standby] = [Role::Active, Role::Standby].map(|role| self.soft.layout.partitions(&tasks, role));
+            let entry = EndpointPartitions { endpoint: Endpoint { host: host.clone(), port }, active, standby };
+            self.soft.endpoint_entries.insert((host, port), Arc::new(entry));
+        }
+        let endpoints = self.soft.endpoint_entries.values().cloned().collect();
         let epoch = (self.random.next() as i32 & i32::MAX).max(1);
         self.soft.endpoints.insert((epoch, endpoints)).clone()
     }

@@ -11,8 +11,7 @@ use stream_codec::Str;
 use stream_codec::stored::streams_group::{StreamsGroupTopologyKey, Subtopology};
 use stream_types::{ErrorCode, Now};
 
-use super::load::charged_bytes;
-use super::validate::{MEMBERS_MAX, member_bytes, topology_bytes};
+use super::validate::{MEMBERS_MAX, check_member_size};
 use super::{
     Accepted, Durable, JOIN_EPOCH, STATIC_LEAVE_EPOCH, Status, StatusCode, StreamsHeartbeat, Topology, Transition,
 };
@@ -49,27 +48,12 @@ impl<Token> Groups<Token> {
         });
         reply.unwrap_or_else(|| Err(self.group_not_found(group_id)))
     }
-
-    /// Whether the log and the memory budget have room for what the request may store.
-    fn check_storage(&self, request: &StreamsHeartbeat) -> Result<(), Rejection> {
-        if member_bytes(request) + request.topology.as_ref().map_or(0, topology_bytes) > self.record_bytes_max {
-            let message = "The topology and the member's ids exceed max.message.bytes of __consumer_offsets.";
-            return Err(Rejection::new(ErrorCode::InvalidRequest, message));
-        }
-        let (Some(topology), Some(metadata)) = (&request.topology, &self.consumer.metadata) else { return Ok(()) };
-        let stored = self.streams_group(&request.group_id).and_then(|group| group.durable.topology.as_ref());
-        if charged_bytes(topology).saturating_sub(stored.map_or(0, charged_bytes)) > metadata.streams_memory_available()
-        {
-            let message = "The coordinator has no memory for another topology. Delete unused streams groups, or raise hanzo.memory.bytes.";
-            return Err(Rejection::new(ErrorCode::GroupMaxSizeReached, message));
-        }
-        Ok(())
-    }
 }
 
 impl Transition<'_> {
     fn check(&self, request: &StreamsHeartbeat) -> Result<(), Rejection> {
         let group = self.group();
+        check_member_size(request, group.members.get(&request.member_id))?;
         let holder = request.instance_id.as_ref().and_then(|instance_id| group.static_member(instance_id));
         if request.member_epoch == JOIN_EPOCH {
             return self.check_join(request, holder);
@@ -158,6 +142,14 @@ impl Transition<'_> {
         let has_new_tasks = self.reconcile(member_id, request.owned.as_ref());
         self.renew_session(member_id);
 
+        let mut statuses: Vec<Status> = self.soft.statuses().chain(delay).chain(self.missing_tag(member_id)).collect();
+        let topics_to_create = match &self.soft.creation_failure {
+            Some((reason, at)) if self.now.monotonic.since(*at) < self.settings.heartbeat_interval => {
+                Status::add_creation_failure(&mut statuses, reason);
+                Vec::new()
+            }
+            _ => self.soft.layout.topics_to_create.clone(),
+        };
         let (endpoint_epoch, endpoints) = self.endpoints();
         let (assignment, is_joining) = (self.group().assignment(member_id), request.member_epoch == JOIN_EPOCH);
         // A client reports its tasks after a timeout, when it may have missed an assignment.
@@ -165,12 +157,12 @@ impl Transition<'_> {
         Accepted {
             member_epoch: assignment.epoch,
             settings: Some(Arc::clone(&self.settings)),
-            statuses: self.soft.statuses().chain(delay).chain(self.missing_tag(member_id)).collect(),
+            statuses,
             tasks: (is_joining || has_missed_epoch || has_new_tasks || is_outdated)
                 .then(|| assignment.assigned.keys().cloned().collect()),
             endpoint_epoch,
             endpoints: (is_joining || request.endpoint_epoch != endpoint_epoch).then_some(endpoints),
-            topics_to_create: self.soft.layout.topics_to_create.clone(),
+            topics_to_create,
         }
     }
 

@@ -23,13 +23,13 @@ pub(super) struct Layout {
     pub(super) problem: Option<Status>,
     pub(super) topics_to_create: Vec<TopicInfo>,
     pub(super) counts: Counts,
-    /// By id. Empty unless the group is ready.
+    /// By id. They have no tasks unless the group is ready.
     pub(super) subtopologies: BTreeMap<Str, SubtopologyTasks>,
     /// The subtopology that reads each topic.
     pub(super) readers: BTreeMap<Str, Str>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct SubtopologyTasks {
     pub(super) count: i32,
     pub(super) is_stateful: bool,
@@ -59,11 +59,18 @@ impl Layout {
             topic_names(topology).filter_map(|it| Some((it, metadata.topic(it)?))).collect();
         let mut layout = Layout { metadata_hash: hash_topics(topics.values().copied()), ..Layout::default() };
         for subtopology in &topology.subtopologies {
+            layout.subtopologies.insert(subtopology.subtopology_id.clone(), SubtopologyTasks::default());
             layout.readers.extend(inputs(subtopology).map(|name| (name.clone(), subtopology.subtopology_id.clone())));
         }
         let existing = topics.into_iter().map(|(name, (_, count))| (name.clone(), count)).collect();
         layout.problem = layout.derive_tasks(topology, &existing).err();
         layout
+    }
+
+    /// Active and standby tasks together.
+    pub(super) fn task_count(&self, standby_replicas: usize) -> usize {
+        let copies = |tasks: &SubtopologyTasks| if tasks.is_stateful { 1 + standby_replicas } else { 1 };
+        self.subtopologies.values().map(|tasks| tasks.count.unsigned_abs() as usize * copies(tasks)).sum()
     }
 
     pub(super) fn has_task(&self, (subtopology, partition): &Task) -> bool {

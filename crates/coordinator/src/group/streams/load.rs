@@ -2,8 +2,8 @@
 
 use stream_types::Now;
 
-use super::validate::topology_bytes;
-use super::{Assignment, Layout, Role, Topology, Transition};
+use super::memory::charged_bytes;
+use super::{Assignment, Layout, Role, Tasks, Transition};
 use crate::group::Groups;
 use crate::{GroupType, Step};
 
@@ -20,13 +20,9 @@ impl<Token> Groups<Token> {
                 self.insert_streams_group(group_id.clone(), durable);
                 self.streams_transition(now, &group_id, step, |transition| transition.resume());
             }
+            self.split_streams_step(step);
         }
     }
-}
-
-/// What a topology and its layout count against the memory budget.
-pub(super) fn charged_bytes(topology: &Topology) -> usize {
-    2 * topology_bytes(topology)
 }
 
 impl Transition<'_> {
@@ -45,20 +41,21 @@ impl Transition<'_> {
             self.watch_revocation(&member_id);
             self.renew_session(&member_id);
         }
-        // A member's tombstones may have been written without the epoch that follows them.
+        self.soft.usage.tasks = self.group().targets.values().map(Tasks::len).sum();
         let group = self.group();
-        let assigned = group.targets.values().flatten().filter(|(role, _)| *role == Role::Active).count();
-        let tasks: usize = self.soft.layout.subtopologies.values().map(|it| it.count.unsigned_abs() as usize).sum();
-        if !group.members.is_empty() && group.target_epoch() == group.epoch() && assigned < tasks {
+        // The replacement of a static member may have ended after its tombstones.
+        let active = group.targets.values().flatten().filter(|(role, _)| *role == Role::Active).count();
+        let lacks_tasks = !group.members.is_empty() && active < self.soft.layout.task_count(0);
+        if group.epoch.is_none() || lacks_tasks && group.target_epoch() == group.epoch() {
             self.update_epoch(true);
         }
+        self.settle_if_empty();
     }
 
     /// The topology was loaded or replaced.
     pub(super) fn adopt_topology(&mut self) {
-        let bytes = self.group().topology.as_ref().map_or(0, charged_bytes);
-        self.soft.topology_charge = self.metadata.charge_streams_memory(bytes);
-        (self.soft.metadata_version, self.soft.creation_failure) = (None, None);
+        self.soft.usage.topology_bytes = self.group().topology.as_ref().map_or(0, charged_bytes);
+        self.soft.metadata_version = None;
         self.refresh_layout();
     }
 
@@ -69,8 +66,11 @@ impl Transition<'_> {
         };
         let layout = Layout::new(topology, self.metadata);
         if layout.metadata_hash != self.soft.layout.metadata_hash {
-            (self.soft.endpoints, self.soft.creation_failure) = (None, None);
+            self.soft.endpoints = None;
+            self.soft.endpoint_entries.clear();
         }
+        // Other topics or permissions are worth a new attempt at once.
+        self.soft.creation_failure = None;
         (self.soft.layout, self.soft.metadata_version) = (layout, version);
     }
 }

@@ -63,24 +63,31 @@ fn member_tombstones(group_id: &Str, member_id: &Str) -> [CoordinatorRecord; 3] 
     ]
 }
 
+impl StreamsHeartbeat {
+    /// The member with the fields that the request sets.
+    pub(super) fn updated(&self, known: Option<&Member>) -> Member {
+        let new = Member { instance_id: None, rack_id: None, ..Member::default() };
+        let old = known.unwrap_or(&new);
+        let kept_endpoint = old.user_endpoint.as_ref().filter(|_| self.member_epoch != JOIN_EPOCH);
+        Member {
+            instance_id: self.instance_id.as_ref().or(old.instance_id.as_ref()).cloned(),
+            rack_id: self.rack_id.as_ref().or(old.rack_id.as_ref()).cloned(),
+            client_id: self.client_id.clone(),
+            client_host: self.client_host.clone(),
+            rebalance_timeout_ms: self.rebalance_timeout_ms.unwrap_or(old.rebalance_timeout_ms),
+            topology_epoch: self.topology.as_ref().map_or(old.topology_epoch, |topology| topology.epoch),
+            process_id: self.process_id.as_ref().unwrap_or(&old.process_id).clone(),
+            user_endpoint: self.endpoint.as_ref().or(kept_endpoint).cloned(),
+            client_tags: self.client_tags.as_ref().unwrap_or(&old.client_tags).clone(),
+        }
+    }
+}
+
 impl Transition<'_> {
     /// Stores the fields that the request sets. Returns whether the group needs a new assignment.
     pub(super) fn update_member(&mut self, request: &StreamsHeartbeat) -> bool {
         let known = self.group().members.get(&request.member_id);
-        let new = Member { instance_id: None, rack_id: None, ..Member::default() };
-        let old = known.unwrap_or(&new);
-        let kept_endpoint = old.user_endpoint.as_ref().filter(|_| request.member_epoch != JOIN_EPOCH);
-        let member = Member {
-            instance_id: request.instance_id.as_ref().or(old.instance_id.as_ref()).cloned(),
-            rack_id: request.rack_id.as_ref().or(old.rack_id.as_ref()).cloned(),
-            client_id: request.client_id.clone(),
-            client_host: request.client_host.clone(),
-            rebalance_timeout_ms: request.rebalance_timeout_ms.unwrap_or(old.rebalance_timeout_ms),
-            topology_epoch: request.topology.as_ref().map_or(old.topology_epoch, |topology| topology.epoch),
-            process_id: request.process_id.as_ref().unwrap_or(&old.process_id).clone(),
-            user_endpoint: request.endpoint.as_ref().or(kept_endpoint).cloned(),
-            client_tags: request.client_tags.as_ref().unwrap_or(&old.client_tags).clone(),
-        };
+        let member = request.updated(known);
         let needs_assignment = known.is_none_or(|known| known.process_id != member.process_id);
         if known != Some(&member) {
             self.write_member(&request.member_id, &member);
@@ -125,14 +132,19 @@ impl Transition<'_> {
         self.finish_shutdown();
     }
 
+    /// The epoch comes first, so that a load can tell that the rest is missing.
     pub(super) fn remove_member(&mut self, member_id: &Str) {
-        self.delete_member_records(member_id);
         self.update_epoch(true);
-        if self.group().members.is_empty() {
-            // There is nothing to assign (KAFKA-20442). The timestamp starts the retention of the group's offsets.
+        self.delete_member_records(member_id);
+        self.settle_if_empty();
+        self.finish_shutdown();
+    }
+
+    /// An empty group has nothing to assign (KAFKA-20442). The timestamp starts the retention of its offsets.
+    pub(super) fn settle_if_empty(&mut self) {
+        if self.group().members.is_empty() && self.group().target_epoch() < self.group().epoch() {
             self.write_target_epoch();
         }
-        self.finish_shutdown();
     }
 
     fn delete_member_records(&mut self, member_id: &Str) {

@@ -15,6 +15,7 @@ mod heartbeat;
 mod layout;
 mod load;
 mod membership;
+mod memory;
 mod offsets;
 mod partition_counts;
 mod reconcile;
@@ -35,8 +36,9 @@ use layout::Layout;
 use transition::Transition;
 
 pub use command::{
-    Accepted, DescribedStreamsGroup, DescribedStreamsMember, EndpointPartitions, Member, MemoryCharge, Partitions,
-    Status, StatusCode, StreamsCommand, StreamsHeartbeat, StreamsReply, StreamsSettings, TaskOffsets, Topology,
+    Accepted, DescribedStreamsGroup, DescribedStreamsMember, EndpointPartitions, Endpoints, Member, MemoryCharge,
+    Partitions, Status, StatusCode, StreamsCommand, StreamsHeartbeat, StreamsReply, StreamsSettings, TaskOffsets,
+    Topology,
 };
 pub(super) use describe::NOT_READY;
 pub use layout::topic_names;
@@ -80,6 +82,8 @@ struct Durable {
     holders: BTreeSet<(Task, Role, Str)>,
     /// An index of `members`: instance ids with their member ids.
     instances: BTreeSet<(Str, Str)>,
+    /// The size of `members`.
+    member_bytes: usize,
 }
 
 /// A member's current assignment. Each task comes with the member epoch at which it was assigned.
@@ -100,16 +104,18 @@ struct Soft {
     layout: Layout,
     /// The version of the cluster's metadata that the layout was derived from.
     metadata_version: Option<u64>,
-    topology_charge: Option<MemoryCharge>,
-    /// Why the last attempt to create internal topics failed.
-    creation_failure: Option<String>,
+    usage: memory::Usage,
+    /// Why the last attempt to create internal topics failed, and when.
+    creation_failure: Option<(String, Monotonic)>,
     /// The end of the initial rebalance delay.
     assign_after: Monotonic,
     /// The member that has asked the whole application to shut down.
     shutdown_by: Option<Str>,
     progress: BTreeMap<Str, Progress>,
     /// The endpoint information with its epoch; `None` after a change, until the next response needs it.
-    endpoints: Option<(i32, Arc<[EndpointPartitions]>)>,
+    endpoints: Option<(i32, Endpoints)>,
+    /// Its entries by host and port, so that a change recomputes only one.
+    endpoint_entries: BTreeMap<(Str, u16), Arc<EndpointPartitions>>,
     /// How often a new target assignment has disturbed a settled group.
     rebalances: i32,
 }

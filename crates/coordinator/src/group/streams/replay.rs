@@ -5,6 +5,7 @@ use stream_codec::Str;
 use stream_codec::stored::{GroupRecord, record_type};
 
 use super::tasks::target_from_stored;
+use super::validate::member_bytes;
 use super::{Assignment, Durable, Member, StreamsProtocol};
 
 impl StreamsProtocol {
@@ -64,10 +65,14 @@ impl Durable {
     }
 
     fn set_member(&mut self, member_id: Str, member: Option<Member>) {
-        if let Some(instance_id) = self.members.remove(&member_id).and_then(|old| old.instance_id) {
-            self.instances.remove(&(instance_id, member_id.clone()));
+        if let Some(old) = self.members.remove(&member_id) {
+            self.member_bytes -= member_bytes(&member_id, &old);
+            if let Some(instance_id) = old.instance_id {
+                self.instances.remove(&(instance_id, member_id.clone()));
+            }
         }
         if let Some(member) = member {
+            self.member_bytes += member_bytes(&member_id, &member);
             self.instances.extend(member.instance_id.clone().map(|instance_id| (instance_id, member_id.clone())));
             self.members.insert(member_id, member);
         }

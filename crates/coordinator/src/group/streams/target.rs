@@ -12,6 +12,9 @@ use stream_codec::stored::streams_group::{
 use super::{Progress, Role, Status, StatusCode, StreamsHeartbeat, Task, TaskOffsets, Tasks, Transition};
 use crate::assignor::sticky::{self, TaskSpec};
 
+/// One report may take this part of the available memory, so that reports leave room for members and tasks.
+const REPORT_MEMORY_DIVISOR: usize = 64;
+
 impl Transition<'_> {
     /// Increases the group epoch if the caller has changed the members, or if the topics or the assignor's settings have changed.
     pub(super) fn update_epoch(&mut self, has_changed: bool) {
@@ -45,12 +48,14 @@ impl Transition<'_> {
         // With the layout's ids, which do not keep the request in memory.
         let known = |sent: &TaskOffsets| -> TaskOffsets {
             let own_id = |id: &Str| Some(layout.subtopologies.get_key_value(id)?.0.clone());
-            sent.iter().filter_map(|((id, partition), offset)| Some(((own_id(id)?, *partition), *offset))).collect()
+            let valid = sent.iter().filter(|(task, _)| layout.problem.is_some() || layout.has_task(task));
+            let valid = valid.filter_map(|((id, partition), offset)| Some(((own_id(id)?, *partition), *offset)));
+            Vec::from_iter(BTreeMap::from_iter(valid))
         };
         let offsets = request.task_offsets.as_ref().map_or(offsets, known);
         let end_offsets = request.task_end_offsets.as_ref().map_or(end_offsets, known);
         let bytes = (offsets.capacity() + end_offsets.capacity()) * size_of::<(Task, i64)>();
-        if bytes <= self.metadata.streams_memory_available() {
+        if bytes <= self.metadata.streams_memory_available() / REPORT_MEMORY_DIVISOR {
             let progress = Progress { offsets, end_offsets, _charge: self.metadata.charge_streams_memory(bytes) };
             self.soft.progress.insert(request.member_id.detached(), progress);
         }
@@ -75,6 +80,10 @@ impl Transition<'_> {
         {
             return delayed("streams.assignment.interval.ms");
         }
+        if !self.reserve_tasks() {
+            return delayed("memory on the coordinator (hanzo.memory.bytes)");
+        }
+        let group = self.group();
         if group.assignments.keys().all(|member_id| group.is_reconciled(member_id)) {
             self.soft.rebalances = self.soft.rebalances.saturating_add(1);
         }

@@ -55,7 +55,7 @@ impl<Token> Groups<Token> {
             })),
             StreamsCommand::NoteCreationFailure(group_id, reason) => {
                 if let Some(Group::Streams(group)) = self.groups.get_mut(&group_id) {
-                    group.soft.creation_failure = Some(reason);
+                    group.soft.creation_failure = Some((reason, now.monotonic));
                 }
                 StreamsReply::NoteCreationFailure
             }
@@ -96,9 +96,14 @@ impl<Token> Groups<Token> {
         };
         transition.refresh_layout();
         let result = run(&mut transition);
-        // A change that is too large for one batch is split. Every prefix of its records can be loaded.
-        step.is_atomic = step.is_atomic && crate::shard::encoded_size(&step.records) <= self.record_bytes_max / 2;
+        transition.update_charge();
+        self.split_streams_step(step);
         Some(result)
+    }
+
+    /// A change that is too large for one batch is split. Every prefix of its records can be loaded.
+    pub(super) fn split_streams_step(&self, step: &mut Step<Token>) {
+        step.is_atomic = step.is_atomic && crate::shard::encoded_size(&step.records) <= self.record_bytes_max / 2;
     }
 }
 
@@ -143,7 +148,8 @@ impl Transition<'_> {
     }
 
     pub(super) fn outdate_endpoints(&mut self, member_id: &str) {
-        if self.group().members.get(member_id).is_some_and(|member| member.user_endpoint.is_some()) {
+        if let Some(endpoint) = self.group().members.get(member_id).and_then(|member| member.user_endpoint.clone()) {
+            self.soft.endpoint_entries.remove(&(endpoint.host, endpoint.port));
             self.soft.endpoints = None;
         }
     }

@@ -8,7 +8,7 @@ use stream_types::ErrorCode;
 
 use super::layout::{inputs, internal_topics, topic_names};
 use super::partition_counts::derive_repartition_counts;
-use super::{JOIN_EPOCH, STATIC_LEAVE_EPOCH, StreamsHeartbeat, Topology};
+use super::{JOIN_EPOCH, Member, STATIC_LEAVE_EPOCH, StreamsHeartbeat, Topology};
 use crate::Rejection;
 use crate::record::TEXT_BYTES_MAX;
 
@@ -22,6 +22,8 @@ const SUBTOPOLOGIES_MAX: usize = 1000;
 const TOPOLOGY_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// By [`member_bytes`].
 const MEMBER_BYTES_MAX: usize = 16 * 1024;
+/// As in DNS. Every member is sent the hosts of all.
+const HOST_BYTES_MAX: usize = 255;
 /// What a text or a list takes in memory beside its content. That is more than in a record.
 const OVERHEAD_BYTES: usize = 32;
 
@@ -53,10 +55,7 @@ pub fn validate(request: &StreamsHeartbeat) -> Result<(), Rejection> {
     if let Some(problem) = malformed(request) {
         return Err(Rejection::new(ErrorCode::InvalidRequest, problem));
     }
-    if member_bytes(request) > MEMBER_BYTES_MAX {
-        let message = format!("The member's ids, endpoint and tags take more than {MEMBER_BYTES_MAX} bytes.");
-        return Err(Rejection::new(ErrorCode::InvalidRequest, message));
-    }
+    check_member_size(request, None)?;
     let Some(topology) = &request.topology else { return Ok(()) };
     validate_size(topology)?;
     check_topology(topology).map_err(|message| Rejection::new(ErrorCode::StreamsInvalidTopology, message))
@@ -72,6 +71,10 @@ fn malformed(request: &StreamsHeartbeat) -> Option<&'static str> {
         (request.group_id.is_empty(), "The group id is empty."),
         (is_empty(&request.instance_id), "The instance id is empty."),
         (is_empty(&request.rack_id), "The rack id is empty."),
+        (
+            request.endpoint.as_ref().is_some_and(|it| it.host.len() > HOST_BYTES_MAX),
+            "The endpoint's host is too long.",
+        ),
         (request.member_epoch < STATIC_LEAVE_EPOCH, "The member epoch is below -2."),
         (
             request.member_epoch == STATIC_LEAVE_EPOCH && request.instance_id.is_none(),
@@ -142,10 +145,23 @@ pub(super) fn topology_bytes(topology: &Topology) -> usize {
     texts(topology).map(|text| text.len() + OVERHEAD_BYTES).sum::<usize>() + indexes * OVERHEAD_BYTES
 }
 
-pub(super) fn member_bytes(request: &StreamsHeartbeat) -> usize {
-    let texts = [&request.group_id, &request.member_id, &request.client_id, &request.client_host].into_iter();
-    let texts = texts.chain(&request.instance_id).chain(&request.rack_id).chain(&request.process_id);
-    let tags = request.client_tags.iter().flatten().flat_map(|tag| [&tag.key, &tag.value]);
-    let host = request.endpoint.iter().map(|endpoint| &endpoint.host);
-    texts.chain(tags).chain(host).map(|text| text.len() + OVERHEAD_BYTES).sum()
+pub(super) fn member_bytes(member_id: &Str, member: &Member) -> usize {
+    let texts = [member_id, &member.client_id, &member.client_host, &member.process_id].into_iter();
+    let tags = member.client_tags.iter().flat_map(|tag| [&tag.key, &tag.value]);
+    let host = member.user_endpoint.iter().map(|endpoint| &endpoint.host);
+    texts
+        .chain(&member.instance_id)
+        .chain(&member.rack_id)
+        .chain(tags)
+        .chain(host)
+        .map(|text| text.len() + OVERHEAD_BYTES)
+        .sum()
+}
+
+pub(super) fn check_member_size(request: &StreamsHeartbeat, known: Option<&Member>) -> Result<(), Rejection> {
+    if request.group_id.len() + member_bytes(&request.member_id, &request.updated(known)) > MEMBER_BYTES_MAX {
+        let message = format!("The member's ids, endpoint and tags take more than {MEMBER_BYTES_MAX} bytes.");
+        return Err(Rejection::new(ErrorCode::InvalidRequest, message));
+    }
+    Ok(())
 }

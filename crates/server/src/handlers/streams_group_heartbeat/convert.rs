@@ -101,7 +101,9 @@ pub(super) fn response(member_id: Str, accepted: Accepted, version: i16) -> Stre
         standby_tasks,
         warmup_tasks,
         endpoint_information_epoch: accepted.endpoint_epoch,
-        partitions_by_user_endpoint: accepted.endpoints.map(|endpoints| endpoints.iter().map(endpoint).collect()),
+        partitions_by_user_endpoint: accepted
+            .endpoints
+            .map(|endpoints| endpoints.iter().map(|one| endpoint(one)).collect()),
         ..Default::default()
     }
 }
