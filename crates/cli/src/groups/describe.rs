@@ -80,12 +80,19 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
         }
         let pace = pace.map(|pace| format!("{}\n", pace.text())).unwrap_or_default();
         let table = match arguments.members {
+            true if described.is_streams() => thread_rows(&described).render_or("no members"),
             true => member_rows(&described).render_or("no members"),
             false => offset_rows(&described, &rows).render_or("no committed offsets"),
         };
         let table = table + &in_flight::table(&in_flight);
         let summary = escaped(&summary(&described, &rows));
-        texts.push(format!("{summary}\n{pace}{table}{}{}{}", offline(&rows), blockers.lines(), holds.lines("")));
+        let statuses: String = described.statuses.iter().map(|status| format!("{}\n", escaped(status))).collect();
+        texts.push(format!(
+            "{summary}\n{statuses}{pace}{table}{}{}{}",
+            offline(&rows),
+            blockers.lines(),
+            holds.lines("")
+        ));
     }
     Ok(match (arguments.connection.is_json(), speeds.is_empty()) {
         (true, true) => format!("{:#}\n", Value::from(objects)),
@@ -180,6 +187,25 @@ fn member_rows(group: &DescribedGroup) -> Rows {
     table
 }
 
+/// The members of a streams group.
+fn thread_rows(group: &DescribedGroup) -> Rows {
+    let mut table = Rows::new(&["MEMBER", "INSTANCE", "PROCESS", "HOST", "ACTIVE", "STANDBY", "EPOCH"]);
+    let listed = |tasks: &[String]| cell((!tasks.is_empty()).then(|| tasks.join(" ")));
+    for member in &group.members {
+        let Some(tasks) = &member.tasks else { continue };
+        table.push(vec![
+            member.member_id.clone(),
+            cell(member.instance_id.as_deref()),
+            tasks.process_id.clone(),
+            member.host.clone(),
+            listed(&tasks.active),
+            listed(&tasks.standby),
+            cell(member.epoch),
+        ]);
+    }
+    table
+}
+
 /// Which protocol a member of a consumer group uses.
 fn protocol(member: &GroupMember) -> Option<&'static str> {
     member.upgraded.map(|is_upgraded| if is_upgraded { "consumer" } else { "classic" })
@@ -214,7 +240,7 @@ fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
         partitions.iter().map(|(topic, partition)| json!({"topic": topic, "partition": partition})).collect()
     };
     let member = |member: &GroupMember| {
-        json!({
+        let mut object = json!({
             "member": member.member_id,
             "instance": member.instance_id,
             "client": member.client_id,
@@ -223,13 +249,18 @@ fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
             "target_assignment": assignment(&member.target_assignment),
             "epoch": member.epoch,
             "protocol": protocol(member),
-        })
+        });
+        if let Some(tasks) = &member.tasks {
+            object["tasks"] = json!({"process_id": tasks.process_id, "active": tasks.active, "standby": tasks.standby});
+        }
+        object
     };
     json!({
         "group": group.group_id,
         "type": if group.group_epoch.is_some() { group.protocol_type.as_str() } else { "classic" },
         "epoch": group.group_epoch,
         "state": group.state,
+        "statuses": group.statuses,
         "protocol": group.protocol_type,
         "assignor": group.assignor,
         "coordinator": group.coordinator,

@@ -7,6 +7,8 @@ use stream_codec::Str;
 use stream_types::mirror::{GroupScope, OffsetCopy};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 
+use super::streams::StreamsCommand;
+
 /// A command to one group shard.
 #[derive(Clone, PartialEq, Debug)]
 pub enum GroupCommand {
@@ -26,6 +28,8 @@ pub enum GroupCommand {
     DescribeConsumer(Str),
     /// A command to the share group with this id.
     Share(Str, Box<crate::share::ShareCommand>),
+    /// A command to a streams group.
+    Streams(StreamsCommand),
     /// The type of the group with this id.
     TypeOf(Str),
     /// Store offsets.
@@ -69,6 +73,9 @@ impl GroupCommand {
             }
             GroupCommand::DescribeConsumer(_) | GroupCommand::TypeOf(_) => 1,
             GroupCommand::Share(_, command) => command.weight(),
+            // Any heartbeat may run the assignor.
+            GroupCommand::Streams(StreamsCommand::Heartbeat(_)) => usize::MAX,
+            GroupCommand::Streams(_) => 1,
             GroupCommand::StoreAssignment(_) => usize::MAX,
             GroupCommand::Leave(leave) => leave.members.len(),
             GroupCommand::CommitOffsets(commit) => commit.topics.iter().map(|topic| topic.partitions.len()).sum(),

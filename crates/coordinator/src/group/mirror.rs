@@ -93,6 +93,7 @@ impl<Token> Groups<Token> {
             Group::Classic(group) => group.state_since.filter(|_| group.protocol_type.is_some()),
             Group::Consumer(group) => group.last_assigned(),
             Group::Share(group) => group.last_assigned(),
+            Group::Streams(group) => group.last_assigned(),
         });
         let mut own = self.offsets.of_group(group_id).filter(|(.., committed)| !committed.is_copied);
         self.is_active(group_id)

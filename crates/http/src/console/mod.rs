@@ -12,6 +12,7 @@ mod address;
 mod api;
 mod auth;
 mod change;
+mod client_metrics;
 mod clients;
 mod closed;
 mod cluster;
@@ -62,6 +63,7 @@ pub use access::{Access, Acl, Question, Quota, Rights, User, Verdict};
 pub use actions::{Action, Permissions};
 pub use auth::{Authenticator, Later, Mode, Refusal, Settings, Visit, Visitor};
 pub use change::{Change, Effect, Failure, Moved, Refused, ResetTarget};
+pub use client_metrics::{ClientInstance, ClientMetric};
 pub use clients::{ApiUse, Client, ClientList, Clients, TurnedAway};
 pub use dead_letters::{DeadLetters, LetterTopic, Letters, Reason};
 pub use guarantees::TopicDedup;
@@ -69,8 +71,8 @@ pub use history::{History, Past, PastOf, Track};
 pub use messages::{Cursor, CursorPosition};
 pub use model::{
     Address as ClientAddress, BrokerRow, Cluster, DirState, Group, GroupRow, InFlightRow, InvalidRecord, Log, LogDir,
-    Member, OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember, Reader, Setting, TieredLog,
-    Topic, TopicRow, Transaction,
+    Member, OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember, Reader, Setting,
+    StreamsTasks, TieredLog, Topic, TopicRow, Transaction,
 };
 pub use new_record::{Content, NewRecord, StoredPayload, StoredRecord};
 pub use parts::missing::{Missing, Partial};

@@ -3,6 +3,7 @@
 mod archive;
 mod backup;
 pub(crate) mod capture;
+mod client_metrics;
 mod dedup;
 mod entities;
 mod exporter_names;

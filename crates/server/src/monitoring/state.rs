@@ -47,6 +47,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         misfits: broker.validation.invalid_records.counts(),
         mirrors: super::mirror::take(broker, &image),
         archives: super::archive::take(broker, &image),
+        client_metrics: broker.client_metrics.snapshot(broker.clock.monotonic()),
         audit: broker.audit.count(),
         memory: memory(broker),
         offline_log_dirs: broker.log_dirs.offline().len() + broker.log_dirs.missing().len(),

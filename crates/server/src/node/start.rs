@@ -31,6 +31,7 @@ use crate::audit::{self, AuditTrail};
 use crate::authorization::Authorization;
 use crate::bearer_keys::BearerKeys;
 use crate::broker::{Broker, ProducerIds};
+use crate::client_metrics::ClientMetrics;
 use crate::clients::Clients;
 use crate::clock::{self, Clock};
 use crate::config::{FlushPolicy, Listener, ServerConfig, TlsSettings};
@@ -180,7 +181,7 @@ fn assemble(
     let (metrics, memory) = (Metrics::new(), memory(config));
     let workers = start_workers(config, clock, disk, &metrics, memory.budget(), cores)?;
     let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
-    let group_metadata = Arc::new(GroupMetadata::new(&context.static_config));
+    let group_metadata = Arc::new(GroupMetadata::new(&context.static_config, &memory));
     let groups = Arc::new(GroupCoordinator::start(clock, config, &group_metadata, cores));
     let share_state = ShareState::start(shared(), Arc::clone(&groups));
     let retention_groups = Arc::new(RetentionGroups::new(shared(), Arc::clone(&groups), Arc::clone(&share_state)));
@@ -226,6 +227,7 @@ fn assemble(
         audit,
         admission: Arc::new(Admission::new(clock, config.network.connections.clone(), config.quotas.window)),
         quotas: ClientQuotas::new(clock, &config.quotas),
+        client_metrics: ClientMetrics::new(&context.static_config, &memory),
         memory,
         metrics,
         history: History::new(clock.wall()),

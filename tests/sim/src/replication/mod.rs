@@ -27,6 +27,7 @@ mod publish;
 mod queues;
 mod reassigned;
 mod storage_faults;
+mod stream_threads;
 mod tiering;
 mod transactions;
 mod voters;
@@ -63,6 +64,7 @@ pub use consumers::CONSUMER_OUTCOMES;
 pub use dedup::GUARANTEE_OUTCOMES;
 pub use queues::OUTCOMES as QUEUE_OUTCOMES;
 pub use storage_faults::STORAGE_OUTCOMES;
+pub use stream_threads::STREAMS_OUTCOMES;
 pub use tiering::COMBINED_OUTCOMES;
 
 /// What the scenario aims for; a test demands that each is reached.
@@ -279,6 +281,7 @@ impl<'a> Replication<'a> {
         })?;
         self.unserved = self.config.partitions().iter().copied().collect();
         self.wait_out(Self::outage)?;
+        self.wait_out(Self::unsettled_stream_threads)?;
         self.wait_out(Self::unsettled_consumers)?;
         self.has_load = false;
         self.wait_out(Self::backlog)?;
