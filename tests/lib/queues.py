@@ -22,11 +22,12 @@ TOPIC_RESOURCE, GROUP_RESOURCE = 2, 32
 LOCK = "share.record.lock.duration.ms"
 DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name"
 TAKES_DEAD_LETTERS = {"errors.deadletterqueue.group.enable": "true"}
-# No lock expires unless a test shortens it.
+# No lock expires unless a test shortens it, and no write times out on a busy machine.
 SETTINGS = share_groups.SETTINGS | {
     "group.share.min.record.lock.duration.ms": "1000",
     "group.share.record.lock.duration.ms": "600000",
     "group.share.max.record.lock.duration.ms": "600000",
+    "share.coordinator.write.timeout.ms": "50000",
     "transaction.state.log.num.partitions": "2",
 }
 _numbers = itertools.count()

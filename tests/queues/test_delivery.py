@@ -14,7 +14,20 @@ from lib.metrics import metric
 from lib.object_store import Directory
 from lib.produce import delete_records
 from lib.production import OneNode, deployed
-from lib.queues import ACCEPT, LOCK, REJECT, RELEASE, RENEW, SETTINGS, TAKES_DEAD_LETTERS, acquired, dead_letters_to, error_of, queues_of, rows
+from lib.queues import (
+    ACCEPT,
+    LOCK,
+    REJECT,
+    RELEASE,
+    RENEW,
+    SETTINGS,
+    TAKES_DEAD_LETTERS,
+    acquired,
+    dead_letters_to,
+    error_of,
+    queues_of,
+    rows,
+)
 from lib.router import SECONDS
 from lib.tiered import first_local_offset
 
@@ -201,7 +214,8 @@ def test_a_crash_keeps_the_start_offset_and_what_was_confirmed(tmp_path):
 
 def test_tiered_records_count_no_delivery_while_the_store_fails(tmp_path):
     store = Directory(tmp_path / "store")
-    with deployed(OneNode(tmp_path, SETTINGS | store.settings() | {"log.retention.check.interval.ms": "100"})) as node:
+    intervals = {"log.retention.check.interval.ms": "100", "remote.log.manager.task.interval.ms": "100"}
+    with deployed(OneNode(tmp_path, SETTINGS | store.settings() | intervals | {"remote.log.storage.system.enable": "true"})) as node:
         node.start()
         with queues_of(node) as make_queue:
             tiered = {"remote.storage.enable": "true", "local.retention.ms": "1", "segment.bytes": "1048576"}

@@ -16,7 +16,22 @@ import pytest
 from cluster.test_faults import Ground, needs_power
 from lib.broker import wait_for
 from lib.power import PowerCutDisk
-from lib.queues import ACCEPT, LOCK, REJECT, RELEASE, SETTINGS, TAKES_DEAD_LETTERS, Member, Queue, Worker, acquired, dead_letters_to, error_of, queues_of, serve_http_queues
+from lib.queues import (
+    ACCEPT,
+    LOCK,
+    REJECT,
+    RELEASE,
+    SETTINGS,
+    TAKES_DEAD_LETTERS,
+    Member,
+    Queue,
+    Worker,
+    acquired,
+    dead_letters_to,
+    error_of,
+    queues_of,
+    serve_http_queues,
+)
 from lib.router import Partition, Router
 from lib.share_groups import STATE_TOPIC
 
@@ -149,7 +164,7 @@ class Faults(Ground):
 def test_no_record_is_lost_or_accepted_twice(own_production, tmp_path, seed, long_run, policy):
     """Only `always` covers a power loss of all brokers. Leaders change only by faults: a running one may deliver until it learns."""
     settings = {"hanzo.flush.policy": policy, "auto.leader.rebalance.enable": "false", "share.coordinator.state.topic.num.partitions": "1"}
-    cluster, disks = own_production(SETTINGS | settings), {}
+    cluster, disks = own_production(SETTINGS | settings | {"share.coordinator.write.timeout.ms": "5000"}), {}
     serve_http_queues(cluster)
     with ExitStack() as stack:
         for number, broker in cluster.brokers.items():
