@@ -121,6 +121,8 @@ kinds! {
     41 ShareSubscribe: Broker, ClusterAction, Exempt;
     /// Share partitions whose state was reset or deleted, for their leaders.
     42 ShareStateReset: Broker, ClusterAction, Exempt;
+    /// Share partitions with unwritten dead letters, for their leaders.
+    43 ShareArchiving: Broker, ClusterAction, Exempt;
     /// An HTTP worker's acquisition, for a leader.
     45 QueueAcquire: Broker, ClusterAction, Exempt;
     /// A long poll until a leader has records for a share group.

@@ -5,7 +5,6 @@ use stream_client::{Client, ClientError, DescribedGroup, ListedGroup};
 use stream_types::ErrorCode;
 
 use super::{ConsumerGroups, KafkaTool, ToolError, java, list, members, or_dash, reset, usage, width};
-use crate::kafka_tools::Complaint;
 use crate::output::print_raw;
 
 const STATES: [&str; 3] = ["Stable", "Dead", "Empty"];
@@ -30,12 +29,7 @@ impl KafkaTool for ShareGroups {
             return usage("Options [type] and [validate-regex] are only for kafka-consumer-groups");
         }
         arguments.check()?;
-        act(&arguments.client()?, &arguments).await
-    }
-
-    fn complaint(error: &ToolError) -> Complaint {
-        let reason = java::of_tool(error);
-        Complaint::Stdout(format!("\nError: Executing share group command failed due to {reason}"))
+        super::exit_as_kafka("share", act(&arguments.client()?, &arguments).await)
     }
 }
 
@@ -155,7 +149,10 @@ async fn delete_groups(client: &Client, groups: &[String]) -> Result<(), ToolErr
     let (listed, mut results) = (share_groups(client).await?, Vec::new());
     for group in groups {
         let result = match listed.iter().find(|listed| listed.group_id == *group) {
-            None => Err(format!("java.lang.IllegalArgumentException: Group '{group}' is not a share group.")),
+            None => Err(java::exception(
+                ErrorCode::GroupIdNotFound,
+                Some(&format!("Group '{group}' is not a share group.")),
+            )),
             Some(listed) if listed.state != "Empty" => {
                 Err(java::exception(ErrorCode::NonEmptyGroup, Some(&format!("Share group '{group}' is not EMPTY."))))
             }
