@@ -1,9 +1,10 @@
-"""Every client reads past the offsets that deduplication leaves without a record."""
+"""Every client reads past the offsets that deduplication and dead-lettering leave without a record."""
 
 import pytest
 
 from lib.batch import Batch
 from lib.commands import kcat
+from lib.console_cluster import append
 from lib.drivers import CHOSEN, Member
 from lib.produce import produce
 
@@ -30,6 +31,18 @@ def test_a_consumer_passes_a_long_run_of_repeats(client, shared_one_node):
         member.commit()
     assert [(record.key, record.offset) for record in member.records] == [(b"a", 0), (b"b", 1), (b"c", 123), (b"d", 129)]
     assert "lag 0," in node.command("groups", "describe", topic)
+
+
+@pytest.mark.parametrize("client", [client for client in CHOSEN if client.name in ("kafka-go", "kafkajs")], ids=lambda client: client.name)
+def test_a_consumer_passes_a_long_run_of_dead_letters(client, shared_one_node):
+    node = shared_one_node
+    topic = node.create_topic(f"invalid-{client.name}", config={"hanzo.validation": "dead_letter"})
+    node.rest().register(f"{topic}-value", {"type": "integer"})
+    for value in [b"1", *[b"invalid"] * 40, b"2"]:
+        append(node, topic, 0, [value])
+    with Member(client, node.bootstrap, topic, topic) as member:
+        member.wait_until(lambda: len(member.records) >= 2, SECONDS, "the record behind the dead letters")
+    assert [(record.value, record.offset) for record in member.records] == [(b"1", 0), (b"2", 41)]
 
 
 def test_kcat_reaches_the_end_behind_repeats(shared_one_node):

@@ -234,6 +234,7 @@ impl Log {
             producers: Mutex::new(parts.producers),
             hints: Mutex::new(VecDeque::new()),
             dedup: OnceLock::new(),
+            empty_runs: Mutex::default(),
         });
         Log {
             reader,

@@ -7,6 +7,7 @@
 //! few words, never while a file is written or synced.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -140,6 +141,8 @@ pub struct LogReader {
     pub(crate) hints: Mutex<VecDeque<Hint>>,
     /// Set when the log first deduplicates.
     pub(crate) dedup: OnceLock<Box<Mutex<Published>>>,
+    /// Runs of empty batches, the newest first, each with the log's generation.
+    pub(crate) empty_runs: Mutex<Vec<(u64, Range<Offset>)>>,
 }
 
 impl View {

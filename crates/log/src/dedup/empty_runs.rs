@@ -1,4 +1,5 @@
-//! Runs of batches that had only repeats. A consumer that is not sent them stays before them, and must not have them read again each time.
+//! Runs of batches that had only repeats or dead letters. A consumer that is not sent them stays before them,
+//! and must not have them read again each time.
 
 use std::ops::Range;
 
@@ -16,8 +17,7 @@ impl LogReader {
 
     /// Remembers committed offsets that had no record in this [`LogReader::generation`].
     pub fn note_empty_run(&self, generation: u64, offsets: Range<Offset>) {
-        let Some(published) = self.dedup.get() else { return };
-        let runs = &mut published.lock().empty_runs;
+        let mut runs = self.empty_runs.lock();
         runs.retain(|(_, run)| run.start != offsets.start);
         runs.insert(0, (generation, offsets));
         runs.truncate(RUNS_MAX);
@@ -25,8 +25,8 @@ impl LogReader {
 
     /// The end of the remembered run that has `offset`, or else `offset`.
     pub fn end_of_empty_run(&self, offset: Offset) -> Offset {
-        let (Some(published), generation) = (self.dedup.get(), self.generation()) else { return offset };
-        let runs = &published.lock().empty_runs;
+        let generation = self.generation();
+        let runs = self.empty_runs.lock();
         runs.iter()
             .find(|(noted, run)| *noted == generation && run.contains(&offset))
             .map_or(offset, |(_, run)| run.end)

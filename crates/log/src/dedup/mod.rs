@@ -14,7 +14,6 @@ mod load;
 pub(crate) mod sample_file;
 mod samples;
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use stream_types::{Monotonic, Now, Offset, planted};
@@ -69,8 +68,6 @@ pub struct DedupStats {
 pub(crate) struct Published {
     /// `None` once deduplication is turned off.
     stats: Option<DedupStats>,
-    /// The newest first, each with the log's generation.
-    empty_runs: Vec<(u64, Range<Offset>)>,
     samples: Samples,
 }
 

@@ -2,8 +2,9 @@
 //!
 //! - Retention that waits for groups deletes the markers and repeats behind a committed offset. A Fetch there continues at the log
 //!   start: after OFFSET_OUT_OF_RANGE, `auto.offset.reset=latest` would skip the records that were held.
-//! - Up to version 11, a consumer gets no empty batches of a deduplicated partition. kafka-go panics at two in a row, and KafkaJS never
-//!   passes a response that has nothing else. Version 11 gets the one that ends the log, or librdkafka would not reach the end.
+//! - Up to version 11, a consumer gets no empty batches of a partition that deduplicates or diverts dead letters. kafka-go panics at two
+//!   in a row, and KafkaJS never passes a response that has nothing else. Version 11 gets the one that ends the log,
+//!   or librdkafka would not reach the end.
 
 use std::io::ErrorKind;
 
@@ -32,7 +33,8 @@ impl Plan {
     ) -> Result<Read, ReadFailure> {
         let read_at = |offset| self.read_at(broker, partition, reader, offset, limits);
         let version = self.responder.version;
-        if version > VERSION_WITH_LAST_EMPTY_BATCH || self.follower.is_some() || !reader.has_deduplicated() {
+        let leaves_empty_batches = || reader.has_deduplicated() || partition.diverts_invalid_records();
+        if version > VERSION_WITH_LAST_EMPTY_BATCH || self.follower.is_some() || !leaves_empty_batches() {
             return read_at(offset);
         }
         let (read, skipped_to) = without_empty_batches(reader, offset, read_at)?;
