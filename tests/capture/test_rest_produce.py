@@ -167,6 +167,13 @@ def test_a_rejected_record_fails_alone(site, topic_name):
     assert site.stored(topic) == {0: (None, b'"a"'), 1: (None, b'"c"')}
 
 
+def test_a_json_key_does_not_repeat_the_same_key_without_quotes(plain, topic_name):
+    topic = plain.topic(topic_name(), config={"hanzo.dedup.id": "key"})
+    plain.produce(topic, [{"key": "a"}] * 2)
+    plain.produce(topic, [{"key": base64.b64encode(b"a").decode()}], content_type=BINARY)
+    assert plain.stored(topic) == {0: (b'"a"', None), 2: (b"a", None)}
+
+
 def test_an_invalid_record_becomes_a_dead_letter(site, topic_name):
     topic = site.topic(topic_name(), config={"hanzo.validation": "dead_letter", "hanzo.dead.letter.topic": "{topic}.dlq"})
     site.deployment.rest().register(f"{topic}-value", {"type": "string"})

@@ -115,6 +115,8 @@ def test_bad_settings_are_refused_with_the_reason(production):
         ([f"{ID}=value:data/id"], "begin with /"),
         ([f"{ID}=value:/data//id"], "empty field name"),
         ([f"{ID}=value:/a~b"], "~0"),
+        ([f"{ID}=value:data.id"], "value:/data/id"),
+        ([f"{ID}=value:/id,value:/b"], "one location"),
         ([f"{ID}=header:"], "name is missing"),
         ([f"{WINDOW}=999"], "from 1000"),
         ([f"{ID}=key", "cleanup.policy=compact"], "stay deleted"),
@@ -125,6 +127,20 @@ def test_bad_settings_are_refused_with_the_reason(production):
     topic = production.create_topic("altered", config=BY_VALUE)
     for setting in ("cleanup.policy=compact", "retention.ms=1000"):
         assert "INVALID_CONFIG" in production.run("topics", "alter", topic, "--config", setting).stderr
+
+
+def test_a_catalog_says_how_to_turn_it_off(production, tmp_path):
+    (tmp_path / "topics.yaml").write_text("topics: {plain: {dedup: false}}")
+    assert "write dedup: off" in production.run("plan", tmp_path / "topics.yaml").stderr
+
+
+def test_the_console_says_that_a_repeat_was_dropped(deployment):
+    topic = deployment.create_topic("sent", config={ID: "value:/a.b"})
+    api = Console(deployment, deployment.non_owner(topic)).api()
+    for executes, text in [(False, "The topic deduplicates"), (True, "Produced to sent-0 at offset 0"), (True, "Dropped as a repeat")]:
+        code, effect = api.ask("POST", "/topics/sent/send", {"value": '{"a.b": 1}', "execute": executes})
+        assert code == 200 and text in effect["says"][0], effect
+    assert stored(deployment, topic) == [0]
 
 
 def test_setting_the_keys_needs_write(production):

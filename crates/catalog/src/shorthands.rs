@@ -25,6 +25,7 @@ pub(crate) fn add_dedup(topic: Fields<'_>, config: &mut Config) -> Result<(), Ca
     }
     match text(node, "the id of dedup")? {
         "off" => set(config, ID_KEY, node, ""),
+        "false" | "no" | "none" => Err(CatalogError::new(node.at, "to turn deduplication off, write dedup: off")),
         _ if config.get("cleanup.policy").is_some_and(|policy| policy.contains("compact")) => {
             Err(CatalogError::new(node.at, "a compacted topic cannot be deduplicated"))
         }

@@ -46,6 +46,7 @@ impl IdLocation {
                 return Err(format!("it has more than {LOCATION_BYTES_MAX} bytes"));
             }
             _ if value.contains(char::is_control) => "it must not contain control characters",
+            _ if value.contains(',') => "it takes one location, not a list, such as value:/id",
             Some((_, name)) if name.starts_with(' ') => "remove the space after the colon",
             Some(("header", "")) => "the header's name is missing, as in header:event_id",
             Some(("header", name)) => return Ok(Some(IdLocation::Header(name.to_owned()))),
@@ -63,6 +64,9 @@ fn path_error(path: &str) -> Option<&'static str> {
     match path.strip_prefix('/') {
         None if path.is_empty() => Some("the path is missing, as in value:/id"),
         None if path.contains('/') || path.starts_with("$.") => Some("a path must begin with /, as in value:/data/id"),
+        None if path.contains('.') => {
+            Some("write a nested field as value:/data/id, and a name with a dot as value:/a.b")
+        }
         Some(steps) if steps.split('/').any(str::is_empty) => Some("the path has an empty field name"),
         Some(steps) if steps.split('~').skip(1).any(|rest| !rest.starts_with(['0', '1'])) => {
             Some("in a path, write ~0 for ~ and ~1 for /")

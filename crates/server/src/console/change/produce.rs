@@ -8,6 +8,7 @@ use stream_client::{
 };
 use stream_codec::batch::{RecordHeader, RecordView};
 use stream_http::console::{Content, Effect, NewRecord, Refused, StoredPayload, StoredRecord};
+use stream_metadata::config_def::dedup::DedupSettings;
 use stream_schema::{Named, SchemaType, indented, unframe};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::limits;
@@ -23,6 +24,7 @@ use crate::registry::Freshness;
 const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(15);
 /// Decoded JSON that would be longer is not indented (bytes).
 const INDENTED_BYTES_MAX: usize = 1024 * 1024;
+const REPEATS_NOTE: &str = "The topic deduplicates: a record with the key and id of a recent one is not stored.";
 
 pub(super) fn produce(pages: &Pages, name: &str, new: &NewRecord, executes: bool) -> Result<Effect, Refused> {
     authorize(pages, Operation::Write, ResourceType::Topic, name)?;
@@ -61,12 +63,27 @@ pub(super) fn produce(pages: &Pages, name: &str, new: &NewRecord, executes: bool
     if let Some(validation) = &validation {
         values.validate(validation, &record)?;
     }
+    let deduplicates = DedupSettings::of(&image, &broker.static_config, name).is_some();
     let first = match executes {
+        true if deduplicates => dedup_outcome(pages, name, index, deliver(pages, name, index, record)?),
         true => format!("Produced to {name}-{index} at offset {}.", deliver(pages, name, index, record)?),
+        false if deduplicates => format!("One record for partition {name}-{index}. {REPEATS_NOTE}"),
         false => format!("One record for partition {name}-{index}."),
     };
     let says = [first].into_iter().chain(details).chain([format!("Headers: {}", headers.len())]).collect();
     Ok(Effect { says, ..Effect::default() })
+}
+
+/// A repeat is acknowledged like any record. Only reading its offset tells them apart.
+fn dedup_outcome(pages: &Pages, name: &str, index: i32, offset: i64) -> String {
+    let may_read = pages.broker.would_let(&pages.session, Operation::Read, ResourceType::Topic, name);
+    match may_read.then(|| run(record_at(&pages.client(), name, index, offset))) {
+        Some(Ok(Some(_))) => format!("Produced to {name}-{index} at offset {offset}."),
+        Some(Ok(None)) => {
+            format!("Dropped as a repeat: {name}-{index} has no record at offset {offset}. {REPEATS_NOTE}")
+        }
+        _ => format!("Acknowledged by {name}-{index} at offset {offset}. {REPEATS_NOTE}"),
+    }
 }
 
 /// Without the registry's state, a topic with a schema would be taken for one without.
