@@ -25,6 +25,7 @@ BROKER_SETTINGS = {
 }
 GROUPS, MAX_BYTES = "hanzo.retention.groups", "hanzo.retention.groups.max.bytes"
 DELETED, AT_RISK = "hanzo_retention_deleted_unread_records_total", "retention-hold-at-risk"
+LOST = "retention-hold-deleted-records"
 SECONDS, MIB, LONG_AGO, MONTH = 90, 1 << 20, 10**12, 30 * 86_400_000
 
 
@@ -88,6 +89,12 @@ def problems(deployment, kind: str) -> dict[str, str]:
     return {problem["name"]: problem["message"] for problem in status(deployment)["problems"] if problem["kind"] == kind}
 
 
+def preview(deployment, path: str, **fields) -> dict:
+    code, effect = Console(deployment, 1).api().ask("POST", path, fields)
+    assert code == 200, effect
+    return effect
+
+
 def test_retention_deletes_only_what_every_group_has_committed(deployment):
     topic = Topic(deployment, "usage").create({GROUPS: "billing,metrics"}, avoid=deployment.coordinator("billing"))
     topic.write(3)
@@ -109,7 +116,9 @@ def test_retention_deletes_only_what_every_group_has_committed(deployment):
     assert list(warned) == ["unnamed"]
     assert not samples(deployment.scrape(), "kafka_consumer_group_retention_margin_seconds", group="billing")
 
-    deployment.command("groups", "delete", "billing")
+    wait_for(lambda: "This group holds expired records" in console.request("/groups/billing")[2], SECONDS, "it is not keeping up")
+    assert "keeps waiting for group billing" in str(preview(deployment, "/groups/billing/delete")["warnings"])
+    assert "keeps waiting for group billing" in deployment.run("groups", "delete", "billing").stderr
     topic.assert_held("billing", 10, "no committed offset")
     deployment.command("topics", "alter", "usage", "--config", f"{GROUPS}=metrics")
     topic.wait_for_local_start(30)
@@ -132,17 +141,64 @@ def test_the_byte_limit_warns_first_and_takes_only_what_it_must(deployment):
     topic.wait_for_metric("hanzo_retention_hold_at_risk", 0)
 
 
-def test_a_purge_names_the_groups_and_deletes(deployment):
+def test_a_lower_limit_asks_first_and_its_loss_stays_visible(deployment):
+    deployment.expect_complaint(f"that group late had not read, because the partition held more than {MAX_BYTES}")
+    deployment.wait_for_coordinator("late")
+    topic = Topic(deployment, "lowered").create({GROUPS: "late"})
+    topic.assert_held("late", 0, "no committed offset")
+    described = deployment.run("groups", "describe", "late")
+    assert described.returncode == 1 and "group late holds" in described.stderr, described
+    wait_for(lambda: "waits for it: group late holds" in Console(deployment, 1).request("/groups/late")[2], SECONDS, "its page")
+
+    assert "keeps at most" in str(preview(deployment, "/topics/lowered/configuration", configuration=[f"{MAX_BYTES}=1000"])["warnings"])
+    assert "keeps at most" in deployment.run("configs", "alter", "--topic", "lowered", "--set", f"{MAX_BYTES}=1000", "--dry-run").stderr
+    terminal = Terminal([release_binary(), "topics", "alter", "lowered", f"--config={MAX_BYTES}=0", *deployment.flags()], columns=400)
+    terminal.wait_for("keeps nothing for group late (no limit is -1, not 0)")
+    terminal.wait_for("[y/N]")
+    terminal.type("y\n")
+    assert terminal.finish() == 0
+    wait_for(lambda: "deleted 20 records" in problems(deployment, LOST).get("lowered:late", ""), SECONDS, "a problem")
+    text = "20 records were deleted before it read them; it has no committed offset"
+    wait_for(lambda: text in deployment.command("topics", "describe", "lowered"), SECONDS, "the count")
+
+
+def test_the_preview_of_a_shorter_retention_leaves_out_what_is_held(deployment):
+    topic = Topic(deployment, "shortened").create({GROUPS: "reader", "retention.ms": "-1"})
+    topic.write(3)
+
+    def warnings(*more: str) -> str:
+        return " ".join(preview(deployment, "/topics/shortened/configuration", configuration=["retention.ms=1000", *more])["warnings"])
+
+    wait_for(lambda: not warnings(), SECONDS, warnings)
+    topic.commit("reader", 10)
+    wait_for(lambda: "up to 10 records" in warnings(), SECONDS, warnings)
+    for setting in (f"{MAX_BYTES}=1", f"{GROUPS}=", "cleanup.policy=compact,delete"):
+        assert "up to 30 records" in warnings(setting)
+
+
+def test_a_group_that_does_not_exist_gets_a_note(deployment):
+    Topic(deployment, "other").create({}).commit("present", 0)
+    for command, name, group in [("create", "noted", "typo"), ("alter", "other", "another")]:
+        done = deployment.run("topics", command, name, f"--config={GROUPS}=present,{group}")
+        assert done.returncode == 0 and f"no group '{group}' yet" in done.stderr and "present" not in done.stderr, done
+        deployment.sync()
+    assert "no group 'third' yet" in str(preview(deployment, "/topics/noted/configuration", configuration=[f"{GROUPS}=third"])["says"])
+
+
+def test_a_purge_and_a_deletion_name_the_groups(deployment):
     topic = Topic(deployment, "purged").create({GROUPS: "absent"})
     topic.write()
-    _, preview = Console(deployment, 1).api().ask("POST", "/topics/purged/purge", {})
-    assert "kept for group absent" in str(preview)
+    for action in ("purge", "delete"):
+        assert "kept for group absent" in str(preview(deployment, f"/topics/purged/{action}")["warnings"])
     terminal = Terminal([release_binary(), "topics", "purge", "purged", *deployment.flags()], columns=200)
     terminal.wait_for("kept for group absent")
     terminal.wait_for("purge topic")
     terminal.type("y\n")
     assert terminal.finish() == 0
     topic.wait_for_local_start(10)
+    for action in ("purge", "delete"):
+        done = deployment.run("topics", action, "purged")
+        assert done.returncode == 0 and "kept for group absent" in done.stderr, done
 
 
 def test_the_offsets_of_a_named_group_do_not_expire(deployment):
@@ -161,6 +217,7 @@ def test_the_offsets_of_a_named_group_do_not_expire(deployment):
 def test_names_are_validated_and_need_describe(production):
     for value, reason in [
         ("a,,b", "is empty"),
+        ("[a,b]", "without brackets"),
         ("a,a", "twice"),
         ("billing-*", "wildcards"),
         ("a\tb", "control"),
@@ -187,6 +244,11 @@ def test_a_catalog_names_groups_and_warns_when_it_drops_one(production, tmp_path
     assert f"{MAX_BYTES}={MIB}" in production.command("topics", "describe", "declared")
     assert "no longer waits for group b" in run("plan", "retention_groups: [a]")
     assert "keep one" in run("plan", f"retention_groups: [a], config: {{{GROUPS}: a}}")
+    assert "! retention keeps at most" in run("plan", "retention_groups: {groups: [a, b], max_bytes: 1KiB}")
+    assert "keeps at most" not in run("plan", "retention_groups: {groups: [a, b], max_bytes: 2MiB}")
+    assert "has no effect" in run("plan", "retention_groups: [a, b], config: {cleanup.policy: compact}")
+    (tmp_path / "topics.yaml").write_text("topics: {successor: {}}")
+    assert "kept for groups a, b" in production.run("plan", tmp_path / "topics.yaml", "--prune").stdout
 
 
 def test_the_remote_tier_is_held_and_the_local_one_is_not(tmp_path):
@@ -249,3 +311,4 @@ def test_a_followers_disk_ends_the_hold_and_a_lost_coordinator_does_not(disk, ow
     leave_free(disk, 64 * MIB // 20 - 3 * topic.segment_bytes // 2)
     topic.wait_for_local_start(30)
     topic.wait_for_metric(DELETED, 20)
+    wait_for(lambda: any("log directory was nearly full" in line for line in cluster.brokers[1].log_lines()), SECONDS, "the cause")

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stream_catalog::retention_groups::{GROUPS_KEY, group_names};
-use stream_client::{ClientError, ConfigChange, ConfigEntry};
+use stream_client::{Client, ClientError, ConfigChange, ConfigEntry};
 
 use crate::retention::{ConfigLevel, effective_value};
 use crate::text::{bytes, escaped, list};
@@ -21,6 +21,8 @@ pub struct GroupHold {
     pub held_bytes: u64,
     /// The offsets in them that it has not read.
     pub held_records: u64,
+    /// Records that a limit has deleted before it read them, as the running brokers have counted since they started.
+    pub deleted_unread_records: u64,
     /// Why its position in some partition is unknown. It holds all of that partition.
     pub unknown_position: Option<String>,
     /// The partitions that the sums lack, because their leaders did not respond.
@@ -39,6 +41,11 @@ impl GroupHold {
         }
     }
 
+    /// The holds that the user may see, as a detail of another message: none if they cannot be read.
+    pub async fn of_topic(client: &Client, topic: &str) -> Vec<GroupHold> {
+        GroupHold::decode_all(client.topic_holds(topic).await).unwrap_or_default()
+    }
+
     /// `group billing holds 41 MB (1200 records) of topic usage beyond its retention`
     pub fn text(&self) -> String {
         let (group, size) = (escaped(&self.group), bytes(self.held_bytes.cast_signed()));
@@ -53,13 +60,28 @@ impl GroupHold {
     pub fn caveats(&self) -> String {
         let missing = (!self.missing_partitions.is_empty())
             .then(|| format!("without partitions {}, whose leaders did not respond", list(&self.missing_partitions)));
-        self.unknown_position.iter().chain(&missing).flat_map(|clause| ["; ", clause]).collect()
+        let deleted = (self.deleted_unread_records > 0)
+            .then(|| format!("{} records were deleted before it read them", self.deleted_unread_records));
+        deleted.iter().chain(&self.unknown_position).chain(&missing).flat_map(|clause| ["; ", clause]).collect()
     }
 }
 
 /// For the preview of DeleteRecords; `None` without groups.
 pub fn purge_warning<'a>(groups: impl Iterator<Item = &'a str>) -> Option<String> {
     Some(format!("{GROUPS_KEY} does not stop a purge: it also deletes what is kept for {}", named(groups)?))
+}
+
+/// For the preview of deleting a topic; `None` without groups.
+pub fn topic_deletion_warning<'a>(groups: impl Iterator<Item = &'a str>) -> Option<String> {
+    Some(format!("{GROUPS_KEY} does not stop the deletion: it also deletes what is kept for {}", named(groups)?))
+}
+
+/// For deleting a group that this topic names.
+pub fn group_deletion_warning(topic: &str, group: &str) -> String {
+    format!(
+        "retention of topic {topic} keeps waiting for group {} until you remove it from {GROUPS_KEY}",
+        escaped(group)
+    )
 }
 
 /// For a change of `hanzo.retention.groups`; `None` if every group stays.
@@ -75,7 +97,8 @@ pub fn release_warning_of(entries: &[ConfigEntry], changes: &[ConfigChange]) -> 
     release_warning(entry.value.as_deref()?, &effective_value(entry, ConfigLevel::Topic, changes).unwrap_or_default())
 }
 
-fn named<'a>(groups: impl Iterator<Item = &'a str>) -> Option<String> {
+/// `group a` or `groups a, b`; `None` without groups.
+pub fn named<'a>(groups: impl Iterator<Item = &'a str>) -> Option<String> {
     let groups: Vec<String> = groups.map(escaped).collect();
     (!groups.is_empty()).then(|| format!("group{} {}", if groups.len() == 1 { "" } else { "s" }, groups.join(", ")))
 }

@@ -3,6 +3,7 @@
 pub mod dead_letters;
 pub mod error;
 pub mod figure;
+pub mod hold_change;
 pub mod holds;
 pub mod loss;
 pub mod moving;

@@ -10,6 +10,7 @@ use stream_client::{Client, ClientError, OffsetSpec, Topic, wall_millis};
 use tokio::time::timeout;
 
 use crate::error::short_reason;
+use crate::hold_change::HoldChange;
 use crate::problems::{Committed, Sizes, add_sizes, committed};
 use crate::retention::Retention;
 use crate::text::{bytes, escaped};
@@ -60,6 +61,8 @@ struct Log {
     /// The first record that is new enough to stay; the end if there is none.
     young: Option<i64>,
     size_bytes: Option<i64>,
+    /// Named groups keep the records from this offset on.
+    held_from: Option<i64>,
 }
 
 impl Loss {
@@ -108,19 +111,41 @@ impl LossCounter<'_> {
         before: Retention,
         after: Retention,
     ) -> Result<LossEstimate, ClientError> {
+        self.under_hold(topic, before, after, &HoldChange::default()).await
+    }
+
+    /// The same without the records that named groups keep.
+    ///
+    /// # Errors
+    /// As [`LossCounter::of`].
+    pub async fn under_hold(
+        &mut self,
+        topic: &Topic,
+        before: Retention,
+        after: Retention,
+        hold: &HoldChange,
+    ) -> Result<LossEstimate, ClientError> {
         let mut estimate = LossEstimate::default();
         if after != Retention::NOTHING && !after.keeps_less_than(before) {
             return Ok(estimate);
         }
         // Compaction can delete any record that has a newer one with the same key.
-        let after = if after.compacts && !before.compacts { Retention::NOTHING } else { after };
-        let logs = self.logs(topic, after, &mut estimate).await?;
+        let (after, holders) = match after.compacts && !before.compacts {
+            true => (Retention::NOTHING, Vec::new()),
+            false => (after, hold.visible_groups(self.client, &topic.name).await),
+        };
+        let mut logs = self.logs(topic, after, &mut estimate).await?;
         let is_unsized = |log: &Log| log.size_bytes.is_none() && log.end > log.start;
         estimate.lacks_sizes = after.bytes.is_some_and(|limit| limit > 0) && logs.values().any(is_unsized);
         let committed = self.committed().await;
         estimate.lacks_groups = committed.is_none();
         let committed = committed.and_then(|all| all.get(&topic.name)).map(Vec::as_slice).unwrap_or_default();
         estimate.groups = committed.iter().map(|(group, ..)| group.clone()).collect();
+        for (index, log) in
+            logs.iter_mut().filter(|(_, log)| !estimate.lacks_groups && hold.after.covers(log.size_bytes))
+        {
+            log.held_from = holders.iter().map(|group| log.read_by(group, *index, committed)).min();
+        }
         estimate.loss = count(&logs, after, committed);
         Ok(estimate)
     }
@@ -149,7 +174,7 @@ impl LossCounter<'_> {
             let (Some(start), Some(end)) = (starts.get(&index), ends.get(&index)) else { continue };
             let young = young.get(&index).map(|found| if found.offset < 0 { end.offset } else { found.offset });
             let size_bytes = self.size(topic, index).await;
-            logs.insert(index, Log { start: start.offset, end: end.offset, young, size_bytes });
+            logs.insert(index, Log { start: start.offset, end: end.offset, young, size_bytes, held_from: None });
         }
         Ok(logs)
     }
@@ -185,7 +210,13 @@ impl Log {
             (Some(0), _) | (Some(_), None) => self.end,
             (Some(limit), Some(size)) => self.start + share(self.end - self.start, (size - limit).max(0), size),
         };
-        by_age.max(by_size).min(self.end).max(self.start)
+        by_age.max(by_size).min(self.held_from.unwrap_or(self.end)).max(self.start)
+    }
+
+    /// A group without a valid offset has read nothing.
+    fn read_by(self, group: &str, partition: i32, committed: &[(String, i32, i64)]) -> i64 {
+        let found = committed.iter().find(|(name, index, _)| name == group && *index == partition);
+        found.map(|(.., offset)| *offset).filter(|offset| *offset <= self.end).unwrap_or(self.start)
     }
 }
 
@@ -232,7 +263,7 @@ mod tests {
 
     /// Records, bytes, and records that a group at offset 130 has not read.
     fn lost(young: Option<i64>, limit: Option<i64>, size_bytes: Option<i64>) -> (i64, i64, i64) {
-        let log = Log { start: 100, end: 200, young, size_bytes };
+        let log = Log { start: 100, end: 200, young, size_bytes, held_from: None };
         let retention = Retention { bytes: limit, ..Retention::default() };
         let loss = count(&BTreeMap::from([(0, log)]), retention, &[("billing".to_owned(), 0, 130)]);
         (loss.records, loss.bytes.unwrap_or(0), loss.unread.first().map_or(0, |one| one.1))

@@ -1,6 +1,6 @@
 //! The effective retention of a topic, before and after a change of its own configuration or of a broker's.
 
-use stream_catalog::retention_groups::GROUPS_KEY;
+use stream_catalog::retention_groups::{GROUPS_KEY, MAX_BYTES_KEY};
 use stream_client::{ConfigChange, ConfigEntry, ConfigOperation, ConfigSource};
 
 /// The topic keys that decide retention, with the broker key behind each and Kafka's default.
@@ -49,7 +49,8 @@ impl Retention {
 
     /// Whether changing this topic or broker key can delete records.
     pub fn depends_on(key: &str) -> bool {
-        key == GROUPS_KEY || KEYS.iter().any(|(topic_key, broker_key, _)| key == *topic_key || key == *broker_key)
+        [GROUPS_KEY, MAX_BYTES_KEY].contains(&key)
+            || KEYS.iter().any(|(topic_key, broker_key, _)| key == *topic_key || key == *broker_key)
     }
 
     /// Of a topic with this configuration, after `changes`.

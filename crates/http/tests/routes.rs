@@ -205,6 +205,10 @@ impl Console for Shown {
         Ok(None)
     }
 
+    fn group_holds(&self, _: &str) -> Vec<stream_admin::holds::GroupHold> {
+        Vec::new()
+    }
+
     fn transactions(&self) -> console::Partial<console::Transaction> {
         Vec::new().into()
     }

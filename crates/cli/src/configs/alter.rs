@@ -11,6 +11,7 @@ use crate::completions;
 use crate::confirm::can_ask;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
+use crate::holds::{hold_change, print_notes};
 use crate::output::{print, print_json};
 use crate::units::{key_and_value, setting};
 
@@ -85,10 +86,12 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
     if !arguments.dry_run && !arguments.yes && can_ask() {
         confirm_loss(&client, &resource, &changes).await?;
     }
+    let hold = hold_change(&client, &resource, &changes).await;
     client
         .alter_configs(&resource, &changes, arguments.dry_run)
         .await
         .tried(|| format!("altering the configuration of {what}"))?;
+    print_notes(&client, &hold).await;
     if arguments.dry_run {
         warn_of_loss(&client, &resource, &changes).await;
     }

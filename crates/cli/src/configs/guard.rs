@@ -1,5 +1,6 @@
 //! The question before a configuration change that deletes records.
 
+use stream_admin::hold_change::HoldChange;
 use stream_admin::holds::release_warning_of;
 use stream_client::{Client, ClientError, ConfigChange, ConfigResource, ResourceType};
 
@@ -55,7 +56,9 @@ async fn warnings(
         let entries = client.describe_configs(&ConfigResource::topic(name), false).await?;
         let (before, after) = (Retention::after(&entries, level, &[]), Retention::after(&entries, level, changes));
         warnings.extend(release_warning_of(&entries, changes).map(|warning| format!("topic '{name}': {warning}")));
-        let estimate = counter.of(topic, before, after).await?;
+        let hold = HoldChange::of(&entries, level, changes);
+        warnings.extend(hold.limit_warning(client, name).await.map(|warning| format!("topic '{name}': {warning}")));
+        let estimate = counter.under_hold(topic, before, after, &hold).await?;
         if estimate.loss.records > 0 {
             let cause = if after.compacts && !before.compacts { "compaction" } else { "retention" };
             warnings.push(format!("topic '{name}': {cause} will delete {}", estimate.loss.text()));

@@ -3,10 +3,12 @@
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::json;
+use stream_admin::holds::group_deletion_warning;
 
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
+use crate::holds::Holds;
 use crate::output::{print, print_json};
 
 const EXAMPLES: &str = "\
@@ -29,6 +31,9 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
     let mut results = Vec::new();
     for group in &arguments.groups {
         client.delete_group(group).await.tried(|| format!("deleting group '{group}'"))?;
+        for hold in Holds::of_group(&client, group).await.0 {
+            eprintln!("hanzo-stream: warning: {}", group_deletion_warning(&hold.topic, group));
+        }
         if !arguments.connection.is_json() {
             print(&format!("{group} deleted\n"))?;
         }

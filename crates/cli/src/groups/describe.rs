@@ -6,6 +6,7 @@ use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
 use stream_client::{Client, DescribedGroup, GroupMember};
+use stream_types::ErrorCode;
 use tokio::time::Instant;
 
 use super::blocked::Blockers;
@@ -59,7 +60,11 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
     let mut texts = Vec::new();
     for (place, group) in arguments.groups.iter().enumerate() {
         let tried = || format!("describing group '{group}'");
-        let described = client.describe_group(group).await.tried(tried)?;
+        let described = client.describe_group(group).await;
+        if described.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::GroupIdNotFound)) {
+            eprint!("{}", Holds::of_group(client, group).await.lines("note: "));
+        }
+        let described = described.tried(tried)?;
         let committed = client.committed_offsets(group).await.tried(tried)?;
         let mut rows = partitions(client, &described, &committed).await.tried(tried)?;
         confirm_losses(client, &described, &mut rows).await;

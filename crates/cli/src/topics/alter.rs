@@ -10,6 +10,7 @@ use crate::configs::guard::confirm_loss;
 use crate::confirm::can_ask;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
+use crate::holds::{hold_change, print_notes};
 use crate::output::{print, print_json};
 use crate::units::setting;
 
@@ -64,7 +65,9 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
         if !arguments.yes && can_ask() {
             confirm_loss(&client, &resource, &changes).await?;
         }
+        let hold = hold_change(&client, &resource, &changes).await;
         client.alter_configs(&resource, &changes, false).await.tried(|| format!("altering topic '{name}'"))?;
+        print_notes(&client, &hold).await;
     }
     if let Some(count) = arguments.partitions {
         client.create_partitions(name, count, &[]).await.tried(|| format!("altering topic '{name}'"))?;

@@ -3,12 +3,14 @@
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::json;
+use stream_admin::hold_change::HoldChange;
 use stream_client::NewTopic;
 use stream_types::ErrorCode;
 
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
+use crate::holds::print_notes;
 use crate::output::{print, print_json};
 use crate::units::setting;
 
@@ -58,6 +60,9 @@ pub(crate) async fn run(arguments: CreateArguments) -> Result<(), CliError> {
         Err(error) if arguments.if_not_exists && error.code() == Some(ErrorCode::TopicAlreadyExists) => None,
         Err(error) => return Err(error).tried(|| format!("creating topic '{name}'")),
     };
+    if created.is_some() {
+        print_notes(&client, &HoldChange::of_new_topic(&topic.configs)).await;
+    }
     if arguments.connection.is_json() {
         return print_json(&json!({
             "name": name,

@@ -3,12 +3,15 @@
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::json;
+use stream_admin::holds::topic_deletion_warning;
 use stream_types::ErrorCode;
+use stream_wire::ApiKey;
 
 use crate::completions;
 use crate::confirm::confirm;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
+use crate::holds::Holds;
 use crate::output::{print, print_json};
 
 const EXAMPLES: &str = "\
@@ -35,6 +38,14 @@ pub struct DeleteArguments {
 
 pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
+    for name in &arguments.names {
+        // Waits for a broker, which the request for holds does not.
+        client.offers(ApiKey::DeleteTopics).await.tried(|| format!("deleting topic '{name}'"))?;
+        let holds = Holds::of(client.topic_holds(name).await);
+        if let Some(warning) = topic_deletion_warning(holds.groups()) {
+            eprintln!("hanzo-stream: warning: topic '{name}': {warning}");
+        }
+    }
     if !arguments.yes {
         let plural = if arguments.names.len() == 1 { "" } else { "s" };
         confirm(&format!("delete topic{plural} {} with every record", arguments.names.join(", ")))?;

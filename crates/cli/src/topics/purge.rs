@@ -41,12 +41,13 @@ pub(crate) async fn run(arguments: PurgeArguments) -> Result<(), CliError> {
     let (client, name) = (arguments.connection.client()?, &arguments.name);
     let tried = || format!("purging topic '{name}'");
     let topic = partitions_to_purge(&client, name, arguments.partition).await.tried(tried)?;
+    if let Some(warning) = purge_warning(Holds::of(client.topic_holds(name).await).groups()) {
+        eprintln!("hanzo-stream: warning: {warning}");
+    }
     if !arguments.yes && can_ask() {
         let mut counter = LossCounter::new(&client);
         let estimate = counter.of(&topic, Retention::default(), Retention::NOTHING).await.tried(tried)?;
-        let Holds(holds) = Holds::of(client.topic_holds(name).await);
-        let held = purge_warning(holds.iter().map(|hold| hold.group.as_str()));
-        estimate.caveats().iter().chain(&held).for_each(|caveat| eprintln!("hanzo-stream: warning: {caveat}"));
+        estimate.caveats().iter().for_each(|caveat| eprintln!("hanzo-stream: warning: {caveat}"));
         confirm(&format!("purge topic '{name}' and delete {}", estimate.loss.text()))?;
     }
     let starts = purge(&client, &topic).await?;

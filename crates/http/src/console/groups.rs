@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
+use stream_admin::holds::GroupHold;
 use stream_types::lag::{LagTrend, TotalLag};
 
 use super::address::{Address, path};
@@ -289,8 +290,29 @@ pub(super) fn one(asked: &Asked, id: &str) -> Response {
         Ok(Some(group)) => asked.show(&group, |group| {
             page(&asked.address, &console.address(), group, asked.actions(), &history::group(asked, id))
         }),
-        Ok(None) => asked.missing("group"),
+        Ok(None) => not_found(asked, &console.group_holds(id)),
         Err(why) => asked.told(StatusCode::SERVICE_UNAVAILABLE, &why),
+    }
+}
+
+fn not_found(asked: &Asked, holds: &[GroupHold]) -> Response {
+    if holds.is_empty() {
+        return asked.missing("group");
+    }
+    let holds: Vec<String> = holds.iter().map(GroupHold::text).collect();
+    asked.told(
+        StatusCode::NOT_FOUND,
+        &format!("There is no such group, but retention waits for it: {}.", holds.join("; ")),
+    )
+}
+
+/// Continues "This group". A group that holds expired records is not keeping up, however young they are.
+fn progress_text(group: &Group) -> String {
+    let holds_records = group.retention_holds.iter().any(|hold| hold.held_records > 0);
+    match trend(&group.row) {
+        _ if !holds_records => trend_text(&group.row),
+        LagTrend::CaughtUp | LagTrend::KeepingUp => "holds expired records that it has not read".to_owned(),
+        _ => format!("holds expired records, and {}", trend_text(&group.row)),
     }
 }
 
@@ -319,7 +341,7 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
             (figure("Topics", &count(row.topics as u64), &html! { @if !group.assignor.is_empty() { "assignor " (foreign(&group.assignor)) } }))
             @if row.lost > 0 { (figure("Lost", &count(row.lost), &html! { "deleted before they were consumed" })) }
         }
-        p { "This group " (trend_text(row)) "." @if let Some(seconds) = row.kept_seconds { " " (until_lost(seconds)) } }
+        p { "This group " (progress_text(group)) "." @if let Some(seconds) = row.kept_seconds { " " (until_lost(seconds)) } }
         @for row in group.positions.iter().filter(|row| row.open_transaction.is_some()).take(TRANSACTIONS_MAX) { (open_transaction(clients, row)) }
         (charts)
         (holds_section(&group.retention_holds))

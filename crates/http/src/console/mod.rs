@@ -47,6 +47,7 @@ use axum::response::{IntoResponse, Response};
 use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::json;
+use stream_admin::holds::GroupHold;
 
 use crate::places::Ticket;
 use actions::Actions;
@@ -137,6 +138,9 @@ pub trait Console: Clients + DeadLetters + History + Send + Sync + 'static {
     /// # Errors
     /// If its coordinator is unavailable.
     fn group(&self, group: &str) -> Result<Option<Group>, String>;
+
+    /// What a group keeps from retention. It need not exist.
+    fn group_holds(&self, group: &str) -> Vec<GroupHold>;
 
     /// Open transactions, the oldest first.
     fn transactions(&self) -> Partial<Transaction>;

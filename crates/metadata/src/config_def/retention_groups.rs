@@ -67,6 +67,8 @@ pub(super) fn check_names(value: &str) -> Result<(), String> {
         Err(format!("a group's name may have at most {GROUP_BYTES_MAX} bytes"))
     } else if groups.iter().any(|group| group.contains(char::is_control)) {
         Err("a group's name must not contain control characters".to_owned())
+    } else if groups.iter().any(|group| group.starts_with('[')) {
+        Err("write the groups without brackets, as in a,b".to_owned())
     } else if value.contains('*') {
         Err("wildcards are not supported; name each group".to_owned())
     } else {

@@ -101,7 +101,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     long("hanzo.retention.groups.max.bytes", "-1")
         .from(-1)
         .honoured()
-        .doc("How many bytes beyond its retention each partition keeps for those groups; -1 is no limit."),
+        .doc("How many bytes beyond its retention each partition keeps for those groups; -1 is no limit, 0 keeps nothing."),
     string("hanzo.validation", "off")
         .one_of(&["off", "reject", "dead_letter"])
         .honoured()

@@ -21,13 +21,14 @@ mod sessions;
 mod topics;
 mod transactions;
 
+use stream_admin::holds::GroupHold;
 use stream_http::console::{
     Access, Change, ClientAddress, Cluster, Console, Effect, Group, GroupRow, MessageQuery, Messages, Overview,
     Partial, Question, Refused, Right, Rights, Schema, StoredRecord, Subject, Topic, TopicRow, Transaction,
 };
 use stream_security::acl::{Operation, ResourceType};
 
-use crate::reports::{SharedWork, Viewer};
+use crate::reports::{HoldScope, SharedWork, Viewer};
 
 pub(crate) use auth::ConsoleAuthenticator;
 
@@ -128,6 +129,10 @@ impl Console for Pages {
 
     fn group(&self, group: &str) -> Result<Option<Group>, String> {
         groups::one(self, group)
+    }
+
+    fn group_holds(&self, group: &str) -> Vec<GroupHold> {
+        HoldScope::Group(group.to_owned()).collect(self)
     }
 
     fn transactions(&self) -> Partial<Transaction> {

@@ -1,4 +1,4 @@
-//! Groups whose hold on retention is about to give way.
+//! Groups whose hold on retention is about to give way, or just has.
 
 use stream_admin::figure::size;
 use stream_client::Finding;
@@ -10,6 +10,15 @@ use crate::retention_groups::Risk;
 pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     let mut findings = Vec::new();
     for ((topic, group), status) in broker.retention_groups.status() {
+        if let Some(cause) = status.recent_loss {
+            let message = format!(
+                "retention of topic {topic} deleted {} records on broker {} that group {group} had not read, because {cause}; \
+                 this is reported for an hour after the last deletion",
+                status.deleted_unread,
+                broker.node_id()
+            );
+            findings.push(Finding::problem("retention-hold-deleted-records", format!("{topic}:{group}"), message));
+        }
         let reason = match status.risk {
             None => continue,
             Some(Risk::Limit { held_bytes, bytes_max }) => format!(

@@ -66,6 +66,9 @@ impl HoldScope {
                 total.held_records += part.held_records;
                 total.unknown_position = total.unknown_position.or_else(|| part.unknown_position.clone());
             }
+            let deleted =
+                reports.reports.values().filter_map(|report| report.deleted_unread.get(&*topic.name)?.get(group));
+            total.deleted_unread_records = deleted.sum();
             total
         };
         self.select(&viewer.broker, &viewer.session, &reports.image).into_iter().map(total).collect()
@@ -81,5 +84,10 @@ impl Reporter<'_> {
         led.retain(|partition| partition.is_leading() && topics.contains(&partition.topic_id));
         report.holds = self.broker.retention_groups.describe(&led);
         report.holds.retain(|(_, hold)| names.contains(&(&*hold.topic, &*hold.group)));
+        for ((topic, group), status) in self.broker.retention_groups.status() {
+            if status.deleted_unread > 0 && names.contains(&(&*topic, &*group)) {
+                report.deleted_unread.entry(topic).or_default().insert(group, status.deleted_unread);
+            }
+        }
     }
 }

@@ -103,6 +103,9 @@ pub(crate) struct Report {
     /// Each of one partition, with its index.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) holds: Vec<(i32, GroupHold)>,
+    /// Held records that this broker has deleted unread, by topic and group. It may no longer lead their partitions.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) deleted_unread: BTreeMap<String, BTreeMap<String, u64>>,
     pub(crate) groups: BTreeMap<String, GroupReport>,
     /// The partitions of `__consumer_offsets` that `groups` covers.
     pub(crate) group_shards: Vec<i32>,

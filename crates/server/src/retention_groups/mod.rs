@@ -39,13 +39,21 @@ pub(crate) struct RetentionGroups {
     runtime: Handle,
     holds: Mutex<HashMap<PartitionKey, Hold>>,
     /// Records that this broker has deleted unread, by topic and group.
-    deleted_unread: Mutex<BTreeMap<(String, String), u64>>,
+    deleted_unread: Mutex<BTreeMap<(String, String), DeletedUnread>>,
     /// When the coordinator of each offsets partition last timed out.
     timed_out: Mutex<HashMap<PartitionIndex, Monotonic>>,
     /// When this broker last released segments for its disks.
     released_at: Mutex<Option<Monotonic>>,
     /// A release has arrived since the last retention check.
     has_release: AtomicBool,
+}
+
+/// What one group has lost of one topic.
+#[derive(Debug, Default)]
+struct DeletedUnread {
+    records: u64,
+    /// When the last of them were deleted, and why.
+    last: Option<(Monotonic, &'static str)>,
 }
 
 /// One partition, as of its last check.
@@ -56,6 +64,8 @@ struct Hold {
     progress: Vec<Progress>,
     /// The segments below this offset may go unread.
     forced_end: Offset,
+    /// The part of that which the byte limit alone demands.
+    limit_end: Offset,
     /// The log start when unread records were last counted.
     counted_to: Offset,
     /// A replica has no room for the records below this offset, and when it said so.
@@ -78,6 +88,15 @@ impl Hold {
         let remote_end = self.remote.last().map(|last| last.end);
         let local = self.local.iter().filter(|segment| Some(segment.end) > remote_end);
         self.remote.iter().chain(local).filter(|segment| segment.end > log_start).copied().collect()
+    }
+
+    /// Which limit has the records up to `end` deleted.
+    fn cause(&self, end: Offset) -> &'static str {
+        if end <= self.limit_end {
+            "the partition held more than hanzo.retention.groups.max.bytes"
+        } else {
+            "a replica's log directory was nearly full"
+        }
     }
 
     /// Every group has read the records below.
@@ -148,17 +167,21 @@ impl RetentionGroups {
             let log_start = reader.log_start().max(tiered.map_or(Offset::ZERO, |range| range.start));
             let (start, end) = (std::mem::replace(&mut hold.counted_to, log_start), log_start.min(hold.forced_end));
             ranges.extend(
-                hold.progress.iter().map(|progress| (progress.group.clone(), progress.read_to.max(start)..end)),
+                hold.progress
+                    .iter()
+                    .map(|progress| (progress.group.clone(), progress.read_to.max(start)..end, hold.cause(end))),
             );
         }
-        for (group, offsets) in ranges.into_iter().filter(|(_, offsets)| !offsets.is_empty()) {
+        for (group, offsets, cause) in ranges.into_iter().filter(|(_, offsets, _)| !offsets.is_empty()) {
             let Ok(count @ 1..) = reader.deleted_records(offsets) else { continue };
             tracing::warn!(
                 partition = %partition.id,
-                "retention deleted {count} records that group {group} had not read, because they exceeded \
-                 hanzo.retention.groups.max.bytes or a replica's log directory is nearly full"
+                "retention deleted {count} records that group {group} had not read, because {cause}"
             );
-            *self.deleted_unread.lock().entry((partition.id.topic.clone(), group)).or_default() += count;
+            let mut all = self.deleted_unread.lock();
+            let deleted = all.entry((partition.id.topic.clone(), group)).or_default();
+            deleted.records += count;
+            deleted.last = Some((self.context.clock.monotonic(), cause));
         }
     }
 
@@ -208,7 +231,9 @@ impl RetentionGroups {
             return Offset::ZERO;
         }
         let released = hold.released.map_or(Offset::ZERO, |(offset, _)| offset);
-        hold.forced_end = forced_end(&hold.expired(hold.counted_to), settings.bytes_max, released);
+        let expired = hold.expired(hold.counted_to);
+        hold.limit_end = forced_end(&expired, settings.bytes_max, Offset::ZERO);
+        hold.forced_end = forced_end(&expired, settings.bytes_max, released);
         hold.read_to().max(hold.forced_end)
     }
 

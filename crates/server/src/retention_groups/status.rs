@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use stream_admin::holds::GroupHold;
 use stream_log::hold::{GroupPosition, held_bytes};
@@ -9,12 +10,17 @@ use stream_log::hold::{GroupPosition, held_bytes};
 use super::{Hold, RetentionGroups, key_of};
 use crate::partitions::Partition;
 
+/// How long a deletion of unread records is a problem. Its message says so.
+const RECENT_LOSS: Duration = Duration::from_secs(3600);
+
 /// What one group holds of one topic on this broker.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct HoldStatus {
     /// In the partitions that this broker leads.
     pub(crate) held_bytes: u64,
     pub(crate) deleted_unread: u64,
+    /// Why the last of them were deleted, if that was recently.
+    pub(crate) recent_loss: Option<&'static str>,
     pub(crate) risk: Option<Risk>,
 }
 
@@ -53,8 +59,10 @@ impl RetentionGroups {
         if !self.holds.lock().is_empty() {
             self.add_disk_risks(&mut all);
         }
-        for (key, count) in self.deleted_unread.lock().iter() {
-            all.entry(key.clone()).or_default().deleted_unread = *count;
+        for (key, deleted) in self.deleted_unread.lock().iter() {
+            let (status, now) = (all.entry(key.clone()).or_default(), self.context.clock.monotonic());
+            status.deleted_unread = deleted.records;
+            status.recent_loss = deleted.last.filter(|(at, _)| now.since(*at) < RECENT_LOSS).map(|(_, cause)| cause);
         }
         all.retain(|(topic, group), _| image.is_held_by(topic, group));
         all
@@ -92,9 +100,7 @@ impl RetentionGroups {
                     GroupPosition::At(offset) => {
                         (offset > reader.log_end()).then_some("its offset is beyond the log end")
                     }
-                    GroupPosition::NoOffset => {
-                        (reader.log_start() < reader.log_end()).then_some("it has no committed offset")
-                    }
+                    GroupPosition::NoOffset => (reader.log_end().get() > 0).then_some("it has no committed offset"),
                     GroupPosition::Unavailable => Some("its coordinator did not report its offset"),
                 };
                 let unread = expired.last().map_or(0, |last| last.end.get() - progress.read_to.get());
@@ -104,7 +110,7 @@ impl RetentionGroups {
                     held_bytes: held_bytes(&expired, progress.read_to),
                     held_records: u64::try_from(unread).unwrap_or(0),
                     unknown_position: reason.map(|reason| format!("{reason} in partition {}", partition.id.partition)),
-                    missing_partitions: Vec::new(),
+                    ..GroupHold::default()
                 };
                 rows.push((partition.id.partition.get(), hold));
             }

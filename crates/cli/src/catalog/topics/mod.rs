@@ -9,6 +9,8 @@ mod optional;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stream_admin::hold_change::{HoldChange, HoldConfig};
+use stream_admin::holds::topic_deletion_warning;
 use stream_catalog::{DEFAULT_DEAD_LETTER_TOPIC, TopicDeclaration, deletion_protection};
 use stream_client::{
     Client, ClientError, ConfigChange, ConfigOperation, ConfigResource, ConfigSource, NewTopic, Topic,
@@ -80,34 +82,55 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
     }
     let mut comparison = difference::compare(&declared, &read);
     comparison.notes.extend(notes);
-    let mut losses = LossCounter::new(client);
-    for change in &mut comparison.changes {
-        let (Work::Topic(work), Some(settings)) = (&change.work, read.get(&change.name)) else { continue };
-        let Some(topic) = topics.iter().find(|topic| topic.name == change.name) else { continue };
-        let before = retention(settings, &[]);
-        let after = match work {
-            TopicWork::Create(_) => continue,
-            TopicWork::Delete { .. } => Retention::NOTHING,
-            // The change names compaction as a danger of its own.
-            TopicWork::Alter { configs, .. } => Retention { compacts: false, ..retention(settings, configs) },
-        };
-        let tried = || format!("counting what topic '{}' loses", topic.name);
-        let estimate = losses.of(topic, before, after).await.tried(tried)?;
-        change.dangers.extend(estimate.caveats());
-        change.loss = Some(estimate.loss).filter(|loss| loss.records > 0);
-    }
+    add_consequences(client, &topics, &read, &mut comparison).await?;
     Ok(comparison)
 }
 
-/// The retention of a topic after `changes`.
-fn retention(existing: &Existing, changes: &[ConfigChange]) -> Retention {
-    Retention::of(|key| {
-        let setting = existing.configs.get(key);
-        match changes.iter().find(|change| change.name == key) {
-            Some(change) => change.value.clone().or_else(|| setting?.default.clone()),
-            None => Some(setting?.value.clone()),
-        }
-    })
+/// Adds what each change deletes, and what it means for the groups that retention waits for.
+async fn add_consequences(
+    client: &Client,
+    topics: &[Topic],
+    read: &BTreeMap<String, Existing>,
+    comparison: &mut Comparison,
+) -> Result<(), CliError> {
+    let mut losses = LossCounter::new(client);
+    for change in &mut comparison.changes {
+        let (Work::Topic(work), settings) = (&change.work, read.get(&change.name)) else { continue };
+        let before = Retention::of(|key| value_after(settings?, &[], key));
+        let held = HoldConfig::of(|key| value_after(settings?, &[], key));
+        let (after, hold) = match work {
+            TopicWork::Create(new) => (before, HoldChange::of_new_topic(&new.configs)),
+            TopicWork::Delete { .. } => {
+                change.dangers.extend(topic_deletion_warning(held.groups()));
+                (Retention::NOTHING, HoldChange::default())
+            }
+            TopicWork::Alter { configs, .. } => {
+                let value = |key: &str| value_after(settings?, configs, key);
+                // The change names compaction as a danger of its own.
+                let after = Retention { compacts: false, ..Retention::of(value) };
+                (after, HoldChange { before: held, after: HoldConfig::of(value) })
+            }
+        };
+        comparison.notes.extend(hold.notes(client).await.iter().map(|note| format!("topic {}: {note}", change.name)));
+        let Some(topic) = settings.and_then(|_| topics.iter().find(|topic| topic.name == change.name)) else {
+            continue;
+        };
+        change.dangers.extend(hold.limit_warning(client, &topic.name).await);
+        let tried = || format!("counting what topic '{}' loses", topic.name);
+        let estimate = losses.under_hold(topic, before, after, &hold).await.tried(tried)?;
+        change.dangers.extend(estimate.caveats());
+        change.loss = Some(estimate.loss).filter(|loss| loss.records > 0);
+    }
+    Ok(())
+}
+
+/// The effective value of a topic's key after `changes`.
+fn value_after(existing: &Existing, changes: &[ConfigChange], key: &str) -> Option<String> {
+    let setting = existing.configs.get(key);
+    match changes.iter().find(|change| change.name == key) {
+        Some(change) => change.value.clone().or_else(|| setting?.default.clone()),
+        None => Some(setting?.value.clone()),
+    }
 }
 
 /// The topics that the catalog declares or may prune: not its exceptions, and not dead-letter topics in use.

@@ -1,14 +1,15 @@
 //! Changing a topic's configuration. The preview compares effective values: a cleared key falls back to the broker's.
 
-use stream_admin::holds::release_warning_of;
+use stream_admin::hold_change::HoldChange;
+use stream_admin::holds::{named, release_warning_of};
 use stream_admin::loss::LossCounter;
 use stream_admin::retention::{ConfigLevel, Retention, effective_value};
 use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource};
 use stream_http::console::{Effect, Refused};
 use stream_security::acl::{Operation, ResourceType};
 
-use super::topics::{lost, missing, uncountable};
-use super::{CHANGE_WAIT_MAX, Pages, authorize, no_topic, run, settings, shown};
+use super::topics::{hold_notes, lost, missing, uncountable};
+use super::{CHANGE_WAIT_MAX, Pages, authorize, no_topic, run, settings, shown, try_run};
 
 pub(super) fn configure(pages: &Pages, topic: &str, lines: &[String], executes: bool) -> Result<Effect, Refused> {
     authorize(pages, Operation::AlterConfigs, ResourceType::Topic, topic)?;
@@ -76,10 +77,21 @@ fn add_loss(
     effect: &mut Effect,
 ) -> Result<(), Refused> {
     effect.warnings.extend(release_warning_of(entries, changes).map(|warning| format!("With this change {warning}.")));
+    let hold = HoldChange::of(entries, ConfigLevel::Topic, changes);
+    effect
+        .warnings
+        .extend(try_run(hold.limit_warning(client, name))?.map(|warning| format!("With this change {warning}.")));
+    effect.says.extend(hold_notes(client, &hold)?);
     let before = Retention::after(entries, ConfigLevel::Topic, &[]);
     let after = Retention::after(entries, ConfigLevel::Topic, changes);
     if !after.keeps_less_than(before) {
         return Ok(());
+    }
+    if !after.compacts {
+        effect.says.extend(
+            named(hold.after.groups())
+                .map(|groups| format!("Retention waits for {groups}, within the limits of the hold.")),
+        );
     }
     let cause = match after.compacts && !before.compacts {
         true => "Compaction keeps only the newest record of each key, and",
@@ -90,7 +102,8 @@ fn add_loss(
         effect.missing.push(uncountable(name));
         return Ok(());
     }
-    let estimate = run(async { LossCounter::new(client).of(&client.topic(name).await?, before, after).await })?;
+    let estimate =
+        run(async { LossCounter::new(client).under_hold(&client.topic(name).await?, before, after, &hold).await })?;
     if estimate.is_loss() {
         effect.warnings.push(format!("{cause} deletes {}. This cannot be undone.", lost(&estimate)));
         effect.missing = missing(name, &estimate);

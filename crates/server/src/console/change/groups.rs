@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stream_admin::holds::group_deletion_warning;
 use stream_admin::offset_reset::{Destination, IfOffline, OffsetReset, Planned, ResetPlan};
 use stream_client::Client;
 use stream_http::console::{Effect, Missing, Moved, Refused, ResetTarget};
@@ -9,6 +10,7 @@ use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 
 use super::{CHANGE_WAIT_MAX, Pages, authorize, is_in_doubt, no_topic, refusal, run, try_run};
+use crate::reports::HoldScope;
 
 type ResetScope = Result<(Destination, BTreeMap<(String, i32), i64>), Refused>;
 
@@ -153,5 +155,9 @@ pub(super) fn delete(pages: &Pages, group: &str, executes: bool) -> Result<Effec
     let topics: Vec<&str> = topics.into_iter().collect();
     let says = (!topics.is_empty()).then(|| format!("Topics with committed offsets: {}", topics.join(", ")));
     let warning = format!("Deleting group {group} deletes all of its committed offsets. This cannot be undone.");
-    Ok(Effect { says: says.into_iter().collect(), warnings: vec![warning], ..Effect::default() })
+    let (image, mut warnings) = (pages.broker.image(), vec![warning]);
+    for (topic, _) in HoldScope::Group(group.to_owned()).select(&pages.broker, &pages.session, &image) {
+        warnings.push(format!("The {}.", group_deletion_warning(&topic.name, group)));
+    }
+    Ok(Effect { says: says.into_iter().collect(), warnings, ..Effect::default() })
 }

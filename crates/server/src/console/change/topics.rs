@@ -1,6 +1,7 @@
 //! Creating, growing, purging and deleting topics.
 
-use stream_admin::holds::purge_warning;
+use stream_admin::hold_change::HoldChange;
+use stream_admin::holds::{purge_warning, topic_deletion_warning};
 use stream_admin::loss::{LossCounter, LossEstimate};
 use stream_admin::retention::Retention;
 use stream_client::{Client, ConfigResource, OffsetSpec, Topic};
@@ -51,7 +52,13 @@ pub(super) fn create(
     });
     let mut says = vec![format!("New topic: {topic}.{}", numbers.unwrap_or_default())];
     says.extend(configuration.iter().map(|(key, value)| format!("{key}: {}", shown(key, value))));
+    // The topic may exist by now, so this must not fail.
+    says.extend(hold_notes(&pages.client(), &HoldChange::of_new_topic(&configuration)).unwrap_or_default());
     Ok(Effect { says, ..Effect::default() })
+}
+
+pub(super) fn hold_notes(client: &Client, hold: &HoldChange) -> Result<Vec<String>, Refused> {
+    Ok(try_run(hold.notes(client))?.iter().map(|note| format!("Note: {note}.")).collect())
 }
 
 pub(super) fn add_partitions(pages: &Pages, topic: &str, partitions: i32, executes: bool) -> Result<Effect, Refused> {
@@ -144,6 +151,9 @@ fn preview_delete(pages: &Pages, name: &str) -> Result<Effect, Refused> {
     let topic = run(client.topic(name))?;
     let estimate = run(LossCounter::new(&client).of(&topic, Retention::default(), Retention::NOTHING))?;
     let mut warnings = vec![warning(&lost(&estimate))];
+    let image = pages.broker.image();
+    let holds = HoldScope::Topic(name.to_owned()).select(&pages.broker, &pages.session, &image);
+    warnings.extend(topic_deletion_warning(holds.into_iter().map(|(_, group)| group)).map(|warning| warning + "."));
     if has_recent_records(pages, &client, &topic, &estimate)? {
         warnings.push("Records were produced in the last five minutes; a producer may re-create the topic.".to_owned());
     }

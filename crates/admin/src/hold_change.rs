@@ -1,0 +1,135 @@
+//! What a change of a topic's configuration means for the groups that its retention waits for.
+
+use std::time::Duration;
+
+use stream_catalog::retention_groups::{GROUPS_KEY, MAX_BYTES_KEY, group_names};
+use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation};
+use tokio::time::timeout;
+
+use crate::holds::{GroupHold, named};
+use crate::retention::{ConfigLevel, effective_value};
+use crate::text::{bytes, escaped};
+
+const POLICY_KEY: &str = "cleanup.policy";
+/// How long the list of groups is waited for: a broker that has just died is still asked.
+const GROUPS_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// The keys of a topic that decide what is held. The default holds nothing.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct HoldConfig {
+    groups: Vec<String>,
+    bytes_max: Option<i64>,
+    is_tiered: bool,
+    is_compact_only: bool,
+}
+
+/// A topic's hold before and after a change.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct HoldChange {
+    /// Before.
+    pub before: HoldConfig,
+    /// After.
+    pub after: HoldConfig,
+}
+
+impl HoldConfig {
+    /// From the effective value of each topic key.
+    pub fn of(value: impl Fn(&str) -> Option<String>) -> HoldConfig {
+        HoldConfig {
+            groups: group_names(&value(GROUPS_KEY).unwrap_or_default()).into_iter().map(str::to_owned).collect(),
+            bytes_max: value(MAX_BYTES_KEY).and_then(|text| text.trim().parse().ok()).filter(|limit| *limit >= 0),
+            is_tiered: value("remote.storage.enable").is_some_and(|text| text.trim().eq_ignore_ascii_case("true")),
+            is_compact_only: value(POLICY_KEY).is_some_and(|policy| !policy.contains("delete")),
+        }
+    }
+
+    /// The named groups.
+    pub fn groups(&self) -> impl Iterator<Item = &str> {
+        self.groups.iter().map(String::as_str)
+    }
+
+    /// Whether the byte limit is known to cover all of a partition with this local size.
+    pub(crate) fn covers(&self, size_bytes: Option<i64>) -> bool {
+        self.bytes_max.is_none_or(|limit| !self.is_tiered && size_bytes.is_some_and(|size| size <= limit))
+    }
+}
+
+impl HoldChange {
+    /// Whether changing this key can cause [`HoldChange::notes`].
+    pub fn depends_on(key: &str) -> bool {
+        [GROUPS_KEY, MAX_BYTES_KEY, POLICY_KEY].contains(&key)
+    }
+
+    /// Of a topic with this configuration.
+    pub fn of(entries: &[ConfigEntry], level: ConfigLevel, changes: &[ConfigChange]) -> HoldChange {
+        let after = |changes: &[ConfigChange]| {
+            HoldConfig::of(|key| match entries.iter().find(|entry| entry.name == key) {
+                Some(entry) => effective_value(entry, level, changes),
+                // A broker describes our own keys only where they are set.
+                None => changes
+                    .iter()
+                    .rfind(|change| {
+                        level == ConfigLevel::Topic
+                            && change.name == key
+                            && change.operation != ConfigOperation::Subtract
+                    })?
+                    .value
+                    .clone(),
+            })
+        };
+        HoldChange { before: after(&[]), after: after(changes) }
+    }
+
+    /// Of a topic that is created with these keys.
+    pub fn of_new_topic(configs: &[(String, String)]) -> HoldChange {
+        let after = HoldConfig::of(|key| Some(configs.iter().rfind(|(name, _)| name == key)?.1.clone()));
+        HoldChange { before: HoldConfig::default(), after }
+    }
+
+    /// For a new or lower byte limit on an existing hold, whatever is held: that is known only as of the last retention check.
+    pub async fn limit_warning(&self, client: &Client, topic: &str) -> Option<String> {
+        let limit = self.after.bytes_max.filter(|limit| self.before.bytes_max.is_none_or(|before| *limit < before))?;
+        let groups = named(self.after.groups().filter(|group| !self.adds(group)))?;
+        let kept = match limit {
+            0 => format!("nothing for {groups} (no limit is -1, not 0)"),
+            _ => format!("at most {} of each partition for {groups}", bytes(limit)),
+        };
+        let mut clauses = vec![format!("retention keeps {kept}, and deletes older expired records that are unread")];
+        clauses.extend(GroupHold::of_topic(client, topic).await.iter().map(GroupHold::text));
+        Some(clauses.join("; "))
+    }
+
+    /// What is allowed and probably not meant.
+    pub async fn notes(&self, client: &Client) -> Vec<String> {
+        if self.after == self.before || self.after.groups.is_empty() {
+            return Vec::new();
+        }
+        if self.after.is_compact_only {
+            return vec![format!("{GROUPS_KEY} has no effect without delete in {POLICY_KEY}: compaction is not held")];
+        }
+        if self.after.bytes_max == Some(0) {
+            return vec![format!("{MAX_BYTES_KEY}=0 keeps nothing for the groups; no limit is -1")];
+        }
+        let mut added: Vec<&str> = self.after.groups().filter(|group| self.adds(group)).collect();
+        if !added.is_empty() {
+            let Ok(Ok(listed)) = timeout(GROUPS_WAIT_MAX, client.list_groups()).await else { return Vec::new() };
+            added.retain(|group| listed.iter().all(|listed| listed.group_id != *group));
+        }
+        let note =
+            |group: &str| format!("there is no group '{}' yet; retention waits until it commits", escaped(group));
+        added.into_iter().map(note).collect()
+    }
+
+    /// The named groups whose offsets the user can see. Adding a group needs Describe on it.
+    pub(crate) async fn visible_groups(&self, client: &Client, topic: &str) -> Vec<&str> {
+        if self.after.groups.is_empty() {
+            return Vec::new();
+        }
+        let holds = GroupHold::of_topic(client, topic).await;
+        self.after.groups().filter(|group| self.adds(group) || holds.iter().any(|hold| hold.group == *group)).collect()
+    }
+
+    fn adds(&self, group: &str) -> bool {
+        self.before.groups().all(|named| named != group)
+    }
+}
