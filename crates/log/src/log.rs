@@ -238,6 +238,7 @@ impl Log {
             producers: Mutex::new(parts.producers),
             hints: Mutex::new(VecDeque::new()),
             dedup: OnceLock::new(),
+            empty_runs: Mutex::default(),
         });
         Log {
             reader,
