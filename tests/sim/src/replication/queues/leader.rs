@@ -37,12 +37,13 @@ pub(super) struct Queue {
 impl Replication<'_> {
     pub(in crate::replication) fn poll_queue(&mut self, process: &mut Process) -> Checked {
         let (queue, hosted) = (process.share.queue.take(), process.replicas.get(&self.source()));
-        let Some(epoch) =
-            hosted.map(|hosted| hosted.replica.leader_epoch()).filter(|epoch| *epoch != LeaderEpoch::NONE)
-        else {
-            return Ok(());
+        let mut queue = match (hosted.map_or(LeaderEpoch::NONE, |hosted| hosted.replica.leader_epoch()), queue) {
+            // As if its metadata were late, a former leader goes on writing until the share coordinator fences it.
+            (LeaderEpoch::NONE, Some(queue)) if queue.machine.is_some() => queue,
+            (LeaderEpoch::NONE, _) => return Ok(()),
+            (epoch, queue) => queue.filter(|queue| queue.epoch == epoch).unwrap_or(Queue { epoch, ..Queue::default() }),
         };
-        let mut queue = queue.filter(|queue| queue.epoch == epoch).unwrap_or(Queue { epoch, ..Queue::default() });
+        let epoch = queue.epoch;
         let has_timed_out = queue.state_call.take_if(|(_, deadline)| *deadline <= self.millis).is_some();
         let deadline = self.millis + REQUEST_TIMEOUT_MILLIS;
         let mut operation =
@@ -105,9 +106,9 @@ impl Replication<'_> {
     pub(super) fn acquire(&mut self, process: &mut Process, demand: Demand) -> Checked {
         let now = self.now(process).monotonic;
         let Some(Queue { epoch, machine: Some(machine), .. }) = &mut process.share.queue else { return Ok(()) };
-        let Some(from) = machine.next_offset() else { return Ok(()) };
-        let (slice, aborted) =
-            process.replicas[&self.source()].reader().read_committed(from, 1000, true).map_err(unreadable)?;
+        let led = process.replicas.get(&self.source()).filter(|hosted| hosted.replica.is_leading());
+        let Some((from, hosted)) = machine.next_offset().zip(led) else { return Ok(()) };
+        let (slice, aborted) = hosted.reader().read_committed(from, 1000, true).map_err(unreadable)?;
         let batches: Vec<_> = slice
             .headers(from, u64::MAX)
             .map_err(unreadable)?
