@@ -17,6 +17,9 @@ def share_consumers(partitions: int, target: Target) -> Run:
     topic, totals = brokers.new_topic(partitions), itertools.count(events, events)
     brokers.admin("configs", "alter", "--group", topic, "--set", "share.auto.offset.reset=earliest")
     producer = target.rdkafka(f"produce,{topic},{partitions},0")
+    producer.await_ready()
+    # Without the producer's first records, each pass ends with an empty backlog, and no lock expires between passes.
+    brokers.admin("topics", "purge", topic, "--yes")
     consumers = target.cleanup.enter_context(closing(Generator.java_program("ShareLoad", brokers.bootstrap, topic, CONSUMERS)))
     consumers.await_ready()
 
