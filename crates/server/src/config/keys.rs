@@ -68,6 +68,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.metrics.exporter.names",
     "hanzo.metrics.max.series",
     "hanzo.metrics.partition.labels",
+    "hanzo.mirror.bytes.per.second",
     "hanzo.mirror.source.file",
     "hanzo.mirror.sync.interval.ms",
     "hanzo.registry.listener",

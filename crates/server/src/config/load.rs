@@ -264,9 +264,8 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
     let all_listeners: Vec<_> = network.listeners.iter().chain(&network.controller_listeners).collect();
     let mut tls = ssl::resolve(&settings, &all_listeners, network.controllers.as_ref())?;
     let may_be_alone = network.quorum_voters.len() <= 1 && network.roles.controller;
-    let for_brokers = network.listeners.iter().find(|listener| listener.name == network.inter_broker_listener_name);
-    let cluster =
-        cluster::resolve(&settings, &declared.users, may_be_alone, for_brokers, network.controllers.as_ref())?;
+    let peers = network.listeners.iter().find(|listener| listener.name == network.inter_broker_listener_name);
+    let cluster = cluster::resolve(&settings, &declared.users, may_be_alone, peers, network.controllers.as_ref())?;
     let (http_listener, http_tls) = http::resolve(&settings, &network.listeners, &tls)?.unzip();
     let image_http = http_listener.as_ref().filter(|_| machine.is_image);
     let (registry_listener, registry_tls) = registry::resolve(reader, &network.listeners, image_http)?.unzip();

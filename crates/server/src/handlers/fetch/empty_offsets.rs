@@ -9,8 +9,7 @@ use std::io::ErrorKind;
 
 use stream_codec::batch::{Batch, BatchIter, check_checksum};
 use stream_log::{LogReader, LogSlice, ReadError, SlicePart};
-use stream_types::ErrorCode;
-use stream_types::Offset;
+use stream_types::{ErrorCode, Offset};
 
 use super::{Plan, Read, ReadFailure};
 use crate::broker::Broker;

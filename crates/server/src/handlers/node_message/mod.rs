@@ -116,11 +116,6 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::ReadSchemas => {
             serve(request, content, |read: ReadRequest| async move { broker.schemas.serve_read(read).await })
         }
-        MessageKind::Backlogs => {
-            serve_blocking(request, content, move |backlogs: BacklogsRequest| broker.lag.serve(&backlogs))
-        }
-        MessageKind::LostRecords => command_line::lost_records(&broker, request, &content),
-        MessageKind::PendingOffsets => command_line::pending_offsets(broker, request, &content),
         MessageKind::ForwardedRequest | MessageKind::ForwardedQuery => {
             in_process::handle_forwarded(&broker, request, kind, &content)
         }
@@ -138,6 +133,21 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         | MessageKind::BackUpNow
         | MessageKind::TakeOverStore
         | MessageKind::TakeOverArchive => backup::handle(Arc::clone(&broker.store), request, kind, &content),
+        MessageKind::RejectedBatch => {
+            serve(request, content, |batch: RejectedBatch| broker.transactions.serve_rejected(&batch))
+        }
+        _ => dispatch_for_groups(broker, request, kind, content),
+    }
+}
+
+/// The kinds about groups, their positions and their mirrors.
+fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: Bytes) -> Pending {
+    match kind {
+        MessageKind::Backlogs => {
+            serve_blocking(request, content, move |backlogs: BacklogsRequest| broker.lag.serve(&backlogs))
+        }
+        MessageKind::LostRecords => command_line::lost_records(&broker, request, &content),
+        MessageKind::PendingOffsets => command_line::pending_offsets(broker, request, &content),
         MessageKind::ArchiveGroup => serve(request, content, |offsets: ArchiveGroupRequest| async move {
             broker.store.serve_archive_group(&offsets).await
         }),
@@ -151,9 +161,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::MirrorPeer => {
             serve(request, content, |peer: PeerRequest| async move { broker.mirrors.serve_peer(peer).await })
         }
-        MessageKind::RejectedBatch => {
-            serve(request, content, |batch: RejectedBatch| broker.transactions.serve_rejected(&batch))
-        }
+        _ => request.ready(&response(Err(ErrorCode::InvalidRequest))),
     }
 }
 
