@@ -259,8 +259,7 @@ pub(super) fn layer(
 fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Result<ServerConfig, ConfigError> {
     let reader = Reader { settings: &settings };
     let network = network::resolve(&settings, machine)?;
-    let sasl = sasl_settings(&settings, &network, &declared)?;
-    let connections_and_requests = network_settings(reader, &network.listeners)?;
+    let (sasl, net) = (sasl_settings(&settings, &network, &declared)?, network_settings(reader, &network.listeners)?);
     let all_listeners: Vec<_> = network.listeners.iter().chain(&network.controller_listeners).collect();
     let mut tls = ssl::resolve(&settings, &all_listeners, network.controllers.as_ref())?;
     let may_be_alone = network.quorum_voters.len() <= 1 && network.roles.controller;
@@ -297,7 +296,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         transactions: transaction_settings(reader)?,
         share_state: super::ShareStateSettings::read(reader)?,
         groups: group_settings(reader)?,
-        network: connections_and_requests,
+        network: net,
         sasl,
         tokens: token_settings(reader)?,
         quotas: quota_settings(reader)?,
@@ -316,7 +315,6 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         disk_timeout: millis(reader, "hanzo.disk.timeout.ms")?,
         journal_bytes_max: reader.long("hanzo.journal.bytes")? as u64,
         disk_reserve_bytes: reader.long("hanzo.disk.reserve.bytes")? as u64,
-        // A node that is only a controller has no credentials for the brokers: its events are in its log.
         audit_topic: audit_topic(reader)?.filter(|_| network.roles.broker),
         metrics: metrics_settings(reader)?,
         declared,
@@ -393,6 +391,7 @@ fn log_dirs(reader: Reader<'_>) -> Result<Vec<PathBuf>, ConfigError> {
     Ok(dirs)
 }
 
+/// A node that is only a controller has no credentials for the brokers: its events are in its log.
 fn audit_topic(reader: Reader<'_>) -> Result<Option<String>, ConfigError> {
     const KEY: &str = "hanzo.audit.topic";
     let Some(name) = reader.text(KEY) else { return Ok(None) };

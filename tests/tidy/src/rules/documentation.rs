@@ -82,7 +82,7 @@ fn metrics(repository: &Repository) -> Vec<Offence> {
 
 const CONFIGURATION: &str = "docs/configuration.md";
 const CONFIGURATION_SOURCES: &[&str] = &["crates/server/src/config/keys.rs"];
-const TOPIC_KEYS: &str = "crates/metadata/src/config_def/topic";
+const RESOURCE_KEYS: [&str; 2] = ["crates/metadata/src/config_def/topic", "crates/metadata/src/config_def/group"];
 
 /// docs/configuration.md names every key that start-up reads, and of ours (`hanzo.`) no other.
 fn configuration(repository: &Repository) -> Vec<Offence> {
@@ -97,12 +97,16 @@ fn configuration(repository: &Repository) -> Vec<Offence> {
             .filter_map(|line| line.trim_start().strip_prefix('"')?.split_once('"').map(|(key, _)| key.to_owned()));
         in_code.extend(keys.filter(|key| key.contains('.') || !key.contains(' ')));
     }
-    // Those of topics are no start-up's; a test of the server writes their table.
-    let of_topics: BTreeSet<String> =
-        repository.files.iter().filter(|file| file.path.starts_with(TOPIC_KEYS)).flat_map(literals).collect();
+    // Those of topics and groups are no start-up's; a test of the server writes their table.
+    let of_resources: BTreeSet<String> = repository
+        .files
+        .iter()
+        .filter(|file| RESOURCE_KEYS.iter().any(|path| file.path.starts_with(path)))
+        .flat_map(literals)
+        .collect();
     let mut in_document = code_spans(&document.text);
     in_document.retain(|span| {
-        let is_ours = span.starts_with("hanzo.") && !span.contains(['=', ' ', '*']) && !of_topics.contains(span);
+        let is_ours = span.starts_with("hanzo.") && !span.contains(['=', ' ', '*']) && !of_resources.contains(span);
         in_code.contains(span) || is_ours
     });
     agree(CONFIGURATION, "key", &in_code, &in_document)
