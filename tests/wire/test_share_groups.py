@@ -106,7 +106,8 @@ def state(group: ShareGroup) -> Steps:
         return group.state("WriteShareGroupState", state_epoch=state_epoch, leader_epoch=leader_epoch, start_offset=4, state_batches=[])
 
     for key in ("g", "g:id:0", f":{'A' * 21}Q:0", f"g:{'A' * 21}Q:x", f"with:colons:{'A' * 21}Q:0"):
-        yield f"coordinator of {key}", group.ask("FindCoordinator", 6, lambda it: it.coordinators[0], key_type=SHARE, coordinator_keys=[key])
+        found = group.ask("FindCoordinator", 6, lambda it: it.coordinators[0], key_type=SHARE, coordinator_keys=[key])
+        yield f"coordinator of {key}", found
     yield "read nothing", group.read()
     yield "write to nothing", write(5, 0)
     yield "summary of nothing", group.summary()

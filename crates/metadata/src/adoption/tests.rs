@@ -208,7 +208,15 @@ fn kafka_reads_what_it_is_given_back() {
             "the configuration of groups, which this release of Apache Kafka may not have: g",
         ]
     );
-    assert_eq!(way.changed, ["feature metadata.version 30 becomes 19", "feature transaction.version is 0 again"]);
+    assert_eq!(
+        way.changed,
+        [
+            "feature metadata.version 30 becomes 19",
+            "feature transaction.version is 0 again",
+            "feature share.version is 0 again",
+            "feature streams.version is 0 again"
+        ]
+    );
     assert_eq!((way.feature_level("group.version"), way.feature_level("transaction.version")), (1, 0));
     // Beyond the broker's epoch, in an epoch of its own.
     assert_eq!(way.file_name(), "00000000000000000071-0000000001.checkpoint");
