@@ -52,6 +52,8 @@ pub struct PartitionMirror {
 
     source_epoch: LeaderEpoch,
     source_start: Offset,
+    /// The source's end by ListOffsets, which a new leader withholds until its high watermark is true (KIP-207).
+    listed_end: Offset,
     observed: SourceObservation,
     /// Ends of the source that are not committed here yet, and when they were requested.
     pending_ends: VecDeque<(WallMillis, Offset)>,
@@ -112,6 +114,7 @@ impl PartitionMirror {
             commit_first: Offset::ZERO,
             source_epoch: LeaderEpoch::NONE,
             source_start: stored.start_offset,
+            listed_end: Offset::NONE,
             observed,
             pending_ends: VecDeque::new(),
             last_copied: None,

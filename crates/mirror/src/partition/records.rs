@@ -79,6 +79,11 @@ impl PartitionMirror {
             Some(first) if first.header().base_offset >= log_end => {}
             Some(first) if first.header().record_count == 0 => *first = placeholder(first.header().next_offset()),
             Some(_) => return Err(diverged(log_end)),
+            // A restarted leader's high watermark can be its log start, in the middle of a batch.
+            None if position > log_end && fetched.high_watermark == position && self.listed_end != position => {
+                self.phase = Phase::Bounds;
+                return Ok(None);
+            }
             // Only at the source's end: its first batch may begin before its log start.
             None => {
                 let end = empty_end.or((fetched.high_watermark == position).then_some(position));

@@ -117,7 +117,7 @@ impl PartitionMirror {
 
     fn on_bounds(&mut self, now: Monotonic, start: Offset, end: Offset) {
         let position = self.position();
-        self.phase = Phase::Compare;
+        (self.phase, self.listed_end) = (Phase::Compare, end);
         if start <= self.source_start || end < position {
             self.retry_at = now.plus(BACKOFF);
         }
