@@ -2,12 +2,15 @@
 
 import shutil
 
+import pytest
+
 from lib import health
 from lib import mirror as m
 from lib.broker import wait_for
 from lib.metrics import metric
 from lib.mirror import SECONDS, mirror
 from lib.produce import delete_records
+from lib.zookeeper_kafka import ZooKeeperKafka
 
 
 def mirror_three_records(source, target) -> None:
@@ -146,3 +149,13 @@ def test_a_compacted_partition_that_missed_a_tombstone_is_copied_again(source, t
     m.catch_up(target)
     assert keys(target) == {b"kept", b"filler"}
     mirror(target, "verify")
+
+
+@pytest.mark.long
+def test_an_old_message_format_fails_its_topic(target, tmp_path):
+    with ZooKeeperKafka(tmp_path / "kafka", "2.8.2", 1) as source:
+        m.write_source_file(tmp_path / "source.properties", source)
+        m.create_topic(source, "ancient", config={"message.format.version": "0.10.2"})
+        assert m.write(source, "ancient", "a", **{"enable.idempotence": False}) == [0]
+        assert any("has message format 1" in line for line in mirror(target, "start", "ancient")["not_copied"])
+        m.wait_for_finding(target, "mirror-failed", "offset 0 has message format 1")

@@ -132,13 +132,6 @@ def check_registry_is_read_only(target) -> None:
     assert rest.refused("POST", "/subjects/new-value/versions", {"schema": '"long"'})[1] == 42205
 
 
-def check_old_format_fails_its_topic(source, target) -> None:
-    m.create_topic(source, "ancient", config={"message.format.version": "0.10.2"})
-    assert m.write(source, "ancient", "a", **{"enable.idempotence": False}) == [0]
-    mirror(target, "start", "ancient")
-    m.wait_for_finding(target, "mirror-failed", "has message format")
-
-
 def test_records_groups_and_streams_move_without_loss_or_repeats(version, own_production, tmp_path):
     directory, load = tmp_path / "kafka", Load()
     source = KRaftKafka(directory, SOURCE_SETTINGS) if version == "kraft" else ZooKeeperKafka(directory, version, 3, SOURCE_SETTINGS)
@@ -171,8 +164,6 @@ def test_records_groups_and_streams_move_without_loss_or_repeats(version, own_pr
         assert m.values(target, "usage") != m.values(target, "usage", "read_uncommitted")
         assert {key: value for _, _, key, value, *_ in m.records(target, "profiles")} == load.profiles()
         assert all(topic["records"] and not topic["differences"] for topic in mirror(target, "verify", "usage", "profiles", "_schemas"))
-        if version == "2.8.2":
-            check_old_format_fails_its_topic(source, target)
 
     assert str(720 * 3_600_000) in target.command("topics", "describe", "usage", "--output=json")
     assert target.rest().register("new-value", '"long"', "AVRO") > max(json.loads(value)["id"] for _, value in SCHEMAS)

@@ -169,6 +169,7 @@ pub(crate) fn reply(reply: &Reply) -> String {
             let partition = &election.partition;
             outcome(election.error.as_ref().map_or(Ok(format!("{partition}: elected")), Err))
         })),
+        Reply::AlterMirrors(reply) => format!("= {reply:?}\n"),
         Reply::DeclareAcls(reply) => format!("= {} added, {} removed\n", reply.added.len(), reply.removed.len()),
     }
 }
