@@ -231,6 +231,7 @@ def summary(response) -> str:
 
 @pytest.fixture(scope="module")
 def router(shared_broker):
+    shared_broker.expect_complaint("assignor.offload.enable .* has no effect")
     with Router.of_address(shared_broker.bootstrap) as router:
         router.create_topic("events", 2)
         router.create_topic("wide", 3)
