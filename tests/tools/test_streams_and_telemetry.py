@@ -129,7 +129,7 @@ def test_internal_topics_need_the_members_permission_and_operators_see_why(produ
         assert group.heartbeat("thread", -1).error_code == 0
         production.command("groups", "reset-offsets", group.name, "--all-topics", "--to-earliest", "--execute")
         assert group.fetch(None, -1).topics[0].partitions[0].committed_offset == 0
-        production.command("groups", "delete", group.name, "--yes")
+        production.command("groups", "delete", group.name)
         assert error_name(group.describe().error_code) == "GROUP_ID_NOT_FOUND"
 
 
