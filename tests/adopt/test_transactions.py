@@ -94,7 +94,7 @@ def test_there_and_back_in_the_middle_of_transactions(tmp_path):
             write(old, ledger, "aborted-here", 3, old_protocol=True)
             member.join(router)
             workers = ShareGroup(router, "share:workers", "ledger")
-            # Kafka's own first lookup of the share coordinator can take half a minute.
+            # Creates the state topic, and waits until its coordinator has loaded.
             workers.ask("FindCoordinator", 6, lambda it: it.coordinators[0], key_type=SHARE, coordinator_keys=[f"any:{'A' * 21}Q:0"])
             workers.summary()
             workers.reset({0: 1})
