@@ -49,6 +49,7 @@ def test_one_slow_record_stops_no_other(deployment, make_queue):
     assert queue.offsets() == {0: (0, 4)}
 
     row = {"topic": queue.topic, "partition": 0, "locked": 1, "waiting": 0, "archiving": 0, "oldest_locked_offset": 0, "holder": slow.name}
+    row["dead_letter_error"] = None
     assert json.loads(deployment.command("groups", "describe", queue.name, "--output", "json"))[0]["in_flight"] == [row]
     assert slow.name in deployment.command("groups", "describe", queue.name)
     assert console_of(deployment).at(1).api().get(f"/groups/{queue.name}")["in_flight"] == [row]

@@ -191,6 +191,9 @@ fn advice(error: &ClientError) -> &'static str {
             Some(ClusterAuthorizationFailed | TopicAuthorizationFailed | GroupAuthorizationFailed) => {
                 "'hanzo-stream acls list' lists permissions; --command-config supplies your credentials"
             }
+            Some(InconsistentGroupProtocol) => {
+                "it is a share or streams group, or its members use another protocol; choose another group"
+            }
             Some(GroupIdNotFound) => "'hanzo-stream groups list' lists groups",
             Some(CoordinatorLoadInProgress) => {
                 "the broker is starting, or the cluster has no active controller: 'hanzo-stream cluster quorum' shows that"

@@ -12,6 +12,7 @@ pub mod problems;
 pub mod purge;
 pub mod record;
 pub mod retention;
+pub mod share_config;
 pub mod text;
 pub mod time;
 pub mod units;

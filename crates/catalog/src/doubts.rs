@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use stream_metadata::config_def::nearest_name;
+use stream_metadata::config_def::{DEAD_LETTER_ENABLE_KEY, DEAD_LETTER_TOPIC_KEY, nearest_name};
 
 use crate::catalog::Catalog;
 use crate::dead_letter::DeadLetterTopic;
@@ -29,6 +29,11 @@ impl Catalog {
         let mut warnings = Vec::new();
         let mut warn = |at, text: String| warnings.push(CatalogWarning { at, text });
         for group in &self.groups {
+            if let Some(topic) = group.config.get(DEAD_LETTER_TOPIC_KEY).filter(|topic| !topic.is_empty())
+                && let Some(problem) = self.dead_letter_problem(topic)
+            {
+                warn(group.at, format!("group {} sends dead letters to topic {topic}, which {problem}", group.name));
+            }
             for topic in group.topics.iter().filter(|topic| !self.knows_topic(topic)) {
                 let text = format!("group {} reads topic {topic}, which {}", group.name, self.undeclared_topic(topic));
                 warn(group.at, text);
@@ -56,6 +61,18 @@ impl Catalog {
             }
         }
         warnings
+    }
+
+    /// Why the topic would not take a share group's dead letters.
+    fn dead_letter_problem(&self, name: &str) -> Option<String> {
+        if !self.knows_topic(name) {
+            return Some(self.undeclared_topic(name));
+        }
+        let declared = self.topics.iter().find(|topic| topic.name == name);
+        let is_enabled = declared
+            .and_then(|topic| topic.config.get(DEAD_LETTER_ENABLE_KEY))
+            .is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        (!is_enabled && !self.topics.is_empty()).then(|| format!("needs {DEAD_LETTER_ENABLE_KEY}: true in its config"))
     }
 
     /// Whether the topic is declared; without any declared topic, all are.

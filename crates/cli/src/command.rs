@@ -28,7 +28,7 @@ pub enum Command {
     /// List, print, register, check and delete schemas of the schema registry
     #[command(subcommand)]
     Schemas(schemas::SchemasCommand),
-    /// Inspect and replay records that failed schema validation
+    /// Inspect and replay invalid records and failed queue tasks
     #[command(subcommand)]
     DeadLetters(dead_letters::DeadLettersCommand),
     /// Add, list and remove ACLs

@@ -20,4 +20,6 @@ pub struct InFlight {
     pub oldest_locked_offset: Option<i64>,
     /// Its holder: a member id, or the address of an HTTP worker.
     pub holder: Option<String>,
+    /// Why its dead letters cannot be written.
+    pub dead_letter_error: Option<String>,
 }

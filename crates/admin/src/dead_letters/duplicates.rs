@@ -52,7 +52,8 @@ impl Duplicates {
         let mut hasher = DefaultHasher::new();
         (&letter.topic, letter.topic_partition, letter.producer_id, letter.producer_epoch, letter.sequence)
             .hash(&mut hasher);
-        (&letter.group, letter.topic_offset).hash(&mut hasher);
+        // Not the group: one replay reaches every group that has failed the record.
+        letter.topic_offset.hash(&mut hasher);
         // With the content, forged or reused producer ids cannot suppress a different record.
         (&letter.key, &letter.value, letter.record_timestamp, letter.replays).hash(&mut hasher);
         let fingerprint = hasher.finish();

@@ -89,16 +89,16 @@ impl Plan {
                     plan.add(letter, due);
                 } else {
                     plan.duplicates += 1;
+                    if let Some(groups) = plan.share_groups.get_mut(&letter.topic) {
+                        groups.extend(letter.group.clone());
+                    }
                 }
             }
         }
         bar.finish_and_clear();
         let mut counter = LossCounter::new(client);
         for (topic, own) in &plan.share_groups {
-            // Of several groups, each also gets the records of the others.
-            plan.other_groups.extend(
-                counter.groups_of(topic).await.into_iter().filter(|group| own.len() > 1 || !own.contains(group)),
-            );
+            plan.other_groups.extend(counter.groups_of(topic).await.into_iter().filter(|group| !own.contains(group)));
         }
         Ok(plan)
     }
@@ -174,6 +174,11 @@ impl Plan {
             notes += &format!("{} skipped: replay never writes to internal topics\n", letters(self.internal));
         }
         notes
+    }
+
+    /// Whether dead letters of share groups go to this topic.
+    pub fn is_queue(&self, topic: &str) -> bool {
+        self.share_groups.contains_key(topic)
     }
 
     /// Every topic that the replay writes to. `counts` may omit some, because its rows are limited.

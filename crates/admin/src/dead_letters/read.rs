@@ -11,6 +11,8 @@ use stream_types::ErrorCode;
 use super::letter::Letter;
 use crate::error::{AdminError, Tried};
 use crate::record::{offsets, records};
+use crate::share_config::dead_letter_topics;
+use crate::text::escaped;
 use crate::time::parse_moment;
 
 /// The default of `hanzo.dead.letter.topic`.
@@ -29,7 +31,7 @@ pub struct Selection {
     pub reason: Option<String>,
     /// A time, as [`parse_moment`] reads it.
     pub since: Option<String>,
-    /// The dead-letter topic of the only source topic, after [`Selection::look_up`].
+    /// The dead-letter topic of the only source topic or of its share groups, after [`Selection::look_up`].
     pub of_source: Option<String>,
     /// `None` if nobody watches.
     pub terminal: Option<Terminal>,
@@ -102,8 +104,33 @@ impl Selection {
         self.letters.as_deref().or(self.of_source.as_deref()).unwrap_or(DEFAULT_TOPIC)
     }
 
-    /// Finds the dead-letter topic if only the source is named. A user who may not read its configuration gets the default.
+    /// Finds the dead-letter topic if none is named. That of schema validation comes first, and the user is told of the others.
     pub async fn look_up(&mut self, client: &Client) -> Result<(), AdminError> {
+        if self.letters.is_some() {
+            return Ok(());
+        }
+        self.look_up_validation(client).await?;
+        let mut others = dead_letter_topics(client, &self.topics).await;
+        others.remove(self.topic());
+        if others.len() == 1
+            && client
+                .topic(self.topic())
+                .await
+                .is_err_and(|error| error.code() == Some(ErrorCode::UnknownTopicOrPartition))
+        {
+            self.of_source = others.pop_first();
+        }
+        if let Some(terminal) = self.terminal.filter(|_| !others.is_empty()) {
+            let names = escaped(&Vec::from_iter(others).join(", "));
+            (terminal.notify)(&format!(
+                "note: share groups write dead letters to {names}; give such a name to read them"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Finds the dead-letter topic if only the source is named. A user who may not read its configuration gets the default.
+    async fn look_up_validation(&mut self, client: &Client) -> Result<(), AdminError> {
         let ([source], None) = (self.topics.as_slice(), &self.letters) else { return Ok(()) };
         let configs = match client.describe_configs(&ConfigResource::topic(source), false).await {
             Err(error) if error.code().is_some() => return Ok(()),

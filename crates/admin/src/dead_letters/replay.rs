@@ -9,7 +9,7 @@ use stream_client::{Client, GroupLock};
 use super::count::Counts;
 use super::duplicates::Duplicates;
 use super::plan::{Destination, Due, Plan, Watch, destinations};
-use super::progress::{Filter, Progress, is_unusable_group};
+use super::progress::{Filter, Progress, REPLAY_GROUP, is_unusable_group};
 use super::read::{Range, Reader, Selection};
 use super::send::Sender;
 use crate::error::{AdminError, Tried};
@@ -55,6 +55,13 @@ impl Replay {
     /// None if there is no dead-letter topic yet.
     pub async fn prepare(client: &Client, options: &ReplayOptions) -> Result<Option<Replay>, AdminError> {
         let Some(range) = options.selection.range(client).await? else { return Ok(None) };
+        if options.group != REPLAY_GROUP && matches!(client.find_share_group(&options.group).await, Ok(Some(_))) {
+            let group = &options.group;
+            return Err(AdminError::usage(format!(
+                "'{group}' is a share group, and --group only names where the replay saves its progress; to select that \
+                 group's dead letters, use --reason 'group {group}:'"
+            )));
+        }
         let due = due(client, options, &range).await?;
         let plan = Plan::make(client, &options.selection, &range, &due).await?;
         let destinations = destinations(client, &plan.topics).await?;

@@ -56,7 +56,8 @@ pub async fn check_inactive(client: &Client, group: &str) -> Result<bool, Client
         described => described?,
     };
     if !described.members.is_empty() {
-        let message = format!("it has {} members and is {}", described.members.len(), described.state);
+        let plural = if described.members.len() == 1 { "" } else { "s" };
+        let message = format!("it has {} member{plural} and is {}", described.members.len(), described.state);
         ClientError::check(format!("group '{group}'"), ErrorCode::NonEmptyGroup.code(), Some(&message))?;
     }
     // Older brokers report a missing group as dead.

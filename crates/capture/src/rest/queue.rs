@@ -169,7 +169,7 @@ impl QueueResponse {
             (
                 StatusCode::CONFLICT,
                 40901,
-                "a receipt is stale: it was used, its lock has expired, or the leader has changed",
+                "a receipt is stale: it is used, expired, of a former leader, or of another group or topic",
             )
         } else {
             return respond(StatusCode::OK, &json!({"results": results}));

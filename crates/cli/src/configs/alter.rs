@@ -3,6 +3,7 @@
 use clap::{ArgGroup, Args};
 use clap_complete::ArgValueCandidates;
 use serde_json::json;
+use stream_admin::share_config::{DEAD_LETTER_TOPIC_KEY, check_dead_letter_topic};
 use stream_client::{Client, ConfigChange, ConfigOperation, ConfigResource, ResourceType};
 
 use super::guard::{confirm_loss, warn_of_loss};
@@ -92,6 +93,7 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
         .await
         .tried(|| format!("altering the configuration of {what}"))?;
     print_notes(&client, &hold).await;
+    warn_of_dead_letter_topic(&client, &arguments.set).await;
     if arguments.dry_run {
         warn_of_loss(&client, &resource, &changes).await;
     }
@@ -107,6 +109,14 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
     let known = changes.len() - unknown.len();
     let plural = if known == 1 { "" } else { "s" };
     print(&format!("{what} {done}: {known} key{plural}\n"))
+}
+
+async fn warn_of_dead_letter_topic(client: &Client, set: &[(String, String)]) {
+    for (_, topic) in set.iter().filter(|(key, topic)| key == DEAD_LETTER_TOPIC_KEY && !topic.trim().is_empty()) {
+        if let Some(warning) = check_dead_letter_topic(client, topic.trim()).await {
+            eprintln!("hanzo-stream: warning: {warning}");
+        }
+    }
 }
 
 /// Those of `names` that are no keys of a topic. Of other resources a broker shows only the keys that are set.

@@ -14,7 +14,7 @@ use crate::error::CliError;
 pub enum DeadLettersCommand {
     /// Count dead letters by topic and reason
     List(list::ListArguments),
-    /// Show the latest dead letters with their values and validation errors
+    /// Show the latest dead letters with their values and reasons
     Show(show::ShowArguments),
     /// Replay dead letters; they are validated again
     Replay(replay::ReplayArguments),

@@ -17,7 +17,7 @@ use crate::output::{print, print_json};
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream dead-letters replay --topic llm_usage --dry-run
-      what would be sent, and why it failed validation
+      what would be sent, and why it failed
   hanzo-stream dead-letters replay --topic llm_usage --reason /tokens
   hanzo-stream dead-letters replay --topic llm_usage --again --yes
       includes dead letters that were replayed before";
@@ -97,7 +97,7 @@ fn show(selection: &Selection, plan: &Plan, destinations: &BTreeMap<String, Dest
         print(&format!("target topics: {}\n", plan.targets()))?;
     }
     for (topic, destination) in destinations {
-        if destination.validates == Some(false) {
+        if destination.validates == Some(false) && !plan.is_queue(topic) {
             print(&format!(
                 "topic '{topic}' does not validate records (hanzo.validation is off): it accepts them as they are\n"
             ))?;

@@ -15,7 +15,7 @@ const CELL_MAX: usize = 200;
 
 #[derive(Debug, Args)]
 pub(super) struct SelectionArguments {
-    /// The dead-letter topic [default: hanzo.dead.letter.topic of the topic that --topic names, or dead_letter]
+    /// The dead-letter topic [default: hanzo.dead.letter.topic of the topic that --topic names, dead_letter, or that of a share group]
     #[arg(value_name = "DEAD_LETTER_TOPIC", add = ArgValueCandidates::new(completions::topics))]
     letters: Option<String>,
     /// Only dead letters from this source topic; may be repeated
@@ -57,7 +57,9 @@ pub(super) fn as_rows(counts: &Counts) -> Rows {
 pub(super) fn none_yet(selection: &Selection) -> String {
     let advice = match selection.of_source {
         Some(_) => "",
-        None => "; if a topic's hanzo.dead.letter.topic names another dead-letter topic, give that name",
+        None => {
+            "; if a topic's hanzo.dead.letter.topic or a share group names another dead-letter topic, give that name"
+        }
     };
     format!("there are no dead letters: topic '{}' does not exist yet{advice}", selection.topic())
 }

@@ -6,7 +6,7 @@ use stream_client::{Client, DescribedGroup};
 use stream_types::InFlight;
 use tokio::time::timeout;
 
-use crate::output::{Rows, cell};
+use crate::output::{Rows, cell, escaped};
 
 const BROKER_WAIT_MAX: Duration = Duration::from_secs(5);
 
@@ -39,5 +39,7 @@ pub(super) fn table(rows: &[InFlight]) -> String {
             cell(row.holder.as_ref()),
         ]);
     }
-    if rows.is_empty() { String::new() } else { format!("\n{}", table.render()) }
+    let error = rows.iter().find_map(|row| row.dead_letter_error.as_ref());
+    let error = error.map(|error| format!("dead letters cannot be written: {}\n", escaped(error))).unwrap_or_default();
+    if rows.is_empty() { String::new() } else { format!("\n{}{error}", table.render()) }
 }

@@ -8,6 +8,7 @@ use clap::{ArgGroup, Args};
 use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
 use stream_admin::offset_reset::{Destination, IfOffline, OffsetReset, Planned, check_inactive};
+use stream_admin::share_config::has_share_keys;
 use stream_client::{Client, CommittedOffset, wall_millis};
 
 use crate::completions;
@@ -74,7 +75,7 @@ pub struct ResetOffsetsArguments {
     /// Print the new offsets in the form that --from-file reads
     #[arg(long, conflicts_with = "execute")]
     export: bool,
-    /// If the group does not exist, create it as a share group
+    /// If the group does not exist, create it as a share group [default: if it has a share group's configuration]
     #[arg(long)]
     share: bool,
     /// Apply the new offsets; without this option they are only shown
@@ -91,11 +92,21 @@ pub(crate) async fn run(arguments: ResetOffsetsArguments) -> Result<(), CliError
     let client = arguments.connection.client()?;
     let group = &arguments.group;
     let tried = || format!("resetting offsets of group '{group}'");
-    if !check_inactive(&client, group).await.tried(tried)? {
+    let exists = check_inactive(&client, group).await.tried(tried)?;
+    if !exists {
         // Allowed, as with Kafka's tool, and more often a misspelt name.
         eprintln!("note: there is no group '{}' yet; 'hanzo-stream groups list' lists groups", escaped(group));
     }
-    let is_share = arguments.share || client.find_share_group(group).await.tried(tried)?.is_some();
+    let is_share = match exists {
+        true => client.find_share_group(group).await.tried(tried)?.is_some(),
+        false => arguments.share || has_share_keys(&client, group).await,
+    };
+    if arguments.share && !is_share {
+        return Err(CliError::refused(
+            tried(),
+            "it exists and is not a share group; delete it first, or leave out --share",
+        ));
+    }
     let committed = client.group_positions(group, is_share).await.tried(tried)?;
     let wanted = arguments.from_file.as_deref().map(offsets_of_file).transpose()?;
     let partitions = match &wanted {
@@ -117,7 +128,7 @@ pub(crate) async fn run(arguments: ResetOffsetsArguments) -> Result<(), CliError
     if arguments.connection.is_json() {
         return print_json(&as_json(group, &planned, arguments.execute));
     }
-    as_rows(&planned).print_or("the group has no offsets to set")?;
+    as_rows(&planned, is_share).print_or("the group has no offsets to set")?;
     let done = if arguments.execute { "done" } else { "this was a preview; add --execute to apply it" };
     print(&format!("{done}\n"))
 }
@@ -211,8 +222,8 @@ fn as_csv(planned: &[Planned]) -> String {
     planned.iter().map(line).collect()
 }
 
-fn as_rows(planned: &[Planned]) -> Rows {
-    let mut rows = Rows::new(&["TOPIC", "PARTITION", "COMMITTED", "NEW"]);
+fn as_rows(planned: &[Planned], is_share: bool) -> Rows {
+    let mut rows = Rows::new(&["TOPIC", "PARTITION", if is_share { "START" } else { "COMMITTED" }, "NEW"]);
     for planned in planned {
         rows.push(vec![
             planned.topic.clone(),
@@ -266,7 +277,7 @@ mod tests {
     fn the_plan_is_told_in_both_outputs() {
         let planned = [Planned { topic: "orders".into(), partition: 1, committed: None, earliest: 0, offset: 7 }];
         assert_eq!(
-            as_rows(&planned).render(),
+            as_rows(&planned, false).render(),
             "TOPIC   PARTITION  COMMITTED  NEW\norders          1          -    7\n"
         );
         let json = as_json("billing", &planned, false);

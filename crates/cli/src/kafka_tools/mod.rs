@@ -148,6 +148,9 @@ pub fn run_called_as(words: Vec<OsString>) -> Option<ExitCode> {
         None => {
             let names: Vec<&str> = TOOLS.iter().map(|tool| tool.name).collect();
             eprintln!("{name}: hanzo-stream does not implement this tool; it implements {}", names.join(", "));
+            if name == "kafka-client-metrics" {
+                eprintln!("{name}: use kafka-configs with --entity-type client-metrics instead");
+            }
             ExitCode::FAILURE
         }
     })

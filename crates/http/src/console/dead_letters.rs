@@ -36,6 +36,8 @@ pub struct LetterTopic {
     pub records: u64,
     /// Partitions that are missing from `records`, because no leader responded.
     pub unknown_partitions: usize,
+    /// The share groups that send their dead letters to it.
+    pub groups: Vec<String>,
     /// The topics that send their invalid records to it.
     pub sources: Vec<String>,
 }
@@ -87,10 +89,10 @@ const TOPICS: &[Column<LetterTopic>] = &[
     },
     Column {
         key: "sources",
-        title: "Source topics",
+        title: "Sources",
         is_number: false,
         order: |a, b| a.sources.cmp(&b.sources),
-        cell: |row| html! { (sources(&row.sources)) },
+        cell: |row| html! { (sources(&row.sources)) @if !row.groups.is_empty() { div { "Share groups: " (super::parts::text::foreign(&row.groups.join(", "))) } } },
     },
 ];
 
@@ -117,7 +119,7 @@ const REASONS: &[Column<Reason>] = &[
     },
     Column {
         key: "reason",
-        title: "Validation error",
+        title: "Reason",
         is_number: false,
         order: |a, b| a.reason.cmp(&b.reason),
         cell: |row| html! { (inert(&row.reason)) },

@@ -333,6 +333,11 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
         may_read: readable.contains(position.topic.as_str()),
     };
     let columns = if may_reset { OFFSETS } else { &OFFSETS[..OFFSETS.len() - 1] };
+    let titled = |column: &Column<OffsetRow>| match (column.key, row.group_type.as_str()) {
+        ("committed", "share") => Column { title: "Start offset", ..*column },
+        _ => Column { ..*column },
+    };
+    let columns = &columns.iter().map(titled).collect::<Vec<_>>();
     let offsets =
         choose(address, columns, group.positions.iter().map(offset_row).collect(), Some(|row| &row.position.topic));
     let live = html! {
@@ -342,7 +347,7 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
         (banner(&group.missing))
         @for status in &group.statuses { p.warning role="status" { (foreign(status)) } }
         dl.figures {
-            (figure("Lag", &total_lag(row.lag, row.unknown_partitions), &html! { "records" }))
+            (figure("Lag", &total_lag(row.lag, row.unknown_partitions), &html! { @if row.lag == 1 { "record" } @else { "records" } }))
             @if row.lag > 0 { (figure("Time lag", &row.age_seconds.map_or_else(|| "–".to_owned(), duration), &html! { "age of the oldest" })) }
             (figure("Members", &count(group.members.len() as u64), &state(&row.state)))
             (figure("Topics", &count(row.topics as u64), &html! { @if !group.assignor.is_empty() { "assignor " (foreign(&group.assignor)) } }))

@@ -30,6 +30,9 @@ pub(super) fn section(rows: &[InFlightRow]) -> Markup {
     html! {
         @if !rows.is_empty() {
             h2 { "Records in flight" }
+            @if let Some(error) = rows.iter().find_map(|row| row.dead_letter_error.as_ref()) {
+                p.warning role="status" { "Dead letters cannot be written: " (foreign(error)) }
+            }
             (plain("Records in flight", COLUMNS, &rows[..rows.len().min(ROWS_MAX)]))
             @if rows.len() > ROWS_MAX { p { "And " (rows.len() - ROWS_MAX) " more partitions." } }
         }

@@ -318,6 +318,8 @@ pub struct InFlightRow {
     pub oldest_locked_offset: Option<i64>,
     /// Its holder: a member id, or the address of an HTTP worker.
     pub holder: Option<String>,
+    /// Why its dead letters cannot be written.
+    pub dead_letter_error: Option<String>,
 }
 
 /// One group.

@@ -240,6 +240,11 @@ impl Controller {
         let mut records = Vec::new();
         for (name, value) in changes {
             let before = stored.and_then(|stored| stored.get(name));
+            // First, because the broker's bounds are narrower than those of the key's row.
+            if let Some(value) = value.as_ref().filter(|_| resource.kind == ConfigResourceType::Group) {
+                check_delivery(&self.image, &self.config, &BTreeMap::from([(name.clone(), value.clone())]))
+                    .map_err(|message| ApiError::new(ErrorCode::InvalidConfig, message))?;
+            }
             check_change(resource, name, value.as_deref())?;
             if before == value.as_ref() {
                 continue;

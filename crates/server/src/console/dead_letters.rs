@@ -6,7 +6,8 @@ use std::time::Duration;
 use stream_admin::dead_letters::{LetterCount, LettersToReplay, Replayed};
 use stream_http::console::{DeadLetters, Effect, LetterTopic, Letters, Partial, Reason, Refused};
 use stream_metadata::ConfigResource;
-use stream_metadata::config_def::DEAD_LETTER_ENABLE_KEY;
+use stream_metadata::config_def::{DEAD_LETTER_ENABLE_KEY, DEAD_LETTER_TOPIC_KEY};
+use stream_security::acl::{Operation, ResourceType};
 
 use super::change::admin_refusal;
 use super::remote::block_on;
@@ -36,8 +37,17 @@ impl DeadLetters for Pages {
                 sources.insert(source);
             }
         }
+        let mut groups = BTreeMap::<&str, Vec<String>>::new();
+        for (resource, config) in image.configs().iter() {
+            if let Some(topic) = config.get(DEAD_LETTER_TOPIC_KEY)
+                && self.broker.would_let(&self.session, Operation::Describe, ResourceType::Group, &resource.name)
+            {
+                groups.entry(topic.trim()).or_default().push(resource.name.to_string());
+            }
+        }
         let Partial { rows, missing } = topics::rows(self, |topic| found.contains_key(&*topic.name));
         let rows = rows.into_iter().map(|row| LetterTopic {
+            groups: groups.remove(row.name.as_str()).unwrap_or_default(),
             sources: found.get(&row.name).into_iter().flatten().map(|source| (*source).to_owned()).collect(),
             topic: row.name,
             records: row.records,
@@ -104,7 +114,7 @@ pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool)
             effect.says.extend(again.iter().map(line));
         }
     } else {
-        effect.says.push(format!("{letters} will be replayed and validated again:"));
+        effect.says.push(format!("{letters} will be replayed:"));
         effect.says.extend(due.iter().map(line));
         effect.says.extend(notes);
     }

@@ -103,6 +103,7 @@ impl Queues {
 }
 
 fn in_flight(queue: &Queue) -> Option<InFlight> {
+    let dead_letter_error = queue.lock().dead_letter_error.clone();
     queue.update(|machine, _| {
         let (counts, oldest) = (machine.counts(), machine.oldest_lock());
         InFlight {
@@ -112,6 +113,7 @@ fn in_flight(queue: &Queue) -> Option<InFlight> {
             waiting: counts.waiting,
             archiving: counts.archiving,
             oldest_locked_offset: oldest.map(|(offset, _)| offset.get()),
+            dead_letter_error,
             holder: oldest.map(|(_, owner)| super::http::public_name(owner).to_owned()),
         }
     })

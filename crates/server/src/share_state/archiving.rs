@@ -17,6 +17,8 @@ use super::jobs::NOTICE_ROUTE;
 use crate::coordinator::SHARE_STATE_TOPIC;
 
 const INTERVAL: Duration = Duration::from_secs(5);
+/// After a restart, blocked dead letters are soon in `cluster status` again.
+const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Share partitions with records in the archiving state.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -31,7 +33,9 @@ impl NodeRequest for ArchivingNotice {
 
 pub(super) async fn run(state: Arc<ShareState>) {
     drop(state.context.metadata.changes().wait_for(|image| image.topic(SHARE_STATE_TOPIC).is_some()).await);
-    while state.context.stopping.sleep(INTERVAL).await {
+    let mut pause = FIRST_INTERVAL;
+    while state.context.stopping.sleep(pause).await {
+        pause = (pause * 2).min(INTERVAL);
         let mut notices = state.archiving_by_leader().await;
         state.serve_archiving(&notices.remove(&state.context.node_id()).unwrap_or_default());
         state.context.router.call_all(NOTICE_ROUTE, notices.into_iter().collect()).await;

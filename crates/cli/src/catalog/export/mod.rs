@@ -4,6 +4,7 @@ mod access;
 mod schemas;
 mod yaml;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -11,7 +12,7 @@ use serde_json::{Map, Value, json};
 use stream_admin::dead_letters::REPLAY_GROUP;
 use stream_admin::problems::committed;
 use stream_catalog::{ArchiveDeclaration, Catalog, RETENTION_KEY, format_millis, is_group_setting, is_topic_setting};
-use stream_client::{AclFilter, Client, ClientQuotas, Topic};
+use stream_client::{AclFilter, Client, ClientQuotas, ResourceType, Topic};
 use stream_types::ErrorCode;
 use stream_types::limits::CATALOG_BYTES_MAX;
 
@@ -72,6 +73,15 @@ pub(crate) async fn export(arguments: ExportArguments) -> Result<(), CliError> {
     if has(Kind::Quotas) {
         let quotas = client.client_quotas(None).await.tried(|| "reading quotas".to_owned())?;
         parts.insert("quotas".to_owned(), quotas.iter().map(quota).collect());
+    }
+    if arguments.only.is_empty()
+        && let Ok(names) = client.config_resources(ResourceType::ClientMetrics).await
+        && !names.is_empty()
+    {
+        remarks.push(format!(
+            "A catalog has no subscriptions to client metrics, so these are left out: {}.",
+            names.join(", ")
+        ));
     }
     if arguments.connection.is_json() {
         remarks.iter().for_each(|remark| eprintln!("hanzo-stream: note: {}", escaped(remark)));
@@ -169,16 +179,20 @@ async fn groups(client: &Client) -> Result<Value, CliError> {
     let tried = || "reading groups".to_owned();
     let committed = committed(client).await.tried(tried)?;
     let mut groups = Map::new();
+    // A group can be configured before its first member creates it.
+    let mut ids = BTreeSet::from_iter(client.config_resources(ResourceType::Group).await.unwrap_or_default());
     for group in client.list_groups().await.tried(tried)? {
-        let is_odd = group.group_id.is_empty() || group.group_id == REPLAY_GROUP;
-        if is_odd || !matches!(group.protocol_type.as_str(), "consumer" | "share" | "streams" | "") {
-            continue;
-        }
-        let is_read = |(_, by): &(&String, &Vec<(String, i32, i64)>)| by.iter().any(|(id, _, _)| *id == group.group_id);
+        match group.protocol_type.as_str() {
+            "consumer" | "share" | "streams" | "" => ids.insert(group.group_id),
+            _ => ids.remove(&group.group_id),
+        };
+    }
+    for group_id in ids.into_iter().filter(|id| !id.is_empty() && id != REPLAY_GROUP) {
+        let is_read = |(_, by): &(&String, &Vec<(String, i32, i64)>)| by.iter().any(|(id, _, _)| *id == group_id);
         let topics: Vec<&String> = committed.iter().filter(is_read).map(|(topic, _)| topic).collect();
         let mut declared = Map::from_iter([("topics".to_owned(), json!(topics))]);
         // Older clusters have no configurations of groups.
-        let entries = client.describe_configs(&resource(&group.group_id), false).await.unwrap_or_default();
+        let entries = client.describe_configs(&resource(&group_id), false).await.unwrap_or_default();
         let own = entries.into_iter().filter(|entry| entry.source.is_own());
         let own = own.filter_map(|entry| Some((entry.name, entry.value?)));
         let config: Map<String, Value> = own
@@ -188,7 +202,7 @@ async fn groups(client: &Client) -> Result<Value, CliError> {
         if !config.is_empty() {
             declared.insert("config".to_owned(), Value::Object(config));
         }
-        groups.insert(group.group_id.clone(), Value::Object(declared));
+        groups.insert(group_id, Value::Object(declared));
     }
     Ok(Value::Object(groups))
 }
