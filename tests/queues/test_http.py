@@ -144,14 +144,19 @@ def test_a_stop_ends_long_polls_and_queues_are_off_by_default(tmp_path):
         assert status == 404 and "hanzo.rest.queues=true" in response["message"]
 
 
-@one_node
-def test_the_manuals_queue_and_worker(deployment):
+@pytest.mark.parametrize("page", ["http-queues.md", "queues.md"])
+@pytest.mark.parametrize("own_deployment", [OneNode], indirect=True)
+def test_the_manuals_queue_and_worker(own_deployment, page):
+    deployment = own_deployment(SETTINGS)
+    serve_http_queues(deployment)
+    deployment.start()
     manual = (REPOSITORY / "docs" / "queues.md").read_text().replace("\\\n", "")
     commands = [shlex.split(line, comments=True) for line in re.findall(r"^    hanzo-stream (.*)", manual, re.MULTILINE)]
     for command in commands[:3]:
         deployment.command(*command)
-    (code,) = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs" / "http-queues.md").read_text(), re.DOTALL)
-    assert len(code.splitlines()) <= 10
+    (code,) = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs" / page).read_text(), re.DOTALL)
+    assert len(code.splitlines()) <= 10 or page != "http-queues.md"
+    code = code.replace("localhost:9092", deployment.bootstrap)
     handler = """
         failures = ["second"]
         def handle(value):
