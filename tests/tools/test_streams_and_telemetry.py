@@ -39,18 +39,19 @@ def test_clients_push_what_kafkas_tool_subscribes_to(production, kafka_tool):
     assert "apps" in kafka_tool("kafka-client-metrics", "--list")
     assert "interval.ms=200" in kafka_tool("kafka-client-metrics", "--describe --name apps")
 
-    def connections(client_id: str) -> float:
+    def connections(client_id: str) -> list[float]:
         name = "org.apache.kafka.producer.connection.creation.total"
-        return sum(samples(production.scrape(), "hanzo_client_metric_total", name=name, client_id=client_id))
+        return samples(production.scrape(), "hanzo_client_metric_total", name=name, client_id=client_id)
 
     def java_has_pushed() -> float:
         load = f"--topic {topic} --num-records 10 --throughput 10 --record-size 10"
         kafka_tool("kafka-producer-perf-test", f"{load} --command-property client.id=app-java")
-        return connections("app-java")
+        return sum(connections("app-java"))
 
     producers = [Producer(console.client("alice") | {"client.id": name}) for name in ("unmatched", "app-<c>")]
     for producer in producers:
         producer.list_topics(timeout=SECONDS)
+    # librdkafka counts from its subscription on, so its value may be zero.
     wait_for(lambda: connections("app-<c>"), SECONDS, "librdkafka's push", every=0.2)
     wait_for(java_has_pushed, SECONDS, "a push of Java's producer")
 
