@@ -28,7 +28,7 @@ pub(crate) struct ConnectionArguments {
     #[arg(long, value_name = "NAME", conflicts_with = "command_config")]
     pub(crate) profile: Option<String>,
 
-    /// Timeout for the command [default: 10s]
+    /// Timeout for the command [default: 10s; for mirror 60s]
     #[arg(long, value_name = "TIME", value_parser = time::parse_duration)]
     pub(crate) timeout: Option<Duration>,
 

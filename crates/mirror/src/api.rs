@@ -65,6 +65,7 @@ pub struct Changed {
     pub topics: Vec<String>,
     /// The others, each with the reason.
     pub refused: BTreeMap<String, String>,
+    pub warnings: Vec<String>,
     /// For `start`.
     pub plan: Plan,
 }

@@ -66,7 +66,7 @@ impl PromotionGate {
         let since = self.ends.get(&id).filter(|(known, _)| *known == ends).map_or(now, |(_, since)| *since);
         self.ends.insert(id, (ends, since));
         (survey.began.monotonic.since(since) < QUIET_TIME).then(|| {
-            format!("its end in the source has not stood still for {} s: stop its producers", QUIET_TIME.as_secs())
+            format!("its end in the source has not stood still for {} s yet: stop any producers", QUIET_TIME.as_secs())
         })
     }
 }

@@ -26,6 +26,7 @@ pub struct Round {
     pub errors: BTreeMap<String, String>,
     /// The ACLs and quotas that are left out, and why.
     pub skipped: Vec<String>,
+    pub writable_topics: Vec<String>,
     pub groups: Vec<GroupStatus>,
     pub obstacles: BTreeMap<Uuid, Vec<String>>,
     pub progress: ClusterProgress,
@@ -91,6 +92,15 @@ impl Round {
                 "mirror-waiting",
                 "",
                 format!("late records in the source would go unnoticed: {error}"),
+            ));
+        }
+        if status.all && !self.writable_topics.is_empty() {
+            let (first, rest) = self.writable_topics.split_at(self.writable_topics.len().min(10));
+            let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+            status.notes.push(finding(
+                "mirror-writable-topics",
+                "",
+                format!("not mirrors, and writable here: {}{more}", first.join(", ")),
             ));
         }
         let mut mirrors: Vec<_> = image.mirrors().collect();
@@ -176,13 +186,13 @@ impl Round {
         match mirror.state {
             MirrorState::Failed => {
                 let message = format!(
-                    "the mirror of {name} has failed, and keeps its records: {}; promote it with --force, or delete it and copy it again",
+                    "the mirror of {name} has failed, and keeps its records: {}; promote it with --force, or delete it",
                     mirror.reason
                 );
                 Some(finding("mirror-failed", name, message))
             }
             MirrorState::Promoted => self.late_records.get(&topic.id).map(|count| {
-                let message = format!("{name} is promoted, but the source has {count} later records that are not here: stop its producers there");
+                let message = format!("{name} is promoted, but the source has records that are not here (it has grown by {count} since): stop its producers there");
                 finding("mirror-late-records", name, message)
             }),
             state if state.is_copying() && self.source_error.is_none() && !self.errors.contains_key(name) => {

@@ -37,9 +37,11 @@ pub(super) async fn run(arguments: &DemoteArguments) -> Result<(), CliError> {
     let session = Session::new(&arguments.connection, tried)?;
     let changed = session.change(&arguments.selection.request(change, false)).await?;
     session.check(&changed.refused)?;
+    super::print_warnings(&changed.warnings);
     match changed.topics {
         topics if arguments.connection.is_json() => print_json(&json!({"topics": topics, "demoted": !arguments.undo})),
-        topics if topics.is_empty() => print("no topic was changed\n"),
+        topics if topics.is_empty() && arguments.undo => print("no topic is demoted\n"),
+        topics if topics.is_empty() => Err(session.refused("this cluster has no topic of its own: demote the primary")),
         topics => print(&topics.iter().map(|topic| format!("{topic} {result}\n")).collect::<String>()),
     }
 }

@@ -45,6 +45,10 @@ impl TopicSelection {
     }
 }
 
+fn print_warnings(warnings: &[String]) {
+    warnings.iter().for_each(|warning| eprintln!("hanzo-stream: warning: {warning}"));
+}
+
 pub(crate) async fn run(command: MirrorCommand) -> Result<(), CliError> {
     match command {
         MirrorCommand::Start(arguments) => start::run(&arguments).await,

@@ -56,6 +56,7 @@ pub(super) async fn run(arguments: &PromoteArguments) -> Result<(), CliError> {
         let change = if arguments.force { Change::Force } else { Change::Promote { timeout_ms } };
         let changed = session.change(&arguments.selection.request(change, arguments.dry_run)).await?;
         session.check(&changed.refused)?;
+        super::print_warnings(&changed.warnings);
         names.extend(changed.topics);
         if arguments.dry_run {
             break preview(&session, arguments.force).await?;
@@ -88,6 +89,9 @@ pub(super) async fn run(arguments: &PromoteArguments) -> Result<(), CliError> {
         }
         (obstacles, false) if obstacles.is_empty() => {
             Err(session.refused("not complete in time, and cancelled: use a longer --timeout"))
+        }
+        (obstacles, false) if status.problems.iter().any(|problem| problem.kind == "mirror-source") => {
+            Err(session.refused(format!("refused: {obstacles}; if the source is lost for good, use --force")))
         }
         (obstacles, false) => Err(session.refused(format!("refused: {obstacles}"))),
     }

@@ -63,11 +63,12 @@ pub(super) async fn run(arguments: &StartArguments) -> Result<(), CliError> {
     } else if !changed.topics.is_empty() || changed.refused.is_empty() {
         print(&report(&changed, arguments.dry_run))?;
     }
+    super::print_warnings(&changed.warnings);
     session.check(&changed.refused)
 }
 
 fn report(Changed { plan, refused, .. }: &Changed, is_dry_run: bool) -> String {
-    let mut rows = Rows::new(&["TOPIC", "PARTITIONS", "RECORDS", "SIZE", "CONFIGURATION"]);
+    let mut rows = Rows::new(&["TOPIC", "PARTITIONS", "OFFSETS LEFT", "SIZE IN SOURCE", "CONFIGURATION"]);
     for topic in &plan.topics {
         let configs: Vec<String> = topic.configs.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let (partitions, records) = (topic.partitions.to_string(), topic.records.to_string());
@@ -75,7 +76,7 @@ fn report(Changed { plan, refused, .. }: &Changed, is_dry_run: bool) -> String {
     }
     let mut text = rows.render_or("no new topics to mirror");
     text += &format!(
-        "\n{} from cluster {}: {} topics ({}), {} groups, {} ACLs, {} quotas\n",
+        "\n{} from cluster {}: topics {} ({}), groups {}, ACLs {}, quotas {}\n",
         if is_dry_run { "would copy" } else { "copying" },
         plan.source_cluster_id,
         plan.topics.len(),
@@ -86,8 +87,8 @@ fn report(Changed { plan, refused, .. }: &Changed, is_dry_run: bool) -> String {
     );
     for topic in plan.topics.iter().filter(|topic| topic.set_aside_records > 0) {
         text += &format!(
-            "set aside: {} records of {} that the source does not have\n",
-            topic.set_aside_records, topic.name
+            "to set aside: the records of {} that the source does not have ({})\n",
+            topic.name, topic.set_aside_records
         );
     }
     let refused = refused.iter().map(|(topic, reason)| format!("topic {topic}: {reason}"));

@@ -155,7 +155,7 @@ impl Verifier {
         let copied_end = range.copied_end.unwrap_or(own_end);
         let is_longer = copied_end > range.end && (!range.is_copying || self.has_not_grown(range).await?);
         Ok((own_end < range.end || is_longer)
-            .then(|| format!("it ends at offset {} in the source, and at {copied_end} here", range.end)))
+            .then(|| format!("it ends at offset {} in the source, and its copy at {copied_end}", range.end)))
     }
 
     async fn has_not_grown(&self, range: &SourceRange) -> Result<bool, CliError> {

@@ -122,6 +122,8 @@ pub enum DirState {
 /// A row of the list of topics.
 #[derive(Clone, PartialEq, Debug, Default, JsonSchema, Serialize)]
 pub struct TopicRow {
+    /// Its state, if it is a mirror or demoted.
+    pub read_only: Option<String>,
     /// Its name.
     pub name: String,
     /// Whether it is an internal topic.

@@ -175,10 +175,10 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
         h1 { (name) }
         p.actions {
             (asked.button(Action::ReadRecords(name), "Browse records"))
-            (asked.button(Action::Produce(name), "Produce a record"))
+            @if row.read_only.is_none() { (asked.button(Action::Produce(name), "Produce a record")) }
             (asked.button(Action::AlterConfigs(name), "Configure"))
-            (asked.button(Action::AddPartitions(name), "Add partitions"))
-            (asked.button(Action::Purge(name), "Purge"))
+            @if row.read_only.is_none() { (asked.button(Action::AddPartitions(name), "Add partitions")) }
+            @if row.read_only.is_none() { (asked.button(Action::Purge(name), "Purge")) }
             (asked.button(Action::DeleteTopic(name), "Delete"))
         }
         (banner(&topic.missing))

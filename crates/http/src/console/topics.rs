@@ -58,8 +58,10 @@ pub(crate) fn state(row: &TopicRow) -> Markup {
     html! {
         @if row.offline > 0 { span.state.outage { (row.offline) " offline" } }
         @else if row.under_min_isr > 0 { span.state.outage { (row.under_min_isr) " under min ISR" } }
+        @else if row.read_only.as_deref() == Some("failed") { span.state.outage { "mirror failed" } }
         @else if row.unknown_partitions > 0 { span.state.warning { (row.unknown_partitions) " unknown" } }
         @else if row.under_replicated > 0 { span.state.warning { (row.under_replicated) " under-replicated" } }
+        @else if let Some(state) = &row.read_only { span.state.well { (state) } }
         @else { span.state.well { "healthy" } }
     }
 }

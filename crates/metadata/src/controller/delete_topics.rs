@@ -75,7 +75,7 @@ impl Controller {
                     let message = "topics cannot be deleted here: delete.topic.enable is false";
                     Some(ApiError::new(ErrorCode::TopicDeletionDisabled, message))
                 }
-                Some(topic) if &*topic.name == SCHEMAS_TOPIC => {
+                Some(topic) if &*topic.name == SCHEMAS_TOPIC && !self.image.is_only_read_only_topic(SCHEMAS_TOPIC) => {
                     let message = format!(
                         "{SCHEMAS_TOPIC} cannot be deleted: the schema registry would reuse ids that records still name; delete subjects instead"
                     );

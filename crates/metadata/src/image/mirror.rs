@@ -158,6 +158,12 @@ impl MetadataImage {
         self.mirror_state(topic).is_some_and(|state| state != MirrorState::Promoted)
     }
 
+    /// Whether it is the last mirror, or the only demoted topic. Only then may `_schemas` be deleted, to be mirrored anew.
+    pub(crate) fn is_only_read_only_topic(&self, name: &str) -> bool {
+        let is_alike = |other: &str| self.is_read_only(other) && self.is_mirror(other) == self.is_mirror(name);
+        self.is_read_only(name) && self.mirrors().filter(|(topic, _)| is_alike(&topic.name)).count() == 1
+    }
+
     /// The topics that are mirrored, promoted or demoted, in the order of ids.
     pub fn mirrors(&self) -> impl Iterator<Item = (&Arc<TopicImage>, &MirrorTopic)> {
         self.mirrors.topics.iter().filter_map(|(id, mirror)| Some((self.topics.by_id(*id)?, mirror)))

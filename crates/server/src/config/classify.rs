@@ -85,6 +85,8 @@ pub enum Warning {
     },
     /// Capture is on without static tokens. The cluster may have dynamic ones.
     NoCaptureTokens,
+    /// `hanzo.mirror.source.file` names no file.
+    NoMirrorSource(std::path::PathBuf),
 }
 
 impl fmt::Display for Warning {
@@ -134,7 +136,8 @@ impl fmt::Display for Warning {
                 names.join(", "),
                 if host.parse::<std::net::IpAddr>().is_ok() { "IP" } else { "DNS" }
             ),
-            Warning::NoCaptureTokens => f.write_str(
+            Warning::NoMirrorSource(path) => write!(f, "hanzo.mirror.source.file: {} is not a file", path.display()),
+Warning::NoCaptureTokens => f.write_str(
                 "hanzo.capture.tokens is not set: unless it is set dynamically, capture responds to every event with 401",
             ),
             Warning::OpenSecrets { paths } => {

@@ -185,6 +185,8 @@ impl ServerConfig {
             config.settings.infer(registry::LISTENER, &listener.endpoint.to_string(), image::THIS_IMAGE);
         }
         ssl::infer(&mut config.settings, config.tls.is_empty());
+        let source_file = config.mirror_source_file.as_ref().filter(|path| config.roles.broker && !path.is_file());
+        warnings.extend(source_file.cloned().map(Warning::NoMirrorSource));
         warnings.extend(image_tls.and_then(|image_tls| image_tls.warning(&config.settings, &config.tls)));
         Ok(Loaded { config, warnings })
     }

@@ -139,7 +139,9 @@ pub(super) fn state(
 
 fn row(pages: &Pages, reports: &Reports, topic: &TopicImage, gaps: &mut Gaps) -> TopicRow {
     let rates = reports.reports.values().filter_map(|report| report.topic_rates.get(&*topic.name));
+    let mirror = reports.image.mirror(topic.id).filter(|_| reports.image.is_read_only(&topic.name));
     let mut row = TopicRow {
+        read_only: mirror.map(|mirror| mirror.state.name().to_lowercase()),
         name: topic.name.to_string(),
         is_internal: topic.is_internal(),
         partitions: topic.partition_count(),

@@ -12,7 +12,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     let node = broker.node_id();
     let note = |(log_dir, bytes): (&Path, u64)| {
         let message = format!(
-            "broker {node} has set {bytes} bytes of records aside in {}; read them with `hanzo-stream dump --records`, then remove them",
+            "broker {node} has set {bytes} bytes of records aside in {}; read its .log files with `hanzo-stream dump --records`, then remove them",
             log_dir.join(set_aside::DIR).display()
         );
         Finding::note("records-set-aside", format!("{node}:{}", log_dir.display()), message)

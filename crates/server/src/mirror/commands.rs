@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use stream_metadata::controller::mirror::AlterMirrors;
 use stream_metadata::controller::mirror::{TopicTransition, Transition, check_mirrors_enabled};
+use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_mirror::api::{Change, ChangeRequest, Changed, Refusal, Status};
 use stream_mirror::rejoin::PromotedTopic;
@@ -13,6 +14,7 @@ use stream_types::WallMillis;
 use stream_types::mirror::MirrorState;
 
 use super::Mirrors;
+use super::source::Source;
 
 /// A status does not wait longer for a round with a source that hangs.
 const ROUND_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -112,6 +114,18 @@ impl Mirrors {
                 Err(reason) => _ = changed.refused.insert(name, reason),
             }
         }
+        if transition == Transition::UndoDemote && !changed.topics.is_empty() {
+            self.check_other_cluster(&image, &mut changed).await;
+        }
+        if transition == Transition::Force
+            && image.is_mirror(SCHEMAS_TOPIC)
+            && changed.topics.iter().any(|name| name == SCHEMAS_TOPIC)
+        {
+            changed.warnings.push(
+                "the ids of schemas that were not copied will be issued again: restart clients, which cache them"
+                    .to_owned(),
+            );
+        }
         if transition == Transition::Force && request.topics.is_none() {
             let progress = self.progress().await;
             for (topic, _) in image.mirrors() {
@@ -133,6 +147,22 @@ impl Mirrors {
             changed.topics.retain(|name| !changed.refused.contains_key(name));
         }
         Ok(changed)
+    }
+
+    /// Refuses to make a second primary of a topic whose mirror was promoted.
+    async fn check_other_cluster(&self, image: &MetadataImage, changed: &mut Changed) {
+        let promotions = async { Source::connect_to_any(&self.context).await?.promotions().await };
+        let Ok(promotions) = Box::pin(promotions).await else {
+            let warning = "the other cluster could not be asked: if it was promoted, both accept writes now";
+            return changed.warnings.push(warning.to_owned());
+        };
+        for promoted in promotions.iter().filter(|it| image.is_read_only(&it.name) && changed.topics.contains(&it.name))
+        {
+            if image.topic(&promoted.name).is_some_and(|topic| promoted.check(image, topic).is_ok()) {
+                let reason = "it was promoted in the other cluster: follow that with 'mirror start --rejoin'";
+                changed.refused.insert(promoted.name.clone(), reason.to_owned());
+            }
+        }
     }
 
     fn is_meant_by_all(&self, image: &MetadataImage, topic: &TopicImage, transition: &Transition) -> bool {

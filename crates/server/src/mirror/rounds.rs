@@ -79,6 +79,7 @@ pub(super) async fn run(mirrors: Arc<Mirrors>) {
             round.progress = mirrors.progress().await;
         }
         round.late_records = coordinator.late_records.counts();
+        round.writable_topics = mirrors.writable_topics(&context.image());
         coordinator.check_offset_age(&mirrors, &mut round);
         let image = context.image();
         if let Some(error) =

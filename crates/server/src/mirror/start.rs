@@ -8,6 +8,7 @@ use stream_client::{ConfigResource, Topic};
 use stream_codec::batch::BatchError;
 use stream_metadata::MetadataImage;
 use stream_metadata::controller::mirror::{AlterMirrors, NewMirror, StartMirrors};
+use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_mirror::Survey;
 use stream_mirror::api::{ChangeRequest, Changed, Plan, Refusal, StartOptions};
 use stream_mirror::security;
@@ -55,6 +56,7 @@ impl Mirrors {
                 Err(refusal) => _ = changed.refused.insert(topic.name.clone(), refusal.message),
             }
         }
+        changed.warnings = self.start_warnings(&plans, request, options.rejoin, &changed);
         self.check_rejoining_groups(&plans).await?;
         self.complete_plan(&source, &plans, users, &mut changed.plan).await?;
         if plans.is_empty() && (request.topics.is_some() || !changed.refused.is_empty()) {
@@ -78,6 +80,39 @@ impl Mirrors {
             let _ = self.complete_rejoins().await;
         }
         Ok(changed)
+    }
+
+    fn start_warnings(
+        &self,
+        plans: &[TopicPlan],
+        request: &ChangeRequest,
+        rejoin: bool,
+        changed: &Changed,
+    ) -> Vec<String> {
+        let (image, mut warnings) = (self.context.image(), Vec::new());
+        let is_planned = |name: &str| plans.iter().any(|plan| plan.summary.name == name);
+        let is_skipped =
+            request.topics.is_none() && image.mirror_state(SCHEMAS_TOPIC).is_some() && !is_planned(SCHEMAS_TOPIC);
+        let is_own = image.topic(SCHEMAS_TOPIC).is_some() && !image.is_mirror(SCHEMAS_TOPIC);
+        if is_own && (is_skipped || changed.refused.contains_key(SCHEMAS_TOPIC)) {
+            warnings.push(format!("schemas are not copied; if no record here needs this cluster's own, run 'mirror demote {SCHEMAS_TOPIC}' and \
+                 'topics delete {SCHEMAS_TOPIC}', and start again"));
+        }
+        if rejoin && request.topics.is_none() {
+            let own = self.writable_topics(&image).into_iter().filter(|name| !is_planned(name));
+            warnings.extend(
+                own.map(|name| format!("{name} does not rejoin: it stays writable, and its records are only here")),
+            );
+        }
+        warnings
+    }
+
+    pub(super) fn writable_topics(&self, image: &MetadataImage) -> Vec<String> {
+        let topics = image.topics().iter().filter(|topic| !topic.is_internal() && !image.is_read_only(&topic.name));
+        topics
+            .map(|topic| topic.name.to_string())
+            .filter(|name| self.context.config.audit_topic.as_ref() != Some(name))
+            .collect()
     }
 
     async fn rejoin_security(&self, source: &Source, is_dry_run: bool, plan: &mut Plan) -> Result<(), Refusal> {
