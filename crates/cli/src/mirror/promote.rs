@@ -140,7 +140,8 @@ async fn wait(session: &Session, names: &BTreeSet<String>, is_forced: bool) -> R
                 .change(&ChangeRequest { topics: Some(names.iter().cloned().collect()), is_dry_run: false, change })
                 .await?;
         }
-        trend.report(session, &status, &obstacles(&status, names));
+        let causes = obstacles(&status, names);
+        trend.report(session, &status, if causes.is_empty() { "the leaders are ending their copies" } else { &causes });
         tokio::time::sleep(POLL_INTERVAL).await;
         status = session.status(false).await?;
     }
