@@ -59,7 +59,7 @@ fn every_topic_key_of_kafka_is_there() {
     let own = visible.iter().filter(is_own).count();
     assert_eq!(visible.len() - own, 37);
     assert_eq!(describe_topic(&MetadataImage::empty("c"), &config(&[]), "t").len(), 37);
-    assert_eq!(group_keys().len(), 27);
+    assert_eq!(group_keys().iter().filter(|key| !key.name.starts_with("hanzo.")).count(), 27);
 }
 
 #[test]
