@@ -150,6 +150,12 @@ impl Replication<'_> {
 
     pub(super) fn poll_coordinator(&mut self, process: &mut Process) -> Checked {
         let now = self.now(process);
+        // As the broker does. Only stream threads that expire together write more than a segment at once.
+        for (shard, partition) in (0..).zip(Partition::OFFSETS) {
+            if !self.groups[shard as usize].threads.is_empty() {
+                process.shards.limit_batches(shard, partition.log_config().segment_bytes_max as usize);
+            }
+        }
         let Effects { reads, appends, replies, notices, .. } =
             process.shards.poll(now, |shard| log_state(process.replicas.get(&Partition::OFFSETS[shard as usize])));
         for (shard, notice) in notices {
