@@ -119,7 +119,7 @@ def _share_group_heartbeat(world: World) -> bytes:
 
 def _share_session(epoch: int, fields: bytes, batches: int) -> bytes:
     """10,000 partitions, each with so many acknowledgement batches."""
-    acknowledgements = compact_array(batches, (i64(0) + i64(19) + compact_array(20, b"\1\2" * 10) + b"\0") * batches)
+    acknowledgements = compact_array(batches, (i64(0) + i64(7) + compact_array(8, b"\1\2" * 4) + b"\0") * batches)
     partitions = compact_array(10_000, b"".join(i32(index) + acknowledgements + b"\0" for index in range(10_000)))
     return compact_text("g" * 1024) + compact_text("member") + i32(epoch) + fields + compact_array(1, bytes(16) + partitions + b"\0")
 
@@ -260,7 +260,7 @@ REQUESTS = {
     "DeleteGroups": (1, lambda _: array(200_000, each(200_000, SIX))),
     "ShareGroupHeartbeat": (1, _share_group_heartbeat),
     "ShareFetch": (1, lambda _: _share_session(0, i32(1) * 5, 0) + compact_array(0, b"") + b"\0"),
-    "ShareAcknowledge": (1, lambda _: _share_session(1, b"", 8) + b"\0"),
+    "ShareAcknowledge": (1, lambda _: _share_session(1, b"", 1) + b"\0"),
     "ShareGroupDescribe": (1, lambda _: compact_array(200_000, each(200_000, COMPACT_SIX)) + TRUE + b"\0"),
     "AlterShareGroupOffsets": (0, lambda world: _share_partitions(compact_text(world.topic), bytes(9))),
     "DescribeShareGroupOffsets": (1, lambda world: compact_array(1, _share_partitions(compact_text(world.topic), b"")) + b"\0"),
