@@ -53,7 +53,7 @@ def test_a_restarted_application_stores_each_event_once(deployment):
     assert offsets == list(range(15))
     assert stored(deployment, topic) == [0, 1, 4, 9, 14]
     assert total(deployment, "repeats_total", topic) == 10
-    assert total(deployment, "ids", topic) == 5 * deployment.replication_factor
+    wait_for(lambda: total(deployment, "ids", topic) == 5 * deployment.replication_factor, SECONDS, "every replica has the ids", every=0.2)
     console = Console(deployment, deployment.non_owner(topic))
     wait_for(lambda: (console.api().get(f"/topics/{topic}")["dedup"] or {}).get("repeats") == 10, SECONDS, "the console counts them")
     wait_for(lambda: "Repeats dropped" in console.request(f"/topics/{topic}")[2], SECONDS, "its page shows them")
