@@ -91,19 +91,18 @@ pub(super) fn add_at_risk(pages: &Pages, reports: &Reports, lags: &[GroupLag], a
 
 fn in_flight(reports: &Reports) -> Vec<InFlightRow> {
     let sorted: BTreeSet<InFlight> = reports.reports.values().flat_map(|report| &report.in_flight).cloned().collect();
-    let row =
-        |InFlight { topic, partition, locked, waiting, archiving, oldest_locked_offset, holder, dead_letter_error }| {
-            InFlightRow {
-                topic,
-                partition,
-                locked,
-                waiting,
-                archiving,
-                oldest_locked_offset,
-                holder,
-                dead_letter_error,
-            }
-        };
+    let row = |InFlight {
+                   topic,
+                   partition,
+                   locked,
+                   waiting,
+                   archiving,
+                   oldest_locked_offset,
+                   holder,
+                   dead_letter_error,
+               }| {
+        InFlightRow { topic, partition, locked, waiting, archiving, oldest_locked_offset, holder, dead_letter_error }
+    };
     sorted.into_iter().map(row).collect()
 }
 
