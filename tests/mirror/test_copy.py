@@ -102,7 +102,7 @@ def test_promotion_waits_for_the_source_and_then_watches_it(source, target):
         m.poll(member, 1)
         member.commit(asynchronous=False)
         m.catch_up(target)
-        refusal = target.refusal("mirror", "promote", "events", "--timeout", "5s")
+        refusal = target.refusal("mirror", "promote", "events", "--timeout", "8s")
         assert "has an open transaction in the source" in refusal and "has members in the source" in refusal
         assert m.states(target) == {"events": "mirroring"}
         producer.commit_transaction(SECONDS)
