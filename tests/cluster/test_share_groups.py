@@ -41,13 +41,17 @@ def test_lag_counts_unfinished_records_everywhere(deployment):
     with half_done(deployment, "lagging") as group:
         group.assignment("worker", 1)
         wait_for_metric("lag", 11)
-        [described] = json.loads(deployment.command("groups", "describe", "lagging", "--output", "json"))
+        # The lag is unknown whenever the leader responds late.
+        describe = ("groups", "describe", "lagging")
+        [described] = wait_for(
+            lambda: [one for one in json.loads(deployment.command(*describe, "--output", "json")) if one["lag"]], SECONDS, "a lag"
+        )
         assert (described["type"], described["state"], described["lag"]) == ("share", "Stable", 11)
-        assert "lagging 0 4 20 11 1" in " ".join(deployment.command("groups", "describe", "lagging").split())
+        wait_for(lambda: "lagging 0 4 20 11 1" in " ".join(deployment.command(*describe).split()), SECONDS, "the table has the lag")
         assert "lagging Stable share" in " ".join(deployment.command("groups", "list").split())
         console = Console(deployment, deployment.running()[-1])
-        wait_for(lambda: console.api().get("/groups/lagging")["lag"] == 11, SECONDS, "the console has the lag")
-        assert "wire-test" in console.request("/groups/lagging")[2]
+        wait_for(lambda: console.api().ask("GET", "/groups/lagging")[1].get("lag") == 11, SECONDS, "the console has the lag")
+        wait_for(lambda: "wire-test" in console.request("/groups/lagging")[2], SECONDS, "the console has the member")
 
         with deployment.connect(deployment.leader_of("lagging")) as connection:
             assert delete_records(connection, "lagging", 12, timeout_ms=60_000) == (0, 12)

@@ -118,6 +118,8 @@ class Queue(ShareGroup):
         """Has the state initialized, and leaves the group empty."""
         self.assignment("subscriber", partitions)
         assert self.heartbeat("subscriber", -1).error_code == 0
+        # A leader finds no state until it knows the internal topics, which may be new.
+        self._sync()
 
     def member(self, name: str | None = None, partition: int = 0, broker: int | None = None, **login) -> Member:
         source = Partition(self.topic, partition)

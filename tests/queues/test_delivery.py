@@ -50,9 +50,11 @@ def test_one_slow_record_stops_no_other(deployment, make_queue):
 
     row = {"topic": queue.topic, "partition": 0, "locked": 1, "waiting": 0, "archiving": 0, "oldest_locked_offset": 0, "holder": slow.name}
     row["dead_letter_error"] = None
-    assert json.loads(deployment.command("groups", "describe", queue.name, "--output", "json"))[0]["in_flight"] == [row]
-    assert slow.name in deployment.command("groups", "describe", queue.name)
-    assert console_of(deployment).at(1).api().get(f"/groups/{queue.name}")["in_flight"] == [row]
+    # Both leave out a broker that responds late.
+    describe, api = ("groups", "describe", queue.name), console_of(deployment).at(1).api()
+    assert wait_for(lambda: json.loads(deployment.command(*describe, "--output", "json"))[0].get("in_flight"), SECONDS, "a lock") == [row]
+    wait_for(lambda: slow.name in deployment.command(*describe), SECONDS, "the holder is shown")
+    assert wait_for(lambda: api.ask("GET", f"/groups/{queue.name}")[1].get("in_flight"), SECONDS, "the console has a lock") == [row]
     assert metric(deployment.scrape(), "hanzo_share_locked_records", group=queue.name) == 1
     slow.settle((0, 0, ACCEPT))
     assert queue.offsets() == {0: (397, 3)}

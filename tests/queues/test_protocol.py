@@ -105,7 +105,7 @@ def sessions(queue: Queue) -> Steps:
 
 def naming(queue: Queue) -> Steps:
     for field, value in (("group_id", None), ("group_id", ""), ("member_id", ""), ("member_id", "m" * 37)):
-        yield f"fetch with {field} {value!r}", queue.member().fetch(**{field: value})
+        yield f"fetch with {field} {value!r}", queue.member().fetch(max_wait_ms=20_000, **{field: value})
         yield f"acknowledge with {field} {value!r}", queue.member().acknowledge(share_session_epoch=1, **{field: value})
     for field, value in (("topic_id", uuid.UUID(int=7)), ("partition", 9), ("group", "unknown")):
         member = queue.member()

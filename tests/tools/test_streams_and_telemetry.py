@@ -33,6 +33,16 @@ def router(shared_production):
         yield router
 
 
+def await_instances(api, client_ids: set[str], path: str = "/clients") -> list[dict]:
+    """The first list that has these clients: the console leaves out a broker that reports late."""
+
+    def listed() -> list[dict] | None:
+        instances = api.get(path)["instances"]
+        return instances if client_ids <= {one["client_id"] for one in instances} else None
+
+    return wait_for(listed, SECONDS, f"the console lists {client_ids}")
+
+
 def test_clients_push_what_kafkas_tool_subscribes_to(production, kafka_tool):
     topic, console = production.create_topic("pushed"), console_of(production)
     kafka_tool("kafka-client-metrics", "--alter --name apps --metrics org.apache.kafka.producer. --interval 200 --match client_id=app-.*")
@@ -55,11 +65,11 @@ def test_clients_push_what_kafkas_tool_subscribes_to(production, kafka_tool):
     wait_for(lambda: connections("app-<c>"), SECONDS, "librdkafka's push", every=0.2)
     wait_for(java_has_pushed, SECONDS, "a push of Java's producer")
 
-    instances = {one["client_id"]: one for one in console.api().get("/clients")["instances"]}
+    instances = {one["client_id"]: one for one in await_instances(console.api(), {"app-<c>", "app-java"})}
     assert instances.keys() == {"app-<c>", "app-java"}
     assert instances["app-<c>"]["user"] == "User:alice"
-    _, _, page = console.request(f"/clients?instance={instances['app-<c>']['instance_id']}")
-    assert "connection.creation.total" in page
+    path = f"/clients?instance={instances['app-<c>']['instance_id']}"
+    page = wait_for(lambda: "connection.creation.total" in (text := console.request(path)[2]) and text, SECONDS, "the page has the metric")
     assert "<c>" not in page
     kafka_tool("kafka-client-metrics", "--delete --name apps")
     assert "apps" not in kafka_tool("kafka-client-metrics", "--list")
@@ -75,9 +85,9 @@ def test_any_broker_takes_a_push_and_users_are_kept_apart(production):
         assert otlp.push(other, instance, terminating=True).error_code == 0
         assert otlp.push(second, instance, otlp.payload(otlp.gauge("size", 1), otlp.gauge("lag", 2, {"topic": "secret"}))).error_code == 0
     console = console_of(production)
-    (listed,) = (one for one in console.api().get("/clients")["instances"] if one["client_id"] == "wire-test")
+    (listed,) = (one for one in await_instances(console.api(), {"wire-test"}) if one["client_id"] == "wire-test")
     for user, names in (("admin", ["lag", "size"]), (viewer, ["size"])):
-        instances = console.api(user).get(f"/clients?instance={listed['instance_id']}")["instances"]
+        instances = await_instances(console.api(user), {"wire-test"}, f"/clients?instance={listed['instance_id']}")
         assert [metric["name"] for one in instances for metric in one["metrics"] or []] == names
 
 
@@ -111,7 +121,7 @@ def test_internal_topics_need_the_members_permission_and_operators_see_why(produ
         (status,) = group.join("thread", topology=sent).status
         assert f"User:{user} needs Create" in status.status_detail
         assert status.status_detail in production.command("groups", "describe", group.name)
-        assert status.status_detail in console.request(f"/groups/{group.name}")[2]
+        wait_for(lambda: status.status_detail in console.request(f"/groups/{group.name}")[2], SECONDS, "the console has the status")
         production.allow(user, "--operation", "create", "--prefixed", "--topic", "clicks-app-")
         assert group.commit("thread", group.settle().group_epoch).error_code == 0
 
