@@ -29,7 +29,8 @@ public final class ShareLoad {
     private static void join(String bootstrap, String topic, int count) throws Exception {
         while (consumers.size() < count) {
             // They do not poll while another broker is measured.
-            Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap, "group.id", topic, "max.poll.interval.ms", 3_600_000);
+            Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap, "group.id", topic,
+                    "max.poll.interval.ms", 3_600_000, "connections.max.idle.ms", 3_600_000);
             var consumer = new KafkaShareConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
             consumer.setAcknowledgementCommitCallback((offsets, error) -> {
                 if (error != null) fail(error);
