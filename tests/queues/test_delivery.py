@@ -233,7 +233,8 @@ def test_tiered_records_count_no_delivery_while_the_store_fails(tmp_path):
             tiered = {"remote.storage.enable": "true", "local.retention.ms": "1", "segment.bytes": "1048576"}
             queue = make_queue(dead_letters_to(node.create_topic("failed", config=TAKES_DEAD_LETTERS)), topic_config=tiered)
             queue.produce(*(Batch([bytes([number]) * 600_000]) for number in range(3)))
-            wait_for(lambda: first_local_offset(node.brokers[1], queue.topic) >= 2, SECONDS, "two records are only in the store")
+            # No upload may be under way when the directory is moved.
+            wait_for(lambda: first_local_offset(node.brokers[1], queue.topic) >= 3, SECONDS, "all records are only in the store")
             store.stop()
             member = queue.member()
             wait_for(lambda: error_of(member.fetch()) == "KAFKA_STORAGE_ERROR", SECONDS, "the failure is reported")
