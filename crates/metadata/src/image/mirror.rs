@@ -158,7 +158,7 @@ impl MetadataImage {
         self.mirror_state(topic).is_some_and(|state| state != MirrorState::Promoted)
     }
 
-    /// Whether it is the last mirror, or the only demoted topic. Only then may `_schemas` be deleted, to be mirrored anew.
+    /// Whether it is the last mirror, or the only demoted topic. Only then may `_schemas` be deleted, to be mirrored again.
     pub(crate) fn is_only_read_only_topic(&self, name: &str) -> bool {
         let is_alike = |other: &str| self.is_read_only(other) && self.is_mirror(other) == self.is_mirror(name);
         self.is_read_only(name) && self.mirrors().filter(|(topic, _)| is_alike(&topic.name)).count() == 1
