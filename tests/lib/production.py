@@ -1,4 +1,4 @@
-"""The production cluster, and one plain node with the same interface. docs/testing.md describes both."""
+"""The production cluster, and one plain node with the same interface. docs/contributors/testing.md describes both."""
 
 import base64
 import ssl

@@ -20,7 +20,7 @@ from urllib.parse import parse_qsl, quote, urlencode
 from lib.ports import free_port
 from lib.secrets import STORE_ACCESS_KEY, STORE_SECRET_KEY
 
-# The share of all requests that fail at random, for a run by hand (docs/testing.md).
+# The share of all requests that fail at random, for a run by hand (docs/contributors/testing.md).
 FAULT_RATE = float(os.environ.get("STORE_FAULT_RATE", "0"))
 # An error is a status and S3's code. The status 0 resets the connection.
 Error = tuple[int, str]

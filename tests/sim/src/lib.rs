@@ -1,7 +1,7 @@
 //! Deterministic simulation of the machines under virtual time.
 //!
 //! The real quorum, controller, metadata image, log, replica and group coordinator, on disks that lose power and
-//! networks that lose messages. A seed decides everything; the same seed gives the same trace. `docs/testing.md` says
+//! networks that lose messages. A seed decides everything; the same seed gives the same trace. `docs/contributors/testing.md` says
 //! how to run it, repeat a seed and keep one.
 
 pub mod archive;

@@ -1,4 +1,4 @@
-//! Deduplication by event id (`hanzo.dedup.id`; docs/adr/2026-12-27-deduplication-in-the-log.md).
+//! Deduplication by event id (`hanzo.dedup.id`; docs/contributors/adr/2026-12-27-deduplication-in-the-log.md).
 //!
 //! ```text
 //! window start <= offsets in the index < indexed_to <= log end

@@ -1,4 +1,4 @@
-//! Retention that waits for named groups (`hanzo.retention.groups`; docs/adr/2026-12-27-retention-waits-for-groups.md).
+//! Retention that waits for named groups (`hanzo.retention.groups`; docs/contributors/adr/2026-12-27-retention-waits-for-groups.md).
 //!
 //! Only a leader advances the log start, so only it has to decide. It reads the groups' positions before each deletion, and keeps them
 //! only for reports. The rules are in `stream_log::hold`. Checks block: they are not for tasks.

@@ -3,7 +3,7 @@
 //! Invariant: a replica that truncates them sets them aside and reports it, unless the leader has deleted their offsets by then.
 //!
 //! Without the operator, an election may pass over records that a disk still holds only if a restored volume
-//! passed for an intact disk, or the winner ends in a later epoch (docs/adr/2026-12-25-election-by-log-comparison.md).
+//! passed for an intact disk, or the winner ends in a later epoch (docs/contributors/adr/2026-12-25-election-by-log-comparison.md).
 
 use stream_codec::batch::{BatchHeader, HEADER_BYTES};
 use stream_log::SetAside;

@@ -1,5 +1,5 @@
 //! The crates may depend on each other only as this table says. THINK before you add an edge: it is a change of the
-//! architecture, and wants an entry under docs/adr/ in the same commit.
+//! architecture, and wants an entry under docs/contributors/adr/ in the same commit.
 
 use crate::repository::Offence;
 
@@ -105,7 +105,7 @@ pub fn check(metadata: &str) -> Vec<Offence> {
         let manifest = format!("{name}/Cargo.toml");
         for target in package["targets"].as_array().into_iter().flatten() {
             let kinds = target["kind"].as_array().into_iter().flatten().filter_map(|kind| kind.as_str());
-            // The server's build script only passes a linker argument (docs/adr/2026-12-27-code-layout.md).
+            // The server's build script only passes a linker argument (docs/contributors/adr/2026-12-27-code-layout.md).
             let kinds = kinds.filter(|kind| (from, *kind) != ("server", "custom-build"));
             for kind in kinds.filter(|kind| matches!(*kind, "custom-build" | "proc-macro")) {
                 offences.push(Offence::new(
@@ -135,7 +135,8 @@ pub fn check(metadata: &str) -> Vec<Offence> {
 fn edge(from: &str, to: &str, in_tests: bool, allowed: &[&str]) -> Option<String> {
     if let Some(to) = to.strip_prefix("stream-") {
         let fine = allowed.contains(&to) || (in_tests && to != "server");
-        return (!fine).then(|| format!("{from} may not depend on {to}: a new edge is a design change (docs/adr/)"));
+        return (!fine)
+            .then(|| format!("{from} may not depend on {to}: a new edge is a design change (docs/contributors/adr/)"));
     }
     if ORACLES.contains(&to) && !in_tests {
         return Some(format!("{to} is an oracle for tests: a dev-dependency at most"));

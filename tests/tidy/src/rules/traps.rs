@@ -1,8 +1,8 @@
-//! docs/testing.md names a test for each trap of the protocol, and the tests exist.
+//! docs/contributors/testing.md names a test for each trap of the protocol, and the tests exist.
 
 use crate::repository::{Offence, Repository};
 
-const DOCUMENT: &str = "docs/testing.md";
+const DOCUMENT: &str = "docs/contributors/testing.md";
 const HEADING: &str = "## Traps of the protocol";
 const TRAPS: std::ops::RangeInclusive<u32> = 0..=44;
 
