@@ -33,7 +33,9 @@ def wait_for_problem(node, message: str) -> None:
 
 def upload_a_large_segment(node, bucket) -> None:
     topic = node.create_topic("large", config={"remote.storage.enable": "true", "segment.bytes": str(18 * MIB)})
-    send(node, topic, [os.urandom(MIB // 2) for _ in range(40)])
+    # Batches that arrive together go into one segment, so the records that roll it are sent only when it has 17 MiB.
+    for count in (34, 6):
+        send(node, topic, [os.urandom(MIB // 2) for _ in range(count)])
     (key,) = wait_for(lambda: remote_segments(bucket), 90, node.brokers[1].log_tail)
     uploaded = bucket.read(key)
     assert len(uploaded) > 16 * MIB and uploaded == local_segments(node, topic)[0].read_bytes()
