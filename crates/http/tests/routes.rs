@@ -70,6 +70,8 @@ impl Backend for Fake {
 impl Authenticator for Fake {
     fn settings(&self) -> &console::Settings {
         static SETTINGS: console::Settings = console::Settings {
+            cluster_id: String::new(),
+            sign_on_url: None,
             node_id: 1,
             mode: Mode::On,
             hosts: Vec::new(),
@@ -95,6 +97,18 @@ impl Authenticator for Fake {
 
     fn log_in(&self, _: Caller) -> Later<'_, Result<Zeroizing<String>, Refusal>> {
         Box::pin(async { Err(Refusal::Login { bearer: false }) })
+    }
+
+    fn start_sign_on(&self) -> Later<'_, Result<console::Authorization, console::SignOnError>> {
+        Box::pin(async { Err(console::SignOnError::Rejected(String::new())) })
+    }
+
+    fn finish_sign_on<'a>(
+        &'a self,
+        _: Caller,
+        _: console::Callback<'a>,
+    ) -> Later<'a, Result<Zeroizing<String>, console::SignOnError>> {
+        Box::pin(async { Err(console::SignOnError::Rejected(String::new())) })
     }
 
     fn log_out(&self, _: Caller, _: &str) -> Later<'_, bool> {

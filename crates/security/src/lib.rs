@@ -7,6 +7,7 @@ pub mod acl;
 mod distinguished_name;
 pub mod key_store;
 pub mod mapping;
+pub mod oidc;
 mod principal;
 pub mod quota;
 pub mod sasl;

@@ -31,7 +31,7 @@ impl SessionToken {
         self.derive("credentials", credentials)
     }
 
-    fn derive(&self, purpose: &str, parts: &[Option<Secret>]) -> String {
+    pub(crate) fn derive(&self, purpose: &str, parts: &[Option<Secret>]) -> String {
         let mut context = hmac::Context::with_key(&self.0);
         context.update(purpose.as_bytes());
         for part in parts {

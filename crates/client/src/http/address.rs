@@ -1,7 +1,7 @@
 //! Where something is answered over HTTP.
 
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use hyper::Uri;
 
@@ -72,6 +72,19 @@ impl HttpAddress {
         })?;
         Ok(found.collect())
     }
+}
+
+/// Checks that secrets may be sent to a URL: it is https, or http on loopback.
+///
+/// # Errors
+/// What is wrong, without the URL.
+pub fn check_confidential(url: &str) -> Result<(), &'static str> {
+    if !url.contains("://") || url.bytes().any(|byte| !byte.is_ascii_graphic() || byte == b'#') {
+        return Err("it is not a URL of the form https://HOST/PATH");
+    }
+    let HttpAddress { is_tls, host, .. } = HttpAddress::parse(url)?;
+    let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+    if is_tls || is_loopback { Ok(()) } else { Err("it must use https, except on loopback") }
 }
 
 impl fmt::Display for HttpAddress {

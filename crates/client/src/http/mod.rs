@@ -1,7 +1,7 @@
 //! HTTP for what is no Kafka: small, bounded in size and time, without proxies and redirects.
 
 pub(crate) mod address;
-mod get;
+mod request;
 
 use std::error::Error;
 use std::io::ErrorKind;
@@ -21,7 +21,8 @@ use crate::connection::plain;
 use crate::error::ClientError;
 use crate::security::{Tls, tls_error};
 pub(crate) use address::HttpAddress;
-pub use get::get;
+pub use address::check_confidential;
+pub use request::{encode_form, get, post_form};
 
 /// A connection that carries one request after the other.
 #[derive(Debug)]

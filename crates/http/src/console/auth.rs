@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use zeroize::Zeroizing;
 
-use super::{Console, Permissions};
+use super::{Authorization, Callback, Console, Permissions, SignOnError};
 use crate::host::Route;
 use crate::{Caller, Network};
 
@@ -27,6 +27,10 @@ pub enum Mode {
 /// How the console is served.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Settings {
+    /// Shown on the login page.
+    pub cluster_id: String,
+    /// With single sign-on, the console's URL as the provider knows it, without a final slash.
+    pub sign_on_url: Option<String>,
     /// The id of the broker that serves it.
     pub node_id: i32,
     /// `hanzo.console`
@@ -99,6 +103,22 @@ pub trait Authenticator: Send + Sync + 'static {
     /// # Errors
     /// Why there is no session.
     fn log_in(&self, caller: Caller) -> Later<'_, Result<Zeroizing<String>, Refusal>>;
+
+    /// Starts single sign-on.
+    ///
+    /// # Errors
+    /// Why it cannot start.
+    fn start_sign_on(&self) -> Later<'_, Result<Authorization, SignOnError>>;
+
+    /// Checks the provider's response, and returns the cookie value of a new session. Only for a caller who is offered a login.
+    ///
+    /// # Errors
+    /// Why there is no session.
+    fn finish_sign_on<'a>(
+        &'a self,
+        caller: Caller,
+        callback: Callback<'a>,
+    ) -> Later<'a, Result<Zeroizing<String>, SignOnError>>;
 
     /// Ends a session on this broker, and returns whether it has ended on all others too.
     fn log_out(&self, caller: Caller, session: &str) -> Later<'_, bool>;

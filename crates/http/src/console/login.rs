@@ -12,7 +12,7 @@ use super::auth::{Authenticator, Refusal, Settings};
 use super::fields::Fields;
 use super::frame::head;
 use super::inbound::Inbound;
-use super::{closed, json_answer};
+use super::{closed, json_answer, sign_on};
 use crate::Credentials;
 use crate::guard::challenge;
 
@@ -27,13 +27,16 @@ pub(super) fn session_of(headers: &HeaderMap, name: &str) -> Option<Zeroizing<St
 }
 
 /// Sets the session cookie; an empty `session` deletes it.
-fn with_cookie(mut response: Response, settings: &Settings, session: &str, encrypted: bool) -> Response {
+pub(super) fn with_cookie(response: Response, settings: &Settings, session: &str, encrypted: bool) -> Response {
     let Settings { cookie_name, path_prefix, .. } = settings;
     let path = if path_prefix.is_empty() { "/" } else { path_prefix };
-    let secure = if encrypted { "; Secure" } else { "" };
     let expiry = if session.is_empty() { "; Max-Age=0" } else { "" };
-    let text = format!("{cookie_name}={session}; Path={path}; HttpOnly; SameSite=Strict{secure}{expiry}");
-    if let Ok(mut value) = HeaderValue::from_str(&text) {
+    set_cookie(response, &format!("{cookie_name}={session}; Path={path}; HttpOnly; SameSite=Strict{expiry}"), encrypted)
+}
+
+pub(super) fn set_cookie(mut response: Response, cookie: &str, encrypted: bool) -> Response {
+    let secure = if encrypted { "; Secure" } else { "" };
+    if let Ok(mut value) = HeaderValue::from_str(&format!("{cookie}{secure}")) {
         value.set_sensitive(true);
         response.headers_mut().append(header::SET_COOKIE, value);
     }
@@ -41,7 +44,7 @@ fn with_cookie(mut response: Response, settings: &Settings, session: &str, encry
 }
 
 /// The response to a refused request. `typed` is the form that it carried.
-pub(super) fn needed(request: &Inbound, typed: &str, refusal: Refusal) -> Response {
+pub(super) fn needed(settings: &Settings, request: &Inbound, typed: &str, refusal: Refusal) -> Response {
     let address = &request.address;
     let is_json = address.parts().first().is_some_and(|part| part == "api");
     match refusal {
@@ -61,36 +64,46 @@ pub(super) fn needed(request: &Inbound, typed: &str, refusal: Refusal) -> Respon
         }
         Refusal::Login { bearer } => {
             let to = if typed.is_empty() { address.with(&[]) } else { address.path().to_owned() };
-            html_answer(StatusCode::UNAUTHORIZED, page(bearer, &to, typed, None))
+            html_answer(StatusCode::UNAUTHORIZED, page(settings, bearer, &to, typed, None))
         }
     }
 }
 
 /// The login page.
-pub(super) fn empty(bearer: bool) -> Response {
-    html_answer(StatusCode::OK, page(bearer, "/", "", None))
+pub(super) fn empty(settings: &Settings, bearer: bool) -> Response {
+    html_answer(StatusCode::OK, page(settings, bearer, "/", "", None))
 }
 
-fn html_answer(status: StatusCode, page: Markup) -> Response {
+pub(super) fn html_answer(status: StatusCode, page: Markup) -> Response {
     (status, [(header::CONTENT_TYPE, "text/html; charset=utf-8")], page.into_string()).into_response()
 }
 
-fn page(bearer: bool, to: &str, typed: &str, why: Option<&str>) -> Markup {
+pub(super) fn page(settings: &Settings, bearer: bool, to: &str, typed: &str, why: Option<&str>) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" {
             (head("Log in"))
             body {
                 main #main.login {
+                    div.brand { img src="/assets/icon.svg" alt="" width="32" height="32"; "hanzo-stream" }
                     h1 { "Log in" }
-                    p { "Use the credentials of a Kafka user of this cluster." }
-                    @if !typed.is_empty() { p.warning role="status" { "Your session has expired. What you typed is kept." } }
+                    p.note { "Cluster " code { (settings.cluster_id) } }
+                    @if !typed.is_empty() {
+                        p.warning role="status" {
+                            "Your session has expired. What you typed is kept"
+                            @if settings.sign_on_url.is_some() { ", unless you use single sign-on" } "."
+                        }
+                    }
                     @if let Some(why) = why { p.warning role="alert" { (why) } }
+                    @if let Some(url) = &settings.sign_on_url {
+                        (sign_on::button(url, to))
+                        p { "Or use the credentials of a Kafka user." }
+                    } @else { p { "Use the credentials of a Kafka user of this cluster." } }
                     form.fields method="post" action="/login" {
                         input type="hidden" name="to" value=(to);
                         input type="hidden" name="typed" value=(typed);
                         label for="user" { "User" }
-                        input #user name="user" autocomplete="username" autocapitalize="none" spellcheck="false" autofocus;
+                        input #user name="user" autocomplete="username" autocapitalize="none" spellcheck="false" autofocus[settings.sign_on_url.is_none()];
                         label for="password" { "Password" }
                         input #password name="password" type="password" autocomplete="current-password";
                         @if bearer {
@@ -100,7 +113,7 @@ fn page(bearer: bool, to: &str, typed: &str, why: Option<&str>) -> Markup {
                                 input #token name="token" type="password" autocomplete="off";
                             }
                         }
-                        button type="submit" { "Log in" }
+                        button.secondary[settings.sign_on_url.is_some()] type="submit" { "Log in" }
                     }
                 }
             }
@@ -109,7 +122,7 @@ fn page(bearer: bool, to: &str, typed: &str, why: Option<&str>) -> Markup {
 }
 
 /// Where to go after the login: never to another site.
-fn own_page(to: Option<&str>) -> &str {
+pub(super) fn own_page(to: Option<&str>) -> &str {
     let is_own = |to: &&str| {
         let mut characters = to.chars();
         characters.next() == Some('/')
@@ -153,7 +166,7 @@ pub(super) async fn log_in(
         Err(Refusal::Login { bearer }) => {
             let why =
                 if token.is_some() { "The token is invalid or has expired." } else { "Wrong user name or password." };
-            (html_answer(StatusCode::UNAUTHORIZED, page(bearer, to, typed, Some(why))), None)
+            (html_answer(StatusCode::UNAUTHORIZED, page(authenticator.settings(), bearer, to, typed, Some(why))), None)
         }
     }
 }

@@ -18,7 +18,7 @@ use super::address::Address;
 use super::auth::{Authenticator, Refusal, Settings, Visit, Visitor};
 use super::fields::Fields;
 use super::inbound::Inbound;
-use super::{Asked, closed, dead_letters, json_answer, login, messages, prefix, preview};
+use super::{Asked, closed, dead_letters, json_answer, login, messages, prefix, preview, sign_on};
 use crate::accept::Peer;
 use crate::body::BodyLimits;
 use crate::{Backend, Resource};
@@ -105,10 +105,14 @@ impl Site {
         if let Some(asset) = asset(address.path()) {
             return asset;
         }
-        if address.path() == "/login" {
+        if matches!(address.path(), "/login" | sign_on::START_PATH | sign_on::CALLBACK_PATH) {
             // Also for a visitor who could stay anonymous.
             return match self.authenticator.authenticate(request.stranger(self.settings())).await {
-                Err(Refusal::Login { bearer }) => login::empty(bearer),
+                Err(Refusal::Login { bearer }) => match address.path() {
+                    sign_on::START_PATH => sign_on::start(&*self.authenticator, request, bearer).await,
+                    sign_on::CALLBACK_PATH => sign_on::finish(&*self.authenticator, request, bearer).await,
+                    _ => login::empty(self.settings(), bearer),
+                },
                 Err(Refusal::Closed(why)) => closed::answer(address, &why),
                 Ok(_) => Redirect::to("/").into_response(),
             };
@@ -122,7 +126,7 @@ impl Site {
                 };
                 render(self.asked(request, visit), turns, Asked::answer).await
             }
-            Err(refusal) => login::needed(request, "", refusal),
+            Err(refusal) => login::needed(self.settings(), request, "", refusal),
         }
     }
 
@@ -137,7 +141,7 @@ impl Site {
         };
         let visit = match visit {
             Ok(visit) => visit,
-            Err(refusal) => return login::needed(request, &String::from_utf8_lossy(&body), refusal),
+            Err(refusal) => return login::needed(self.settings(), request, &String::from_utf8_lossy(&body), refusal),
         };
         let is_json = request.header("content-type").is_some_and(|kind| kind.starts_with("application/json"));
         let fields =

@@ -77,6 +77,11 @@ impl BearerPolicy {
     /// # Errors
     /// Why it is refused.
     pub fn check(&self, token: &str, keys: &KeySet, now: WallMillis) -> Result<BearerLogin, BearerError> {
+        self.check_claims(&Self::signed_claims(token, keys)?, now)
+    }
+
+    /// The claims of a token that one of the keys has signed.
+    pub(crate) fn signed_claims(token: &str, keys: &KeySet) -> Result<Map<String, Value>, BearerError> {
         if token.len() > TOKEN_BYTES_MAX {
             return Err(BearerError::Malformed);
         }
@@ -102,10 +107,14 @@ impl BearerPolicy {
         if !keys.verifies(key_id, algorithm, signed.as_bytes(), &signature) {
             return Err(BearerError::Signature);
         }
-        self.check_claims(&object(payload)?, now)
+        object(payload)
     }
 
-    fn check_claims(&self, claims: &Map<String, Value>, now: WallMillis) -> Result<BearerLogin, BearerError> {
+    pub(crate) fn check_claims(
+        &self,
+        claims: &Map<String, Value>,
+        now: WallMillis,
+    ) -> Result<BearerLogin, BearerError> {
         let now_seconds = now.0.div_euclid(1000);
         let expires = seconds(claims, "exp")?.ok_or_else(|| missing("exp"))?;
         if expires.saturating_add(self.clock_skew_seconds) <= now_seconds {

@@ -8,7 +8,9 @@ use stream_metadata::SecurityProtocol;
 
 use super::error::ConfigError;
 use super::listener::{Endpoint, Listener, list, parse_endpoint};
+use super::oidc::{self, OidcSettings};
 use super::reader::Reader;
+use super::sasl::SaslSettings;
 use super::settings::Settings;
 use super::ssl::{self, ClientAuth, TlsSettings};
 
@@ -65,6 +67,8 @@ pub struct HttpListener {
     pub console_path_prefix: String,
     /// `hanzo.console.trusted.proxies`
     pub console_trusted_proxies: Vec<Network>,
+    /// `hanzo.console.oidc.*`
+    pub console_oidc: Option<OidcSettings>,
 }
 
 impl HttpListener {
@@ -79,6 +83,7 @@ pub(super) fn resolve(
     settings: &Settings,
     listeners: &[Listener],
     tls: &[TlsSettings],
+    sasl: &SaslSettings,
 ) -> Result<Option<(HttpListener, Option<TlsSettings>)>, ConfigError> {
     let reader = Reader { settings };
     let Some(Place { mut endpoint, explicit, tls: speaks_tls }) = place(reader, LISTENER)? else { return Ok(None) };
@@ -105,6 +110,8 @@ pub(super) fn resolve(
     let users = reader.text_or_default(METRICS_USERS).split(',').map(str::trim).filter(|user| !user.is_empty());
     let metrics_users = users.map(str::to_owned).collect();
     let console_hosts = console_hosts(reader)?;
+    let console_path_prefix = parse_path_prefix(reader.text_or_default(CONSOLE_PATH_PREFIX))
+        .map_err(|problem| reader.invalid(CONSOLE_PATH_PREFIX, problem))?;
     let listener = HttpListener {
         endpoint,
         explicit,
@@ -113,8 +120,8 @@ pub(super) fn resolve(
         metrics_users,
         health_closed,
         console_hosts,
-        console_path_prefix: parse_path_prefix(reader.text_or_default(CONSOLE_PATH_PREFIX))
-            .map_err(|problem| reader.invalid(CONSOLE_PATH_PREFIX, problem))?,
+        console_oidc: oidc::resolve(reader, listeners, sasl, &console_path_prefix)?,
+        console_path_prefix,
         console_trusted_proxies: trusted_proxies(reader)?,
     };
     Ok(Some((listener, own_tls)))

@@ -267,7 +267,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
     let may_be_alone = network.quorum_voters.len() <= 1 && network.roles.controller;
     let peers = network.listeners.iter().find(|listener| listener.name == network.inter_broker_listener_name);
     let cluster = cluster::resolve(&settings, &declared.users, may_be_alone, peers, network.controllers.as_ref())?;
-    let (http_listener, http_tls) = http::resolve(&settings, &network.listeners, &tls)?.unzip();
+    let (http_listener, http_tls) = http::resolve(&settings, &network.listeners, &tls, &sasl)?.unzip();
     let image_http = http_listener.as_ref().filter(|_| machine.is_image);
     let (registry_listener, registry_tls) = registry::resolve(reader, &network.listeners, image_http)?.unzip();
     let (capture, capture_tls) = capture::resolve(reader, &network.listeners)?.filter(|_| network.roles.broker).unzip();

@@ -4,14 +4,19 @@
 use std::sync::Arc;
 
 use stream_http::Caller;
-use stream_http::console::{Authenticator, Console, Later, Mode, Refusal, Route, Settings, Visit, Visitor};
+use stream_http::console::{
+    Authenticator, Authorization, Callback, Console, Later, Mode, Refusal, Route, Settings, SignOnError, Visit, Visitor,
+};
 use stream_metadata::controller::ConsoleSession;
 use stream_metadata::features::are_console_sessions_enabled;
+use stream_security::sasl::Mechanism;
 use stream_security::{Principal, SessionToken, same_secret};
+use stream_types::WallMillis;
 use zeroize::Zeroizing;
 
 use super::Pages;
 use super::client_listener::client_address;
+use super::oidc::OidcClient;
 use super::sessions::{IDLE_MAX_MS, Scope, SessionStore};
 use crate::broker::Broker;
 use crate::clock;
@@ -36,6 +41,7 @@ pub(crate) struct ConsoleAuthenticator {
     /// For visitors without a session. A load balancer may send their form to another broker, so it depends on the cluster alone.
     form_key: String,
     sessions: Arc<SessionStore>,
+    oidc: Option<OidcClient>,
 }
 
 /// Whether a visitor needs no login: neither Kafka clients that come this way nor metrics do.
@@ -69,7 +75,10 @@ impl ConsoleAuthenticator {
         registry: Option<String>,
     ) -> ConsoleAuthenticator {
         let (http, cluster) = (broker.config.http_listener.as_ref(), SessionToken::new(broker.image().cluster_id()));
+        let oidc = http.and_then(|http| http.console_oidc.as_ref());
         let settings = Settings {
+            cluster_id: broker.image().cluster_id().to_owned(),
+            sign_on_url: oidc.map(|oidc| oidc.console_url.clone()),
             node_id: broker.node_id().get(),
             mode: match broker.config.console {
                 ConsoleMode::On => Mode::On,
@@ -88,6 +97,7 @@ impl ConsoleAuthenticator {
             registry,
             form_key: cluster.form_key(),
             sessions: SessionStore::new(broker),
+            oidc: oidc.map(|oidc| OidcClient::new(broker, oidc)),
         }
     }
 
@@ -181,6 +191,33 @@ impl ConsoleAuthenticator {
         }
         self.sessions.catch_up().await;
         let (session, token_expiry) = self.access.user(&self.broker, caller).await.map_err(refusal)?;
+        Ok(self.store_session(&session, token_expiry, "console").await)
+    }
+
+    fn oidc(&self) -> Result<&OidcClient, SignOnError> {
+        self.oidc.as_ref().ok_or_else(|| SignOnError::Rejected("it is not configured on this broker".to_owned()))
+    }
+
+    async fn sign_on(&self, caller: Caller, callback: Callback<'_>) -> Result<Zeroizing<String>, SignOnError> {
+        let result = self.oidc()?.authenticate(&callback).await;
+        self.broker.metrics.authenticated(Some(Mechanism::OAuthBearer), result.is_ok());
+        if let Err(error) = &result {
+            self.broker.audit.authentication_failed(HTTP_LISTENER, caller.peer, "OIDC", &error.to_string());
+            tokio::time::sleep(self.broker.config.sasl.failure_delay).await;
+        }
+        let login = result?;
+        self.sessions.catch_up().await;
+        let session = self.access.session_of(caller.peer, Principal::user(&login.user));
+        Ok(self.store_session(&session, Some(login.expires), "console, by single sign-on").await)
+    }
+
+    /// Returns the cookie of an authenticated user's new session.
+    async fn store_session(
+        &self,
+        session: &Session,
+        token_expiry: Option<WallMillis>,
+        audit_text: &str,
+    ) -> Zeroizing<String> {
         let now = self.broker.clock.wall().0;
         let credentials = self.access.secrets(&self.broker, session.principal.name());
         let new_session = || {
@@ -194,14 +231,14 @@ impl ConsoleAuthenticator {
             };
             (cookie, token.id(), stored)
         };
-        self.broker.audit.changed(&session, "LogIn", "console");
+        self.broker.audit.changed(session, "LogIn", audit_text);
         let (cookie, id, stored) = new_session();
         if self.sessions.create_shared(id, stored).await {
-            return Ok(cookie);
+            return cookie;
         }
         let (cookie, id, stored) = new_session();
         self.sessions.create_local(id, stored);
-        Ok(cookie)
+        cookie
     }
 
     async fn end_session(&self, caller: Caller, id: String) -> bool {
@@ -230,6 +267,22 @@ impl Authenticator for ConsoleAuthenticator {
 
     fn log_in(&self, caller: Caller) -> Later<'_, Result<Zeroizing<String>, Refusal>> {
         Box::pin(self.create_session(caller))
+    }
+
+    fn start_sign_on(&self) -> Later<'_, Result<Authorization, SignOnError>> {
+        Box::pin(async {
+            let secret = random_cookie();
+            let url = self.oidc()?.authorization_url(&secret).await?;
+            Ok(Authorization { url, secret })
+        })
+    }
+
+    fn finish_sign_on<'a>(
+        &'a self,
+        caller: Caller,
+        callback: Callback<'a>,
+    ) -> Later<'a, Result<Zeroizing<String>, SignOnError>> {
+        Box::pin(self.sign_on(caller, callback))
     }
 
     fn log_out(&self, caller: Caller, session: &str) -> Later<'_, bool> {

@@ -13,6 +13,7 @@ mod decoder;
 mod groups;
 mod history;
 mod messages;
+mod oidc;
 mod overview;
 mod permissions;
 mod remote;

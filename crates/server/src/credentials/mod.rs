@@ -78,6 +78,11 @@ impl Credentials {
         self.bearer_keys.start(stopping);
     }
 
+    /// The signing keys of identity providers.
+    pub(crate) fn bearer_keys(&self) -> &BearerKeys {
+        &self.bearer_keys
+    }
+
     /// What the salts of users that do not exist are made from.
     pub(crate) fn salt_key(&self) -> &Secret {
         &self.salt_key

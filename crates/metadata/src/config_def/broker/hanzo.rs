@@ -85,6 +85,30 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("Host names under which the console is served through a proxy or a published container port.")
         .note("Visitors are anonymous only if no client listener requires a login, and ACLs apply (docs/console.md)."),
+    unset("hanzo.console.oidc.client.id", ConfigType::String)
+        .honoured()
+        .doc("The console's OpenID Connect client id; enables single sign-on (docs/single-sign-on.md)."),
+    unset("hanzo.console.oidc.client.secret", ConfigType::Password)
+        .honoured()
+        .doc("The client secret; unset for a public client."),
+    unset("hanzo.console.oidc.issuer", ConfigType::String)
+        .honoured()
+        .doc("The issuer of ID tokens, if it is not sasl.oauthbearer.expected.issuer."),
+    list("hanzo.console.oidc.parameters", "")
+        .honoured()
+        .doc("More parameters of the authorization request, as NAME=VALUE."),
+    string("hanzo.console.oidc.principal.token", "access")
+        .one_of(&["access", "id"])
+        .honoured()
+        .doc("The token that names the user."),
+    unset("hanzo.console.oidc.redirect.url", ConfigType::String)
+        .honoured()
+        .doc("The console's URL in browsers, followed by /login/callback."),
+    list("hanzo.console.oidc.scopes", "").honoured().doc("The scopes to request besides openid."),
+    long("hanzo.console.oidc.session.ms", "0")
+        .range(0, 43_200_000)
+        .honoured()
+        .doc("How long a session lasts after single sign-on; with 0, until the token expires."),
     string("hanzo.console.path.prefix", "")
         .honoured()
         .doc("The path under which a proxy serves the console, such as /kafka.")
