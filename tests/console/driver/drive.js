@@ -39,6 +39,8 @@ const quiet = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-b
     },
     zone: async (timezoneId) => (await page.context().newCDPSession(page)).send("Emulation.setTimezoneOverride", { timezoneId }),
     clearCookies: () => page.context().clearCookies(),
+    // Where a URL redirects to. The browser keeps the response's cookies.
+    location: async (url) => (await page.request.get(url, { maxRedirects: 0, timeout: 60_000 })).headers().location,
     key: (name) => page.keyboard.press(name),
     type: (text) => page.keyboard.type(text),
   };
