@@ -1,12 +1,13 @@
 //! The overview: totals of the whole cluster, and the facts behind its problems. `cluster status` finds their causes with the same code.
 
-use stream_admin::problems::{AtRisk, ClusterFacts, LogDirFacts, PartitionFacts};
+use stream_admin::problems::{AtRisk, ClusterFacts, LogDirFacts, PartitionFacts, Problem};
 use stream_client::Finding;
 use stream_http::console::{DirState, Overview};
 use stream_types::{ErrorCode, NodeId};
 
 use super::cluster::{self, DescribedQuorum};
 use super::{Pages, groups, topics};
+use crate::health::capture::NO_TOKENS;
 use crate::reports::gather::Reports;
 use crate::reports::{Query, Rates, group_rows, symptoms};
 
@@ -43,11 +44,30 @@ pub(super) fn overview(pages: &Pages) -> Overview {
         voters: quorum.members.iter().filter(|member| member.votes).count(),
         log_dirs: cluster::log_dirs(&reports),
         problems: Vec::new(),
-        notes: diagnosis.notes.into_iter().map(|note| note.message).collect(),
+        notes: summarize(diagnosis.notes),
         missing: [reports.missing_brokers("The traffic and health"), groups.missing].concat(),
         causes: diagnosis.causes,
         symptoms: symptoms::of(pages, &reports, groups.rows),
     }
+}
+
+/// Every broker has its own notes about capture and backups, which its page shows. The overview has one line for each kind.
+fn summarize(notes: Vec<Problem>) -> Vec<String> {
+    let (mut repeated, others): (Vec<_>, Vec<_>) =
+        notes.into_iter().partition(|note| note.kind.starts_with("capture") || note.kind == "backup");
+    let kind = |note: &Problem| (note.kind.clone(), note.message.ends_with(NO_TOKENS));
+    repeated.sort_by_key(kind);
+    let lines = repeated.chunk_by(|one, next| kind(one) == kind(next)).map(|notes| {
+        let brokers = notes.iter().map(|note| note.name.as_str()).collect::<Vec<_>>().join(", ");
+        let first = &notes[0];
+        match first.kind.as_str() {
+            _ if notes.len() == 1 => first.message.clone(),
+            "capture" if first.message.ends_with(NO_TOKENS) => format!("capture runs on brokers {brokers}{NO_TOKENS}"),
+            "capture" => format!("capture runs on brokers {brokers}; their pages count the events"),
+            _ => format!("{}; see the pages of brokers {brokers}", first.message),
+        }
+    });
+    others.into_iter().map(|note| note.message).chain(lines).collect()
 }
 
 /// What `cluster status` would collect, limited to what the user may see.

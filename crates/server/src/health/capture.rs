@@ -6,6 +6,9 @@ use stream_metadata::MetadataImage;
 
 use crate::broker::Broker;
 
+/// The end of the note of a broker that can accept no event.
+pub(crate) const NO_TOKENS: &str = "; it responds with 401 until hanzo.capture.tokens is set";
+
 pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
     let (Some(capture), Some(settings)) = (broker.capture.get(), &broker.config.capture) else { return Vec::new() };
     let (node, topic, stats) = (broker.node_id(), &settings.service.topic, capture.stats());
@@ -14,7 +17,7 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
         settings.endpoint, stats.stored_events, stats.dead_letters
     );
     if !capture.has_tokens() {
-        message.push_str("; it responds with 401 until hanzo.capture.tokens is set");
+        message.push_str(NO_TOKENS);
     }
     let mut findings = vec![Finding::note("capture", node.to_string(), message)];
     if image.topic(topic).is_none() {

@@ -2,7 +2,7 @@
 
 mod archive;
 mod backup;
-mod capture;
+pub(crate) mod capture;
 mod clock;
 pub(crate) mod coordinators;
 mod credentials;
