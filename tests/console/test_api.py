@@ -3,7 +3,7 @@
 from confluent_kafka import Consumer, Producer
 from jsonschema import Draft202012Validator
 
-NAMES = {"topic": "api", "group": "api-readers", "principal": "User%3Aalice", "subject": "api-value", "letters": "api"}
+NAMES = {"topic": "api", "group": "api-readers", "principal": "User%3Aalice", "subject": "api-value", "letters": "api", "broker": "1"}
 
 
 def ask(console, path: str, body: dict | None = None):

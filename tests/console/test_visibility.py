@@ -14,7 +14,7 @@ from lib.transactional import TransactionalProducer
 TOPIC, LETTERS, GROUP, TRANSACTION, CLIENT = "zz_topic", "zz_letters", "zz_group", "zz_transaction", "zz_client"
 VALUE, SETTING = "zz_value", "zz_setting"
 NAMES = {TOPIC, LETTERS, GROUP, TRANSACTION, CLIENT, VALUE, SETTING}
-PARAMETERS = {"topic": TOPIC, "letters": LETTERS, "group": GROUP, "subject": f"{TOPIC}-value", "principal": "User:bob"}
+PARAMETERS = {"topic": TOPIC, "letters": LETTERS, "group": GROUP, "subject": f"{TOPIC}-value", "principal": "User:bob", "broker": "1"}
 BROKER_SETTINGS = {
     "group.consumer.session.timeout.ms": "900000",
     "group.consumer.max.session.timeout.ms": "900000",

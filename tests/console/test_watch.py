@@ -174,12 +174,12 @@ def test_the_last_hours_are_drawn(browser, watched, api, began):
     lag, age = api.get("/history?group=slow&hours=6")["tracks"]
     assert lag["values"][-1] > 0 and 3600 <= age["values"][-1] <= 3601 + time.time() - began, age
     # Cookies do not depend on the port, so the session holds there too.
-    assert browser.status(watched.at(coordinator).url) == 200
+    assert browser.status(f"{watched.at(leader).url}/cluster/brokers/{coordinator}") == 200
     text = browser.text()
     assert "1,000 records now, peak 1,000 records at" in text and "since the broker started at" in text, text
     assert browser.text(".plot:has-text('Consumer lag') .value-axis").split() == ["1,000", "500", "0"]
     browser.click("text=6 hours")
-    assert browser.url().endswith("/?hours=6")
+    assert browser.url().endswith(f"/{coordinator}?hours=6")
     assert "1,000 records now" in browser.open("/groups/slow?hours=24")
     assert "No data for this topic" in browser.open("/history?topic=nothing")
 

@@ -227,6 +227,10 @@ impl Console for Shown {
         Vec::new().into()
     }
 
+    fn broker(&self, _: i32) -> Option<(console::BrokerDetails, Vec<console::BrokerPartition>)> {
+        None
+    }
+
     fn cluster(&self) -> Cluster {
         Cluster::default()
     }

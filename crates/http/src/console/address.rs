@@ -69,10 +69,15 @@ impl Address {
 
     /// The same as JSON.
     pub(crate) fn as_json(&self) -> String {
-        let page = self.with(&[]);
         match self.path.as_str() {
             "/" => "/api/v1/overview".to_owned(),
-            _ => format!("/api/v1{page}"),
+            // Unlike the page, the API defaults to one broker.
+            "/history" if ["broker", "topic", "group"].iter().all(|name| self.text(name).is_none()) => {
+                format!("/api/v1{}", self.with(&[("broker", "all")]))
+            }
+            "/history" => format!("/api/v1{}", self.with(&[])),
+            // The JSON of other pages has no charts.
+            _ => format!("/api/v1{}", self.with(&[("hours", "")])),
         }
     }
 }

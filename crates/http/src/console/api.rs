@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::access::{Access, Rights};
+use super::broker::BrokerPage;
 use super::change::Effect;
 use super::clients::ClientsPage;
 use super::dead_letters::{LetterTopic, Letters};
@@ -55,7 +56,13 @@ const ROUTES: &[Route] = &[
         takes: &[],
         gives: of::<Overview>,
     },
-    Route { method: "get", path: "/topics", does: "The topics.", takes: TABLE, gives: of::<Listing<TopicRow>> },
+    Route {
+        method: "get",
+        path: "/topics",
+        does: "The topics, internal ones last.",
+        takes: &[TABLE[0], TABLE[1], TABLE[2], ("internal", "string", "`yes` includes the coordinators' topics.")],
+        gives: of::<Listing<TopicRow>>,
+    },
     Route {
         method: "post",
         path: "/topics",
@@ -176,9 +183,10 @@ const ROUTES: &[Route] = &[
     Route {
         method: "get",
         path: "/history",
-        does: "The recent history of this broker, a topic or a group.",
+        does: "The recent history of a broker, the cluster, a topic or a group.",
         takes: &[
             ("hours", "integer", "1 (the default), 6 or 24."),
+            ("broker", "string", "A broker's id, or `all` for the cluster; by default the broker that responds."),
             ("topic", "string", "This topic's incoming records."),
             ("group", "string", "This group's lag."),
         ],
@@ -190,6 +198,13 @@ const ROUTES: &[Route] = &[
         does: "Brokers, quorum and log directories.",
         takes: &[],
         gives: of::<Cluster>,
+    },
+    Route {
+        method: "get",
+        path: "/cluster/brokers/{broker}",
+        does: "One broker, with its log directories, a page of its partitions, and its configuration.",
+        takes: TABLE,
+        gives: of::<BrokerPage>,
     },
     Route {
         method: "get",

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 
+use super::broker;
 use super::frame::Page;
 use super::model::{BrokerRow, Cluster, DirState, LogDir, QuorumMember};
 use super::parts::figure::{count, size};
@@ -14,15 +15,9 @@ const BROKERS: &[Column<BrokerRow>] = &[
         title: "Broker",
         is_number: false,
         order: |a, b| a.id.cmp(&b.id),
-        cell: |row| html! { (row.id) },
+        cell: |row| broker::link(row.id, "Broker "),
     },
-    Column {
-        key: "state",
-        title: "State",
-        is_number: false,
-        order: |a, b| a.is_up.cmp(&b.is_up),
-        cell: |row| html! { @if row.is_up { span.state.well { "up" } } @else { span.state.outage { @if row.is_fenced { "fenced" } @else { "unreachable" } } } },
-    },
+    Column { key: "state", title: "State", is_number: false, order: |a, b| a.is_up.cmp(&b.is_up), cell: broker::state },
     Column {
         key: "address",
         title: "Listeners",
@@ -77,13 +72,13 @@ const MEMBERS: &[Column<QuorumMember>] = &[
     },
 ];
 
-const DIRS: &[Column<LogDir>] = &[
+pub(super) const DIRS: &[Column<LogDir>] = &[
     Column {
         key: "broker",
         title: "Broker",
         is_number: false,
         order: |a, b| a.broker.cmp(&b.broker),
-        cell: |row| html! { (row.broker) },
+        cell: |row| broker::link(row.broker, ""),
     },
     Column {
         key: "path",

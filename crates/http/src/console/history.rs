@@ -1,5 +1,6 @@
 //! Charts of the last hours, for `/history` and for other pages. The parameter `hours` selects the range.
 
+use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
 use schemars::JsonSchema;
@@ -25,8 +26,10 @@ pub trait History {
 /// What a history is of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PastOf<'a> {
-    /// All that the broker does.
-    Broker,
+    /// All brokers together.
+    Cluster,
+    /// One broker.
+    Broker(i32),
     /// A topic.
     Topic(&'a str),
     /// A group.
@@ -40,7 +43,7 @@ pub struct Past {
     pub step_seconds: u32,
     /// The time of the last values (milliseconds since 1970).
     pub end: i64,
-    /// When the broker started recording (milliseconds since 1970).
+    /// When the broker, or the last of the brokers, started recording (milliseconds since 1970).
     pub since: i64,
     /// Empty if there is no data.
     pub tracks: Vec<Track>,
@@ -64,6 +67,7 @@ struct Drawing {
     lines: &'static [(&'static str, &'static str)],
 }
 
+/// The fetch tracks are not drawn: they mostly measure how long consumers choose to wait for records.
 const DRAWINGS: &[Drawing] = &[
     Drawing { title: "Records in", unit: Unit::RecordsPerSecond, lines: &[("", "records_in_per_second")] },
     Drawing {
@@ -76,40 +80,38 @@ const DRAWINGS: &[Drawing] = &[
         unit: Unit::Seconds,
         lines: &[("p50", "produce_median_seconds"), ("p99", "produce_p99_seconds")],
     },
-    Drawing {
-        title: "Fetch latency",
-        unit: Unit::Seconds,
-        lines: &[("p50", "fetch_median_seconds"), ("p99", "fetch_p99_seconds")],
-    },
     Drawing { title: "Consumer lag", unit: Unit::Records, lines: &[("", "lag_records")] },
     Drawing { title: "Time lag", unit: Unit::Seconds, lines: &[("", "lag_seconds")] },
     Drawing { title: "Free disk", unit: Unit::Bytes, lines: &[("", "disk_free_bytes")] },
 ];
 
-/// What the address asks for.
-fn subject(address: &Address) -> PastOf<'_> {
-    match (address.text("topic"), address.text("group")) {
-        (Some(topic), _) => PastOf::Topic(topic),
-        (None, Some(group)) => PastOf::Group(group),
-        (None, None) => PastOf::Broker,
+/// What the address asks for; none if `broker` is malformed.
+fn subject(asked: &Asked) -> Option<PastOf<'_>> {
+    match ["topic", "group", "broker"].map(|name| asked.address.text(name)) {
+        [Some(topic), ..] => Some(PastOf::Topic(topic)),
+        [_, Some(group), _] => Some(PastOf::Group(group)),
+        // Scripts may add up the responses of all brokers.
+        [.., None] if asked.is_json() => Some(PastOf::Broker(asked.node_id())),
+        [.., None | Some("all")] => Some(PastOf::Cluster),
+        [.., Some(id)] => id.parse().ok().map(PastOf::Broker),
     }
 }
 
 /// What somebody needs to see it.
 pub(super) fn right(address: &Address) -> Right<'_> {
-    match subject(address) {
-        PastOf::Broker => Right::Cluster,
-        PastOf::Topic(topic) => Right::Topic(topic),
-        PastOf::Group(group) => Right::Group(group),
-    }
+    let named = address.text("topic").map(Right::Topic).or_else(|| address.text("group").map(Right::Group));
+    named.unwrap_or(Right::Cluster)
 }
 
-/// `/history`, `/history?topic=T` and `/history?group=G`.
+/// `/history`, also with `broker=N`, `topic=T` or `group=G`.
 pub(crate) fn answer(asked: &Asked) -> Response {
-    let subject = subject(&asked.address);
+    let Some(subject) = subject(asked) else {
+        return asked.told(StatusCode::BAD_REQUEST, "The parameter broker must be a broker's id, or all.");
+    };
     asked.show(&past(asked, subject), |past| {
         let title = match subject {
-            PastOf::Broker => html! { "broker " (asked.node_id()) },
+            PastOf::Cluster => html! { "the cluster" },
+            PastOf::Broker(id) => html! { "broker " (id) },
             PastOf::Topic(name) => html! { "topic " (foreign(name)) },
             PastOf::Group(name) => html! { "group " (foreign(name)) },
         };
@@ -118,10 +120,10 @@ pub(crate) fn answer(asked: &Asked) -> Response {
     })
 }
 
-/// For the front page; nothing for those who may not see it.
-pub(crate) fn broker(asked: &Asked) -> Markup {
-    let past = past(asked, PastOf::Broker);
-    html! { @if !past.tracks.is_empty() { (section(asked, PastOf::Broker, &past)) } }
+/// For the overview and a broker's page; nothing without data or permission.
+pub(crate) fn of_brokers(asked: &Asked, subject: PastOf<'_>) -> Markup {
+    let past = past(asked, subject);
+    html! { @if !past.tracks.is_empty() { (section(asked, subject, &past)) } }
 }
 
 /// For the page of a group.
@@ -131,8 +133,7 @@ pub(crate) fn group(asked: &Asked, name: &str) -> Markup {
 }
 
 fn section(asked: &Asked, subject: PastOf<'_>, past: &Past) -> Markup {
-    let scope = if subject == PastOf::Broker { format!(" of broker {}", asked.node_id()) } else { String::new() };
-    html! { h2 { "History" (scope) } (shown(&asked.address, subject, past)) }
+    html! { h2 { "History" } (shown(&asked.address, subject, past)) }
 }
 
 fn past(asked: &Asked, subject: PastOf<'_>) -> Past {
@@ -159,13 +160,18 @@ fn shown(address: &Address, subject: PastOf<'_>, past: &Past) -> Markup {
             }
         }
         @if past.tracks.iter().all(|track| track.values.is_empty()) {
-            p.empty { (nothing(subject)) }
+            @if past.missing.is_empty() { p.empty { (nothing(subject)) } }
         } @else {
             div.plots { @for drawing in DRAWINGS { (drawn(drawing, past)) } }
         }
-        @if subject == PastOf::Broker { p.note { "Consumer lag covers the groups that this broker coordinates." } }
+        @if let PastOf::Broker(_) = subject { p.note { "Consumer lag covers the groups that this broker coordinates." } }
+        @if subject == PastOf::Cluster { p.note { "Produce latency is that of the slowest broker, and free disk that of the fullest log directory." } }
         @if past.since > begin {
-            p.note { "History is kept in memory, since the broker started at " (time(past.since)) "." }
+            p.note {
+                "History is kept in memory, "
+                @if subject == PastOf::Cluster { "and is partial before the last broker" } @else { "since the broker" }
+                " started at " (time(past.since)) "."
+            }
         }
     }
 }
@@ -173,7 +179,9 @@ fn shown(address: &Address, subject: PastOf<'_>, past: &Past) -> Markup {
 /// Why there is no plot.
 fn nothing(subject: PastOf<'_>) -> &'static str {
     match subject {
-        PastOf::Broker => "No data yet. The first values appear a few seconds after the broker starts.",
+        PastOf::Cluster | PastOf::Broker(_) => {
+            "No data yet. The first values appear a few seconds after the broker starts."
+        }
         PastOf::Topic(_) => {
             "No data for this topic: it had no new records recently, or is not among the busiest topics."
         }

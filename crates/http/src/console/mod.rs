@@ -11,6 +11,7 @@ mod actions;
 mod address;
 mod api;
 mod auth;
+mod broker;
 mod change;
 mod client_metrics;
 mod clients;
@@ -64,6 +65,7 @@ pub use crate::host::Route;
 pub use access::{Access, Acl, Question, Quota, Rights, User, Verdict};
 pub use actions::{Action, Permissions};
 pub use auth::{Authenticator, Later, Mode, Refusal, Settings, Visit, Visitor};
+pub use broker::{BrokerDetails, BrokerPartition, ReplicaLog, ReplicaState};
 pub use change::{Change, Effect, Failure, Moved, Refused, ResetTarget};
 pub use client_metrics::{ClientInstance, ClientMetric};
 pub use clients::{ApiUse, Client, ClientList, Clients, TurnedAway};
@@ -85,6 +87,7 @@ pub use sign_on::{Authorization, CALLBACK_PATH, Callback, SignOnError};
 pub(crate) use site::router;
 pub use topic_archive::TopicArchive;
 pub use topic_mirror::TopicMirror;
+pub use topics::Retention;
 
 /// What somebody would see.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -154,6 +157,9 @@ pub trait Console: Clients + DeadLetters + History + Send + Sync + 'static {
 
     /// Brokers, quorum and log directories.
     fn cluster(&self) -> Cluster;
+
+    /// A registered broker, and the partitions of which it has a replica.
+    fn broker(&self, id: i32) -> Option<(BrokerDetails, Vec<BrokerPartition>)>;
 
     /// What the schema registry has, by name.
     ///
@@ -227,7 +233,7 @@ impl Asked {
             ["topics", name, "messages"] | ["dead-letters", name] => Some(Right::Messages(name)),
             ["topics", name, ..] => Some(Right::Topic(name)),
             ["groups", name, ..] => Some(Right::Group(name)),
-            ["cluster" | "clients"] | ["access", ..] => Some(Right::Cluster),
+            ["clients"] | ["cluster" | "access", ..] => Some(Right::Cluster),
             ["history"] => Some(history::right(address)),
             _ => None,
         };
@@ -251,6 +257,7 @@ impl Asked {
             ["access"] => access::answer(self),
             ["access", principal] => access::one(self, principal),
             ["cluster"] => self.show(&console.cluster(), cluster::page),
+            ["cluster", "brokers", id] => broker::answer(self, id),
             ["find"] => find::answer(self),
             _ => preview::form_page(self, &parts),
         }
@@ -315,7 +322,11 @@ impl Asked {
         if self.is_json() {
             return json_answer(StatusCode::NOT_FOUND, &json!({"error": text}));
         }
-        let list = if what == "group" { "/groups" } else { "/topics" };
+        let list = match what {
+            "group" => "/groups",
+            "broker" => "/cluster",
+            _ => "/topics",
+        };
         let text = html! { p { (text) " It may have been deleted." } p { a href=(list) { "Show all" } } };
         self.page(StatusCode::NOT_FOUND, &note("Not found", &text))
     }

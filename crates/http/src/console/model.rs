@@ -148,6 +148,14 @@ pub struct TopicRow {
     pub remote_bytes: u64,
     /// Records produced (per second, over the last minute).
     pub messages_in: f64,
+    /// Groups with committed offsets in it, as far as the user may describe them.
+    pub groups: usize,
+    /// The largest lag of one of them in this topic.
+    pub lag: u64,
+    /// Whether a partition is missing from a group's lag, because no leader responded.
+    pub is_lag_partial: bool,
+    /// None without DescribeConfigs on the topic.
+    pub retention: Option<super::Retention>,
 }
 
 /// One topic.
@@ -261,6 +269,8 @@ pub struct Setting {
     pub source: &'static str,
     /// Whether it overrides the default.
     pub is_set: bool,
+    /// Whether its value is a secret.
+    pub is_sensitive: bool,
     /// What it does.
     pub doc: &'static str,
 }

@@ -10,7 +10,7 @@ use super::parts::command::{command, shown};
 use super::parts::figure::{count, figure, many, per_second, rate, size};
 use super::parts::missing::banner;
 use super::parts::text::inert;
-use super::{Action, Actions, Asked, history, problems};
+use super::{Action, Actions, Asked, PastOf, history, problems};
 use crate::Readiness;
 
 pub(super) fn answer(asked: &Asked) -> Response {
@@ -19,7 +19,7 @@ pub(super) fn answer(asked: &Asked) -> Response {
     if let Readiness::NotReady(reason) = asked.site.backend.readiness() {
         overview.problems.insert(0, problems::not_ready(&overview, &reason));
     }
-    asked.show(&overview, |overview| page(overview, asked.actions(), &history::broker(asked)))
+    asked.show(&overview, |overview| page(overview, asked.actions(), &history::of_brokers(asked, PastOf::Cluster)))
 }
 
 fn page(overview: &Overview, actions: Actions<'_>, charts: &Markup) -> Page {

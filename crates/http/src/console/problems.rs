@@ -44,7 +44,7 @@ pub(crate) fn not_ready(overview: &Overview, reason: &str) -> Problem {
 }
 
 /// A line of `cluster status` as a sentence. It may end with a command, which gets no period.
-fn sentence(line: &str) -> String {
+pub(super) fn sentence(line: &str) -> String {
     let mut characters = line.chars();
     let first = characters.next().map(|first| first.to_ascii_uppercase());
     let end = if line.contains("hanzo-stream ") { None } else { Some('.') };

@@ -133,13 +133,20 @@ fn in_sync(row: &Partition) -> usize {
 }
 
 fn replicas(row: &Partition) -> Markup {
-    let ids: Vec<String> = row.replicas.iter().map(i32::to_string).collect();
+    let ids = |are_in_sync: bool| {
+        let ids = row.replicas.iter().filter(|id| row.in_sync.contains(id) == are_in_sync);
+        ids.map(i32::to_string).collect::<Vec<_>>().join(", ")
+    };
+    let (inside, outside) = (ids(true), ids(false));
     let class = match row.in_sync.len() < row.replicas.len() {
         _ if row.is_under_min_isr => "outage",
         true => "warning",
         false => "well",
     };
-    html! { span.state.(class) { (in_sync(row)) " of " (row.replicas.len()) @if row.is_under_min_isr { ", under min ISR" } } " " span.note { "(" (ids.join(", ")) ")" } }
+    html! {
+        span.state.(class) { (in_sync(row)) " of " (row.replicas.len()) @if row.is_under_min_isr { ", under min ISR" } }
+        span.note { @if !inside.is_empty() { " (" (inside) ")" } @if !outside.is_empty() { "; out of sync: " (outside) } }
+    }
 }
 
 fn start(row: &Partition) -> Option<i64> {
@@ -155,7 +162,7 @@ fn offset(offset: Option<i64>) -> Markup {
 }
 
 fn setting(row: &Setting) -> Markup {
-    html! { @if let Some(value) = &row.value { @if value.is_empty() { span.note { "empty" } } @else { code { (foreign(value)) } @if let Some(meaning) = meaning(&row.name, value) { " " span.note { (meaning) } } } } @else { span.note { "none" } } }
+    html! { @if let Some(value) = &row.value { @if value.is_empty() { span.note { "empty" } } @else { code { (foreign(value)) } @if let Some(meaning) = meaning(&row.name, value) { " " span.note { (meaning) } } } } @else { span.note { @if row.is_sensitive && row.is_set { "hidden" } @else { "none" } } } }
 }
 
 pub(super) fn answer(asked: &Asked, name: &str) -> Response {
@@ -216,19 +223,26 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
 
 fn configuration(asked: &Asked, clients: &model::Address, topic: &Topic) -> Markup {
     let name = topic.row.name.as_str();
-    let (set, others): (Vec<Setting>, Vec<Setting>) =
-        topic.configuration.iter().cloned().partition(|entry| entry.is_set);
+    html! {
+        (settings(&topic.configuration, "topic"))
+        @if asked.may(Action::AlterConfigs(name)) {
+            // No example value: pasted as it is, it could delete records.
+            p { a href=(path(&["topics", name, "configuration"])) { "Change a key" } ", or list the keys with the CLI:" }
+            (shown(&command(clients, "configs describe --topic", Some(name))))
+        }
+    }
+}
+
+/// The configuration of a topic or a broker. It is empty without DescribeConfigs on `resource`.
+pub(super) fn settings(configuration: &[Setting], resource: &str) -> Markup {
+    let (set, others): (Vec<Setting>, Vec<Setting>) = configuration.iter().cloned().partition(|entry| entry.is_set);
     html! {
         h2 { "Configuration" }
-        @if topic.configuration.is_empty() { p.empty { "Showing it needs the DescribeConfigs permission on the topic." } }
+        @if configuration.is_empty() { p.empty { "Showing it needs the DescribeConfigs permission on the " (resource) "." } }
         @else if set.is_empty() { p { "Every key has its default." } } @else { (plain("Overrides", SETTINGS, &set)) }
         @if !others.is_empty() { details {
             summary { (others.len()) " keys with their defaults" }
             (plain("Defaults", SETTINGS, &others))
         } }
-        @if asked.may(Action::AlterConfigs(name)) {
-            p { a href=(path(&["topics", name, "configuration"])) { "Change a key" } ", or use the CLI:" }
-            (shown(&format!("{} --set retention.ms=7d", command(clients, "configs alter --topic", Some(name)))))
-        }
     }
 }

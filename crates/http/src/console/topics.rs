@@ -2,18 +2,37 @@
 
 use axum::response::Response;
 use maud::{Markup, html};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use super::address::path;
 use super::frame::Page;
 use super::model::TopicRow;
 use super::parts::command::{command, shown};
-use super::parts::figure::{count, per_second, size};
+use super::parts::figure::{count, duration, meaning, per_second, size};
 use super::parts::missing::{Listing, banner};
 use super::parts::table::{Column, table};
 use super::{Action, Asked};
 
+/// What limits a topic's records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, JsonSchema, Serialize)]
+pub struct Retention {
+    /// `retention.ms`; none if records are not deleted by age.
+    pub ms: Option<u64>,
+    /// `retention.bytes`, for each partition; none if records are not deleted by size.
+    pub bytes: Option<u64>,
+    /// Whether the topic is compacted.
+    pub is_compacted: bool,
+}
+
 const COLUMNS: &[Column<TopicRow>] = &[
-    Column { key: "name", title: "Topic", is_number: false, order: |a, b| a.name.cmp(&b.name), cell: name },
+    Column {
+        key: "name",
+        title: "Topic",
+        is_number: false,
+        order: |a, b| (is_listed_last(&a.name), &a.name).cmp(&(is_listed_last(&b.name), &b.name)),
+        cell: name,
+    },
     Column { key: "state", title: "State", is_number: false, order: |a, b| severity(b).cmp(&severity(a)), cell: state },
     Column {
         key: "records",
@@ -37,13 +56,58 @@ const COLUMNS: &[Column<TopicRow>] = &[
         cell: |row| html! { (total(row, size(row.bytes))) (remote_size(row.remote_bytes)) },
     },
     Column {
+        key: "groups",
+        title: "Groups",
+        is_number: true,
+        order: |a, b| a.groups.cmp(&b.groups),
+        cell: |row| html! { (count(row.groups as u64)) },
+    },
+    Column { key: "lag", title: "Max lag", is_number: true, order: |a, b| a.lag.cmp(&b.lag), cell: lag },
+    Column {
+        key: "retention",
+        title: "Retention",
+        is_number: true,
+        order: |a, b| retained(a).cmp(&retained(b)),
+        cell: retention,
+    },
+    Column {
         key: "partitions",
         title: "Partitions",
         is_number: true,
         order: |a, b| a.partitions.cmp(&b.partitions),
         cell: |row| html! { (count(row.partitions as u64)) },
     },
+    Column {
+        key: "replicas",
+        title: "Replicas",
+        is_number: true,
+        order: |a, b| a.replicas.cmp(&b.replicas),
+        cell: |row| html! { (row.replicas) },
+    },
 ];
+
+/// By convention, the topics of brokers and tools begin with an underscore, like `_schemas`.
+pub(super) fn is_listed_last(topic: &str) -> bool {
+    topic.starts_with('_')
+}
+
+fn lag(row: &TopicRow) -> Markup {
+    html! { @if row.groups == 0 { "–" } @else { (super::groups::total_lag(row.lag, usize::from(row.is_lag_partial))) } }
+}
+
+fn retained(row: &TopicRow) -> Option<[u64; 2]> {
+    row.retention.map(|retention| [retention.ms, retention.bytes].map(|limit| limit.unwrap_or(u64::MAX)))
+}
+
+fn retention(row: &TopicRow) -> Markup {
+    let Some(Retention { ms, bytes, is_compacted }) = row.retention else {
+        return html! { span title="Needs the DescribeConfigs permission" { "–" } };
+    };
+    let age = ms.map(|ms| meaning("retention.ms", &ms.to_string()).unwrap_or_else(|| duration(ms as f64 / 1000.0)));
+    let limits = [is_compacted.then(|| "compacted".to_owned()), age, bytes.map(|bytes| size(bytes) + "/partition")];
+    let limits: Vec<String> = limits.into_iter().flatten().collect();
+    html! { @if limits.is_empty() { "unlimited" } @else { (limits.join(", ")) } }
+}
 
 fn severity(row: &TopicRow) -> [usize; 4] {
     [row.offline, row.under_min_isr, row.unknown_partitions, row.under_replicated]
@@ -83,7 +147,9 @@ pub(super) fn remote_size(bytes: u64) -> Markup {
 pub(super) fn answer(asked: &Asked) -> Response {
     let (address, console) = (&asked.address, &asked.visit.console);
     let with_internal = address.text("internal").is_some();
-    let listing = Listing::new(address, COLUMNS, console.topics(with_internal), |topic| &topic.name);
+    let mut topics = console.topics(with_internal);
+    topics.rows.sort_by_key(|topic| is_listed_last(&topic.name));
+    let listing = Listing::new(address, COLUMNS, topics, |topic| &topic.name);
     asked.show(&listing, |Listing { rows, missing }| {
         let live = html! {
             h1 { "Topics" }

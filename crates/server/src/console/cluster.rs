@@ -24,14 +24,31 @@ pub(super) type DescribedQuorum = Result<stream_client::Quorum, ClientError>;
 pub(super) fn describe(pages: &Pages) -> Cluster {
     let (reports, described) = gather_with_quorum(pages, &Query { status: true, ..Query::default() });
     let image = &reports.image;
+    let mut missing = reports.missing_brokers("The log directories");
+    let fenced = image.brokers().filter(|known| known.fenced && !reports.reports.contains_key(&known.id));
+    missing.extend(fenced.map(|known| Missing {
+        broker: Some(known.id.get()),
+        what: format!("The log directories of broker {} are missing: it is fenced.", known.id),
+    }));
+    Cluster {
+        cluster_id: image.cluster_id().to_owned(),
+        node_id: pages.broker.node_id().get(),
+        brokers: broker_rows(&reports),
+        quorum: quorum(&pages.broker, &described),
+        log_dirs: log_dirs(&reports),
+        missing,
+    }
+}
+
+pub(super) fn broker_rows(reports: &Reports) -> Vec<BrokerRow> {
     let (mut leads, mut holds) = (HashMap::<NodeId, usize>::new(), HashMap::<NodeId, usize>::new());
-    for partition in image.topics().iter().flat_map(|topic| topic.partitions.values()) {
+    for partition in reports.image.topics().iter().flat_map(|topic| topic.partitions.values()) {
         partition.leader.iter().for_each(|leader| *leads.entry(*leader).or_default() += 1);
         partition.replicas.iter().for_each(|replica| *holds.entry(*replica).or_default() += 1);
     }
     let count = |counts: &HashMap<NodeId, usize>, id| counts.get(&id).copied().unwrap_or(0);
-    let down = brokers_down(&reports);
-    let brokers = image.brokers().map(|known| BrokerRow {
+    let down = brokers_down(reports);
+    let brokers = reports.image.brokers().map(|known| BrokerRow {
         id: known.id.get(),
         listeners: known
             .endpoints
@@ -44,20 +61,7 @@ pub(super) fn describe(pages: &Pages) -> Cluster {
         leads: count(&leads, known.id),
         replicas: count(&holds, known.id),
     });
-    let mut missing = reports.missing_brokers("The log directories");
-    let fenced = image.brokers().filter(|known| known.fenced && !reports.reports.contains_key(&known.id));
-    missing.extend(fenced.map(|known| Missing {
-        broker: Some(known.id.get()),
-        what: format!("The log directories of broker {} are missing: it is fenced.", known.id),
-    }));
-    Cluster {
-        cluster_id: image.cluster_id().to_owned(),
-        node_id: pages.broker.node_id().get(),
-        brokers: brokers.collect(),
-        quorum: quorum(&pages.broker, &described),
-        log_dirs: log_dirs(&reports),
-        missing,
-    }
+    brokers.collect()
 }
 
 /// Gathers reports, and describes the quorum meanwhile. Without that description, the error says whether this broker knows a leader.

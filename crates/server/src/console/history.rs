@@ -1,28 +1,31 @@
-//! The last hours: of this broker, of a topic on all its leaders, or of a group on its coordinator.
+//! The last hours: of the cluster or one broker, of a topic on all its leaders, or of a group on its coordinator.
 
 use stream_http::console::{History, Missing, Past, PastOf, Track};
+use stream_types::NodeId;
 
 use super::Pages;
 use crate::coordinator::OFFSETS_TOPIC;
-use crate::history::Range;
+use crate::history::{DISK_TRACK, Range, TRACKS};
 use crate::reports::gather::{Gaps, gather, gather_from};
 use crate::reports::{HistoryOf, Query};
 
 impl History for Pages {
     fn past(&self, subject: PastOf<'_>, hours: u32) -> Past {
-        let (history, range) = (&self.broker.history, Range::of(hours));
+        let times = self.broker.history.times();
+        let mut since = times.began;
+        let mut of_nodes = |nodes: Vec<NodeId>| {
+            let (tracks, missing, latest_start) = of_brokers(self, &nodes, hours);
+            since = latest_start.unwrap_or(0);
+            (tracks, missing)
+        };
         let (tracks, missing) = match subject {
-            PastOf::Broker if !self.sees_cluster() => (Vec::new(), Vec::new()),
-            PastOf::Broker => {
-                let disk = history.of_fullest_disk(range).map(|values| ("disk_free_bytes", values));
-                let tracks = history.of_broker(range).into_iter().chain(disk);
-                (tracks.map(|(name, values)| Track { name, values }).collect(), Vec::new())
-            }
+            PastOf::Cluster | PastOf::Broker(_) if !self.sees_cluster() => (Vec::new(), Vec::new()),
+            PastOf::Cluster => of_nodes(self.broker.image().brokers().map(|known| known.id).collect()),
+            PastOf::Broker(id) => of_nodes(vec![NodeId(id)]),
             PastOf::Topic(topic) => of_topic(self, topic, hours),
             PastOf::Group(group) => of_group(self, group, hours),
         };
-        let times = history.times();
-        Past { step_seconds: range.step_seconds(), end: times.end, since: times.began, tracks, missing }
+        Past { step_seconds: Range::of(hours).step_seconds(), end: times.end, since, tracks, missing }
     }
 }
 
@@ -55,11 +58,45 @@ fn of_group(pages: &Pages, group: &str, hours: u32) -> (Vec<Track>, Vec<Missing>
     (["lag_records", "lag_seconds"].into_iter().filter_map(track).collect(), Vec::new())
 }
 
+/// The brokers' tracks combined, what they lack, and when the last of the brokers started.
+fn of_brokers(pages: &Pages, nodes: &[NodeId], hours: u32) -> (Vec<Track>, Vec<Missing>, Option<i64>) {
+    let query = Query { broker_history: Some(hours), ..Query::default() };
+    let reports = gather_from(pages, &query, |node| nodes.contains(&node));
+    let track = |name| {
+        let series = reports.reports.values().filter_map(|report| report.history.get(name).cloned());
+        Some(Track { name, values: series.reduce(|one, other| merge(one, other, combination(name)))? })
+    };
+    let since = |node: &NodeId| reports.reports.get(node)?.history_since;
+    let absent = nodes.iter().filter(|node| since(node).is_none());
+    (
+        TRACKS.into_iter().chain([DISK_TRACK]).filter_map(track).collect(),
+        absent.map(|node| reports.missing_section("The charted values", *node)).collect(),
+        nodes.iter().filter_map(since).max(),
+    )
+}
+
+/// Makes one value of two brokers' values.
+type Combination = fn(Option<f32>, Option<f32>) -> Option<f32>;
+
+fn combination(track: &str) -> Combination {
+    match track {
+        DISK_TRACK => |a, b| a.into_iter().chain(b).reduce(f32::min),
+        // Percentiles cannot be added, and a broker without requests has none.
+        _ if track.ends_with("_seconds") => |a, b| a.into_iter().chain(b).reduce(f32::max),
+        // A sum without one broker's share would look like a drop.
+        _ => |a, b| Some(a? + b?),
+    }
+}
+
 /// Adds two series that end at the same time.
 fn add(one: Vec<Option<f32>>, other: Vec<Option<f32>>) -> Vec<Option<f32>> {
+    merge(one, other, |a, b| a.into_iter().chain(b).reduce(|a, b| a + b))
+}
+
+fn merge(one: Vec<Option<f32>>, other: Vec<Option<f32>>, combine: Combination) -> Vec<Option<f32>> {
     let (mut longer, shorter) = if one.len() >= other.len() { (one, other) } else { (other, one) };
     for (sum, value) in longer.iter_mut().rev().zip(shorter.into_iter().rev()) {
-        *sum = [*sum, value].into_iter().flatten().reduce(|a, b| a + b);
+        *sum = combine(*sum, value);
     }
     longer
 }

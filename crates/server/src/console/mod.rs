@@ -4,6 +4,7 @@
 mod access;
 mod archive;
 mod auth;
+mod broker;
 mod change;
 mod client_listener;
 mod clients;
@@ -19,15 +20,18 @@ mod permissions;
 mod remote;
 mod schemas;
 mod sessions;
+mod topic_list;
 mod topics;
 mod transactions;
 
 use stream_admin::holds::GroupHold;
 use stream_http::console::{
-    Access, Change, ClientAddress, Cluster, Console, Effect, Group, GroupRow, MessageQuery, Messages, Overview,
-    Partial, Question, Refused, Right, Rights, Schema, StoredRecord, Subject, Topic, TopicRow, Transaction,
+    Access, BrokerDetails, BrokerPartition, Change, ClientAddress, Cluster, Console, Effect, Group, GroupRow,
+    MessageQuery, Messages, Overview, Partial, Question, Refused, Right, Rights, Schema, StoredRecord, Subject, Topic,
+    TopicRow, Transaction,
 };
 use stream_security::acl::{Operation, ResourceType};
+use stream_types::NodeId;
 
 use crate::reports::{HoldScope, SharedWork, Viewer};
 
@@ -100,7 +104,9 @@ impl Console for Pages {
     }
 
     fn topics(&self, with_internal: bool) -> Partial<TopicRow> {
-        topics::rows(self, |topic| with_internal || !topic.is_internal())
+        static WORK: SharedWork<Partial<TopicRow>> = SharedWork::new();
+        let (pages, key) = (self.clone(), if with_internal { "internal" } else { "" });
+        WORK.get(&self.session, key, move || topic_list::list(&pages, with_internal))
     }
 
     fn topic_names(&self) -> Vec<String> {
@@ -142,6 +148,10 @@ impl Console for Pages {
 
     fn cluster(&self) -> Cluster {
         cluster::describe(self)
+    }
+
+    fn broker(&self, id: i32) -> Option<(BrokerDetails, Vec<BrokerPartition>)> {
+        broker::describe(self, NodeId(id))
     }
 
     fn subjects(&self) -> Result<Vec<Subject>, String> {

@@ -10,8 +10,9 @@ use stream_metadata::{PartitionImage, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{NodeId, PartitionIndex};
 
-use super::{Pages, archive};
+use super::{Pages, archive, topic_list};
 use crate::health::min_isr::is_under_min_isr;
+use crate::lag::GroupLag;
 use crate::reports::gather::{Gaps, Reports, gather};
 use crate::reports::{GroupScope, HoldScope, LedPartition, Query, Report, TopicScope, group_rows};
 
@@ -29,13 +30,16 @@ pub(super) struct PartitionState {
     pub(super) is_under_min_isr: bool,
 }
 
-/// The topics that the user may describe, by name.
+/// The topics that the user may describe, by name, without their groups and retention.
 pub(super) fn rows(pages: &Pages, select: impl Fn(&TopicImage) -> bool) -> Partial<TopicRow> {
-    let reports = gather(pages, &Query { topics: Some(TopicScope::All), ..Query::default() });
+    rows_of(pages, &gather(pages, &Query { topics: Some(TopicScope::All), ..Query::default() }), select)
+}
+
+pub(super) fn rows_of(pages: &Pages, reports: &Reports, select: impl Fn(&TopicImage) -> bool) -> Partial<TopicRow> {
     let mut gaps = Gaps::default();
     let topics = reports.image.topics().iter().filter(|topic| select(topic) && pages.sees_topic(&topic.name));
-    let rows = topics.map(|topic| row(pages, &reports, topic, &mut gaps)).collect();
-    Partial { rows, missing: missing_logs(gaps, &reports) }
+    let rows = topics.map(|topic| row(pages, reports, topic, &mut gaps)).collect();
+    Partial { rows, missing: missing_logs(gaps, reports) }
 }
 
 /// One topic with its partitions, configuration and consumer groups.
@@ -66,7 +70,9 @@ pub(super) fn one(pages: &Pages, name: &str) -> Option<Topic> {
         configuration.extend(entries.into_iter().map(setting));
     }
     let mut gaps = Gaps::default();
-    let row = row(pages, &reports, topic, &mut gaps);
+    let (mut row, readers) = (row(pages, &reports, topic, &mut gaps), readers(pages, &reports));
+    readers.iter().for_each(|reader| topic_list::add_reader(&mut row, reader));
+    topic_list::add_retention(pages, &reports.image, std::slice::from_mut(&mut row));
     Some(Topic {
         row,
         id: topic.id.to_string(),
@@ -86,7 +92,7 @@ pub(super) fn one(pages: &Pages, name: &str) -> Option<Topic> {
         partition_list: partitions.collect(),
         configuration,
         is_deletion_protected: reports.image.is_deletion_protected(name),
-        readers: readers(pages, &reports),
+        readers,
         invalid_records: invalid().map(|invalid| invalid.count).sum(),
         last_invalid_records: last_invalid,
         missing: [missing_logs(gaps, &reports), group_rows::missing_coordinators(&reports)].concat(),
@@ -173,29 +179,37 @@ fn missing_logs(gaps: Gaps, reports: &Reports) -> Vec<Missing> {
     gaps.describe("Records, sizes and rates are missing for", reports)
 }
 
-fn setting(entry: ConfigEntry) -> Setting {
-    let source = match entry.source {
+pub(super) fn source_name(source: ConfigSource) -> &'static str {
+    match source {
         ConfigSource::DynamicTopic => OWN,
         ConfigSource::DynamicBroker => "for this broker",
         ConfigSource::DynamicDefaultBroker => "for all brokers",
         ConfigSource::StaticBroker => "in the broker's configuration",
         _ => "default",
-    };
-    let is_set = entry.source != ConfigSource::Default;
-    Setting { name: entry.name, value: entry.value, source, is_set, doc: entry.doc }
+    }
+}
+
+fn setting(entry: ConfigEntry) -> Setting {
+    let (source, is_set) = (source_name(entry.source), entry.source != ConfigSource::Default);
+    Setting { name: entry.name, value: entry.value, source, is_set, is_sensitive: entry.sensitive, doc: entry.doc }
 }
 
 /// The reported groups, the largest lag first.
 fn readers(pages: &Pages, reports: &Reports) -> Vec<Reader> {
     let mut readers = Vec::new();
     for lags in group_rows::lags(pages, reports) {
-        readers.extend(lags.chunk_by(|one, next| one.group == next.group).map(|lags| Reader {
-            group: lags[0].group.to_string(),
-            partitions: lags.len(),
-            unknown_partitions: lags.iter().filter(|lag| lag.backlog.is_none()).count(),
-            lag: lags.iter().filter_map(|lag| lag.backlog).fold(0, |sum, backlog| backlog.lag.saturating_add(sum)),
-        }));
+        readers.extend(lags.chunk_by(|one, next| one.group == next.group).map(reader));
     }
     readers.sort_by_key(|reader| Reverse(reader.lag));
     readers
+}
+
+/// From the lags of one group in one topic.
+pub(super) fn reader(lags: &[GroupLag]) -> Reader {
+    Reader {
+        group: lags[0].group.to_string(),
+        partitions: lags.len(),
+        unknown_partitions: lags.iter().filter(|lag| lag.backlog.is_none()).count(),
+        lag: lags.iter().filter_map(|lag| lag.backlog).fold(0, |sum, backlog| backlog.lag.saturating_add(sum)),
+    }
 }

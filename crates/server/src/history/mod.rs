@@ -43,6 +43,9 @@ pub(crate) const TRACKS: [&str; 8] = [
     "lag_records",
 ];
 
+/// The name of [`History::of_fullest_disk`].
+pub(crate) const DISK_TRACK: &str = "disk_free_bytes";
+
 /// What is noted at a step; not a number where a value is not known.
 #[derive(Debug, Default)]
 pub(crate) struct Sample {

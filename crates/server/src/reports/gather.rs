@@ -108,6 +108,17 @@ impl Reports {
         self.failures.iter().map(missing).collect()
     }
 
+    /// Why a broker has not reported a section that was requested. `what` is a plural noun phrase.
+    pub(crate) fn missing_section(&self, what: &str, node: NodeId) -> Missing {
+        let reason = match (self.image.broker(node), self.failures.get(&node)) {
+            (None, _) => "it is not registered".to_owned(),
+            (_, Some(error)) => error.to_string(),
+            (Some(known), None) if known.fenced => "it is fenced".to_owned(),
+            (Some(_), None) => "it runs an older release, or denies the request".to_owned(),
+        };
+        Missing { broker: Some(node.get()), what: format!("{what} of broker {node} are missing: {reason}.") }
+    }
+
     /// The partitions of a coordinators' topic that no report covers.
     pub(crate) fn uncovered(&self, topic: &str, covered: impl Fn(&Report) -> &[i32]) -> Gaps {
         let mut gaps = Gaps::default();

@@ -4,6 +4,7 @@
 //! - A report has only what the user may see: the reporting broker authorizes the user's principal and address.
 //! - Queries and reports travel between brokers as JSON, so every new field needs a default.
 
+mod broker;
 mod client_metrics;
 mod clients;
 pub(crate) mod gather;
@@ -35,6 +36,7 @@ use crate::coordinator::PendingReply;
 use crate::history::Range;
 use crate::net::Session;
 
+pub(crate) use broker::BrokerReport;
 pub(crate) use groups::GroupReport;
 pub(crate) use holds::HoldScope;
 pub(crate) use shared_work::SharedWork;
@@ -69,6 +71,12 @@ pub(crate) struct Query {
     pub(crate) client_instance: Option<String>,
     /// With the number of hours.
     pub(crate) history: Option<(HistoryOf, u32)>,
+    /// The broker's own history, for this number of hours. Not a [`HistoryOf`], whose new variants 0.3.0 would reject.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) broker_history: Option<u32>,
+    /// Its replicas and its configuration.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) broker: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -132,6 +140,11 @@ pub(crate) struct Report {
     pub(crate) history: BTreeMap<String, Vec<Option<f32>>>,
     /// A group's history is left out, because it includes topics that the user may not describe.
     pub(crate) is_history_withheld: bool,
+    /// When the broker's own history begins (milliseconds since 1970).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) history_since: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) broker: Option<BrokerReport>,
 }
 
 /// This broker as one user may see it.
@@ -171,6 +184,12 @@ pub(crate) fn report(broker: &Broker, session: &Session, query: &Query) -> Repor
         reporter.add_history(subject, Range::of(*hours), &mut report);
     }
     if broker.would_let_on_cluster(session, Operation::Describe) {
+        if let Some(hours) = query.broker_history {
+            reporter.add_broker_history(Range::of(hours), &mut report);
+        }
+        if query.broker {
+            report.broker = Some(reporter.describe_broker());
+        }
         if query.status {
             report.status = status::status(broker);
         }
