@@ -261,7 +261,8 @@ def test_an_opaque_access_token_is_explained(provider, node):
 def test_a_public_client_takes_the_principal_from_the_id_token(provider, node, tmp_path):
     clock = Clock(tmp_path)
     node.variables = clock.variables
-    own = {"client.id": "public", "client.secret": "", "parameters": "", "scopes": "email", "principal.token": "id", "session.ms": "5400000"}
+    own = {"client.id": "public", "client.secret": "", "parameters": "", "scopes": "email"}
+    own |= {"principal.token": "id", "session.ms": "5400000"}
     console = started(node, {KEY + key: value for key, value in own.items()} | {"sasl.oauthbearer.sub.claim.name": "email"})
     login = Login(provider, console)
     assert login.finish().status == 200
