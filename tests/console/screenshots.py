@@ -3,24 +3,30 @@
     cd tests && ../.tools/python/bin/python -m console.screenshots [--seconds N] [--all DIRECTORY]
 
 Use a release build on an idle machine, with `TMPDIR` on a disk that is not nearly full. `--all` also
-saves every page in full length, for review.
+saves every page in full length, light and dark, wide and narrow, and then some with a broker down. It prints the pages that
+are wider than their window.
 """
 
 import argparse
+import itertools
 import json
 import math
 import random
+import re
 import tempfile
 import threading
 import time
 import uuid
+from contextlib import closing
 from pathlib import Path
 
 from confluent_kafka import Consumer, Producer
 
+from lib import capture, mirror, queues, streams_group
 from lib.broker import REPOSITORY
-from lib.console_cluster import logged_in
-from lib.production import ProductionCluster
+from lib.browser import Browser
+from lib.console_cluster import DOWN, api, logged_in, place, take_down
+from lib.production import OneNode, ProductionCluster, deployed
 
 SEARCH = "/topics/llm_usage/messages?where=data.total_tokens>1500&columns=data.model,data.total_tokens"
 README = {"overview": "/", "messages": SEARCH, "group": "/groups/billing-aggregator"}
@@ -28,8 +34,12 @@ OTHER_PAGES = """
     /topics /topics/llm_usage /topics/orders/messages /topics/llm_usage/send /topics/llm_usage/configuration /topics/llm_usage/partitions
     /topics/llm_usage/purge /topics/llm_usage/delete /create-topic /groups /groups/billing-aggregator/offsets /transactions /schemas
     /schemas/llm_usage-value /register-schema /dead-letters /dead-letters/dead_letter /dead-letters/dead_letter/replay /clients /history
-    /cluster /access /access/User:alice?operation=read&name=orders /find?q=l /login /topics/missing
+    /cluster /access /access/User:alice?operation=read&name=orders /find?q=l /login /topics/missing /cluster/brokers/2
+    /topics/legacy_invoices /groups/workers:0 /groups/order-totals
 """.split()
+DEGRADED_PAGES = f"/ /topics /topics/llm_usage /cluster /cluster/brokers/{DOWN}".split()
+WINDOWS = {"wide": {"width": 1280, "height": 860}, "narrow": {"width": 390, "height": 800}}
+CLIENT_METRICS_RESOURCE = 16
 USAGE = {"type": "object", "properties": {"model": {"type": "string"}, "total_tokens": {"type": "integer"}}, "required": ["model"]}
 SCHEMA = {"type": "object", "properties": {"org_id": {"type": "string"}, "data": USAGE}, "required": ["org_id", "data"]}
 ORGS = ("acme", "globex", "initech", "umbrella", "hooli")
@@ -48,6 +58,12 @@ def prepare(cluster: ProductionCluster, rng: random.Random) -> None:
     cluster.create_topic("orders", 3)
     cluster.create_topic("customers", 3, config={"cleanup.policy": "compact"})
     cluster.allow("alice", "--consumer", "--topic", "orders", "--group", "shipping")
+    subscription = {"metrics": "org.apache.kafka.producer.", "interval.ms": "5000"}
+    configs = [{"name": name, "config_operation": 0, "value": value} for name, value in subscription.items()]
+    with cluster.connect() as connection:
+        resource = {"resource_type": CLIENT_METRICS_RESOURCE, "resource_name": "producers", "configs": configs}
+        connection.ask("IncrementalAlterConfigs", 1, resources=[resource])
+    cluster.create_topic(capture.TOPIC, 3)
     producer = Producer({**cluster.client(), "client.id": "llm-gateway"})
     for _ in range(3):
         key, value = usage(rng, "many")
@@ -77,25 +93,48 @@ def consume(cluster: ProductionCluster, group: str, topic: str, per_second: int,
     consumer.close()
 
 
-def photograph(cluster: ProductionCluster, review: Path | None) -> None:
-    browser = logged_in(cluster, 1)
-    try:
-        browser.setViewportSize({"width": 1280, "height": 860})
-        for name, page in README.items():
-            browser.open(page)
-            browser.screenshot({"path": str(REPOSITORY / f"docs/images/console-{name}.png")})
-        if review:
-            producer = Producer({**cluster.client(), "transactional.id": "checkout-1"})
-            producer.init_transactions(60)
-            producer.begin_transaction()
-            producer.produce("orders", '{"order_id": 1, "total": 9.5}', "acme")
-            producer.flush(60)
-            for number, page in enumerate([*README.values(), *OTHER_PAGES]):
-                browser.status(browser.origin + page)
-                name = page.split("?")[0].replace("/", "-")
-                browser.screenshot({"path": str(review / f"{number:02}{name}.png"), "fullPage": True})
-    finally:
-        browser.close()
+def photograph_for_readme(browser: Browser) -> None:
+    browser.setViewportSize(WINDOWS["wide"])
+    for name, page in README.items():
+        browser.open(page)
+        browser.screenshot({"path": str(REPOSITORY / f"docs/images/console-{name}.png")})
+
+
+def photograph(browser: Browser, pages: list[str], directory: Path) -> None:
+    for number, page in enumerate(pages):
+        status = browser.status(browser.origin + page)
+        name = re.sub(r"\W", "-", page.split("?")[0])
+        for (window, size), scheme in itertools.product(WINDOWS.items(), ("light", "dark")):
+            browser.setViewportSize(size)
+            browser.emulateMedia({"colorScheme": scheme})
+            browser.screenshot({"path": str(directory / f"{number:02}{name}.{window}.{scheme}.png"), "fullPage": True})
+        if (overflow := browser.overflow()) > 0 or status != 200:
+            print(f"{page}: status {status}, {overflow} pixels too wide")
+
+
+def review(cluster: ProductionCluster, source: OneNode, browser: Browser, directory: Path) -> None:
+    """Adds a mirror, a share group, a streams group and an open transaction, so that every section has something to show."""
+    mirror.write(source, source.create_topic("legacy_invoices"), map(str, range(20)))
+    mirror.mirror(cluster, "start", "legacy_invoices")
+    producer = Producer({**cluster.client(), "transactional.id": "checkout-1", "transaction.timeout.ms": 900_000})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce("orders", '{"order_id": 1, "total": 9.5}', "acme")
+    producer.flush(60)
+    with queues.queues_of(cluster) as new_queue:
+        queue = new_queue()
+        queue.join("worker-1")
+        queue.produce(5, 20)
+        queue.member("worker-1").take(5)
+        streams = streams_group.StreamsGroup(queue.router, "order-totals", "orders")
+        for member in ("instance-a", "instance-b"):
+            streams.join(member)
+        streams.settle()
+        instance = api(cluster, 1).get("/clients")["instances"][0]["instance_id"]
+        photograph(browser, [*README.values(), *OTHER_PAGES, f"/clients?instance={instance}"], directory)
+    place(cluster, "scratch", [[DOWN]])
+    take_down(cluster, DOWN)
+    photograph(browser, DEGRADED_PAGES, directory / "degraded")
 
 
 def main() -> None:
@@ -104,8 +143,11 @@ def main() -> None:
     parser.add_argument("--all", type=Path, metavar="DIRECTORY")
     arguments = parser.parse_args()
     rng, stopped = random.Random(1), threading.Event()
-    with tempfile.TemporaryDirectory() as directory:
-        cluster = ProductionCluster(Path(directory), {"hanzo.cluster.id": "insights"})
+    with tempfile.TemporaryDirectory() as directory, deployed(OneNode(Path(directory, "source"))) as source:
+        source.start()
+        settings = mirror.mirror_settings(mirror.write_source_file(Path(directory, "source.properties"), source))
+        settings |= capture.SETTINGS | queues.SETTINGS | streams_group.SETTINGS
+        cluster = ProductionCluster(Path(directory), settings | {"hanzo.cluster.id": "insights"})
         # The tests' certificate expires within a month, which the overview reports.
         certificate = cluster.certificates.authority.issue("broker", days=(-1, 365))
         for broker in cluster.brokers.values():
@@ -119,12 +161,15 @@ def main() -> None:
             for thread in threads:
                 thread.start()
             time.sleep(arguments.seconds)
-            photograph(cluster, arguments.all)
+            with closing(logged_in(cluster, 1)) as browser:
+                photograph_for_readme(browser)
+                if arguments.all:
+                    review(cluster, source, browser, arguments.all)
         finally:
             stopped.set()
             for thread in filter(threading.Thread.is_alive, threads):
                 thread.join()
-            cluster.stop()
+            cluster.kill()
 
 
 if __name__ == "__main__":
