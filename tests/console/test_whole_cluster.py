@@ -11,6 +11,7 @@ from jsonschema import Draft202012Validator
 
 from lib.batch import Batch
 from lib.broker import wait_for
+from lib.console import console_of
 from lib.console_cluster import DOWN, SECONDS, STRANDED, UP, api, append, commit, logged_in, place, take_down
 from lib.produce import produce
 from lib.production import ADMIN
@@ -122,6 +123,7 @@ def test_groups_are_found_on_every_broker(degraded, long_run):
             return [member["client_id"] for member in body["members"]], [(row["committed"], row["end"]) for row in body["positions"]]
 
         expect(degraded, "/groups/live", view, (["reader"], [(None, 10)] * 3))
+        assert "is caught up" not in console_of(degraded).request("/groups/live")[2]
     finally:
         consumer.close()
 

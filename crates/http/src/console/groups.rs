@@ -316,6 +316,9 @@ fn not_found(asked: &Asked, holds: &[GroupHold]) -> Response {
 fn progress_text(group: &Group) -> String {
     let holds_records = group.retention_holds.iter().any(|hold| hold.held_records > 0);
     match trend(&group.row) {
+        LagTrend::CaughtUp if !holds_records && group.row.topics == 0 => {
+            "has no committed offsets to measure its lag from".to_owned()
+        }
         _ if !holds_records => trend_text(&group.row),
         LagTrend::CaughtUp | LagTrend::KeepingUp => "holds expired records that it has not read".to_owned(),
         _ => format!("holds expired records, and {}", trend_text(&group.row)),
@@ -349,7 +352,7 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
         dl.figures {
             (figure("Lag", &total_lag(row.lag, row.unknown_partitions), &html! { @if row.lag == 1 { "record" } @else { "records" } }))
             @if row.lag > 0 { (figure("Time lag", &row.age_seconds.map_or_else(|| "–".to_owned(), duration), &html! { "age of the oldest" })) }
-            (figure("Members", &count(group.members.len() as u64), &state(&row.state)))
+            (figure("Members", &count(group.members.len() as u64), &html! { (state(&row.state)) ", " (row.group_type) " group" }))
             (figure("Topics", &count(row.topics as u64), &html! { @if !group.assignor.is_empty() { "assignor " (foreign(&group.assignor)) } }))
             @if row.lost > 0 { (figure("Lost", &count(row.lost), &html! { "deleted before they were consumed" })) }
         }

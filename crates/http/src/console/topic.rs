@@ -120,7 +120,7 @@ const SETTINGS: &[Column<Setting>] = &[
         title: "Source",
         is_number: false,
         order: |a, b| a.source.cmp(b.source),
-        cell: |row| html! { (row.source) },
+        cell: |row| html! { span.note.nowrap { (row.source) } },
     },
 ];
 
@@ -192,7 +192,7 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
         dl.figures {
             (figure("Records", &total(row, count(row.records)), &Markup::default()))
             (figure("Records in", &format!("{}/s", per_second(row.messages_in)), &html! { a href=(history) { "History" } }))
-            (figure("Size", &total(row, size(row.bytes)), &html! { "per replica; replication factor " (row.replicas) }))
+            (figure("Size", &total(row, size(row.bytes)), &html! { "per replica; replication factor\u{a0}" (row.replicas) }))
             @if row.remote_bytes > 0 {
                 (figure("Remote size", &total(row, size(row.remote_bytes)), &html! { "in the object store" }))
             }
