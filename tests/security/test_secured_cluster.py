@@ -5,7 +5,9 @@ import re
 import signal
 import ssl
 import subprocess
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
 
 import pytest
 
@@ -24,8 +26,21 @@ if hanzo-stream topics list --bootstrap-server 127.0.0.2:9093 --command-config n
 # A reader is slower than the metadata log; a script is not.
 KNOWN_EVERYWHERE = """
 for id in 1 2 3; do
-  until hanzo-stream topics describe orders --bootstrap-server 127.0.0.$id:9092 --command-config billing.properties; do sleep 0.2; done
+  until hanzo-stream topics describe orders --bootstrap-server 127.0.0.$id:9092 --command-config {user}.properties; do sleep 0.2; done
 done
+"""
+ADDED_USER = """
+echo report | hanzo-stream produce orders --command-config reports.properties
+hanzo-stream consume orders --from-beginning -n 2 --command-config reports.properties | grep -x report
+"""
+RESTART = """
+kill $!
+wait $!
+hanzo-stream server --config node-1.properties 2> node-1-again.log &
+until grep -qs ready: node-1-again.log; do sleep 0.2; done
+for user in admin billing reports; do hanzo-stream topics list --command-config $user.properties > $user.topics; done
+kill $!
+wait $!
 """
 
 
@@ -47,33 +62,55 @@ def check_one_login_for_all_consoles(directory, port: str) -> None:
     wait_for(lambda: statuses() == [200] * 3, 60, statuses, every=0.5)
 
 
-def test_the_commands_start_a_secured_cluster_that_stores_a_record(tmp_path):
+def commands_of_the_page() -> str:
     page = (REPOSITORY / "docs/secured-cluster.md").read_text()
-    commands = "".join(re.findall(r"^```sh\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)) + REFUSED
-    commands = commands.replace("\necho hello", KNOWN_EVERYWHERE + "echo hello")
+    commands = "".join(re.findall(r"^```sh\n(.*?)^```$", page, re.MULTILINE | re.DOTALL))
+    commands = commands.replace("\necho hello", KNOWN_EVERYWHERE.format(user="billing") + "echo hello")
+    return commands + KNOWN_EVERYWHERE.format(user="reports") + ADDED_USER
+
+
+def logs(directory: Path) -> str:
+    return "".join(log.read_text() for log in sorted(directory.glob("node-*.log")))
+
+
+@contextmanager
+def running(commands: str, directory: Path) -> Iterator[tuple[str, dict[str, str]]]:
+    """Runs the commands on free ports, and yields their output and those ports while the nodes still run."""
     ports = {port: str(free_port()) for port in set(PORTS.findall(commands))}
     # The default of 10 s is for a machine that does nothing else.
     patient = commands.replace("--command-config", "--timeout 60s --command-config")
     script = "set -e\n" + PORTS.sub(lambda port: ports[port[0]], patient)
     environment = {name: value for name, value in os.environ.items() if not name.startswith(("KAFKA_", "HANZO_STREAM_"))}
-    (tmp_path / "bin").mkdir()
-    (tmp_path / "bin/hanzo-stream").symlink_to(release_binary().resolve())
-    environment["PATH"] = f"{tmp_path}/bin:{os.environ['PATH']}"
-    output = tmp_path / "output"
+    (directory / "bin").mkdir()
+    (directory / "bin/hanzo-stream").symlink_to(release_binary().resolve())
+    environment["PATH"] = f"{directory}/bin:{os.environ['PATH']}"
+    output = directory / "output"
     with output.open("w") as file:
         bash = ["bash", "-c", script]
         shell = subprocess.Popen(
-            bash, cwd=tmp_path, env=environment, stdin=subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True
+            bash, cwd=directory, env=environment, stdin=subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True
         )
     try:
-        status = shell.wait(timeout=240)
-        if status == 0:
-            check_one_login_for_all_consoles(tmp_path, ports["8080"])
+        assert shell.wait(timeout=240) == 0, output.read_text() + logs(directory)
+        yield output.read_text(), ports
     finally:
         with suppress(ProcessLookupError):
             os.killpg(shell.pid, signal.SIGKILL)
-    printed = output.read_text()
-    assert status == 0, printed + "".join(log.read_text() for log in sorted(tmp_path.glob("node-*.log")))
-    assert "replication factor 3" in printed and "hello" in printed.splitlines(), printed
+
+
+def test_the_commands_start_a_secured_cluster_that_stores_a_record(tmp_path):
+    with running(commands_of_the_page() + REFUSED, tmp_path) as (printed, ports):
+        check_one_login_for_all_consoles(tmp_path, ports["8080"])
+    assert "replication factor 3" in printed and {"hello", "report"} <= set(printed.splitlines()), printed
     assert "TOPIC_AUTHORIZATION_FAILED" in (tmp_path / "no-acl.txt").read_text()
     assert (tmp_path / "node-1.pem").stat().st_mode & 0o077 == 0
+
+
+def test_a_single_broker_warns_of_nothing_and_keeps_its_users_over_a_restart(tmp_path):
+    commands = re.sub(r"controller.quorum.voters=.*\n.*\n.*\n", "", commands_of_the_page().replace("1 2 3", "1"))
+    with running(commands + RESTART, tmp_path) as (printed, _):
+        assert {"hello", "report"} <= set(printed.splitlines()), printed
+    said = printed + logs(tmp_path)
+    assert " WARN " not in said and " ERROR " not in said, said
+    for user in ("admin", "billing", "reports"):
+        assert "orders" in (tmp_path / f"{user}.topics").read_text()
