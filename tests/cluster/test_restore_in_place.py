@@ -1,4 +1,4 @@
-"""The backup of a single node is restored as docs/recovery.md says, while its clients keep running."""
+"""The backup of a single node is restored as docs/backup.md says, while its clients keep running."""
 
 import os
 import shutil

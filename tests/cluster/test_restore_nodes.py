@@ -1,4 +1,4 @@
-"""The procedures of docs/recovery.md for restoring nodes of a cluster and for going on without a replica, under load."""
+"""The procedures of docs/backup.md and docs/recovery.md for restoring nodes and for going on without a replica, under load."""
 
 import re
 
