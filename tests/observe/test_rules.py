@@ -17,7 +17,7 @@ def documented() -> set[str]:
     text = (REPOSITORY / "docs/metrics.md").read_text()
     names = set(re.findall(r"^\| `([a-z0-9_]+)", text, re.M))
     assert len(names) > 50, "the table of docs/metrics.md is not understood"
-    histograms = set(re.findall(r"^\| `([a-z0-9_]+)(?:\{[^`]*\})?` \| histogram", text, re.M))
+    histograms = set(re.findall(r"^\| `([a-z0-9_]+)(?:\{[^`]*\})?` \| Histogram", text, re.M))
     assert histograms
     return names | {name + suffix for name in histograms for suffix in ("_bucket", "_sum", "_count")}
 
