@@ -168,7 +168,7 @@ def test_growth_with_a_typo_in_the_cluster_id_and_shrinking(kube, network):
     release.start()
     release.run("hanzo-stream topics create orders")
     release.produce()
-    grow, reassign, finish = documented("Grow a release")
+    grow, reassign, finish = documented("Add brokers")
 
     release.helm(grow.replace("CLUSTER_ID", "typo"))
     network.apply(release.objects, 1, 2)

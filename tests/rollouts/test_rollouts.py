@@ -91,7 +91,7 @@ def test_a_rollback_ends_a_crash_loop(kube):
 
 def test_growth_survives_a_typo(kube):
     roll(kube, INSTALL)
-    grow, reassign, _ = documented("Grow a release")
+    grow, reassign, _ = documented("Add brokers")
     with load(kube):
         uid = kube.get("pod orders-0")["metadata"]["uid"]
         kube.output(grow.replace("CLUSTER_ID", "typo"))

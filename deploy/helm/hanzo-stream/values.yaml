@@ -14,7 +14,7 @@ global:
   imagePullSecrets: []
 
 # Every pod is a broker and a voter: use 1, 3 or 5. More than one needs Kubernetes 1.28.
-# To grow an installed release, follow "Helm" in docs/kubernetes.md.
+# To grow an installed release, follow "Add brokers" in docs/kubernetes.md.
 replicaCount: 1
 clusterId: ""               # required with several replicas: any text for a new cluster, else what `cluster status` prints
 clusterDomain: cluster.local
