@@ -25,7 +25,7 @@ ALLOWED_SKIPS = (
     (r"store/test_archive\.py::", "runs with --long"),
     # It needs Kafka 2.8, which only --long installs.
     (r"mirror/test_bad_input\.py::test_an_old_message_format", "runs with --long"),
-    (r"(attached/test_(connect|flink|quix|spring)|clients/test_transactions)\.py::", "runs with --long"),
+    (r"(attached/test_(connect|debezium|flink|quix|spring)|clients/test_transactions)\.py::", "runs with --long"),
 )
 
 

@@ -21,7 +21,9 @@ def _binaries() -> Path:
 class Postgres:
     """`with Postgres() as connect: connect()`; its data is gone afterwards."""
 
-    def __init__(self):
+    def __init__(self, replication_port: int | None = None):
+        """With a port, it also serves logical replication on loopback."""
+        self.replication_port = replication_port
         # A socket's path may have 107 bytes.
         self.directory = Path(tempfile.mkdtemp(prefix="postgres-"))
         self.process: subprocess.Popen | None = None
@@ -38,6 +40,8 @@ class Postgres:
         initdb = self._as_somebody(binaries / "initdb", "-D", data, "-U", "test", "--auth=trust", "--no-sync", "--encoding=UTF8", "--no-locale")
         subprocess.run(initdb, check=True, stdout=subprocess.DEVNULL, cwd=self.directory)
         server = self._as_somebody(binaries / "postgres", "-D", data, "-k", self.directory, "-c", "listen_addresses=", "-c", "fsync=off")
+        if self.replication_port:
+            server += ["-p", str(self.replication_port), "-c", "listen_addresses=127.0.0.1", "-c", "wal_level=logical"]
         with open(self.directory / "log", "w") as log:
             self.process = subprocess.Popen(server, stdout=log, stderr=log, cwd=self.directory)
         return self.connect
@@ -45,7 +49,7 @@ class Postgres:
     def connect(self) -> psycopg.Connection:
         for _ in range(600):
             try:
-                return psycopg.connect(host=str(self.directory), user="test", dbname="postgres")
+                return psycopg.connect(host=str(self.directory), port=self.replication_port, user="test", dbname="postgres")
             except psycopg.OperationalError:
                 subprocess.run(["sleep", "0.1"], check=True)
         raise TimeoutError((self.directory / "log").read_text())
