@@ -1,4 +1,4 @@
-# A task queue: a share group with retries and a dead-letter topic. docs/queues.md describes the group's keys.
+# A task queue: a share group with retries and a dead-letter topic. docs/queues.md explains it.
 #
 #   hanzo-stream apply config/task-queue.yaml --replication 1      # on a cluster of one broker
 

@@ -1,4 +1,4 @@
-"""Operating share groups (docs/share-groups.md): lag, resets, deletion, permissions, failover and pruning."""
+"""Operating share groups (docs/queues.md): lag, resets, deletion, permissions, failover and pruning."""
 
 import json
 from collections.abc import Iterator
