@@ -125,12 +125,17 @@ impl InternalTopicGrowth {
 struct Load {
     replicas: BTreeMap<NodeId, usize>,
     preferred: BTreeMap<NodeId, usize>,
+    /// By first and second replica: the second takes over when the first fails.
+    successors: BTreeMap<(NodeId, NodeId), usize>,
 }
 
 impl Load {
     fn add(&mut self, replicas: &[NodeId]) {
         replicas.iter().for_each(|replica| *self.replicas.entry(*replica).or_default() += 1);
         replicas.iter().take(1).for_each(|first| *self.preferred.entry(*first).or_default() += 1);
+        if let [first, second, ..] = *replicas {
+            *self.successors.entry((first, second)).or_default() += 1;
+        }
     }
 }
 
@@ -187,5 +192,8 @@ fn more_replicas(
         replicas.push(next.id);
     }
     replicas.sort_by_key(|replica| (load.preferred.get(replica).copied().unwrap_or(0), *replica));
+    if let [first, followers @ ..] = &mut replicas[..] {
+        followers.sort_by_key(|follower| load.successors.get(&(*first, *follower)).copied().unwrap_or(0));
+    }
     replicas
 }

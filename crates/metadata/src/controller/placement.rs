@@ -14,6 +14,9 @@ use super::drained_brokers::undrained_brokers;
 use super::{ApiError, RandomSource};
 use crate::image::{BrokerRegistration, MetadataImage};
 
+/// The first round is one of this many, so that small topics with one leader do not all fail over to one broker.
+const FIRST_ROUNDS: usize = 840;
+
 /// The replicas of `partition_count` new partitions, the preferred leader of each first.
 pub(super) fn place(
     image: &MetadataImage,
@@ -47,10 +50,10 @@ pub(super) fn place(
         rack.rotate_left(start);
     }
     let walk = Walk { rack_count: racks.len(), brokers: striped(&racks) };
-    let start = below(random, broker_count);
+    let start = below(random, broker_count * FIRST_ROUNDS);
     let live = replication_factor.min(broker_count);
     let replicas = |index: usize| {
-        let mut replicas = walk.replicas(start + index, index / broker_count, live);
+        let mut replicas = walk.replicas(start + index, start / broker_count + index / broker_count, live);
         replicas.extend(fenced.iter().cycle().skip(index % fenced.len().max(1)).take(replication_factor - live));
         replicas
     };
@@ -76,18 +79,24 @@ struct Walk {
 
 impl Walk {
     /// One partition's replicas: the leader, then the brokers after it, first those of racks that hold
-    /// no replica yet. In each round over all leaders the followers begin further on, so that two
-    /// partitions with one leader do not share all followers.
+    /// no replica yet. The second replica takes over when the leader fails, so each round over all
+    /// leaders chooses another one.
     fn replicas(&self, leader: usize, round: usize, count: usize) -> Vec<NodeId> {
         let broker_count = self.brokers.len();
         let leader = leader % broker_count;
         let mut chosen = vec![self.brokers[leader]];
         let others = broker_count - 1;
-        let follower =
-            |step: usize| self.brokers[(leader + 1 + (round * self.rack_count + step) % others) % broker_count];
+        let follower = |step: usize| self.brokers[(leader + 1 + step % others) % broker_count];
+        // With more replicas than racks, those after the second still reach every rack.
+        let may_be_second = |step: &usize| count > self.rack_count || follower(*step).0 != chosen[0].0;
+        let seconds: Vec<usize> = (0..others).filter(may_be_second).collect();
+        let second = round.checked_rem(seconds.len()).map_or(0, |at| seconds[at]);
+        if count > 1 {
+            chosen.push(follower(second));
+        }
         while chosen.len() < count {
             let racks_used = |rack: usize| chosen.iter().filter(|(used, _)| *used == rack).count();
-            let next = (0..others)
+            let next = (second..second + others)
                 .map(follower)
                 .filter(|candidate| !chosen.contains(candidate))
                 .min_by_key(|(rack, _)| racks_used(*rack));

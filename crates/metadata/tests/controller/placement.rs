@@ -82,3 +82,28 @@ fn partitions_with_one_leader_do_not_share_all_followers() {
     }
     assert!(followers.values().all(|sets| sets.len() >= 3), "{followers:?}");
 }
+
+/// How many partitions have each pair of first and second replica.
+fn successors(lists: impl IntoIterator<Item = Vec<NodeId>>) -> Vec<usize> {
+    let mut pairs: BTreeMap<(NodeId, NodeId), usize> = BTreeMap::new();
+    for list in lists {
+        *pairs.entry((list[0], list[1])).or_default() += 1;
+    }
+    pairs.into_values().collect()
+}
+
+#[test]
+fn the_partitions_of_one_leader_fail_over_evenly() {
+    let [a, b, c] = [Some("a"), Some("b"), Some("c")];
+    for seed in 0..20 {
+        for racks in [[None; 3], [a, b, c], [a, a, b]] {
+            assert_eq!(successors(placed(seed, &racks, 12, 3)), [2; 6], "seed {seed}: {racks:?}");
+        }
+        assert_eq!(successors(placed(seed, &[a, a, b, b, c, c], 24, 3)), [1; 24], "seed {seed}");
+    }
+}
+
+#[test]
+fn topics_with_one_partition_get_every_replica_order() {
+    assert_eq!(successors((0..100).flat_map(|seed| placed(seed, &[None; 3], 1, 3))).len(), 6);
+}
