@@ -1,9 +1,11 @@
 """`hanzo-stream cluster reassign` between three brokers, of which one may be slow, dead, or unknown."""
 
 import json
+import os
 from collections import Counter
 
 import pytest
+from confluent_kafka import Producer
 
 from lib import both_ways
 from lib.broker import release_binary, wait_for
@@ -36,6 +38,63 @@ def test_partitions_are_spread(shared_cluster, topic_name):
     moved = {move["partition"]: move["become"] for move in plan}
     wait_until_on(shared_cluster, topic, [moved.get(partition, [1]) for partition in range(6)])
     assert "no reassignment needed" in shared_cluster.command("cluster", "reassign", "--spread", "--topic", topic)
+
+
+def test_the_partitions_of_one_leader_fail_over_evenly(shared_cluster, topic_name):
+    cluster, topic = shared_cluster, create(shared_cluster, topic_name(), *[[1]] * 36)
+
+    def orders(*flags: str) -> Counter:
+        plan = json.loads(cluster.command("cluster", "reassign", *flags, "--dry-run", "--output", "json"))
+        return Counter(tuple(move["become"]) for move in plan)
+
+    grown = orders("--replication-factor", "3", "--topic", topic)
+    assert len(grown) == 6 and max(grown.values()) - min(grown.values()) <= 2, grown
+    rotated = create(cluster, topic_name(), *[[1, 2, 3], [2, 3, 1], [3, 1, 2]] * 2)
+    assert orders("--spread", "--topic", rotated) == {(1, 3, 2): 1, (2, 1, 3): 1, (3, 2, 1): 1}
+
+
+def throttles(cluster, topic: str) -> dict[str, str]:
+    """Everything about throttles that is set on the topic, on a broker, or for all brokers, by `RESOURCE KEY`."""
+    cluster.sync()
+    found = {}
+    for broker, kind, name, source in [(1, 2, topic, 1), (1, 4, "", 3), *((number, 4, str(number), 2) for number in cluster.brokers)]:
+        with Connection(cluster.brokers[broker].bootstrap) as connection:
+            resource = {"resource_type": kind, "resource_name": name, "configuration_keys": None}
+            [result] = connection.ask("DescribeConfigs", 4, resources=[resource]).results
+        found |= {f"{name} {one.name}": one.value for one in result.configs if "throttle" in one.name and one.config_source == source}
+    return found
+
+
+def test_a_throttle_is_undone_and_the_operators_own_stay(shared_cluster, topic_name):
+    cluster, topic = shared_cluster, create(shared_cluster, topic_name(), [1])
+    producer = Producer({"bootstrap.servers": cluster.bootstrap})
+    for _ in range(12):
+        producer.produce(topic, os.urandom(600_000))
+    assert producer.flush(60) == 0
+    leaders, followers, rate = "leader.replication.throttled.replicas", "follower.replication.throttled.replicas", "leader.replication.throttled.rate"
+    cluster.command("configs", "alter", "--topic", topic, "--set", f"{leaders}=7:1,8:1", "--set", f"{followers}=*")
+    cluster.command("configs", "alter", "--broker", "1", "--set", f"{rate}=900000000")
+    own, command = throttles(cluster, topic), ["cluster", "reassign", "--topic", topic]
+
+    assert "the throttle stays set" in cluster.run(*command, "-r", "3", "--throttle", "1", "--no-wait").stderr
+    during = throttles(cluster, topic)
+    assert (during[f"{topic} {leaders}"], during[f"{topic} {followers}"], during[f"1 {rate}"]) == ("0:1,7:1,8:1", "*", "1"), during
+    cluster.command("configs", "alter", "--broker", "2", "--set", f"{rate}=800000000")
+    own[f"2 {rate}"] = "800000000"
+    cluster.command(*command, "--cancel")
+    wait_until_on(cluster, topic, [[1]])
+    assert throttles(cluster, topic) == own
+
+    cluster.command(*command, "-r", "2", "--throttle", "1", "--no-wait")
+    assert "1 partition reassigned" in cluster.command(*command, "--throttle", "1GB")
+    assert throttles(cluster, topic) == own
+
+    cluster.command(*command, "-r", "3", "--throttle", "1GB", "--no-wait")
+    cluster.wait_until_in_sync(topic, replicas=3)
+    assert throttles(cluster, topic) != own
+    assert cluster.command(*command, "-r", "3", "--throttle", "1GB", "--no-wait") == "no reassignment needed\n"
+    assert throttles(cluster, topic) == own
+    assert "bytes per second" in cluster.run(*command, "-r", "3", "--throttle", "0").stderr
 
 
 def test_a_move_is_taken_back(shared_cluster, topic_name):

@@ -79,6 +79,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.mirror.bytes.per.second",
     "hanzo.mirror.source.file",
     "hanzo.mirror.sync.interval.ms",
+    "hanzo.reassignment.throttles",
     "hanzo.registry.listener",
     "hanzo.rest.fail.uncommitted",
     "hanzo.rest.listener",

@@ -8,6 +8,7 @@ mod throttle;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use stream_admin::reassign::throttle::{RATE_KEYS, REPLICAS_KEYS};
 use stream_client::{Client, ConfigChange, ConfigOperation, ConfigResource, Reassignment, Topic};
 use stream_types::ErrorCode;
 
@@ -182,11 +183,7 @@ impl Reassign {
         print_raw(&format!("Clearing broker-level throttles on broker{} {}\n", plural(brokers.len()), list(&brokers)))?;
         for broker in brokers {
             let resource = ConfigResource::broker(broker);
-            let keys = [
-                "leader.replication.throttled.rate",
-                "follower.replication.throttled.rate",
-                "replica.alter.log.dirs.io.max.bytes.per.second",
-            ];
+            let keys = [RATE_KEYS[0], RATE_KEYS[1], "replica.alter.log.dirs.io.max.bytes.per.second"];
             client.alter_configs(&resource, &deletions(&keys), false).await?;
         }
         let mut topics: Vec<&str> = wanted.iter().map(|wanted| wanted.topic.as_str()).collect();
@@ -194,8 +191,7 @@ impl Reassign {
         topics.dedup();
         print_raw(&format!("Clearing topic-level throttles on topic{} {}\n", plural(topics.len()), topics.join(",")))?;
         for topic in topics {
-            let keys = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
-            client.alter_configs(&ConfigResource::topic(topic), &deletions(&keys), false).await?;
+            client.alter_configs(&ConfigResource::topic(topic), &deletions(&REPLICAS_KEYS), false).await?;
         }
         Ok(())
     }

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use stream_admin::reassign::throttle;
 use stream_client::{Client, ConfigResource, LogDir};
 use stream_types::ErrorCode;
 use tokio::time::{Instant, sleep};
 
 use super::plan::{ANY_DIR, Replicas};
-use super::throttle::{self, WARNING};
+use super::throttle::WARNING;
 use crate::kafka_tools::error::ToolError;
 use crate::kafka_tools::java;
 use crate::output::print_raw;
@@ -92,7 +93,7 @@ pub(super) async fn limit(client: &Client, moves: &[Move], rate: i64, is_warned:
     }
     for broker in brokers_of(moves) {
         let resource = ConfigResource::broker(broker);
-        let change = throttle::change("replica.alter.log.dirs.io.max.bytes.per.second", rate.to_string());
+        let change = throttle::set("replica.alter.log.dirs.io.max.bytes.per.second", rate.to_string());
         client.alter_configs(&resource, &[change], false).await?;
     }
     Ok(print_raw(&format!("The replica-alter-dir throttle limit was set to {rate} B/s\n"))?)

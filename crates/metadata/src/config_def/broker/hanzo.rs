@@ -204,6 +204,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .range(100, 3_600_000)
         .honoured()
         .doc("How often topics, their configuration, group offsets, ACLs and quotas are compared with a mirror's source."),
+    list("hanzo.reassignment.throttles", "")
+        .cluster_wide()
+        .live()
+        .doc("The topics and brokers that a reassignment has throttled, with their previous values.")
+        .note("`cluster reassign` and the console maintain it."),
     string("hanzo.registry.listener", "localhost:8081")
         .honoured()
         .doc("The address for the schema registry, with https:// before it for TLS; empty turns it off.")

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use stream_client::{Client, ConfigChange, ConfigOperation, ConfigResource, ResourceType};
+use stream_client::{Client, ConfigChange, ConfigOperation};
 
-use crate::output::list;
+use super::all_brokers;
+use crate::text::list;
 
 const KEY: &str = "hanzo.drained.brokers";
 
@@ -15,28 +16,23 @@ pub(super) async fn drained_brokers(client: &Client) -> Vec<i32> {
     value.unwrap_or_default().split(',').filter_map(|id| id.trim().parse().ok()).collect()
 }
 
-/// Adds `draining` to the list, and removes the brokers that are back in use. A failure is a warning, for the same reason.
-pub(super) async fn update(client: &Client, draining: &[i32], is_in_use: impl Fn(i32) -> bool) {
+/// Adds `draining` to the list, and removes the brokers that are back in use. Returns notes for the user; a failure is only
+/// a warning, for the same reason.
+pub(super) async fn update(client: &Client, draining: &[i32], is_in_use: impl Fn(i32) -> bool) -> Vec<String> {
     let before = drained_brokers(client).await;
     let (in_use, mut after): (BTreeSet<i32>, BTreeSet<i32>) = before.iter().partition(|id| is_in_use(**id));
     after.extend(draining);
     let after: Vec<i32> = after.into_iter().collect();
     if after == before {
-        return;
+        return Vec::new();
     }
     let value = (!after.is_empty()).then(|| list(&after));
     let operation = if value.is_some() { ConfigOperation::Set } else { ConfigOperation::Delete };
     let change = ConfigChange { name: KEY.to_owned(), operation, value };
     match client.alter_configs(&all_brokers(), &[change], false).await {
-        Ok(()) => in_use.iter().for_each(|id| eprintln!("hanzo-stream: broker {id} is no longer drained")),
+        Ok(()) => in_use.iter().map(|id| format!("broker {id} is no longer drained")).collect(),
         Err(error) => {
-            eprintln!(
-                "hanzo-stream: warning: cannot update {KEY}, which keeps new topics off drained brokers: {error}"
-            );
+            vec![format!("warning: cannot update {KEY}, which keeps new topics off drained brokers: {error}")]
         }
     }
-}
-
-fn all_brokers() -> ConfigResource {
-    ConfigResource { resource_type: ResourceType::Broker, name: String::new() }
 }

@@ -4,6 +4,11 @@ use std::collections::BTreeMap;
 
 use stream_client::{Broker, NewReplicas, Reassignment, Topic};
 
+use super::successors::Successors;
+
+/// How the error ends when the brokers are too few.
+pub const TOO_FEW_BROKERS_ADVICE: &str = "choose another --replication-factor";
+
 /// What is asked for.
 pub(super) struct Wanted<'a> {
     /// Only these topics; none for all.
@@ -18,11 +23,15 @@ pub(super) struct Wanted<'a> {
 
 /// A partition that gets other replicas.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Move {
-    pub(super) topic: String,
-    pub(super) partition: i32,
-    pub(super) from: Vec<i32>,
-    pub(super) to: Vec<i32>,
+pub struct Move {
+    /// The topic.
+    pub topic: String,
+    /// The partition.
+    pub partition: i32,
+    /// Its replicas.
+    pub from: Vec<i32>,
+    /// Its target replicas, the preferred leader first.
+    pub to: Vec<i32>,
     is_taken_back: bool,
     /// Nobody leads it.
     is_offline: bool,
@@ -47,7 +56,7 @@ impl Move {
     }
 
     /// A partition that moves, if nobody leads it.
-    pub(super) fn stuck(moving: &Reassignment, topics: &[Topic]) -> Option<Move> {
+    pub fn stuck(moving: &Reassignment, topics: &[Topic]) -> Option<Move> {
         let topic = topics.iter().find(|topic| topic.name == moving.topic)?;
         let is_offline = topic.partition(moving.partition)?.leader < 0;
         let from = moving.replicas.iter().copied().filter(|replica| !moving.adding.contains(replica)).collect();
@@ -56,7 +65,7 @@ impl Move {
     }
 
     /// Whether it is to get a replica, and there is none to copy it from.
-    pub(super) fn is_stuck(&self) -> bool {
+    pub fn is_stuck(&self) -> bool {
         self.is_offline && self.to.iter().any(|replica| !self.from.contains(replica))
     }
 
@@ -118,7 +127,7 @@ pub(super) fn plan(topics: &[Topic], brokers: &[Broker], wanted: &Wanted<'_>) ->
     let mut loads: BTreeMap<i32, Load> = BTreeMap::new();
     let free: Vec<i32> = brokers.iter().map(|broker| broker.id).filter(|id| !wanted.removed.contains(id)).collect();
     let rack_of = |id: i32| brokers.iter().find(|broker| broker.id == id).and_then(|broker| broker.rack.as_deref());
-    let mut moving = Vec::new();
+    let (mut moving, mut successors) = (Vec::new(), Successors::default());
     for topic in topics {
         let is_meant = wanted.topics.is_empty() || wanted.topics.contains(&topic.name);
         for partition in &topic.partitions {
@@ -131,6 +140,7 @@ pub(super) fn plan(topics: &[Topic], brokers: &[Broker], wanted: &Wanted<'_>) ->
                 moving.push((topic, partition, factor, stay));
             } else if let Some(first) = partition.replicas.first() {
                 loads.entry(*first).or_default().preferred += 1;
+                successors.add(&partition.replicas);
             }
         }
     }
@@ -141,7 +151,9 @@ pub(super) fn plan(topics: &[Topic], brokers: &[Broker], wanted: &Wanted<'_>) ->
             let others = (0..to.len()).filter(|at| to[*at] != partition.leader);
             let worth = |at: &usize| {
                 let load = loads.get(&to[*at]).map_or(0, |load| load.replicas);
-                (!free.contains(&to[*at]), !partition.isr.contains(&to[*at]), load)
+                let in_rack = to.iter().filter(|id| rack_of(**id) == rack_of(to[*at])).count();
+                let succeeds = successors.count(to[0], to[*at]);
+                (!free.contains(&to[*at]), !partition.isr.contains(&to[*at]), in_rack, load, succeeds)
             };
             let Some(most) = others.max_by_key(worth) else { break };
             if let Some(load) = loads.get_mut(&to.remove(most)) {
@@ -153,10 +165,12 @@ pub(super) fn plan(topics: &[Topic], brokers: &[Broker], wanted: &Wanted<'_>) ->
             let shared = |id: i32| racks.iter().filter(|rack| **rack == rack_of(id)).count();
             let others = free.iter().copied().filter(|id| !to.contains(id));
             let held = |id: i32| loads.get(&id).map_or(0, |load| load.replicas);
-            let Some(next) = others.min_by_key(|id| (wanted.drained.contains(id), shared(*id), held(*id), *id)) else {
+            let succeeds = |id: i32| to.first().map(|leader| successors.count(*leader, id));
+            let cost = |id: &i32| (wanted.drained.contains(id), shared(*id), held(*id), succeeds(*id), *id);
+            let Some(next) = others.min_by_key(cost) else {
                 let (name, serving) = (&topic.name, if free.len() == 1 { "broker is" } else { "brokers are" });
                 return Err(format!(
-                    "{name} cannot have {factor} replicas: {} {serving} available; choose another --replication-factor",
+                    "topic {name} cannot have {factor} replicas: {} {serving} available; {TOO_FEW_BROKERS_ADVICE}",
                     free.len()
                 ));
             };
@@ -169,6 +183,7 @@ pub(super) fn plan(topics: &[Topic], brokers: &[Broker], wanted: &Wanted<'_>) ->
             to[..=fewest].rotate_right(1);
             loads.entry(to[0]).or_default().preferred += 1;
         }
+        successors.choose(&mut to);
         let (topic, from) = (topic.name.clone(), partition.replicas.clone());
         let is_offline = partition.leader < 0;
         moves.push(Move { topic, partition: partition.index, from, to, is_taken_back: false, is_offline });
@@ -177,7 +192,8 @@ pub(super) fn plan(topics: &[Topic], brokers: &[Broker], wanted: &Wanted<'_>) ->
     Ok(moves)
 }
 
-/// Moves replicas from the brokers that have most to those that have fewest, until all have as many; then balances the preferred leaders.
+/// Moves replicas from the brokers that have most to those that have fewest, until all have as many; then balances the preferred leaders
+/// and their successors.
 pub(super) fn spread(topics: &[Topic], brokers: &[Broker], only: &[String]) -> Vec<Move> {
     let mut moves: Vec<(Move, i32)> = Vec::new();
     for topic in topics.iter().filter(|topic| only.is_empty() || only.contains(&topic.name)) {
@@ -211,6 +227,7 @@ pub(super) fn spread(topics: &[Topic], brokers: &[Broker], only: &[String]) -> V
     }
     let mut moves: Vec<Move> = moves.into_iter().map(|(one, _)| one).collect();
     balance_leaders(&mut moves, brokers);
+    balance_successors(&mut moves);
     moves.retain(|one| one.from != one.to);
     moves.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
     moves
@@ -230,6 +247,18 @@ fn balance_leaders(partitions: &mut [Move], brokers: &[Broker]) {
             counts.extend([(to[0], most - 1), (to[at], fewest + 1)]);
             to[..=at].rotate_right(1);
             is_balanced = false;
+        }
+    }
+}
+
+/// Reorders followers until the partitions of each leader fail over evenly. Every change narrows a difference, so this ends.
+fn balance_successors(partitions: &mut [Move]) {
+    let mut successors = Successors::default();
+    partitions.iter().for_each(|one| successors.add(&one.to));
+    let mut has_changed = true;
+    while std::mem::take(&mut has_changed) {
+        for one in &mut *partitions {
+            has_changed |= successors.improve(&mut one.to);
         }
     }
 }
@@ -313,7 +342,7 @@ mod tests {
         assert!(moves.iter().all(|one| !one.to.contains(&4) && one.to.len() == 2), "{moves:?}");
         serving.truncate(1);
         let error = plan(&topics, &serving, &wanted).unwrap_err();
-        assert_eq!(error, "a cannot have 2 replicas: 1 broker is available; choose another --replication-factor");
+        assert_eq!(error, "topic a cannot have 2 replicas: 1 broker is available; choose another --replication-factor");
         // One that is only away keeps what it has.
         assert_eq!(plan(&topics, &serving, &Wanted { removed: &[], ..wanted }), Ok(vec![]));
     }
@@ -354,7 +383,7 @@ mod tests {
         assert!(moves.iter().all(|one| one.to.contains(&4)), "{moves:?}");
         let new_leaders = moves.iter().filter(|one| one.to[0] != one.from[0]).map(|one| (one.from[0], one.to[0]));
         assert_eq!(new_leaders.collect::<Vec<_>>(), [(1, 4)], "each broker leads one partition");
-        assert!(spread(&topics, &brokers(&[None; 3]), &[]).is_empty());
+        assert_eq!(replicas(&spread(&topics, &brokers(&[None; 3]), &[])), [[1, 3, 2]], "only a successor changes");
         // Racks stay apart.
         let topics = [topic("b", &[&[1, 2], &[1, 2], &[1, 2], &[1, 2]])];
         let moves = spread(&topics, &brokers(&[Some("a"), Some("b"), Some("a")]), &[]);

@@ -1,0 +1,224 @@
+//! `cluster reassign`: a plan, a question, then the moves and how far they are.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use clap::Args;
+use clap_complete::ArgValueCandidates;
+use serde_json::{Value, json};
+use stream_admin::reassign::{self, Goal, Move, Release, throttle, why_stuck};
+use stream_client::{Client, Election, Reassignment};
+use tokio::time::Instant;
+
+use super::partitions;
+use crate::completions;
+use crate::confirm::confirm;
+use crate::connection::ConnectionArguments;
+use crate::error::{CliError, Tried};
+use crate::output::{Rows, list, print, print_json};
+use crate::progress;
+
+const EXAMPLES: &str = "\
+Examples:
+  hanzo-stream cluster reassign --replication-factor 3
+      of every topic, after a cluster has grown
+  hanzo-stream cluster reassign --topic orders --replication-factor 2
+  hanzo-stream cluster reassign --remove-broker 3 --throttle 50MB
+      drains broker 3 before it is decommissioned
+  hanzo-stream cluster reassign --spread
+      balances replicas after a broker was added
+  hanzo-stream cluster reassign --cancel
+      partitions still being reassigned keep their old replicas";
+
+/// How often the cluster is asked how far it is.
+const LOOK: Duration = Duration::from_millis(500);
+/// How long partitions may have no leader before nobody waits for them: a broker may just be restarting.
+const STUCK_MAX: Duration = Duration::from_secs(15);
+
+/// Arguments of `cluster reassign`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct ReassignArguments {
+    /// The target replication factor
+    #[arg(short = 'r', long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    replication_factor: Option<u16>,
+    /// Drain this broker: move its replicas to the others and keep new topics off it; may be repeated
+    #[arg(long, value_name = "ID")]
+    remove_broker: Vec<i32>,
+    /// Balance replicas and leaders across the brokers
+    #[arg(long, conflicts_with_all = ["replication_factor", "remove_broker"])]
+    spread: bool,
+    /// Only this topic; may be repeated [default: all topics, including internal ones]
+    #[arg(long, value_name = "NAME", add = ArgValueCandidates::new(completions::topics))]
+    topic: Vec<String>,
+    /// Copy at most this many bytes per second and broker, such as 50MB; alone, it applies to reassignments in progress
+    #[arg(long, value_name = "RATE", value_parser = throttle::parse_rate, conflicts_with = "cancel")]
+    throttle: Option<i64>,
+    /// Cancel reassignments in progress, and remove their throttle
+    #[arg(long, conflicts_with_all = ["replication_factor", "remove_broker", "spread"])]
+    cancel: bool,
+    /// Only show what would move
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not wait for the reassignment to complete
+    #[arg(long)]
+    no_wait: bool,
+    /// Do not prompt for confirmation (scripts are never prompted)
+    #[arg(short, long)]
+    yes: bool,
+    #[command(flatten)]
+    connection: ConnectionArguments,
+}
+
+impl ReassignArguments {
+    fn goal(&self) -> Result<Goal, CliError> {
+        let has_target = self.replication_factor.is_some() || !self.remove_broker.is_empty() || self.spread;
+        if !has_target && !self.cancel && self.throttle.is_none() {
+            return Err(CliError::usage(
+                "nothing to reassign: give --replication-factor, --remove-broker, --spread or --cancel",
+            ));
+        }
+        let factor = self.replication_factor.map(usize::from);
+        Ok(Goal { topics: self.topic.clone(), factor, removed: self.remove_broker.clone(), spread: self.spread })
+    }
+}
+
+pub(crate) async fn run(arguments: ReassignArguments) -> Result<(), CliError> {
+    let tried = || "reassigning partitions".to_owned();
+    let client = arguments.connection.client()?;
+    let goal = arguments.goal()?;
+    let moves = match arguments.cancel {
+        true => reassign::plan_cancellation(&client, &goal.topics).await?,
+        false => reassign::plan(&client, &goal).await?,
+    };
+    let (mut moves, stuck): (Vec<Move>, Vec<Move>) = moves.into_iter().partition(|one| !one.is_stuck());
+    let stuck = if stuck.is_empty() { Ok(()) } else { Err(CliError::refused(tried(), why_stuck(&stuck))) };
+    if !moves.is_empty() || stuck.is_ok() || arguments.connection.is_json() {
+        show(&moves, &arguments)?;
+    }
+    warn_of_min_isr(&client, &moves).await;
+    if arguments.dry_run {
+        return stuck;
+    }
+    if !moves.is_empty() {
+        if let Err(error) = &stuck {
+            eprintln!("hanzo-stream: warning: {error}");
+        }
+        if !arguments.yes {
+            let verb = if arguments.cancel { "cancel the reassignment of" } else { "reassign" };
+            confirm(&format!("{verb} {}", partitions(moves.len())))?;
+        }
+    }
+    start(&client, &goal, &mut moves, &arguments).await?;
+    if moves.is_empty() || arguments.no_wait || arguments.cancel {
+        return stuck;
+    }
+    wait(&client, &moves, &tried).await?;
+    if !release_throttles(&client, Release::Completed).await && arguments.throttle.is_some() {
+        eprintln!("hanzo-stream: a throttle remains for another reassignment, or on a broker that is down");
+    }
+    if arguments.spread {
+        // A preferred leader that cannot be elected now is left to the periodic leader rebalance.
+        let moved: Vec<(String, i32)> = moves.iter().map(|one| (one.topic.clone(), one.partition)).collect();
+        client.elect_leaders(Election::Preferred, Some(&moved)).await.tried(tried)?;
+    }
+    if !arguments.connection.is_json() {
+        print(&format!("{} reassigned\n", partitions(moves.len())))?;
+    }
+    stuck
+}
+
+async fn start(
+    client: &Client,
+    goal: &Goal,
+    moves: &mut Vec<Move>,
+    arguments: &ReassignArguments,
+) -> Result<(), CliError> {
+    if !arguments.cancel {
+        // An earlier command may not have waited for its reassignment.
+        release_throttles(client, Release::Completed).await;
+    }
+    for note in reassign::start(client, goal, moves, arguments.throttle).await? {
+        eprintln!("hanzo-stream: {note}");
+    }
+    if arguments.cancel {
+        release_throttles(client, Release::Cancelled).await;
+    } else if arguments.throttle.is_some() && !moves.is_empty() {
+        let condition = if arguments.no_wait { "" } else { "if you stop waiting, " };
+        eprintln!(
+            "hanzo-stream: {condition}the throttle stays set until you repeat this command after the reassignment, or use --cancel"
+        );
+    }
+    Ok(())
+}
+
+/// Returns false if a throttle had to stay. A failure is a warning, because the reassignment does not depend on it.
+async fn release_throttles(client: &Client, why: Release) -> bool {
+    reassign::release_throttles(client, why).await.unwrap_or_else(|error| {
+        eprintln!("hanzo-stream: warning: cannot remove the throttles of finished reassignments: {error}");
+        true
+    })
+}
+
+async fn warn_of_min_isr(client: &Client, moves: &[Move]) {
+    for warning in reassign::min_isr_warnings(client, moves).await {
+        eprintln!("hanzo-stream: warning: {warning}");
+    }
+}
+
+/// Gives each partition of a topic so many replicas, and waits until they are in sync.
+pub(crate) async fn set_replication(client: &Client, topic: &str, factor: usize) -> Result<(), CliError> {
+    let tried = || format!("changing the replication factor of topic '{topic}'");
+    let goal = Goal { topics: vec![topic.to_owned()], factor: Some(factor), ..Goal::default() };
+    let moves = reassign::plan(client, &goal).await.map_err(|error| match error {
+        CliError::Usage(reason) => CliError::refused(tried(), reason),
+        CliError::Cluster { error, .. } => CliError::Cluster { tried: tried(), error },
+        other => other,
+    })?;
+    warn_of_min_isr(client, &moves).await;
+    reassign::begin(client, &moves).await.tried(tried)?;
+    wait(client, &moves, &tried).await
+}
+
+fn show(moves: &[Move], arguments: &ReassignArguments) -> Result<(), CliError> {
+    let mut rows = Rows::new(&["TOPIC", "PARTITION", "REPLICAS", "BECOME"]);
+    let mut objects: Vec<Value> = Vec::new();
+    for Move { topic, partition, from, to, .. } in moves {
+        rows.push(vec![topic.clone(), partition.to_string(), list(from), list(to)]);
+        objects.push(json!({"topic": topic, "partition": partition, "replicas": from, "become": to}));
+    }
+    if arguments.connection.is_json() {
+        return print_json(&objects.into());
+    }
+    rows.print_or(if arguments.cancel { "no reassignment in progress" } else { "no reassignment needed" })
+}
+
+/// Waits until none of these partitions moves any more, or only those do that have had no leader for a while: nothing can be copied of them.
+async fn wait(client: &Client, moves: &[Move], tried: &impl Fn() -> String) -> Result<(), CliError> {
+    let bar = progress::partitions(moves.len() as u64);
+    let mut stuck_since = None;
+    loop {
+        let moving = client.reassignments().await.tried(tried)?;
+        let is_planned = |topic: &str, partition: i32| {
+            moves.binary_search_by(|one| (&*one.topic, one.partition).cmp(&(topic, partition))).is_ok()
+        };
+        let left: Vec<&Reassignment> =
+            moving.iter().filter(|moving| is_planned(&moving.topic, moving.partition)).collect();
+        bar.set_position((moves.len() - left.len()) as u64);
+        if left.is_empty() {
+            bar.finish_and_clear();
+            return Ok(());
+        }
+        let topics: BTreeSet<&str> = left.iter().map(|moving| moving.topic.as_str()).collect();
+        let topics = client.topics(&topics.into_iter().collect::<Vec<_>>()).await.tried(tried)?;
+        let stuck: Vec<Move> = left.iter().filter_map(|moving| Move::stuck(moving, &topics)).collect();
+        if stuck.len() < left.len() {
+            stuck_since = None;
+        } else if stuck_since.get_or_insert_with(Instant::now).elapsed() > STUCK_MAX {
+            bar.finish_and_clear();
+            let reason = why_stuck(&stuck) + "; the reassignment then continues, and --cancel cancels it";
+            return Err(CliError::refused(tried(), reason));
+        }
+        tokio::time::sleep(LOOK).await;
+    }
+}
