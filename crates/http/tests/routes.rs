@@ -161,6 +161,10 @@ impl Console for Shown {
         Err("there is no record".to_owned().into())
     }
 
+    fn reassignments(&self) -> console::Reassignments {
+        console::Reassignments::default()
+    }
+
     fn subjects(&self) -> Result<Vec<Subject>, String> {
         Ok(Vec::new())
     }

@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::Asked;
+use super::actions::{Action, Actions};
 use super::address::{Address, path};
 use super::frame::Page;
 use super::model;
@@ -46,6 +47,12 @@ pub struct User {
 pub struct Quota {
     /// The entity, such as `user alice, client-id importer`.
     pub entity: String,
+    /// The entity's user, or `<default>`.
+    pub user: Option<String>,
+    /// Its client id, or `<default>`.
+    pub client_id: Option<String>,
+    /// Its IP address, or `<default>`.
+    pub ip: Option<String>,
     /// The quota key, such as `producer_byte_rate`.
     pub key: String,
     /// The limit.
@@ -78,6 +85,8 @@ pub struct Rights {
     pub principal: String,
     /// Whether it is in `super.users`.
     pub is_super: bool,
+    /// Whether it has SCRAM credentials in the cluster's metadata.
+    pub has_stored_password: bool,
     /// Its ACLs, and those of `User:*`.
     pub acls: Vec<Acl>,
     /// The result of the authorization check, if one was requested.
@@ -179,6 +188,34 @@ const QUOTAS: &[Column<Quota>] = &[
     },
 ];
 
+/// A table with a last column of links, for a user who may follow them.
+fn editable<T>(what: &str, columns: &[Column<T>], rows: &[T], may_edit: bool, cell: fn(&T) -> Markup) -> Markup {
+    let links =
+        Column { key: "edit", title: "Actions", is_number: false, order: |_, _| std::cmp::Ordering::Equal, cell };
+    let columns = columns.iter().map(|column| Column { ..*column }).chain(may_edit.then_some(links));
+    plain(what, &columns.collect::<Vec<_>>(), rows)
+}
+
+fn acl_links(row: &Acl) -> Markup {
+    let fields = [
+        ("principal", row.principal.as_str()),
+        ("permission", if row.is_allowed { "allow" } else { "deny" }),
+        ("operations", &row.operation),
+        ("type", &row.resource_type),
+        ("name", &row.name),
+        ("pattern", if row.is_prefix { "prefixed" } else { "literal" }),
+        ("host", &row.host),
+    ];
+    html! { a href=(Action::Acls("remove").link(&fields)) { "Remove" } }
+}
+
+fn quota_links(row: &Quota) -> Markup {
+    let [user, client_id, ip] = [&row.user, &row.client_id, &row.ip].map(|name| name.as_deref().unwrap_or_default());
+    let fields =
+        [("user", user), ("client_id", client_id), ("ip", ip), ("key", &row.key), ("limit", &row.value.to_string())];
+    html! { a href=(Action::Quotas("set").link(&fields)) { "Change" } " · " a href=(Action::Quotas("remove").link(&fields)) { "Remove" } }
+}
+
 fn resource(row: &Acl) -> Markup {
     let kind = row.resource_type.to_lowercase().replace('_', " ");
     html! {
@@ -194,7 +231,7 @@ fn resource(row: &Acl) -> Markup {
 pub(super) fn answer(asked: &Asked) -> Response {
     let (address, console) = (&asked.address, &asked.visit.console);
     let access = console.access();
-    asked.show(&access, |access| page(address, &console.address(), access))
+    asked.show(&access, |access| page(address, &console.address(), asked.actions(), access))
 }
 
 /// One principal, and what was asked of them.
@@ -207,7 +244,7 @@ pub(super) fn one(asked: &Asked, principal: &str) -> Response {
         name: text("name").unwrap_or_default(),
     });
     let console = &asked.visit.console;
-    let shown = |rights: &Rights, why| rights_page(&console.address(), question.as_ref(), rights, why);
+    let shown = |rights: &Rights, why| rights_page(&console.address(), asked.actions(), question.as_ref(), rights, why);
     match console.rights(principal, question.as_ref()) {
         Ok(rights) => asked.show(&rights, |rights| shown(rights, None)),
         // The form keeps its values, so that they can be corrected.
@@ -218,10 +255,15 @@ pub(super) fn one(asked: &Asked, principal: &str) -> Response {
     }
 }
 
-fn page(address: &Address, clients: &model::Address, access: &Access) -> Page {
+fn page(address: &Address, clients: &model::Address, actions: Actions<'_>, access: &Access) -> Page {
     let users: Rows<User> = choose(address, USERS, access.users.clone(), Some(|user| &user.principal));
     let live = html! {
         h1 { "Access" }
+        p.actions {
+            (actions.button(Action::Users("create"), "Create a user"))
+            (actions.button(Action::Acls("add"), "Add ACLs"))
+            (actions.button(Action::Quotas("set"), "Set a quota"))
+        }
         @if !access.is_on {
             p.warning { "ACLs are not enforced: " code { "authorizer.class.name" } " is not set." }
         }
@@ -233,7 +275,8 @@ fn page(address: &Address, clients: &model::Address, access: &Access) -> Page {
         } @else { (table(address, "Users", USERS, &users)) }
         h2 { "Quotas" }
         @if access.are_quotas_hidden { p.empty { "Quotas need DescribeConfigs on the cluster." } }
-        @else if access.quotas.is_empty() { p.empty { "No quotas are set." } } @else { (plain("Quotas", QUOTAS, &access.quotas)) }
+        @else if access.quotas.is_empty() { p.empty { "No quotas are set." } }
+        @else { (editable("Quotas", QUOTAS, &access.quotas, actions.may(Action::Quotas("set")), quota_links)) }
     };
     Page { title: "Access".to_owned(), live, still: Markup::default() }
 }
@@ -241,12 +284,28 @@ fn page(address: &Address, clients: &model::Address, access: &Access) -> Page {
 const OPERATIONS: &[&str] =
     &["read", "write", "create", "delete", "alter", "describe", "describe_configs", "alter_configs"];
 
-fn rights_page(clients: &model::Address, question: Option<&Question>, rights: &Rights, why: Option<&str>) -> Page {
+fn rights_page(
+    clients: &model::Address,
+    actions: Actions<'_>,
+    question: Option<&Question>,
+    rights: &Rights,
+    why: Option<&str>,
+) -> Page {
     let asked = question.cloned().unwrap_or_default();
     let option = |value: &'static str, chosen: &str| html! { option value=(value) selected[value.eq_ignore_ascii_case(chosen)] { (value) } };
     let still = html! {
         p.trail { a href="/access" { "Access" } }
         h1 { (foreign(&rights.principal)) }
+        p.actions {
+            (actions.button_with(Action::Acls("add"), &[("principal", &rights.principal)], "Add ACLs"))
+            @if let Some(user) = rights.principal.strip_prefix("User:").filter(|user| *user != "*") {
+                (actions.button_with(Action::Quotas("set"), &[("user", user)], "Set a quota"))
+                @if rights.has_stored_password {
+                    (actions.button_with(Action::Users("password"), &[("user", user)], "Change the password"))
+                    (actions.button_with(Action::Users("delete"), &[("user", user)], "Delete the user"))
+                }
+            }
+        }
         form.filter {
             label { "Operation "
                 select name="operation" { @for operation in OPERATIONS { (option(operation, &asked.operation)) } }
@@ -267,7 +326,7 @@ fn rights_page(clients: &model::Address, question: Option<&Question>, rights: &R
         h2 { "ACLs" }
         @if rights.is_super { p { "Every operation is allowed: the principal is in " code { "super.users" } "." } }
         @else if rights.acls.is_empty() { p.empty { "This principal has no ACLs." } }
-        @else { (plain("ACLs", ACLS, &rights.acls)) }
+        @if !rights.acls.is_empty() { (editable("ACLs", ACLS, &rights.acls, actions.may(Action::Acls("remove")), acl_links)) }
         p { "To allow consuming a topic:" }
         (shown(&format!("{} --consumer --topic orders --group my-service", command(clients, "acls add --principal", Some(&rights.principal)))))
     };

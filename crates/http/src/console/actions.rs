@@ -3,7 +3,7 @@
 
 use maud::{Markup, html};
 
-use super::address::path;
+use super::address::{Address, path};
 
 /// Something that a link or button leads to, with the name of its topic, group or subject.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,6 +30,28 @@ pub enum Action<'a> {
     RegisterSchema(Option<&'a str>),
     /// Replay the records of a dead-letter topic.
     Replay(&'a str),
+    /// Delete a subject, or one of its versions.
+    DeleteSchema(&'a str),
+    /// Set a subject's compatibility level.
+    SetCompatibility(&'a str),
+    /// Copy a group's offsets to some other group.
+    CopyOffsets(&'a str),
+    /// Delete a group's offsets in some topic.
+    DeleteOffsets(&'a str),
+    /// `add` or `remove` ACLs.
+    Acls(&'a str),
+    /// `create` or `delete` a user, or change its `password`.
+    Users(&'a str),
+    /// `set` or `remove` a quota.
+    Quotas(&'a str),
+    /// Change a topic's replication factor.
+    ChangeReplication(&'a str),
+    /// Drain the broker with this id.
+    Drain(&'a str),
+    /// Throttle the reassignments in progress.
+    Throttle,
+    /// Cancel them.
+    CancelReassignments,
     /// Open the pages about brokers, clients and ACLs.
     DescribeCluster,
 }
@@ -38,6 +60,11 @@ impl Action<'_> {
     /// Whether read-only mode forbids it.
     pub fn is_change(self) -> bool {
         !matches!(self, Action::ReadRecords(_) | Action::DescribeCluster)
+    }
+
+    /// The address of its form, with these fields filled in.
+    pub(super) fn link(self, fields: &[(&str, &str)]) -> String {
+        Address::parse(&self.path(), "").with(fields)
     }
 
     fn path(self) -> String {
@@ -54,6 +81,17 @@ impl Action<'_> {
             Action::RegisterSchema(None) => path(&["register-schema"]),
             Action::RegisterSchema(Some(subject)) => path(&["schemas", subject, "register"]),
             Action::Replay(topic) => path(&["dead-letters", topic, "replay"]),
+            Action::DeleteSchema(subject) => path(&["schemas", subject, "delete"]),
+            Action::SetCompatibility(subject) => path(&["schemas", subject, "compatibility"]),
+            Action::CopyOffsets(group) => path(&["groups", group, "copy-offsets"]),
+            Action::DeleteOffsets(group) => path(&["groups", group, "delete-offsets"]),
+            Action::Acls(verb) => path(&["access", "acls", verb]),
+            Action::Users(verb) => path(&["access", "users", verb]),
+            Action::Quotas(verb) => path(&["access", "quotas", verb]),
+            Action::ChangeReplication(topic) => path(&["topics", topic, "replication"]),
+            Action::Drain(id) => path(&["cluster", "brokers", id, "drain"]),
+            Action::Throttle => path(&["cluster", "reassignments", "throttle"]),
+            Action::CancelReassignments => path(&["cluster", "reassignments", "cancel"]),
             Action::DescribeCluster => path(&["cluster"]),
         }
     }
@@ -76,7 +114,12 @@ impl Actions<'_> {
 
     /// A button that leads to the action's page, or nothing.
     pub(crate) fn button(self, action: Action<'_>, label: &str) -> Markup {
-        html! { @if self.may(action) { a.button href=(action.path()) { (label) } } }
+        self.button_with(action, &[], label)
+    }
+
+    /// As [`Actions::button`], with these fields of the form filled in.
+    pub(crate) fn button_with(self, action: Action<'_>, fields: &[(&str, &str)], label: &str) -> Markup {
+        html! { @if self.may(action) { a.button href=(action.link(fields)) { (label) } } }
     }
 }
 

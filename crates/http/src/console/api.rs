@@ -19,14 +19,23 @@ use super::record::Messages;
 use super::schemas::{Schema, Subject};
 
 /// A request that the API answers.
-struct Route {
+pub(super) struct Route {
     method: &'static str,
     /// Behind `/api/v1`; names in braces are parts of the path.
     path: &'static str,
     does: &'static str,
     /// Behind the question mark, or in the JSON object that is sent: names, types and meanings.
-    takes: &'static [(&'static str, &'static str, &'static str)],
+    takes: &'static [Parameter],
     gives: fn(&mut SchemaGenerator) -> schemars::Schema,
+}
+
+pub(super) type Parameter = (&'static str, &'static str, &'static str);
+
+impl Route {
+    /// A `POST` that previews or makes a change.
+    pub(super) const fn change(path: &'static str, does: &'static str, takes: &'static [Parameter]) -> Route {
+        Route { method: "post", path, does, takes, gives: of::<Effect> }
+    }
 }
 
 const TABLE: &[(&str, &str, &str)] = &[
@@ -34,10 +43,10 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("sort", "string", "The column to sort by; a leading minus sorts in descending order."),
     ("page", "integer", "The page number; a page has 100 rows."),
 ];
-const EXECUTE: (&str, &str, &str) =
+pub(super) const EXECUTE: (&str, &str, &str) =
     ("execute", "boolean", "Whether to make the change; without it the response is a preview.");
-const CONFIRM: (&str, &str, &str) =
-    ("confirm", "string", "The topic's or group's name; required for an irreversible change.");
+pub(super) const CONFIRM: (&str, &str, &str) =
+    ("confirm", "string", "The name of what is changed; required for an irreversible or risky change.");
 const CONFIGURATION: (&str, &str, &str) =
     ("configuration", "object", "Keys and values, such as 7d for retention.ms; an empty value restores the default.");
 const KIND: (&str, &str, &str) = ("type", "string", "`JSON`, `AVRO` or `PROTOBUF`.");
@@ -208,6 +217,13 @@ const ROUTES: &[Route] = &[
     },
     Route {
         method: "get",
+        path: "/cluster/reassignments",
+        does: "The reassignments in progress.",
+        takes: &[],
+        gives: of::<super::Reassignments>,
+    },
+    Route {
+        method: "get",
         path: "/schemas",
         does: "Subjects of the schema registry.",
         takes: TABLE,
@@ -305,13 +321,17 @@ pub(super) fn stranger<'a>(method: &str, parts: &[&str], mut names: impl Iterato
     Some(format!("Unknown parameter {name}; valid parameters: {others}."))
 }
 
+fn routes() -> impl Iterator<Item = &'static Route> {
+    ROUTES.iter().chain(super::edit::ROUTES.into_iter().flatten())
+}
+
 fn route(method: &str, parts: &[&str]) -> Option<&'static Route> {
     let fits = |path: &str| {
         let wanted: Vec<&str> = path.split('/').skip(1).collect();
         wanted.len() == parts.len()
             && wanted.iter().zip(parts).all(|(wanted, part)| wanted.starts_with('{') || wanted == part)
     };
-    ROUTES.iter().find(|route| route.method == method && fits(route.path))
+    routes().find(|route| route.method == method && fits(route.path))
 }
 
 /// The OpenAPI document.
@@ -323,7 +343,7 @@ pub(super) fn document(path_prefix: &str) -> Value {
     let mut generator = settings.into_generator();
     let error = answer("An error.", generator.subschema_for::<Error>());
     let mut paths = Map::new();
-    for route in ROUTES {
+    for route in routes() {
         let gives = (route.gives)(&mut generator);
         let operation = operation(route, gives, &error);
         let path = paths.entry(route.path).or_insert_with(|| json!({}));

@@ -13,7 +13,7 @@ use super::parts::missing::{Missing, banner};
 use super::parts::table::{Column, Rows, choose, plain, table};
 use super::parts::text::inert;
 use super::parts::time::time;
-use super::{Asked, PastOf, cluster, history, problems, topic, topics};
+use super::{Action, Asked, PastOf, cluster, history, problems, topic, topics};
 
 /// One broker.
 #[derive(Debug, JsonSchema, Serialize)]
@@ -167,6 +167,7 @@ fn page(asked: &Asked, BrokerPage { details, partitions }: &BrokerPage) -> Page 
             @if let Some(rack) = &row.rack { " · rack " (rack) }
             @for (name, address) in &row.listeners { " · " span.address { (address) " " span.note { (name) } } }
         }
+        p.actions { (asked.button(Action::Drain(&row.id.to_string()), "Drain")) }
         (banner(&details.missing))
         (figures(details))
         @for note in &details.notes { p.note { (inert(&problems::sentence(note))) } }

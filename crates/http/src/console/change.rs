@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::Missing;
 use super::fields::Fields;
 use super::new_record::{NewRecord, StoredRecord};
+use super::{AccessChange, Missing, OffsetsChange, ReplicaMove, ReplicasChange, SubjectChange, edit};
 
 /// A requested change.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -94,6 +94,14 @@ pub enum Change {
         /// Also those that were replayed before.
         again: bool,
     },
+    /// Changes ACLs, users or quotas.
+    Access(AccessChange),
+    /// Reassigns partitions.
+    Replicas(ReplicasChange),
+    /// Copies or deletes a group's offsets.
+    Offsets(OffsetsChange),
+    /// Deletes a schema, or sets its compatibility.
+    Subject(SubjectChange),
 }
 
 /// Where offsets are reset to.
@@ -123,6 +131,9 @@ pub struct Effect {
     /// Of an offset reset: the offset of each partition.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub offsets: Vec<Moved>,
+    /// Of a reassignment: the replicas of each partition.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<ReplicaMove>,
     /// What a preview could not take into account.
     pub missing: Vec<Missing>,
     /// False for a preview.
@@ -210,7 +221,7 @@ impl Change {
                 reason: fields.text("reason").map(str::to_owned),
                 again: fields.is_set("again"),
             }),
-            _ => return None,
+            _ => edit::parse(path, fields).transpose()?,
         })
     }
 
@@ -220,8 +231,13 @@ impl Change {
             Change::DeleteTopic { topic } | Change::Purge { topic, .. } | Change::AddPartitions { topic, .. } => {
                 Some(topic)
             }
-            Change::Configure { topic, .. } if warns => Some(topic),
+            Change::Configure { topic, .. } | Change::Replicas(ReplicasChange::Factor { topic, .. }) if warns => {
+                Some(topic)
+            }
             Change::DeleteGroup { group } => Some(group),
+            Change::Subject(SubjectChange::Delete { subject, .. }) => Some(subject),
+            Change::Access(change) => change.confirmation(warns),
+            Change::Offsets(change) => change.confirmation(warns),
             _ => None,
         }
     }

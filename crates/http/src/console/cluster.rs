@@ -126,6 +126,7 @@ pub(crate) fn page(cluster: &Cluster) -> Page {
         (banner(&cluster.missing))
         h2 { "Brokers" }
         (plain("Brokers", BROKERS, &cluster.brokers))
+        p { a href=(super::reassignments::PATH) { "Reassignments in progress" } }
         h2 { "Metadata quorum" }
         p {
             @if let Some(leader) = quorum.leader { "Active controller " (leader) } @else { span.state.outage { "No active controller" } }

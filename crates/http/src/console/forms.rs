@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use super::Asked;
 use super::actions::Action;
 use super::address::path;
+use super::edit::{self, Form};
 use super::fields::Fields;
 use super::frame::Page;
 use super::parts::text::{foreign, inert};
@@ -30,7 +31,7 @@ pub(super) fn form(asked: &Asked, parts: &[&str], fields: &Fields, why: Option<&
             ("Register a new version", Some(*subject), schema(asked, Some(subject), fields))
         }
         ["dead-letters", letters, "replay"] => ("Replay dead letters", Some(*letters), replay(fields)),
-        _ => return None,
+        _ => return Some(page(asked, &path(parts), edit::form(asked, parts, fields)?, why)),
     };
     let kind = match parts.first() {
         Some(&"groups") => "groups",
@@ -39,8 +40,13 @@ pub(super) fn form(asked: &Asked, parts: &[&str], fields: &Fields, why: Option<&
         _ => "topics",
     };
     let action = if of.is_none() { format!("/{kind}") } else { path(parts) };
+    let trail = of.map(|name| (path(&[kind, name]), name.to_owned()));
+    Some(page(asked, &action, Form { title, trail, inputs }, why))
+}
+
+fn page(asked: &Asked, action: &str, Form { title, trail, inputs }: Form, why: Option<&str>) -> Page {
     let still = html! {
-        @if let Some(name) = of { p.trail { a href=(path(&[kind, name])) { (foreign(name)) } } }
+        @if let Some((link, name)) = trail { p.trail { a href=(link) { (foreign(&name)) } } }
         h1 { (title) }
         @if let Some(why) = why { p.warning role="alert" { (inert(why)) } }
         form.fields method="post" action=(action) {
@@ -49,7 +55,7 @@ pub(super) fn form(asked: &Asked, parts: &[&str], fields: &Fields, why: Option<&
             div.buttons { button type="submit" { "Preview" } }
         }
     };
-    Some(Page { title: title.to_owned(), live: Markup::default(), still })
+    Page { title: title.to_owned(), live: Markup::default(), still }
 }
 
 /// What the form at this path does; none if there is no form.
@@ -66,6 +72,17 @@ pub(super) fn action<'a>(parts: &[&'a str]) -> Option<Action<'a>> {
         ["register-schema"] => Action::RegisterSchema(None),
         ["schemas", subject, "register"] => Action::RegisterSchema(Some(subject)),
         ["dead-letters", letters, "replay"] => Action::Replay(letters),
+        ["schemas", subject, "delete"] => Action::DeleteSchema(subject),
+        ["schemas", subject, "compatibility"] => Action::SetCompatibility(subject),
+        ["groups", group, "copy-offsets"] => Action::CopyOffsets(group),
+        ["groups", group, "delete-offsets"] => Action::DeleteOffsets(group),
+        ["access", "acls", verb] => Action::Acls(verb),
+        ["access", "users", verb] => Action::Users(verb),
+        ["access", "quotas", verb] => Action::Quotas(verb),
+        ["topics", topic, "replication"] => Action::ChangeReplication(topic),
+        ["cluster", "brokers", id, "drain"] => Action::Drain(id),
+        ["cluster", "reassignments", "throttle"] => Action::Throttle,
+        ["cluster", "reassignments", "cancel"] => Action::CancelReassignments,
         _ => return None,
     })
 }

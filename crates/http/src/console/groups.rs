@@ -346,7 +346,11 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
     let live = html! {
         p.trail { a href="/groups" { "Groups" } }
         h1 { (foreign(id)) }
-        p.actions { (actions.button(Action::ResetOffsets(id), "Reset offsets")) (actions.button(Action::DeleteGroup(id), "Delete")) }
+        p.actions {
+            (actions.button(Action::ResetOffsets(id), "Reset offsets"))
+            (actions.button(Action::CopyOffsets(id), "Copy offsets"))
+            (actions.button(Action::DeleteGroup(id), "Delete"))
+        }
         (banner(&group.missing))
         @for status in &group.statuses { p.warning role="status" { (foreign(status)) } }
         dl.figures {
@@ -366,7 +370,10 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
         (super::in_flight::section(&group.in_flight))
         h2 { "Offsets" }
         @if group.positions.is_empty() { p.empty { "The group has no committed offsets." } }
-        @else { (table(address, "Topics", columns, &offsets)) }
+        @else {
+            (table(address, "Topics", columns, &offsets))
+            p.actions { (actions.button(Action::DeleteOffsets(id), "Delete the offsets of a topic")) }
+        }
     };
     let still = html! {
         @if may_reset {

@@ -19,6 +19,7 @@ mod closed;
 mod cluster;
 mod connect;
 mod dead_letters;
+mod edit;
 mod fields;
 mod find;
 mod forms;
@@ -37,6 +38,7 @@ mod parts;
 mod prefix;
 mod preview;
 mod problems;
+mod reassignments;
 mod record;
 mod schemas;
 mod sign_on;
@@ -70,6 +72,10 @@ pub use change::{Change, Effect, Failure, Moved, Refused, ResetTarget};
 pub use client_metrics::{ClientInstance, ClientMetric};
 pub use clients::{ApiUse, Client, ClientList, Clients, TurnedAway};
 pub use dead_letters::{DeadLetters, LetterTopic, Letters, Reason};
+pub use edit::access::{AccessChange, AclFields, DEFAULT_ENTITY, Password};
+pub use edit::offsets::OffsetsChange;
+pub use edit::replicas::ReplicasChange;
+pub use edit::subjects::SubjectChange;
 pub use guarantees::TopicDedup;
 pub use history::{History, Past, PastOf, Track};
 pub use messages::{Cursor, CursorPosition};
@@ -81,6 +87,7 @@ pub use model::{
 pub use new_record::{Content, NewRecord, StoredPayload, StoredRecord};
 pub use parts::missing::{Missing, Partial};
 pub use prefix::parse_path_prefix;
+pub use reassignments::{DrainedBroker, Reassignments, ReplicaMove};
 pub use record::{Fault, FileFormat, Message, MessageQuery, Messages, Order, Payload, Rendering, SearchFilter, View};
 pub use schemas::{Schema, Subject};
 pub use sign_on::{Authorization, CALLBACK_PATH, Callback, SignOnError};
@@ -160,6 +167,9 @@ pub trait Console: Clients + DeadLetters + History + Send + Sync + 'static {
 
     /// A registered broker, and the partitions of which it has a replica.
     fn broker(&self, id: i32) -> Option<(BrokerDetails, Vec<BrokerPartition>)>;
+
+    /// The reassignments in progress.
+    fn reassignments(&self) -> Reassignments;
 
     /// What the schema registry has, by name.
     ///
@@ -258,6 +268,7 @@ impl Asked {
             ["access", principal] => access::one(self, principal),
             ["cluster"] => self.show(&console.cluster(), cluster::page),
             ["cluster", "brokers", id] => broker::answer(self, id),
+            ["cluster", "reassignments"] => reassignments::answer(self),
             ["find"] => find::answer(self),
             _ => preview::form_page(self, &parts),
         }

@@ -166,6 +166,10 @@ pub struct Topic {
     pub row: TopicRow,
     /// Its id.
     pub id: String,
+    /// The subject of its keys, if that has a schema.
+    pub key_subject: Option<String>,
+    /// The subject of its values, likewise.
+    pub value_subject: Option<String>,
     /// In their order.
     pub partition_list: Vec<Partition>,
     /// Every key, those that were set first.

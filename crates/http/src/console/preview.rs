@@ -8,6 +8,7 @@ use serde_json::json;
 use super::actions::Action;
 use super::address::path;
 use super::change::{Change, Effect, Failure, Moved, Refused};
+use super::edit::access::password_inputs;
 use super::fields::Fields;
 use super::frame::{Page, note};
 use super::new_record::{self, StoredRecord};
@@ -15,10 +16,10 @@ use super::parts::figure::count;
 use super::parts::missing::banner;
 use super::parts::table::{Column, plain};
 use super::parts::text::{foreign, inert};
-use super::{Asked, forms, json_answer};
+use super::{AccessChange, Asked, OffsetsChange, SubjectChange, forms, json_answer, reassignments};
 
-/// The fields that steer the steps, and are no part of the change.
-const CONTROLS: &[&str] = &["form_key", "execute", "confirm", "edit"];
+/// The fields that a preview does not carry along: those that steer the steps, and passwords.
+const CONTROLS: &[&str] = &["form_key", "execute", "confirm", "edit", "password", "password_again"];
 const READ_ONLY: &str = "This console is read-only: hanzo.console=read-only.";
 
 /// The form at this path, filled in from the query string.
@@ -123,6 +124,7 @@ fn preview(asked: &Asked, change: &Change, effect: &Effect, fields: &Fields, why
             (asked.form_key())
             input type="hidden" name="execute" value="yes";
             @for (name, value) in fields.without(CONTROLS) { input type="hidden" name=(name) value=(value); }
+            @if let Change::Access(AccessChange::SetPassword { user, .. }) = change { (password_inputs(user)) }
             @if let Some(name) = change.confirmation(warns) {
                 label for="confirm" { "Type " code { (foreign(name)) } " to confirm" }
                 input #confirm name="confirm" required autocomplete="off" autocapitalize="none" spellcheck="false" autofocus;
@@ -149,6 +151,10 @@ fn verb(change: &Change) -> &'static str {
         Change::DeleteGroup { .. } => "Delete the group",
         Change::RegisterSchema { .. } => "Register the schema",
         Change::Replay { .. } => "Replay dead letters",
+        Change::Access(change) => change.verb(),
+        Change::Replicas(change) => change.verb(),
+        Change::Offsets(change) => change.verb(),
+        Change::Subject(change) => change.verb(),
     }
 }
 
@@ -164,6 +170,10 @@ fn home(change: &Change) -> String {
         Change::ResetOffsets { group, .. } | Change::DeleteGroup { group } => path(&["groups", group]),
         Change::RegisterSchema { .. } => "/schemas".to_owned(),
         Change::Replay { letters, .. } => path(&["dead-letters", letters]),
+        Change::Access(change) => change.home(),
+        Change::Replicas(change) => change.home(),
+        Change::Offsets(change) => change.home(),
+        Change::Subject(change) => change.home(),
     }
 }
 
@@ -181,6 +191,10 @@ fn done(asked: &Asked, change: &Change, effect: &Effect) -> Response {
             return result(asked, "Offsets reset", effect, &undo(asked, group, effect));
         }
         Change::Replay { .. } => return result(asked, "Dead letters replayed", effect, &back("Back to dead letters")),
+        Change::Replicas(_) => reassignments::PATH.to_owned(),
+        Change::Offsets(OffsetsChange::Copy { target, .. }) => path(&["groups", target]),
+        Change::Offsets(_) => return result(asked, "Offsets deleted", effect, &back("Back to the group")),
+        Change::Subject(SubjectChange::Delete { .. }) => "/schemas".to_owned(),
         other => home(other),
     };
     Redirect::to(&to).into_response()
@@ -257,6 +271,7 @@ fn summary(effect: &Effect) -> Markup {
         @for warning in &effect.warnings { p.warning { strong { "Warning: " } (inert(warning)) } }
         @for line in &effect.says { p { (inert(line)) } }
         @if !effect.offsets.is_empty() { (plain("Offsets", OFFSETS, &effect.offsets)) }
+        @if !effect.moves.is_empty() { (reassignments::planned(&effect.moves)) }
     }
 }
 

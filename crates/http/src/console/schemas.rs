@@ -35,6 +35,8 @@ pub struct Schema {
     pub subject: Subject,
     /// The subject's topic.
     pub topic: String,
+    /// The existing topics whose keys or values have this subject.
+    pub topics: Vec<String>,
     /// The compatibility level.
     pub compatibility: String,
     /// Every version.
@@ -110,8 +112,20 @@ fn schema_page(asked: &Asked, schema: &Schema) -> Page {
     let still = html! {
         p.trail { a href="/schemas" { "Schemas" } }
         h1 { (foreign(subject)) }
-        p { (kind) ", version " (version) ", id " (id) ", for the topic " a href=(path(&["topics", &schema.topic])) { (foreign(&schema.topic)) } ". Compatibility: " (schema.compatibility) "." }
-        p.actions { (asked.button(Action::RegisterSchema(Some(subject)), "Register a new version")) }
+        p {
+            (kind) ", version " (version) ", id " (id)
+            @for (at, topic) in schema.topics.iter().enumerate() {
+                @if at > 0 { ", " } @else if schema.topics.len() == 1 { ", for the topic " } @else { ", for the topics " }
+                a href=(path(&["topics", topic])) { (topic) }
+            }
+            ". Compatibility: " (schema.compatibility) "."
+        }
+        p.actions {
+            (asked.button(Action::RegisterSchema(Some(subject)), "Register a new version"))
+            (asked.button(Action::SetCompatibility(subject), "Set the compatibility"))
+            (asked.actions().button_with(Action::DeleteSchema(subject), &[("version", &version.to_string())], "Delete this version"))
+            (asked.button(Action::DeleteSchema(subject), "Delete the subject"))
+        }
         form.filter {
             label { "Version " (choice("version", &schema.versions, Some(*version), None)) }
             label { "compared with " (choice("with", &schema.versions, schema.before.as_ref().map(|(with, _)| *with), Some("none"))) }

@@ -16,6 +16,7 @@ use tokio::task::spawn_blocking;
 
 use super::address::Address;
 use super::auth::{Authenticator, Refusal, Settings, Visit, Visitor};
+use super::edit::access::without_passwords;
 use super::fields::Fields;
 use super::inbound::Inbound;
 use super::{Asked, closed, dead_letters, json_answer, login, messages, prefix, preview, sign_on};
@@ -141,7 +142,14 @@ impl Site {
         };
         let visit = match visit {
             Ok(visit) => visit,
-            Err(refusal) => return login::needed(self.settings(), request, &String::from_utf8_lossy(&body), refusal),
+            Err(refusal) => {
+                return login::needed(
+                    self.settings(),
+                    request,
+                    &without_passwords(&String::from_utf8_lossy(&body)),
+                    refusal,
+                );
+            }
         };
         let is_json = request.header("content-type").is_some_and(|kind| kind.starts_with("application/json"));
         let fields =

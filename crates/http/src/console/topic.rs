@@ -185,6 +185,7 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
             @if row.read_only.is_none() { (asked.button(Action::Produce(name), "Produce a record")) }
             (asked.button(Action::AlterConfigs(name), "Configure"))
             @if row.read_only.is_none() { (asked.button(Action::AddPartitions(name), "Add partitions")) }
+            (asked.button(Action::ChangeReplication(name), "Replication factor"))
             @if row.read_only.is_none() { (asked.button(Action::Purge(name), "Purge")) }
             (asked.button(Action::DeleteTopic(name), "Delete"))
         }
@@ -201,6 +202,9 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
             @if topic.is_deletion_protected { (figure("Deletion", "Protected", &html! { "by hanzo.deletion.protection" })) }
             @if let Some(archive) = &topic.archive { (archive_figure(archive)) }
             @if let Some(mirror) = &topic.mirror { (mirror_figure(mirror)) }
+        }
+        @for (label, subject) in [("Key schema: ", &topic.key_subject), ("Value schema: ", &topic.value_subject)] {
+            @if let Some(subject) = subject { p { (label) a href=(path(&["schemas", subject])) { (foreign(subject)) } } }
         }
         h2 { "Consumer groups" }
         @if topic.readers.is_empty() {

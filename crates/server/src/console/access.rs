@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stream_http::console::{Access, Acl, Question, Quota, Rights, User, Verdict};
+use stream_http::console::{Access, Acl, DEFAULT_ENTITY, Question, Quota, Rights, User, Verdict};
 use stream_metadata::MetadataImage;
 use stream_metadata::acl::{self, AclBinding, AclFilter};
 use stream_security::Principal;
@@ -46,10 +46,18 @@ pub(super) fn describe(pages: &Pages) -> Access {
     let are_quotas_hidden = !broker.would_let_on_cluster(&pages.session, Operation::DescribeConfigs);
     let quotas = security.quotas.iter().filter(|_| !are_quotas_hidden).map(|((entity, key), value)| Quota {
         entity: entity.iter().map(part).collect::<Vec<_>>().join(", "),
+        user: name_in(entity, "user"),
+        client_id: name_in(entity, "client-id"),
+        ip: name_in(entity, "ip"),
         key: key.clone(),
         value: *value,
     });
     Access { is_on: broker.authorization.is_on(), users: users.collect(), quotas: quotas.collect(), are_quotas_hidden }
+}
+
+fn name_in(entity: &[(String, Option<String>)], kind: &str) -> Option<String> {
+    let (_, name) = entity.iter().find(|(known, _)| known == kind)?;
+    Some(name.as_deref().unwrap_or(DEFAULT_ENTITY).to_owned())
 }
 
 fn part((kind, name): &(String, Option<String>)) -> String {
@@ -63,7 +71,7 @@ fn super_users(broker: &Broker) -> impl Iterator<Item = &Principal> {
     broker.config.authorizer.iter().flat_map(|authorizer| &authorizer.super_users)
 }
 
-fn is_super(broker: &Broker, principal: &str) -> bool {
+pub(super) fn is_super(broker: &Broker, principal: &str) -> bool {
     super_users(broker).any(|known| known.to_string() == principal)
 }
 
@@ -80,7 +88,8 @@ pub(super) fn rights(pages: &Pages, name: &str, question: Option<&Question>) -> 
     let mut acls: Vec<Acl> =
         own.filter(|acl| acl.principal == name || acl.principal == EVERYBODY).map(written).collect();
     acls.sort();
-    Ok(Rights { principal: name.to_owned(), is_super: is_super(broker, name), acls, verdict })
+    let has_stored_password = image.security().scram.keys().any(|(user, _)| name.strip_prefix("User:") == Some(user));
+    Ok(Rights { principal: name.to_owned(), has_stored_password, is_super: is_super(broker, name), acls, verdict })
 }
 
 fn verdict(pages: &Pages, image: &MetadataImage, principal: &Principal, asked: &Question) -> Result<Verdict, String> {

@@ -17,6 +17,7 @@ mod messages;
 mod oidc;
 mod overview;
 mod permissions;
+mod reassignments;
 mod remote;
 mod schemas;
 mod sessions;
@@ -27,8 +28,8 @@ mod transactions;
 use stream_admin::holds::GroupHold;
 use stream_http::console::{
     Access, BrokerDetails, BrokerPartition, Change, ClientAddress, Cluster, Console, Effect, Group, GroupRow,
-    MessageQuery, Messages, Overview, Partial, Question, Refused, Right, Rights, Schema, StoredRecord, Subject, Topic,
-    TopicRow, Transaction,
+    MessageQuery, Messages, Overview, Partial, Question, Reassignments, Refused, Right, Rights, Schema, StoredRecord,
+    Subject, Topic, TopicRow, Transaction,
 };
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::NodeId;
@@ -152,6 +153,10 @@ impl Console for Pages {
 
     fn broker(&self, id: i32) -> Option<(BrokerDetails, Vec<BrokerPartition>)> {
         broker::describe(self, NodeId(id))
+    }
+
+    fn reassignments(&self) -> Reassignments {
+        reassignments::describe(self)
     }
 
     fn subjects(&self) -> Result<Vec<Subject>, String> {

@@ -2,14 +2,17 @@
 
 use serde_json::Value;
 use stream_http::console::{Effect, Failure, Refused, Schema, Subject};
+use stream_metadata::MetadataImage;
+use stream_schema::Named;
 use stream_schema::registry::{self, Format, NewSchema, Reference, RegistryError, Request, VersionChoice};
 use tokio::runtime::Handle;
 
 use super::Pages;
+use super::decoder::Part;
 use crate::http::registry::execute;
 
 /// Blocks: not for tasks.
-fn ask(pages: &Pages, request: Request) -> Result<Value, RegistryError> {
+pub(super) fn ask(pages: &Pages, request: Request) -> Result<Value, RegistryError> {
     Handle::current().block_on(execute(&pages.broker, &pages.session, request))
 }
 
@@ -63,9 +66,12 @@ pub(super) fn one(pages: &Pages, name: &str, version: Option<i32>, with: Option<
     let config = ask(Request::Config { subject: Some(subject.clone()), default_to_global: true })?;
     let numbers = |value: &Value| value.as_array().into_iter().flatten().filter_map(Value::as_i64).collect();
     let uses = described["references"].as_array().into_iter().flatten();
+    let mut topics = topics_of(&pages.broker.image(), &subject, &[Part::Key, Part::Value]);
+    topics.retain(|topic| pages.sees_topic(topic));
     Ok(Schema {
         subject: subject_of(&described),
         topic: subject.topic().to_owned(),
+        topics,
         compatibility: text(&config["compatibilityLevel"]),
         versions: numbers(&versions),
         text: laid_out(&text(&described["schema"])),
@@ -75,7 +81,7 @@ pub(super) fn one(pages: &Pages, name: &str, version: Option<i32>, with: Option<
     })
 }
 
-fn refused(error: RegistryError) -> Refused {
+pub(super) fn refused(error: RegistryError) -> Refused {
     let failure = match error.code {
         40301 => Failure::Forbidden,
         50000..60000 => Failure::Unavailable,
@@ -136,4 +142,17 @@ fn references(lines: &[String]) -> Result<Vec<Reference>, Refused> {
     };
     let wrong = || Refused::from("Write each schema reference as NAME=SUBJECT:VERSION, one per line.".to_owned());
     lines.iter().map(|line| reference(line).ok_or_else(wrong)).collect()
+}
+
+/// The topics whose keys or values, as `parts` says, have this subject.
+pub(super) fn topics_of(image: &MetadataImage, subject: &registry::Subject, parts: &[Part]) -> Vec<String> {
+    let has_subject = |topic: &str| parts.iter().any(|part| part.subject(image, topic).is_ok_and(|it| it == *subject));
+    image.topics().iter().filter(|topic| has_subject(&topic.name)).map(|topic| topic.name.to_string()).collect()
+}
+
+/// The subject of a topic's keys or values, if it has a schema that the user may read.
+pub(super) fn subject_of_topic(pages: &Pages, topic: &str, part: Part) -> Option<String> {
+    let subject =
+        part.subject(&pages.broker.image(), topic).ok().filter(|subject| pages.sees_topic(subject.topic()))?;
+    pages.broker.schemas.registry().payload_schema(&subject, Named::No).map(|_| subject.to_string())
 }

@@ -10,6 +10,8 @@ use stream_metadata::{PartitionImage, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{NodeId, PartitionIndex};
 
+use super::decoder::Part;
+use super::schemas::subject_of_topic;
 use super::{Pages, archive, topic_list};
 use crate::health::min_isr::is_under_min_isr;
 use crate::lag::GroupLag;
@@ -89,6 +91,8 @@ pub(super) fn one(pages: &Pages, name: &str) -> Option<Topic> {
             is_read_only: reports.image.is_read_only(name),
             reason: mirror.reason.clone(),
         }),
+        key_subject: subject_of_topic(pages, name, Part::Key),
+        value_subject: subject_of_topic(pages, name, Part::Value),
         partition_list: partitions.collect(),
         configuration,
         is_deletion_protected: reports.image.is_deletion_protected(name),

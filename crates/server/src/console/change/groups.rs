@@ -1,15 +1,16 @@
-//! Resetting a group's offsets, and deleting a group.
+//! Resetting, copying and deleting a group's offsets, and deleting a group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use stream_admin::holds::group_deletion_warning;
+use stream_admin::offset_deletion::OffsetDeletion;
 use stream_admin::offset_reset::{Destination, IfOffline, OffsetReset, Planned, ResetPlan};
 use stream_client::Client;
 use stream_http::console::{Effect, Missing, Moved, Refused, ResetTarget};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 
-use super::{CHANGE_WAIT_MAX, Pages, authorize, is_in_doubt, no_topic, refusal, run, try_run};
+use super::{CHANGE_WAIT_MAX, Pages, authorize, is_in_doubt, no_topic, refusal, run, run_admin, sentence, try_run};
 use crate::reports::HoldScope;
 
 type ResetScope = Result<(Destination, BTreeMap<(String, i32), i64>), Refused>;
@@ -60,18 +61,26 @@ pub(super) fn reset_offsets(
             .push("Every record from the new offsets on is delivered again, also if it was accepted.".to_owned());
     }
     if executes {
-        if let Some(missing) = effect.missing.first() {
-            return Err(Refused::unavailable(format!("No offset was reset. {}", missing.what)));
-        }
-        commit(pages, &reset, &plan)?;
+        commit_complete(pages, &reset, &plan, &effect)?;
     }
     Ok(effect)
 }
 
+fn commit_complete(pages: &Pages, reset: &OffsetReset<'_>, plan: &ResetPlan, effect: &Effect) -> Result<(), Refused> {
+    match effect.missing.first() {
+        Some(missing) => Err(Refused::unavailable(format!("No offset was reset. {}", missing.what))),
+        None => commit(pages, reset, plan),
+    }
+}
+
 fn check_inactive(client: &Client, group: &str) -> Result<(), Refused> {
+    if exists_inactive(client, group)? { Ok(()) } else { Err(format!("Group {group} does not exist.").into()) }
+}
+
+/// Whether the group exists; an error if it has members.
+fn exists_inactive(client: &Client, group: &str) -> Result<bool, Refused> {
     match try_run(stream_admin::offset_reset::check_inactive(client, group))? {
-        Ok(true) => Ok(()),
-        Ok(false) => Err(format!("Group {group} does not exist.").into()),
+        Ok(exists) => Ok(exists),
         Err(error) if error.code() == Some(ErrorCode::NonEmptyGroup) => {
             Err(format!("Group {group} has active members. Stop its consumers, and try again.").into())
         }
@@ -168,4 +177,77 @@ pub(super) fn delete(pages: &Pages, group: &str, executes: bool) -> Result<Effec
         warnings.push(format!("The {}.", group_deletion_warning(&topic.name, group)));
     }
     Ok(Effect { says: says.into_iter().collect(), warnings, ..Effect::default() })
+}
+
+/// Resets `target` to the offsets of `source`, which may be active. A new target is a consumer group.
+pub(super) fn copy_offsets(
+    pages: &Pages,
+    (source, target): (&str, &str),
+    topic: Option<&str>,
+    executes: bool,
+) -> Result<Effect, Refused> {
+    authorize(pages, Operation::Describe, ResourceType::Group, source)?;
+    authorize(pages, Operation::Read, ResourceType::Group, target)?;
+    if source == target {
+        return Err("Enter another group as the target.".to_owned().into());
+    }
+    let client = if executes { pages.client_within(CHANGE_WAIT_MAX) } else { pages.client() };
+    let is_from_share = run(client.find_share_group(source))?.is_some();
+    let mut wanted = BTreeMap::new();
+    for ((name, index), position) in run(client.group_positions(source, is_from_share))? {
+        if topic.is_none_or(|topic| topic == name) {
+            authorize(pages, Operation::Read, ResourceType::Topic, &name)?;
+            wanted.insert((name, index), position.offset);
+        }
+    }
+    if wanted.is_empty() {
+        return Err(format!("Group {source} has no committed offsets to copy there.").into());
+    }
+    let exists = exists_inactive(&client, target)?;
+    let is_share = run(client.find_share_group(target))?.is_some();
+    let committed = run(client.group_positions(target, is_share))?;
+    let reset = OffsetReset {
+        group: target,
+        is_share,
+        partitions: wanted.keys().cloned().collect(),
+        destination: Destination::Wanted,
+        wanted,
+    };
+    let plan = run(reset.plan(&client, &committed, IfOffline::Report))?;
+    let mut effect = effect(&plan);
+    let kind = if exists { "group" } else { "the new consumer group" };
+    effect.says.push(format!("Copies the offsets that group {source} has now to {kind} {target}."));
+    if is_from_share {
+        effect.says.push(
+            "These are a share group's start offsets: records that it accepted after them are consumed again."
+                .to_owned(),
+        );
+    }
+    if plan.planned.iter().any(|planned| planned.committed.is_some()) {
+        effect.warnings.push(format!("This overwrites offsets of group {target}."));
+    }
+    let image = pages.broker.image();
+    for (topic, _) in HoldScope::Group(target.to_owned()).select(&pages.broker, &pages.session, &image) {
+        if plan.planned.iter().any(|planned| *planned.topic == *topic.name) {
+            effect.warnings.push(format!("Retention of topic {} waits for group {target}, and may then delete the records before the new offsets.", topic.name));
+        }
+    }
+    if executes {
+        commit_complete(pages, &reset, &plan, &effect)?;
+    }
+    Ok(effect)
+}
+
+pub(super) fn delete_offsets(pages: &Pages, group: &str, topic: &str, executes: bool) -> Result<Effect, Refused> {
+    authorize(pages, Operation::Delete, ResourceType::Group, group)?;
+    authorize(pages, Operation::Read, ResourceType::Topic, topic)?;
+    let client = if executes { pages.client_within(CHANGE_WAIT_MAX) } else { pages.client() };
+    let deletion = run_admin(OffsetDeletion::plan(&client, group, topic))?;
+    if executes {
+        run_admin(deletion.execute(&client))?;
+    }
+    let offsets: Vec<String> =
+        deletion.offsets.iter().map(|(index, offset)| format!("{topic}-{index} at {offset}")).collect();
+    let says = vec![format!("Deletes these offsets of group {group}: {}.", offsets.join(", "))];
+    Ok(Effect { says, warnings: deletion.warnings.iter().map(|it| sentence(it)).collect(), ..Effect::default() })
 }

@@ -4,19 +4,24 @@
 //! - Every request goes through [`Pages::client`], in the user's name.
 //! - A preview names what it could not count. A change that was made only in part is an error.
 
+mod acls;
 mod configure;
 mod encode;
 mod groups;
 mod produce;
+mod quotas;
+mod replicas;
+mod subjects;
 mod topics;
+mod users;
 
 use std::time::Duration;
 
 use stream_admin::AdminError;
 use stream_admin::dead_letters::LettersToReplay;
-use stream_client::{ClientError, Target};
+use stream_client::{ClientError, QuotaEntity, Target};
 use stream_codec::Str;
-use stream_http::console::{Change, Effect, Failure, Refused};
+use stream_http::console::{AccessChange, Change, Effect, Failure, OffsetsChange, Refused, SubjectChange};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 use stream_wire::api::Request;
@@ -53,9 +58,41 @@ pub(super) fn change(pages: &Pages, change: &Change, executes: bool) -> Result<E
             let (topic, reason) = (topic.as_deref(), reason.as_deref());
             dead_letters::replay(pages, LettersToReplay { letters, topic, reason, again: *again }, executes)
         }
+        Change::Access(change) => change_access(pages, change, executes),
+        Change::Replicas(change) => replicas::change(pages, change, executes),
+        Change::Offsets(OffsetsChange::Copy { group, target, topic }) => {
+            groups::copy_offsets(pages, (group, target), topic.as_deref(), executes)
+        }
+        Change::Offsets(OffsetsChange::Delete { group, topic }) => {
+            groups::delete_offsets(pages, group, topic, executes)
+        }
+        Change::Subject(SubjectChange::Delete { subject, version }) => {
+            subjects::delete(pages, subject, *version, executes)
+        }
+        Change::Subject(SubjectChange::Compatibility { subject, level }) => {
+            subjects::set_compatibility(pages, subject, level, executes)
+        }
     }?;
     effect.is_done = executes;
     Ok(effect)
+}
+
+fn change_access(pages: &Pages, change: &AccessChange, executes: bool) -> Result<Effect, Refused> {
+    match change {
+        AccessChange::AddAcls(fields) => acls::add(pages, fields, executes),
+        AccessChange::RemoveAcls(fields) => acls::remove(pages, fields, executes),
+        AccessChange::SetPassword { user, password, is_new } => {
+            users::set_password(pages, user, password, *is_new, executes)
+        }
+        AccessChange::DeleteUser(user) => users::delete(pages, user, executes),
+        AccessChange::Quota { entity, key, limit } => {
+            quotas::change(pages, &QuotaEntity { parts: entity.clone() }, key, limit.as_deref(), executes)
+        }
+    }
+}
+
+fn authorize_on_cluster(pages: &Pages, operation: Operation) -> Result<(), Refused> {
+    authorize(pages, operation, ResourceType::Cluster, ResourceType::CLUSTER_NAME)
 }
 
 /// A denial is audited.
@@ -63,7 +100,7 @@ fn authorize(pages: &Pages, operation: Operation, kind: ResourceType, name: &str
     if pages.broker.may(&pages.session, operation, kind, name) {
         return Ok(());
     }
-    let kind = if kind == ResourceType::Group { "group" } else { "topic" };
+    let kind = kind.name().to_lowercase();
     let why = format!("Authorization denied: {} lacks {operation} on {kind} {name}.", pages.session.principal);
     Err(Refused { failure: Failure::Forbidden, why })
 }
@@ -88,6 +125,11 @@ fn check(what: &str, result: Option<(i16, Option<&Str>)>, executes: bool) -> Res
 /// Runs requests of a client. Blocks: not for tasks.
 fn run<T>(work: impl Future<Output = Result<T, ClientError>>) -> Result<T, Refused> {
     try_run(work)?.map_err(refusal)
+}
+
+/// As [`run`], for what the command line does too.
+fn run_admin<T>(work: impl Future<Output = Result<T, AdminError>>) -> Result<T, Refused> {
+    try_run(work)?.map_err(admin_refusal)
 }
 
 /// As [`run`], for callers that look at the error. The outer one is the timeout.

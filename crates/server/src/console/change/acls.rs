@@ -1,0 +1,200 @@
+//! Adding and removing ACLs. The preview applies the change to a copy of the authorizer, to see who loses access.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use stream_client::{Acl, AclFilter, PatternFilter};
+use stream_http::console::{AclFields, Effect, Refused};
+use stream_metadata::acl::AclBinding;
+use stream_security::Principal;
+use stream_security::acl::{Authorizer, Operation, PatternType, Permission, ResourceType, java_address};
+
+use super::{CHANGE_WAIT_MAX, Pages, authorize_on_cluster, run};
+
+/// Stands for the users that no ACL names.
+const OTHER_USER: &str = "User:*";
+
+pub(super) fn add(pages: &Pages, fields: &AclFields, executes: bool) -> Result<Effect, Refused> {
+    let before = authorizer(pages)?;
+    let (mut acls, mut after, mut effect) = (parse(fields)?, before.clone(), Effect::default());
+    for acl in &mut acls {
+        normalize(acl)?;
+        after.add(binding(acl));
+        effect.says.push(format!("{}: {}.", if exists(pages, acl) { "Exists already" } else { "New ACL" }, text(acl)));
+    }
+    compare(pages, &acls, [&before, &after], &mut effect);
+    if executes {
+        run(pages.client_within(CHANGE_WAIT_MAX).create_acls(&acls))?;
+    }
+    Ok(effect)
+}
+
+pub(super) fn remove(pages: &Pages, fields: &AclFields, executes: bool) -> Result<Effect, Refused> {
+    let before = authorizer(pages)?;
+    let (acls, mut after, mut effect) = (parse(fields)?, before.clone(), Effect::default());
+    for acl in &acls {
+        if !exists(pages, acl) {
+            return Err(format!("There is no such ACL: {}.", text(acl)).into());
+        }
+        after.remove(binding(acl));
+        effect.says.push(format!("Removes the ACL: {}.", text(acl)));
+        if is_declared(pages, acl) {
+            effect
+                .warnings
+                .push(format!("hanzo.catalog.file declares this ACL, so a restart brings it back: {}.", text(acl)));
+        }
+    }
+    compare(pages, &acls, [&before, &after], &mut effect);
+    if executes {
+        let filters: Vec<AclFilter> = acls.into_iter().map(exactly).collect();
+        run(pages.client_within(CHANGE_WAIT_MAX).delete_acls(&filters))?;
+    }
+    Ok(effect)
+}
+
+fn authorizer(pages: &Pages) -> Result<Authorizer, Refused> {
+    authorize_on_cluster(pages, Operation::Alter)?;
+    let disabled = || "ACLs need an authorizer (SECURITY_DISABLED): set authorizer.class.name.".to_owned().into();
+    pages.broker.authorization.authorizer().as_deref().cloned().ok_or_else(disabled)
+}
+
+/// Says what the principal loses, and warns if the caller or users that the ACLs do not name are affected.
+fn compare(pages: &Pages, acls: &[Acl], [before, after]: [&Authorizer; 2], effect: &mut Effect) {
+    let Some(acl) = acls.first() else { return };
+    let (own, own_host, on) = (&pages.session.principal, pages.session.peer.ip(), resource(acl));
+    let only_in = |[one, other]: [&Authorizer; 2], principal: &Principal, host| {
+        let may = |by: &Authorizer, operation| by.authorize(principal, host, operation, acl.resource_type, &acl.name);
+        let operations = acl.resource_type.operations().iter().filter(|it| may(one, **it) && !may(other, **it));
+        Some(operations.map(|it| it.name()).collect::<Vec<_>>().join(", ")).filter(|names| !names.is_empty())
+    };
+    if !after.authorize(own, own_host, Operation::Alter, ResourceType::Cluster, ResourceType::CLUSTER_NAME) {
+        effect
+            .warnings
+            .push(format!("This locks you out: {own} loses ALTER on the cluster, and cannot undo the change."));
+    } else if let Some(lost) = only_in([before, after], own, own_host) {
+        effect.warnings.push(format!("You ({own}) lose {lost} on {on}."));
+    }
+    let host = acl.host.parse().unwrap_or(own_host);
+    let of = |name: &str, authorizers| only_in(authorizers, &Principal::parse(name)?, host);
+    if let Some(lost) = of(OTHER_USER, [before, after]) {
+        effect.warnings.push(format!("Users without an ACL of their own lose {lost} on {on}."));
+    }
+    let mut losses = [acl.principal.as_str(), OTHER_USER].into_iter().filter_map(|name| of(name, [before, after]));
+    if losses.any(|lost| lost.contains(Operation::ClusterAction.name())) {
+        effect.warnings.push("If the brokers' own user loses CLUSTER_ACTION, replication stops.".to_owned());
+    }
+    if acl.principal == OTHER_USER {
+        if acl.permission == Permission::Deny && acls.iter().any(|acl| !exists(pages, acl)) {
+            effect.warnings.push("DENY overrides ALLOW, so this locks out every user except super users.".to_owned());
+        }
+        return;
+    }
+    if let Some(gained) = of(OTHER_USER, [after, before]) {
+        effect
+            .warnings
+            .push(format!("No ACL is left, so allow.everyone.if.no.acl.found gives every user {gained} on {on}."));
+    }
+    let changes = [("loses", of(&acl.principal, [before, after])), ("gains", of(&acl.principal, [after, before]))];
+    if changes.iter().all(|(_, operations)| operations.is_none()) {
+        effect.says.push(format!("The permissions of {} on {on} stay the same.", acl.principal));
+    }
+    for (verb, operations) in changes {
+        effect.says.extend(operations.map(|operations| format!("{} {verb} {operations} on {on}.", acl.principal)));
+    }
+}
+
+fn parse(fields: &AclFields) -> Result<Vec<Acl>, String> {
+    let resource_type = choice("resource type", ResourceType::ALL, &fields.resource_type)?;
+    let pattern_type = choice("pattern type", PatternType::ALL, &fields.pattern)?;
+    let permission = choice("permission", Permission::ALL, &fields.permission)?;
+    let name = match (resource_type, fields.name.as_str()) {
+        (ResourceType::Cluster, "" | ResourceType::CLUSTER_NAME) => ResourceType::CLUSTER_NAME,
+        (ResourceType::Cluster, _) => return Err("Leave the resource name empty for the cluster.".to_owned()),
+        (_, "") => return Err("Enter the resource name, or * for all.".to_owned()),
+        (_, name) => name,
+    };
+    let operations: Result<BTreeSet<Operation>, String> =
+        fields.operations.iter().map(|text| choice("operation", Operation::ALL, text)).collect();
+    let acl = |operation| {
+        let (name, principal, host) = (name.to_owned(), fields.principal.clone(), fields.host.clone());
+        Acl { resource_type, name, pattern_type, principal, host, operation, permission }
+    };
+    Ok(operations?.into_iter().map(acl).collect())
+}
+
+fn choice<T: Copy + Display>(what: &str, all: &[T], text: &str) -> Result<T, String> {
+    let plain = |text: &str| text.to_lowercase().replace(['_', '-'], "");
+    all.iter().copied().find(|known| plain(&known.to_string()) == plain(text)).ok_or_else(|| {
+        let names: Vec<String> = all.iter().map(|known| known.to_string().to_lowercase()).collect();
+        format!("Unknown {what} {text}; choose from {}.", names.join(", "))
+    })
+}
+
+/// Refuses a new ACL that could never match, and writes its host as the authorizer compares it.
+fn normalize(acl: &mut Acl) -> Result<(), String> {
+    if Principal::parse(&acl.principal).is_none() {
+        return Err(format!("{} is not a principal; write it as User:alice.", acl.principal));
+    }
+    if acl.operation != Operation::All && !acl.resource_type.operations().contains(&acl.operation) {
+        return Err(format!("{} does not apply to the resource type {}.", acl.operation, acl.resource_type));
+    }
+    if acl.name.ends_with('*')
+        && acl.resource_type == ResourceType::Topic
+        && (acl.name != "*" || acl.pattern_type == PatternType::Prefixed)
+    {
+        return Err("Only the literal name * is a wildcard. Write a prefix without *, and choose prefixed.".to_owned());
+    }
+    if acl.host != "*" {
+        acl.host = java_address(acl.host.parse().map_err(|_| format!("{} is not an IP address.", acl.host))?);
+    }
+    Ok(())
+}
+
+fn exists(pages: &Pages, acl: &Acl) -> bool {
+    pages.broker.image().security().acls.contains(binding(acl))
+}
+
+fn is_declared(pages: &Pages, acl: &Acl) -> bool {
+    let image = pages.broker.image();
+    let mut declared = image.security().declared_acls.iter().filter_map(|id| image.security().acls.get(id));
+    declared.any(|stored| AclBinding::from(stored) == binding(acl))
+}
+
+fn binding(acl: &Acl) -> AclBinding<'_> {
+    AclBinding {
+        resource_type: acl.resource_type.code(),
+        resource_name: &acl.name,
+        pattern_type: acl.pattern_type.code(),
+        principal: &acl.principal,
+        host: &acl.host,
+        operation: acl.operation.code(),
+        permission_type: acl.permission.code(),
+    }
+}
+
+fn exactly(acl: Acl) -> AclFilter {
+    AclFilter {
+        resource_type: Some(acl.resource_type),
+        name: Some(acl.name),
+        pattern: PatternFilter::Only(acl.pattern_type),
+        principal: Some(acl.principal),
+        host: Some(acl.host),
+        operation: Some(acl.operation),
+        permission: Some(acl.permission),
+    }
+}
+
+fn text(acl: &Acl) -> String {
+    let from = if acl.host == "*" { String::new() } else { format!(" from {}", acl.host) };
+    format!("{} {} on {} for {}{from}", acl.permission, acl.operation, resource(acl), acl.principal)
+}
+
+fn resource(acl: &Acl) -> String {
+    let kind = acl.resource_type.name().to_lowercase().replace('_', " ");
+    match (acl.name.as_str(), acl.pattern_type) {
+        _ if acl.resource_type == ResourceType::Cluster => "the cluster".to_owned(),
+        (prefix, PatternType::Prefixed) => format!("every {kind} with the prefix {prefix}"),
+        ("*", PatternType::Literal) => format!("every {kind}"),
+        (name, PatternType::Literal) => format!("{kind} {name}"),
+    }
+}
