@@ -10,9 +10,9 @@ use stream_types::ErrorCode;
 use tokio::time::Instant;
 
 use super::blocked::Blockers;
-use super::in_flight;
 use super::progress::{PartitionRow, confirm_losses, read_partitions, total_lag};
 use super::speed::Speed;
+use super::{in_flight, names};
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
@@ -23,6 +23,7 @@ use crate::watch::{WatchArguments, watch};
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream groups describe billing
+  hanzo-stream groups describe 'billing*'
   hanzo-stream groups describe billing --members
   hanzo-stream groups describe billing --watch
       also the consume rate and the time to catch up";
@@ -31,7 +32,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct DescribeArguments {
-    /// The groups' ids
+    /// The groups' ids; '*' matches any characters and '?' one, unless a group has exactly this id
     #[arg(required = true, add = ArgValueCandidates::new(completions::groups))]
     groups: Vec<String>,
     /// Show members instead of offsets
@@ -45,9 +46,9 @@ pub struct DescribeArguments {
 
 pub(crate) async fn run(arguments: DescribeArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
-    let mut speeds: Vec<Speed> = arguments.groups.iter().map(|_| Speed::default()).collect();
+    let mut speeds = BTreeMap::new();
     match arguments.watch.watch {
-        None => print(&look(&client, &arguments, &mut []).await?),
+        None => print(&look(&client, &arguments, &mut speeds).await?),
         Some(pause) => {
             let is_json = arguments.connection.is_json();
             watch(pause, is_json, async || look(&client, &arguments, &mut speeds).await).await
@@ -55,14 +56,25 @@ pub(crate) async fn run(arguments: DescribeArguments) -> Result<(), CliError> {
     }
 }
 
-/// The groups as they are now; with their speeds, if there are any to add to.
-async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Speed]) -> Result<String, CliError> {
+/// The groups as they are now; with their speeds, if they are watched.
+async fn look(
+    client: &Client,
+    arguments: &DescribeArguments,
+    speeds: &mut BTreeMap<String, Speed>,
+) -> Result<String, CliError> {
     let mut objects = Vec::new();
     let mut texts = Vec::new();
-    for (place, group) in arguments.groups.iter().enumerate() {
+    let is_watched = arguments.watch.watch.is_some();
+    let groups = names::expand(client, &arguments.groups).await?;
+    speeds.retain(|group, _| groups.contains(group));
+    for group in &groups {
         let tried = || format!("describing group '{group}'");
         let described = client.describe_any_group(group).await;
         if described.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::GroupIdNotFound)) {
+            if !arguments.groups.contains(group) {
+                // It was deleted after a pattern had matched it.
+                continue;
+            }
             eprint!("{}", Holds::of_group(client, group).await.lines("note: "));
         }
         let described = described.tried(tried)?;
@@ -71,7 +83,7 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
         let blockers = Blockers::find(client, &described, &rows).await;
         let in_flight = in_flight::find(client, &described).await;
         let holds = Holds::of(client.group_holds(group, described.coordinator).await);
-        let pace = speeds.get_mut(place).map(|speed| speed.note(Instant::now(), &rows));
+        let pace = is_watched.then(|| speeds.entry(group.clone()).or_default().note(Instant::now(), &rows));
         if arguments.connection.is_json() {
             let mut object = as_json(&described, &rows);
             blockers.add_to(&mut object);
@@ -99,7 +111,7 @@ async fn look(client: &Client, arguments: &DescribeArguments, speeds: &mut [Spee
             holds.lines("")
         ));
     }
-    Ok(match (arguments.connection.is_json(), speeds.is_empty()) {
+    Ok(match (arguments.connection.is_json(), !is_watched) {
         (true, true) => format!("{:#}\n", Value::from(objects)),
         (true, false) => format!("{}\n", Value::from(objects)),
         (false, _) => texts.join("\n"),
@@ -136,15 +148,8 @@ fn offset_rows(group: &DescribedGroup, rows: &[PartitionRow]) -> Rows {
     let mut table = Rows::new(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "HOST"]);
     for row in rows {
         let member = row.member.and_then(|index| group.members.get(index));
-        table.push(vec![
-            row.topic.clone(),
-            row.partition.to_string(),
-            cell(row.committed),
-            cell(row.end),
-            cell(row.lag()),
-            cell(member.map(|member| &member.member_id)),
-            cell(member.map(|member| &member.host)),
-        ]);
+        let (id, host) = member.map(|member| (&member.member_id, &member.host)).unzip();
+        table.push(offset_cells(row).chain([cell(id), cell(host)]).collect());
     }
     table
 }
@@ -158,16 +163,13 @@ fn share_rows(group: &DescribedGroup, rows: &[PartitionRow]) -> Rows {
     let mut table = Rows::new(&["TOPIC", "PARTITION", "START", "END", "LAG", "MEMBERS"]);
     for row in rows {
         let members = members.get(&(&row.topic, row.partition)).unwrap_or(&0).to_string();
-        table.push(vec![
-            row.topic.clone(),
-            row.partition.to_string(),
-            cell(row.committed),
-            cell(row.end),
-            cell(row.lag()),
-            members,
-        ]);
+        table.push(offset_cells(row).chain([members]).collect());
     }
     table
+}
+
+fn offset_cells(row: &PartitionRow) -> impl Iterator<Item = String> {
+    [row.topic.clone(), row.partition.to_string(), cell(row.committed), cell(row.end), cell(row.lag())].into_iter()
 }
 
 fn member_rows(group: &DescribedGroup) -> Rows {
@@ -227,7 +229,7 @@ fn assigned(partitions: &[(String, i32)]) -> String {
     if topics.is_empty() { "-".to_owned() } else { topics.join(" ") }
 }
 
-fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
+pub(crate) fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
     let partition = |row: &PartitionRow| {
         json!({
             "topic": row.topic,

@@ -1,12 +1,14 @@
 //! `groups list`.
 
 use clap::Args;
+use futures_util::future::join_all;
 use serde_json::{Value, json};
 use stream_client::ListedGroup;
 
+use super::lag::{self, GroupLag};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
-use crate::output::{Rows, cell, print_json};
+use crate::output::{Rows, cell, escaped, print_json};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -26,15 +28,33 @@ pub struct ListArguments {
 
 pub(crate) async fn run(arguments: ListArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
-    let mut groups = client.list_groups().await.tried(|| "listing groups".to_owned())?;
+    let tried = || "listing groups".to_owned();
+    client.topics(&[]).await.tried(tried)?;
+    let (mut groups, mut outcome) = (Vec::new(), Ok(()));
+    for listed in join_all(client.brokers().iter().map(|broker| client.list_groups_of(broker.id))).await {
+        outcome = outcome.and(listed.map(|listed| groups.extend(listed)));
+    }
     groups.retain(|group| is_wanted(&arguments.state, &group.state));
-    if arguments.connection.is_json() {
+    groups.sort();
+    // If a broker failed, the groups of the others are still printed, but never "no groups".
+    if outcome.is_ok() || !groups.is_empty() {
+        show(&lag::of_groups(&client, groups).await, arguments.connection.is_json())?;
+    }
+    outcome.tried(tried)
+}
+
+fn show(groups: &[GroupLag], is_json: bool) -> Result<(), CliError> {
+    if let Some(warning) = lag::warning(groups) {
+        eprintln!("hanzo-stream: warning: {}", escaped(&warning));
+    }
+    if is_json {
         return print_json(&groups.iter().map(as_json).collect());
     }
-    let mut rows = Rows::new(&["GROUP", "STATE", "TYPE", "PROTOCOL"]);
-    for group in groups {
-        let known = |text: String| cell(Some(text).filter(|text| !text.is_empty()));
-        rows.push(vec![group.group_id, known(group.state), known(group.group_type), known(group.protocol_type)]);
+    let mut rows = Rows::new(&["GROUP", "STATE", "TYPE", "PROTOCOL", "LAG"]);
+    let known = |text: &str| cell(Some(text).filter(|text| !text.is_empty()));
+    for lag in groups {
+        let ListedGroup { group_id, state, group_type, protocol_type, .. } = &lag.group;
+        rows.push(vec![group_id.clone(), known(state), known(group_type), known(protocol_type), lag.text()]);
     }
     rows.print_or("no groups")
 }
@@ -45,12 +65,15 @@ fn is_wanted(states: &[String], state: &str) -> bool {
     states.is_empty() || states.iter().any(|wanted| plain(wanted) == plain(state))
 }
 
-fn as_json(group: &ListedGroup) -> Value {
+pub(crate) fn as_json(lag: &GroupLag) -> Value {
+    let group = &lag.group;
     json!({
         "group": group.group_id,
         "state": group.state,
         "type": group.group_type,
         "protocol": group.protocol_type,
+        "lag": lag.total(),
+        "lag_error": lag.error(),
     })
 }
 

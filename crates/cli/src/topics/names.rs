@@ -20,7 +20,7 @@ impl Named {
             return Ok(Named::Name(text.to_owned()));
         }
         let pattern = regex::escape(text).replace(r"\*", ".*").replace(r"\?", ".");
-        match Regex::new(&format!("^{pattern}$")) {
+        match Regex::new(&format!("(?s)^{pattern}$")) {
             Ok(regex) => Ok(Named::Pattern { text: text.to_owned(), regex }),
             Err(_) => Err("the pattern is too long".to_owned()),
         }

@@ -16,6 +16,8 @@ pub struct ListedGroup {
     pub state: String,
     /// `Classic`, `Consumer`...; empty if the broker does not tell.
     pub group_type: String,
+    /// The broker that listed it.
+    pub coordinator: i32,
 }
 
 impl Client {
@@ -27,22 +29,32 @@ impl Client {
         self.refresh_brokers().await?;
         let mut groups = Vec::new();
         for broker in self.brokers() {
-            let mut retry = self.retry();
-            let response = loop {
-                let response = self.call(Target::Node(broker.id), &ListGroupsRequest::default()).await?;
-                match ClientError::check(format!("groups of broker {}", broker.id), response.error_code, None) {
-                    Ok(()) => break response,
-                    Err(error) => retry.after(error).await?,
-                }
-            };
-            groups.extend(response.groups.into_iter().map(|group| ListedGroup {
-                group_id: group.group_id.to_string(),
-                protocol_type: group.protocol_type.to_string(),
-                state: group.group_state.to_string(),
-                group_type: group.group_type.to_string(),
-            }));
+            groups.extend(self.list_groups_of(broker.id).await?);
         }
         groups.sort();
         Ok(groups)
+    }
+
+    /// The groups that one broker coordinates.
+    ///
+    /// # Errors
+    /// As [`Client::list_groups`].
+    pub async fn list_groups_of(&self, coordinator: i32) -> Result<Vec<ListedGroup>, ClientError> {
+        let mut retry = self.retry();
+        let response = loop {
+            let response = self.call(Target::Node(coordinator), &ListGroupsRequest::default()).await?;
+            match ClientError::check(format!("groups of broker {coordinator}"), response.error_code, None) {
+                Ok(()) => break response,
+                Err(error) => retry.after(error).await?,
+            }
+        };
+        let groups = response.groups.into_iter().map(|group| ListedGroup {
+            group_id: group.group_id.to_string(),
+            protocol_type: group.protocol_type.to_string(),
+            state: group.group_state.to_string(),
+            group_type: group.group_type.to_string(),
+            coordinator,
+        });
+        Ok(groups.collect())
     }
 }

@@ -21,6 +21,7 @@ pub(crate) mod describe_quorum;
 pub(crate) mod describe_topic_partitions;
 pub(crate) mod elect_leaders;
 pub(crate) mod find_coordinator;
+pub(crate) mod group_positions;
 pub(crate) mod health;
 mod holds;
 mod in_flight;

@@ -14,9 +14,9 @@ use crate::error::ClientError;
 /// The first version with `require_stable` (KIP-447).
 const REQUIRE_STABLE: i16 = 7;
 /// The first version that asks for several groups.
-const SEVERAL_GROUPS: i16 = 8;
+pub(super) const SEVERAL_GROUPS: i16 = 8;
 /// The last version that names topics.
-const BY_NAME: i16 = 9;
+pub(super) const BY_NAME: i16 = 9;
 
 /// A committed offset.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,0 +1,75 @@
+//! `groups delete-offsets`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::Args;
+use clap_complete::ArgValueCandidates;
+use serde_json::json;
+use stream_admin::offset_deletion::OffsetDeletion;
+
+use crate::completions;
+use crate::confirm::confirm;
+use crate::connection::ConnectionArguments;
+use crate::error::CliError;
+use crate::output::{Rows, escaped, print, print_json};
+
+const EXAMPLES: &str = "\
+Examples:
+  hanzo-stream groups delete-offsets billing --topic orders --dry-run
+      shows the offsets; without --dry-run it deletes them";
+
+/// Arguments of `groups delete-offsets`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct DeleteOffsetsArguments {
+    /// The group's id
+    #[arg(add = ArgValueCandidates::new(completions::groups))]
+    group: String,
+    /// The topic whose offsets are deleted; may be repeated
+    #[arg(long, value_name = "NAME", required = true, add = ArgValueCandidates::new(completions::topics))]
+    topic: Vec<String>,
+    /// Only show the offsets
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not prompt at a terminal
+    #[arg(short, long)]
+    yes: bool,
+    #[command(flatten)]
+    connection: ConnectionArguments,
+}
+
+pub(crate) async fn run(arguments: DeleteOffsetsArguments) -> Result<(), CliError> {
+    let client = arguments.connection.client()?;
+    let (group, is_json) = (&arguments.group, arguments.connection.is_json());
+    // Every topic is checked before the first is changed.
+    let mut deletions = BTreeMap::new();
+    for topic in BTreeSet::from_iter(&arguments.topic) {
+        deletions.insert(topic, OffsetDeletion::plan(&client, group, topic).await?);
+    }
+    let (mut rows, mut partitions) = (Rows::new(&["TOPIC", "PARTITION", "OFFSET"]), Vec::new());
+    for (topic, deletion) in &deletions {
+        deletion.warnings.iter().for_each(|warning| eprintln!("hanzo-stream: warning: {}", escaped(warning)));
+        for (partition, offset) in &deletion.offsets {
+            rows.push(vec![topic.to_string(), partition.to_string(), offset.to_string()]);
+            partitions.push(json!({"topic": topic, "partition": partition, "offset": offset}));
+        }
+    }
+    if !is_json {
+        print(&rows.render())?;
+    }
+    if !arguments.dry_run {
+        if !arguments.yes {
+            confirm(&format!("delete the offsets of group '{group}' in {}", arguments.topic.join(", ")))?;
+        }
+        for (topic, deletion) in &deletions {
+            deletion.execute(&client).await?;
+            if !is_json {
+                print(&format!("offsets in {topic} deleted\n"))?;
+            }
+        }
+    }
+    if is_json {
+        return print_json(&json!({"group": group, "deleted": !arguments.dry_run, "partitions": partitions}));
+    }
+    if arguments.dry_run { print("this was a dry run; nothing was deleted\n") } else { Ok(()) }
+}
