@@ -67,6 +67,7 @@ FILES = {
     "wider.json": '{"type": "object", "properties": {"id": {"type": "number"}}, "additionalProperties": false}',
     "changed.json": '{"type": "object", "properties": {"id": {"type": "string"}}, "additionalProperties": false}',
     "llm_usage.json": '{"type": "object", "required": ["team_id"]}',
+    "usage.jsonl": '{"team_id": 7}',
     "payment.avsc": '{"type": "record", "name": "Payment", "fields": []}',
     "common.proto": 'syntax = "proto3"; package shop; message Money { int64 cents = 1; }',
     "bill.proto": 'syntax = "proto3"; package shop; import "common.proto"; message Bill { Money sum = 1; }',
@@ -172,8 +173,10 @@ class World:
             command = command.replace(place, name)
         command = command.replace("localhost:9092", self.bootstrap)
         self.prepare()
-        if "schemas " in command:
+        if "schemas " in command or " --schema " in command:
             self.prepare_schemas()
+        if "delete-offsets" in command:
+            self._run("groups reset-offsets billing --topic orders --to-earliest --execute")
         if created := re.search(r"topics create (\S+)", command):
             self._run(f"topics delete {created[1]} --if-exists")
         process = subprocess.Popen(

@@ -1,5 +1,6 @@
 //! `produce`: the lines of standard input become records.
 
+mod encoder;
 mod json_line;
 
 use std::collections::BTreeMap;
@@ -26,10 +27,13 @@ use crate::error::{CliError, Tried};
 use crate::output::print_json;
 use crate::progress;
 use crate::units::key_and_value;
+use encoder::{Encoder, SchemaArguments};
 
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream produce orders < orders.jsonl
+  hanzo-stream produce llm_usage --schema < usage.jsonl
+      JSON lines, encoded with the topic's Avro, Protobuf or JSON schema
   hanzo-stream consume orders --exit-at-end --read-committed \\
       --format json | hanzo-stream produce copy --format json
       the same keys, values, headers and timestamps in another topic
@@ -64,13 +68,15 @@ pub struct ProduceArguments {
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
     header: Vec<(String, String)>,
     /// Send every record to this partition
-    #[arg(long, value_name = "N")]
+    #[arg(short, long, value_name = "N")]
     partition: Option<i32>,
     /// Send at most this many records a second
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
     #[command(flatten)]
     tuning: ProducerArguments,
+    #[command(flatten)]
+    schemas: SchemaArguments,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
@@ -211,11 +217,15 @@ pub(crate) async fn run(arguments: ProduceArguments) -> Result<(), CliError> {
     if arguments.format == RecordFormat::Json && arguments.key_separator.is_some() {
         return Err(CliError::usage("--key-separator is for lines of text: with --format json the key is a field"));
     }
+    if arguments.format == RecordFormat::Text && arguments.key_separator.is_none() && arguments.schemas.encodes_keys() {
+        return Err(CliError::usage("--key-schema needs keys: give --key-separator or --format json"));
+    }
     let client = arguments.connection.client()?;
     let topic = &arguments.topic;
     let tried = || format!("producing to topic '{topic}'");
     // A missing topic is told before anything is typed.
     client.topic(topic).await.tried(tried)?;
+    let encoder = Box::pin(Encoder::load(&client, topic, &arguments.schemas, &arguments.connection)).await?;
     if std::io::stdin().is_terminal() && std::io::stderr().is_terminal() {
         eprintln!("each line that you type becomes a record of topic '{topic}'; Ctrl-D ends");
     }
@@ -229,7 +239,7 @@ pub(crate) async fn run(arguments: ProduceArguments) -> Result<(), CliError> {
     let options = arguments.tuning.options();
     let mut producer = start(&client, options, on_delivery, &tried).await?;
     let mut input = InputPosition::default();
-    let sent = send_lines(&arguments, &mut producer, &mut input).await;
+    let sent = send_lines(&arguments, &encoder, &mut producer, &mut input).await;
     let flushed = producer.flush().await.tried(tried);
     bar.finish_and_clear();
     let stored = stored.lock().clone();
@@ -283,6 +293,7 @@ async fn has_no_controller(client: &Client) -> bool {
 /// Sends standard input, and counts the lines that the producer took.
 async fn send_lines(
     arguments: &ProduceArguments,
+    encoder: &Encoder<'_>,
     producer: &mut Producer,
     input: &mut InputPosition,
 ) -> Result<(), CliError> {
@@ -299,8 +310,8 @@ async fn send_lines(
     let start = Instant::now();
     // In plain text, an empty line is a record with an empty value.
     let is_empty = |line: &[u8]| match arguments.format {
-        RecordFormat::Json => line.trim_ascii().is_empty(),
-        _ => line.is_empty() && arguments.key_separator.is_some(),
+        RecordFormat::Text if !encoder.encodes_values() => line.is_empty() && arguments.key_separator.is_some(),
+        _ => line.trim_ascii().is_empty(),
     };
     let (mut ended, mut has_warned) = (false, false);
     while !ended {
@@ -318,7 +329,8 @@ async fn send_lines(
                 continue;
             }
             let number = input.line_of(input.records + 1);
-            let mut record = record_of(&line, arguments).map_err(|problem| {
+            let record = record_of(&line, arguments).and_then(|record| encoder.encode(record));
+            let mut record = record.map_err(|problem| {
                 CliError::usage(format!("stopped before line {number} of standard input: {problem}"))
             })?;
             if let Some(time) = record.timestamp.filter(|time| !has_warned && (1..LIKELY_SECONDS_MAX).contains(time)) {
