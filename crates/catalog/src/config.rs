@@ -39,6 +39,11 @@ pub fn is_topic_setting(key: &str, value: &str) -> bool {
     topic_key(key).is_some_and(|key| validate_value(key, value).is_ok())
 }
 
+/// The value of a topic's key if neither the topic nor the broker sets it.
+pub fn topic_default(key: &str) -> Option<&'static str> {
+    topic_key(key)?.default
+}
+
 /// Whether `config` of a group can have this.
 pub fn is_group_setting(key: &str, value: &str) -> bool {
     group_key(key).is_some_and(|key| validate_value(key, value).is_ok())

@@ -30,7 +30,7 @@ pub use access::{AccessResource, DeclaredAcl, DeclaredOperation};
 pub use acl::AclDeclaration;
 pub use archive::ArchiveDeclaration;
 pub use catalog::Catalog;
-pub use config::{is_group_setting, is_topic_setting};
+pub use config::{is_group_setting, is_topic_setting, topic_default};
 pub use credential::{Credential, PasswordSource};
 pub use dead_letter::{DeadLetter, DeadLetterTopic, dead_letter_retention_ms};
 pub use doubts::CatalogWarning;

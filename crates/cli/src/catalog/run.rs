@@ -1,5 +1,6 @@
 //! `plan` and `apply`.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -48,7 +49,7 @@ struct WantedArguments {
     #[arg(long)]
     prune: bool,
     /// Override the replication factor of every topic
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(i16::MAX)))]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(i16::MAX)))]
     replication: Option<u16>,
     /// Reset the passwords of existing users; stored passwords cannot be compared
     #[arg(long)]
@@ -103,7 +104,7 @@ pub(crate) async fn plan(arguments: PlanArguments) -> Result<(), CliError> {
         print_json(&plan.as_json(false))?;
         plan.check(&client).await?;
     } else {
-        print(&plan.text())?;
+        print(&plan.text(&plan.undeclared_list()))?;
         plan.check(&client).await?;
         let file = wanted.file.display();
         print(&match plan.changes.is_empty() {
@@ -120,7 +121,7 @@ pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), CliError> {
     let (plan, checked) = current(wanted, &client).await?;
     let is_json = wanted.connection.is_json();
     if !is_json {
-        print(&plan.text())?;
+        print(&plan.text(&plan.undeclared_summary(wanted)))?;
     }
     checked?;
     let dangerous = plan.changes.iter().filter(|change| change.is_dangerous()).count();
@@ -267,16 +268,34 @@ impl Plan {
         Ok(())
     }
 
-    fn text(&self) -> String {
+    fn text(&self, undeclared: &str) -> String {
         let mut text: String = self.changes.iter().map(Change::text).collect();
         if !self.undeclared.is_empty() {
-            text.push_str("not declared, so it stays; --prune does this:\n");
-            for change in &self.undeclared {
-                text.extend(change.text().lines().map(|line| format!("  {line}\n")));
-            }
+            text.push_str(undeclared);
         }
         text.extend(self.notes.iter().map(|note| format!("note: {note}\n")));
         text
+    }
+
+    fn undeclared_list(&self) -> String {
+        let mut text = "not declared, so it stays; --prune does this:\n".to_owned();
+        for change in &self.undeclared {
+            text.extend(change.text().lines().map(|line| format!("  {line}\n")));
+        }
+        text
+    }
+
+    /// One line, because a list of deletions in the output of `apply` reads as if they were made.
+    fn undeclared_summary(&self, wanted: &WantedArguments) -> String {
+        let mut counts = BTreeMap::<_, usize>::new();
+        for change in &self.undeclared {
+            let part = if change.action == Action::Delete { "" } else { "settings of " };
+            *counts.entry((part, change.kind.noun())).or_default() += 1;
+        }
+        let phrase = |((part, noun), count)| format!("{part}{count} {noun}{}", if count == 1 { "" } else { "s" });
+        let counts: Vec<String> = counts.into_iter().map(phrase).collect();
+        let (file, options) = (wanted.file.display(), wanted.options());
+        format!("not declared, and kept: {}; 'hanzo-stream plan {file}{options}' has the list\n", counts.join(", "))
     }
 
     /// `3 to create, 1 to alter`, or without the "to" what was done.

@@ -1,6 +1,7 @@
 //! `export`: what a cluster has, as the file that `plan` finds no difference to.
 
 mod access;
+mod inherited;
 mod schemas;
 mod yaml;
 
@@ -122,9 +123,15 @@ async fn topics(client: &Client, parts: &mut Map<String, Value>, remarks: &mut V
         parts.insert("naming".to_owned(), json!({"except": names}));
     }
     let mut declared = Map::new();
+    let mut inherited_keys = BTreeSet::new();
     for topic in &topics {
         let Some(found) = describe(client, topic).await? else { continue };
         declared.insert(topic.name.clone(), declaration(&topic.name, &found, remarks));
+        inherited_keys.extend(inherited::settings(&found).map(|(key, _)| key.clone()));
+    }
+    if !inherited_keys.is_empty() {
+        let keys = Vec::from_iter(inherited_keys).join(", ");
+        remarks.push(format!("Broker-wide defaults are written into each topic that inherits them: {keys}."));
     }
     parts.insert("topics".to_owned(), Value::Object(declared));
     Ok(())
@@ -135,7 +142,7 @@ fn declaration(name: &str, topic: &Existing, remarks: &mut Vec<String>) -> Value
     declared.insert("partitions".to_owned(), topic.partitions.into());
     declared.insert("replication".to_owned(), topic.replication.last().copied().unwrap_or(1).into());
     let mut config = Map::new();
-    let own = topic.configs.iter().filter(|(_, setting)| setting.is_own);
+    let own = topic.configs.iter().filter(|(_, setting)| setting.is_own).chain(inherited::settings(topic));
     let mut own = own.map(|(key, setting)| (key.clone(), setting.value.clone())).collect();
     if let Some(declaration) = ArchiveDeclaration::take_from(&mut own) {
         declared.insert("archive".to_owned(), archive(declaration));
