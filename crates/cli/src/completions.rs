@@ -111,7 +111,7 @@ fn ask(what: impl AsyncFnOnce(Client) -> Result<Vec<String>, ClientError>) -> Ve
 fn typed_connection() -> ConnectionArguments {
     let words = typed();
     ConnectionArguments {
-        bootstrap_server: option(&words, "--bootstrap-server"),
+        bootstrap_server: option(&words, "--bootstrap-server").or_else(|| option(&words, "-b")),
         command_config: option(&words, "--command-config").map(PathBuf::from),
         profile: option(&words, "--profile"),
         timeout: Some(PATIENCE),

@@ -17,7 +17,7 @@ use crate::{profile, time};
 pub(crate) struct ConnectionArguments {
     /// Bootstrap brokers, separated by commas [default: bootstrap.servers of --command-config or --profile, then
     /// $HANZO_STREAM_BOOTSTRAP, then localhost:9092]
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(short, long, value_name = "HOST:PORT")]
     pub(crate) bootstrap_server: Option<String>,
 
     /// Read Kafka client properties from a file
@@ -33,7 +33,7 @@ pub(crate) struct ConnectionArguments {
     pub(crate) timeout: Option<Duration>,
 
     /// Output format
-    #[arg(long, value_enum, default_value_t = Format::Table)]
+    #[arg(short, long, value_enum, default_value_t = Format::Table)]
     pub(crate) output: Format,
 }
 

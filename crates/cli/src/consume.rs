@@ -47,7 +47,8 @@ Examples:
 
 /// Arguments of `consume`.
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+// As in kcat and rpk, -o is the offset here.
+#[command(after_help = EXAMPLES, mut_arg("output", |output| output.short(None)))]
 pub struct ConsumeArguments {
     /// The topics; '*' matches any characters
     #[arg(value_name = "TOPIC", required = true, value_parser = Named::parse, add = ArgValueCandidates::new(completions::topics))]
@@ -58,11 +59,11 @@ pub struct ConsumeArguments {
     /// Read as a member of this consumer group, and commit what was printed
     #[arg(long, value_name = "ID", conflicts_with_all = ["partition", "offset", "at", "exit_at_end"])]
     group: Option<String>,
-    /// Read only this partition; may be repeated
-    #[arg(long, value_name = "N")]
+    /// Read only these partitions, separated by commas; may be repeated
+    #[arg(short, long, value_name = "N", value_delimiter = ',')]
     partition: Vec<i32>,
-    /// Start at an offset: a number, earliest, latest, or -N for N before the end
-    #[arg(long, value_name = "OFFSET", value_parser = parse_start, allow_hyphen_values = true, requires = "partition")]
+    /// Start each partition at an offset: a number, earliest (beginning, start), latest (end), or -N for N before the end
+    #[arg(short, long, value_name = "OFFSET", value_parser = parse_start, allow_hyphen_values = true)]
     offset: Option<Start>,
     /// Start with the first record at or after a time; '15m' is 15 minutes ago
     #[arg(long, value_name = "TIME", conflicts_with = "offset")]

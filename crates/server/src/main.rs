@@ -198,7 +198,7 @@ struct StoppedNodeArguments {
 #[derive(Args)]
 struct CaptureArguments {
     /// Bootstrap brokers, separated by commas [default: as for the client commands]
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(short, long, value_name = "HOST:PORT")]
     bootstrap_server: Option<String>,
 
     /// Read Kafka client properties, such as TLS and SASL, from a file
@@ -232,7 +232,7 @@ struct AdoptCommand {
     config: Option<PathBuf>,
 
     /// Output format
-    #[arg(long, value_name = "FORMAT", value_enum, default_value = "table")]
+    #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "table")]
     output: OutputFormat,
 }
 

@@ -30,7 +30,7 @@ pub struct ElectLeadersArguments {
     #[arg(long, group = "scope", conflicts_with = "partition")]
     all_topics: bool,
     /// Only this partition of the topic; may be repeated
-    #[arg(long, value_name = "N", requires = "topic")]
+    #[arg(short, long, value_name = "N", requires = "topic")]
     partition: Vec<i32>,
     /// Elect an out-of-sync replica where no in-sync replica is left; may lose records
     #[arg(long, requires = "scope")]

@@ -21,8 +21,9 @@ pub(super) enum Start {
 
 pub(super) fn parse_start(text: &str) -> Result<Start, String> {
     match text {
-        "earliest" => return Ok(Start::Earliest),
-        "latest" => return Ok(Start::Latest),
+        "earliest" | "beginning" | "start" => return Ok(Start::Earliest),
+        "latest" | "end" => return Ok(Start::Latest),
+        "json" => return Err("-o is the offset here; --format json prints JSON".to_owned()),
         _ => {}
     }
     match (text.strip_prefix('-'), text.parse::<i64>()) {

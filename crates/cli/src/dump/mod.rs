@@ -35,7 +35,7 @@ pub struct DumpArguments {
     #[arg(long)]
     records: bool,
     /// Output format: one line of text or one JSON object per item
-    #[arg(long, value_enum, default_value_t = Format::Table)]
+    #[arg(short, long, value_enum, default_value_t = Format::Table)]
     output: Format,
 }
 

@@ -39,7 +39,7 @@ pub struct PerfLatencyArguments {
     #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = clap::value_parser!(u32).range(..=100 << 20))]
     record_size: u32,
     /// Create the topic with this many partitions, unless it exists
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
     #[command(flatten)]
     tuning: ProducerArguments,

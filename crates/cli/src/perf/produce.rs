@@ -44,7 +44,7 @@ pub struct PerfProduceArguments {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     throughput: Option<u64>,
     /// Create the topic with this many partitions, unless it exists
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
     /// Give every record a unique key, and partition by key
     #[arg(long)]

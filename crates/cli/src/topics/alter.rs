@@ -28,7 +28,7 @@ pub struct AlterArguments {
     #[arg(add = ArgValueCandidates::new(completions::topics))]
     name: String,
     /// The new number of partitions; it can only grow
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
     /// Set a configuration; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting, add = ArgValueCandidates::new(completions::keys_to_set))]

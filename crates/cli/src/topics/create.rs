@@ -27,10 +27,10 @@ pub struct CreateArguments {
     /// The topic's name
     name: String,
     /// Number of partitions [default: num.partitions of the broker]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
     /// Number of replicas of each partition [default: default.replication.factor of the broker]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// A configuration of the topic, such as retention.ms=7d or retention.bytes=41GB; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting, add = ArgValueCandidates::new(completions::keys_to_set))]

@@ -28,7 +28,7 @@ pub struct PurgeArguments {
     #[arg(add = ArgValueCandidates::new(completions::topics))]
     name: String,
     /// Purge only this partition
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
     /// Do not ask for confirmation; scripts are never asked
     #[arg(short, long)]

@@ -33,7 +33,7 @@ pub struct AbortArguments {
     #[arg(long, value_name = "NAME", allow_hyphen_values = true, requires_all = ["partition", "start_offset"])]
     topic: Option<String>,
     /// The partition of that topic
-    #[arg(long, value_name = "N", conflicts_with = "id")]
+    #[arg(short, long, value_name = "N", conflicts_with = "id")]
     partition: Option<i32>,
     /// The transaction's first offset in that partition
     #[arg(long, value_name = "OFFSET", conflicts_with = "id")]
