@@ -118,6 +118,8 @@ impl<T> Tried<T> for io::Result<T> {
     }
 }
 
+impl std::error::Error for AdminError {}
+
 impl fmt::Display for AdminError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

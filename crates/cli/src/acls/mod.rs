@@ -143,7 +143,7 @@ fn as_rows(acls: &[Acl]) -> Rows {
     rows
 }
 
-fn as_json(acls: &[Acl]) -> Value {
+pub(crate) fn as_json(acls: &[Acl]) -> Value {
     let one = |acl: &Acl| {
         json!({
             "resource_type": acl.resource_type.name(),

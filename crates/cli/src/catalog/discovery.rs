@@ -105,7 +105,7 @@ async fn discover(
 }
 
 /// Where a listener may be reached: at the broker's advertised host, or at its own. A wildcard may be port-forwarded to this machine.
-fn urls(listener: &str, advertised: &str) -> Vec<String> {
+pub(crate) fn urls(listener: &str, advertised: &str) -> Vec<String> {
     let (scheme, address) = listener.trim().split_once("://").unwrap_or(("http", listener.trim()));
     let Some((host, port)) = address.rsplit_once(':') else { return Vec::new() };
     let host = host.trim_matches(['[', ']']);

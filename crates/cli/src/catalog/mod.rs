@@ -21,7 +21,7 @@ mod users;
 pub(crate) use export::ExportArguments;
 pub(crate) use run::{ApplyArguments, PlanArguments};
 
-pub(crate) use discovery::{find as find_registry, find_own as find_own_registry};
+pub(crate) use discovery::{find as find_registry, find_own as find_own_registry, urls as listener_urls};
 pub(crate) use export::export;
 pub(crate) use run::{apply, plan};
 pub(crate) use schemas::planned::parse_version;

@@ -28,7 +28,7 @@ pub struct LogDirsArguments {
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
     /// Show each partition
-    #[arg(long)]
+    #[arg(short, long)]
     partitions: bool,
     /// Only partitions of this topic
     #[arg(long, value_name = "NAME")]
@@ -163,7 +163,7 @@ fn partition_rows(found: &[(i32, LogDir)]) -> Rows {
     rows
 }
 
-fn as_json((broker, dir): &(i32, LogDir)) -> Value {
+pub(super) fn as_json((broker, dir): &(i32, LogDir)) -> Value {
     let replica = |replica: &LogDirReplica| {
         json!({
             "topic": replica.topic,

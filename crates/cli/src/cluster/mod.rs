@@ -1,6 +1,7 @@
 //! `cluster`: one file a command.
 
 mod brokers;
+mod bundle;
 mod elect_leaders;
 mod log_dirs;
 mod quorum;
@@ -34,6 +35,8 @@ pub enum ClusterCommand {
     Reassign(reassign::ReassignArguments),
     /// Enable the features of this release once every node runs it
     Upgrade(upgrade::UpgradeArguments),
+    /// Collect the cluster's state in one archive for a bug report, without secrets and records
+    Bundle(bundle::BundleArguments),
     /// List, describe and abort transactions
     #[command(subcommand)]
     Transactions(transactions::TransactionsCommand),
@@ -44,6 +47,7 @@ pub(crate) async fn run(command: ClusterCommand) -> Result<(), CliError> {
         ClusterCommand::Transactions(command) => transactions::run(command).await,
         ClusterCommand::Status(arguments) => status::run(arguments).await,
         ClusterCommand::Brokers(arguments) => brokers::run(arguments).await,
+        ClusterCommand::Bundle(arguments) => bundle::run(arguments).await,
         ClusterCommand::Quorum(arguments) => quorum::run(arguments).await,
         ClusterCommand::ElectLeaders(arguments) => elect_leaders::run(arguments).await,
         ClusterCommand::Reassign(arguments) => reassign::run(arguments).await,

@@ -155,7 +155,7 @@ fn as_rows(quorum: &Quorum) -> Rows {
     rows
 }
 
-fn as_json(quorum: &Quorum) -> Value {
+pub(super) fn as_json(quorum: &Quorum) -> Value {
     let replica = |(replica, role): (&QuorumReplica, &str)| {
         json!({
             "node": replica.id,

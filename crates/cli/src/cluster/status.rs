@@ -85,6 +85,11 @@ pub(crate) async fn run(arguments: StatusArguments) -> Result<(), CliError> {
     if arguments.check || arguments.wait.is_some() { status.check() } else { Ok(()) }
 }
 
+/// What `--output json` prints.
+pub(super) async fn report(client: &Client) -> Result<Value, CliError> {
+    Ok(look(client).await?.as_json())
+}
+
 /// The first status without a problem, or the last one.
 async fn wait_until_well(client: &Client, wait: Duration) -> Result<Status, CliError> {
     let end = Instant::now() + wait;

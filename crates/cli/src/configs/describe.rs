@@ -86,7 +86,7 @@ fn as_rows(entries: &[ConfigEntry], docs: bool) -> Rows {
     rows
 }
 
-fn as_json(entry: &ConfigEntry) -> Value {
+pub(crate) fn as_json(entry: &ConfigEntry) -> Value {
     let mut object = json!({
         "name": entry.name,
         "value": entry.value,

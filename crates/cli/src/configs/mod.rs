@@ -1,9 +1,9 @@
 //! `configs`: one file a command.
 
 mod alter;
-mod describe;
+pub(crate) mod describe;
 pub(crate) mod guard;
-mod quotas;
+pub(crate) mod quotas;
 
 use clap::{ArgGroup, Args, Subcommand};
 use clap_complete::ArgValueCandidates;

@@ -40,7 +40,7 @@ pub(super) async fn describe(arguments: &DescribeArguments, entity: Option<Quota
     rows.print_or("no quotas; 'hanzo-stream configs alter --user NAME --set producer_byte_rate=10MB' sets one")
 }
 
-fn as_json(quotas: &ClientQuotas) -> Value {
+pub(crate) fn as_json(quotas: &ClientQuotas) -> Value {
     let entity = quotas.entity.parts.iter().map(|(kind, name)| (kind.clone(), json!(name)));
     let values = quotas.values.iter().map(|(key, value)| (key.clone(), json!(value)));
     json!({"entity": Value::Object(entity.collect()), "values": Value::Object(values.collect())})

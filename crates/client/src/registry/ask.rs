@@ -43,6 +43,25 @@ impl Connections {
 
     /// Asks for a path, in which names are written by [`part`].
     pub(super) async fn ask(&self, method: Method, path: &str, body: Option<Value>) -> Result<Value, RegistryError> {
+        let (address, status, answer) = self.exchange(method, path, body).await?;
+        read(&address, status, &answer)
+    }
+
+    /// Gets a path whose response is plain text.
+    pub(super) async fn text(&self, path: &str) -> Result<String, RegistryError> {
+        let (_, status, body) = self.exchange(Method::GET, path, None).await?;
+        if !status.is_success() {
+            return Err(RegistryError::Refused { code: status.as_u16().into(), message: status.to_string() });
+        }
+        Ok(String::from_utf8_lossy(&body).into_owned())
+    }
+
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<Value>,
+    ) -> Result<(HttpAddress, StatusCode, Bytes), RegistryError> {
         let rested = self.resting.lock().pop().filter(|(_, since)| since.elapsed() < REST_MAX);
         let mut connection = match rested {
             Some((connection, _)) => connection,
@@ -54,7 +73,7 @@ impl Connections {
         let (status, answer) =
             timeout(self.timeout, connection.ask(request, ANSWER_BYTES_MAX)).await.map_err(late)??;
         self.resting.lock().push((connection, Instant::now()));
-        read(&address, status, &answer)
+        Ok((address, status, answer))
     }
 
     fn request(&self, address: &HttpAddress, method: Method, path: &str, body: Option<Value>) -> Request<Full<Bytes>> {

@@ -67,6 +67,14 @@ impl Registry {
         self.connections.address()
     }
 
+    /// `/metrics`, if the address is a broker's HTTP listener. That takes the same TLS settings and credentials as its registry.
+    ///
+    /// # Errors
+    /// The listener cannot be reached, or refuses.
+    pub async fn metrics(&self) -> Result<String, RegistryError> {
+        self.connections.text("/metrics").await
+    }
+
     /// The names of the subjects.
     ///
     /// # Errors

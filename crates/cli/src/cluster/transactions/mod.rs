@@ -59,7 +59,7 @@ fn age_ms(transaction: &DescribedTransaction, now: i64) -> Option<i64> {
     transaction.start_time_ms.filter(|_| transaction.is_open()).map(|start| now.saturating_sub(start).max(0))
 }
 
-fn as_json(transaction: &DescribedTransaction, now: i64) -> Value {
+pub(super) fn as_json(transaction: &DescribedTransaction, now: i64) -> Value {
     let partition = |(topic, partition): &(String, i32)| json!({"topic": topic, "partition": partition});
     json!({
         "transactional_id": transaction.transactional_id,
