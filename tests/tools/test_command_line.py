@@ -20,6 +20,8 @@ def run(*arguments: str, stdin: str = "") -> str:
 def documented() -> dict[str, object]:
     """The table of docs/cli.md: shapes by command."""
     text = (REPOSITORY / "docs" / "cli.md").read_text()
+    for name, shape in re.findall(r"^\| `([A-Z]\w+)` \| `(\{.*\})` \|$", text, re.MULTILINE):
+        text = text.replace(f"[{name}]", f"[{shape}]")
     rows = re.findall(r"^\| `([a-z -]+)` \| `([\[{].*[\]}])` \|$", text, re.MULTILINE)
     return {command: json.loads(re.sub(r"[\w*?]+", r'"\g<0>"', shape)) for command, shape in rows}
 
@@ -102,6 +104,8 @@ COMMANDS = [
     "perf produce usage --records 100 --record-size 10",
     "perf consume usage --records 100",
     "perf latency usage --records 20",
+    "groups delete-offsets billing --topic usage --dry-run",
+    "cluster bundle {bundle}",
     "groups delete billing",
     "topics purge usage",
     "topics delete usage",
@@ -126,7 +130,7 @@ def test_json_is_what_the_table_says(own_broker, tmp_path):
         producer.must(producer.init)
         producer.must(producer.produce, *router.create_topic("ledger", 1), b"open")
     for command in COMMANDS:
-        words = command.format(password=password, catalog=catalog, schema=schema).split()
+        words = command.format(password=password, catalog=catalog, schema=schema, bundle=tmp_path / "bundle.tar.gz").split()
         row = next(" ".join(words[:count]) for count in (3, 2, 1) if " ".join(words[:count]) in shapes)
         output = [] if "--format" in words else ["--output", "json"]
         stdin = "a:1\nb:2\n" if row == "produce" else ""
