@@ -42,7 +42,8 @@ CHANGES = {
 def browser(shared_production):
     browser = logged_in(shared_production, 4)
     yield browser
-    troubles = browser.troubles()
+    # Chromium occasionally gives this hint although every password form has a user name.
+    troubles = [text for text in browser.troubles() if "should have (optionally hidden) username" not in text]
     browser.close()
     assert troubles == []
 
@@ -92,6 +93,7 @@ def test_a_user_is_created_changed_and_deleted(production, browser):
         return Visitor(production.tls).request(production.http_url(4) + "/api/v1/topics", None, headers).status == 200
 
     assert "New user: carol" in preview(browser, "/access", "Create a user", user="carol")
+    assert browser.inputValue("[autocomplete=username]") == "carol"
     assert "passwords differ" in submit(browser, password="hush-1", password_again="hush-2")
     assert "hush-" not in browser.content()
     submit(browser)
