@@ -227,7 +227,8 @@ def test_it_needs_tls_and_hides_its_secret(cluster):
 
 def test_a_faulty_provider_is_named_and_a_session_ends_with_its_token(provider, node, tmp_path):
     clock = Clock(tmp_path)
-    node.variables = clock.variables
+    # The secret comes as it does with Helm.
+    node.variables = clock.variables | {"KAFKA_CFG_HANZO_CONSOLE_OIDC_CLIENT_SECRET": node.settings.pop(f"{KEY}client.secret")}
     console = started(node)
 
     def start() -> Reply:

@@ -71,6 +71,7 @@ def test_pages_and_scrapes_of_many_offsets_keep_to_the_memory_budget(own_node):
     overview, lags = console.api().get("/overview"), [(GROUPS - number) * PARTITIONS for number in range(GROUPS)]
     assert (overview["groups"], overview["lag"]) == (GROUPS, sum(lags))
     assert [reader["lag"] for reader in console.api().get("/topics/events")["readers"]] == lags
+    assert [(row["groups"], row["lag"]) for row in console.api().get("/topics?q=events")["rows"]] == [(GROUPS, lags[0])]
     for query, first in (("", 0), ("?groups_page=100", GROUPS - 100)):
         page = console.request(f"/topics/events{query}")[2]
         assert re.findall(r'href="/groups/group-(\d+)"', page) == [f"{number:05}" for number in range(first, first + 100)]
