@@ -101,6 +101,7 @@ def test_the_topic_list_has_groups_lag_retention_and_replicas(cluster, browser):
 
 
 def test_a_topic_page_lists_the_isr_and_offers_a_harmless_command(cluster, browser, tmp_path):
+    assert f"0 of 1; last in sync: {DOWN}" in browser.open(f"/topics/{STRANDED}")
     await_text(browser, "/topics/orders", f"2 of 3 (1, 2); out of sync: {DOWN}")
     done = console_of(cluster).shell(browser.text(".command code:has-text('configs')"), tmp_path)
     assert done.returncode == 0 and "retention.ms" in done.stdout, done

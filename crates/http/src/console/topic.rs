@@ -128,8 +128,9 @@ fn leader(row: &Partition) -> Markup {
     html! { @if let Some(leader) = row.leader { (leader) } @else { span.state.outage { "offline" } } }
 }
 
+/// The ISR of an offline partition keeps its last member, which serves nothing.
 fn in_sync(row: &Partition) -> usize {
-    row.in_sync.len()
+    if row.leader.is_some() { row.in_sync.len() } else { 0 }
 }
 
 fn replicas(row: &Partition) -> Markup {
@@ -139,13 +140,16 @@ fn replicas(row: &Partition) -> Markup {
     };
     let (inside, outside) = (ids(true), ids(false));
     let class = match row.in_sync.len() < row.replicas.len() {
-        _ if row.is_under_min_isr => "outage",
+        _ if row.is_under_min_isr || row.leader.is_none() => "outage",
         true => "warning",
         false => "well",
     };
     html! {
         span.state.(class) { (in_sync(row)) " of " (row.replicas.len()) @if row.is_under_min_isr { ", under min ISR" } }
-        span.note { @if !inside.is_empty() { " (" (inside) ")" } @if !outside.is_empty() { "; out of sync: " (outside) } }
+        span.note {
+            @if row.leader.is_some() { " (" (inside) ")" } @else if !inside.is_empty() { "; last in sync: " (inside) }
+            @if !outside.is_empty() { "; out of sync: " (outside) }
+        }
     }
 }
 
