@@ -113,7 +113,7 @@ pub(super) fn page(settings: &Settings, bearer: bool, to: &str, typed: &str, why
                                 input #token name="token" type="password" autocomplete="off";
                             }
                         }
-                        button.secondary[settings.sign_on_url.is_some()] type="submit" { "Log in" }
+                        button.plain[settings.sign_on_url.is_some()] type="submit" { "Log in" }
                     }
                 }
             }
