@@ -35,10 +35,14 @@ OTHER_PAGES = """
     /topics/llm_usage/purge /topics/llm_usage/delete /create-topic /groups /groups/billing-aggregator/offsets /transactions /schemas
     /schemas/llm_usage-value /register-schema /dead-letters /dead-letters/dead_letter /dead-letters/dead_letter/replay /clients /history
     /cluster /access /access/User:alice?operation=read&name=orders /find?q=l /login /topics/missing /cluster/brokers/2
-    /topics/legacy_invoices /groups/workers:0 /groups/order-totals
+    /topics/legacy_invoices /groups/workers:0 /groups/order-totals /topics/llm_usage/replication /cluster/brokers/2/drain
+    /cluster/reassignments/throttle /cluster/reassignments/cancel /groups/shipping/copy-offsets
+    /groups/shipping/delete-offsets /groups/shipping/delete /schemas/llm_usage-value/delete /schemas/llm_usage-value/compatibility
+    /access/acls/add /access/acls/remove /access/quotas/remove /access/quotas/set /access/users/create /access/users/delete
+    /access/users/password /cluster/brokers/4/drain#preview /topics/orders/delete#preview
 """.split()
-DEGRADED_PAGES = f"/ /topics /topics/llm_usage /cluster /cluster/brokers/{DOWN}".split()
-WINDOWS = {"wide": {"width": 1280, "height": 860}, "narrow": {"width": 390, "height": 800}}
+DEGRADED_PAGES = f"/ /topics /topics/llm_usage /cluster /cluster/brokers/{DOWN} /cluster/reassignments".split()
+WINDOWS = {"wide": {"width": 1280, "height": 910}, "narrow": {"width": 390, "height": 800}}
 CLIENT_METRICS_RESOURCE = 16
 USAGE = {"type": "object", "properties": {"model": {"type": "string"}, "total_tokens": {"type": "integer"}}, "required": ["model"]}
 SCHEMA = {"type": "object", "properties": {"org_id": {"type": "string"}, "data": USAGE}, "required": ["org_id", "data"]}
@@ -103,6 +107,8 @@ def photograph_for_readme(browser: Browser) -> None:
 def photograph(browser: Browser, pages: list[str], directory: Path) -> None:
     for number, page in enumerate(pages):
         status = browser.status(browser.origin + page)
+        if page.endswith("#preview"):
+            browser.click("main .buttons button")
         name = re.sub(r"\W", "-", page.split("?")[0])
         for (window, size), scheme in itertools.product(WINDOWS.items(), ("light", "dark")):
             browser.setViewportSize(size)
@@ -132,6 +138,8 @@ def review(cluster: ProductionCluster, source: OneNode, browser: Browser, direct
         streams.settle()
         instance = api(cluster, 1).get("/clients")["instances"][0]["instance_id"]
         photograph(browser, [*README.values(), *OTHER_PAGES, f"/clients?instance={instance}"], directory)
+    status, response = api(cluster, 1).ask("POST", "/topics/llm_usage/replication", {"replicas": 4, "throttle": "1kB", "execute": True})
+    assert status == 200, response
     place(cluster, "scratch", [[DOWN]])
     take_down(cluster, DOWN)
     photograph(browser, DEGRADED_PAGES, directory / "degraded")
