@@ -221,7 +221,8 @@ mod tests {
         }
         let endpoint = Endpoint { host: String::new(), port: 9092 };
         let listeners = [Listener { name: "CLIENTS".to_owned(), protocol, endpoint }];
-        let resolved = resolve(&settings, &listeners, &[]).map_err(|error| error.to_string())?;
+        let resolved =
+            resolve(&settings, &listeners, &[], &SaslSettings::default()).map_err(|error| error.to_string())?;
         Ok(resolved.map(|(listener, _)| listener))
     }
 
