@@ -10,12 +10,16 @@ use stream_http::console::{Effect, Failure, Refused, ReplicaMove, ReplicasChange
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::NodeId;
 use stream_types::panics::isolated;
+use tokio::sync::Semaphore;
 
 use super::{CHANGE_WAIT_MAX, Pages, authorize, authorize_on_cluster, no_topic, run, run_admin, sentence, try_run};
 use crate::console::reassignments::{is_throttled, measure};
 
 /// How often a throttled reassignment is checked for its end.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Keeps this broker from setting a throttle while it is still removing the previous one.
+static THROTTLE_TURN: Semaphore = Semaphore::const_new(1);
 
 pub(super) fn change(pages: &Pages, change: &ReplicasChange, executes: bool) -> Result<Effect, Refused> {
     authorize_on_cluster(pages, Operation::Alter)?;
@@ -45,6 +49,7 @@ pub(super) fn change(pages: &Pages, change: &ReplicasChange, executes: bool) -> 
     effect.warnings.extend(stuck);
     effect.warnings.extend(try_run(reassign::min_isr_warnings(&client, &moves))?.iter().map(|it| sentence(it)));
     if executes {
+        let _turn = rate.map(|_| try_run(THROTTLE_TURN.acquire())).transpose()?;
         let notes = run_admin(reassign::start(&client, &goal, &mut moves, rate));
         if rate.is_some() {
             tokio::spawn(isolated(release_at_end(client)));
@@ -168,6 +173,7 @@ fn cancel(pages: &Pages, topics: &[String], executes: bool) -> Result<Effect, Re
 async fn release_at_end(client: Client) {
     loop {
         tokio::time::sleep(RELEASE_INTERVAL).await;
+        let _turn = THROTTLE_TURN.acquire().await;
         match reassign::release_throttles(&client, Release::Completed).await {
             Ok(true) => return,
             Err(error) if !error.is_unreachable() && !error.is_retriable() => {
