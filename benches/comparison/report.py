@@ -9,6 +9,8 @@ from .results import Result
 
 NAMES = {"hanzo": "hanzo-stream", "kafka": "Kafka", "baseline": "baseline", "never": "hanzo-stream with `never`"}
 EMPHASIS = {"kafka": "**", "baseline": "*"}
+# The page explains these cells once, above its tables.
+USUAL_CONTESTANTS = (["hanzo", "kafka"], ["hanzo", "kafka", "baseline"])
 HEADINGS = {
     "mb_per_second": "MB/s",
     "records_per_second": "Acknowledged records/s",
@@ -92,7 +94,9 @@ def table(result: Result, title: str, figures: list[str], row_prefix: str = "") 
         early = [NAMES[name] for name in contestants if result.median(name, row, "completed_fetches")]
         note = f"{document.NOTE} before the run: {', '.join(early)})" if early else ""
         rows.append([f"{row_prefix}{row}{note}", *(cell(result, row, figure, contestants) for figure in figures)])
-    caption = f"{result.conditions}.\nCells: {' / '.join(NAMES[name] for name in contestants)}{legend(contestants)}."
+    caption = f"{result.conditions}."
+    if contestants not in USUAL_CONTESTANTS:
+        caption += f"\nCells: {' / '.join(NAMES[name] for name in contestants)}{legend(contestants)}."
     return Table(caption, [title, *(HEADINGS[figure] for figure in figures)], rows)
 
 
