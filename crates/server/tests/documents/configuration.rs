@@ -50,23 +50,62 @@ fn default_of(key: &ConfigKey) -> String {
 }
 
 fn meaning(key: &ConfigKey) -> String {
-    [key.doc, key.note].join(" ").trim().replace('|', "\\|")
+    let text = [key.doc, key.note].join(" ").replace('|', "\\|");
+    text.split_whitespace().map(with_link).collect::<Vec<_>>().join(" ")
 }
 
-/// The key's dynamic update mode, in Kafka's words.
-fn while_running(key: &ConfigKey) -> &'static str {
+/// Makes a link of a word that names a page, such as `(docs/backup.md).`.
+fn with_link(word: &str) -> String {
+    match word.split_once("docs/").and_then(|(before, rest)| Some((before, rest.split_once(".md")?))) {
+        Some((before, (page, after))) => format!("{before}[{page}]({page}.md){after}"),
+        None => word.to_owned(),
+    }
+}
+
+/// What follows the name of a broker key that can be changed at run time.
+fn update_mode(key: &ConfigKey) -> &'static str {
     match key.live_scope() {
-        Scope::ReadOnly => "read-only",
-        Scope::PerBroker => "per-broker",
-        Scope::ClusterWide => "cluster-wide",
+        Scope::ReadOnly => "",
+        Scope::PerBroker => " (per-broker)",
+        Scope::ClusterWide => " (dynamic)",
     }
 }
 
 fn honoured<'a>(keys: impl IntoIterator<Item = &'a ConfigKey>) -> String {
-    let mut table = "| Key | Values | Default | Update mode | Meaning |\n|---|---|---|---|---|\n".to_owned();
+    let mut table = "| Key | Values | Default | Meaning |\n|---|---|---|---|\n".to_owned();
     for key in keys {
         let (name, values, default) = (key.name, key.values(), default_of(key));
-        let _ = writeln!(table, "| `{name}` | {values} | {default} | {} | {} |", while_running(key), meaning(key));
+        let _ = writeln!(table, "| `{name}`{} | {values} | {default} | {} |", update_mode(key), meaning(key));
+    }
+    table
+}
+
+/// Whether a broker key is described with the topic key that it is the default of.
+fn is_topic_default(key: &ConfigKey) -> bool {
+    let mut synonyms = topic_keys().iter().filter(|key| !key.internal).flat_map(|key| key.synonyms);
+    key.note.is_empty() && synonyms.any(|synonym| synonym.name == key.name)
+}
+
+/// The broker keys for the default, minimum and maximum of a group key, where they exist and take effect.
+fn broker_keys_of(group_key: &ConfigKey) -> [Option<&'static ConfigKey>; 3] {
+    let (kind, rest) = group_key.name.split_once('.').unwrap();
+    ["", "min.", "max."].map(|bound| broker_key(&format!("group.{kind}.{bound}{rest}")).filter(|key| key.honoured))
+}
+
+/// Whether a broker key is described with the group key that it is the default or a bound of.
+fn is_for_group_key(key: &ConfigKey) -> bool {
+    let mut related = group_keys().iter().filter(|key| !key.internal).flat_map(broker_keys_of).flatten();
+    key.note.is_empty() && update_mode(key).is_empty() && related.any(|other| other.name == key.name)
+}
+
+fn groups() -> String {
+    let mut table = "| Key | Values | Default | Meaning |\n|---|---|---|---|\n".to_owned();
+    let with_name = |key: &ConfigKey| format!("{} (`{}`)", default_of(key), key.name);
+    for key in group_keys().iter().filter(|key| !key.internal) {
+        let [default, min, max] = broker_keys_of(key).map(|key| key.map(with_name));
+        let values = min.zip(max).map_or_else(|| key.values(), |(min, max)| format!("{min} to {max}"));
+        let default = default.unwrap_or_else(|| default_of(key));
+        let _ = writeln!(table, "| `{}` | {values} | {default} | {} |", key.name, meaning(key));
     }
     table
 }
@@ -80,7 +119,7 @@ fn listed<'a>(keys: impl IntoIterator<Item = &'a ConfigKey>) -> String {
     table
 }
 
-/// The names of keys without effect, then the descriptions of those that have a note.
+/// The names of keys without effect, then their notes.
 fn names(keys: Vec<&'static ConfigKey>) -> String {
     let names: Vec<String> = keys.iter().map(|key| format!("`{}`", key.name)).collect();
     let mut text = wrap("", &format!("{}.", names.join(", ")));
@@ -89,28 +128,27 @@ fn names(keys: Vec<&'static ConfigKey>) -> String {
         text.push('\n');
     }
     for key in noted {
-        let _ = writeln!(text, "- `{}`: {}", key.name, meaning(key));
+        let _ = writeln!(text, "- `{}`: {}", key.name, key.note);
     }
     text
 }
 
 fn relied_on() -> String {
-    let mut table = "| Key | Meaning | Why it is refused, and what to do |\n|---|---|---|\n".to_owned();
+    let mut table = "| Key | Why it is refused, and what to do |\n|---|---|\n".to_owned();
     for key in broker_key_parts().iter().flat_map(|(_, keys)| *keys).filter(|key| !key.instead.is_empty()) {
-        let _ = writeln!(table, "| `{}` | {} | {} |", key.name, meaning(key), key.instead.replace('|', "\\|"));
+        let _ = writeln!(table, "| `{}` | {} |", key.name, key.instead.replace('|', "\\|"));
     }
     table
 }
 
 fn topics() -> String {
-    let mut table =
-        "| Key | Values | Default | Broker default | Effect | Meaning |\n|---|---|---|---|---|---|\n".to_owned();
+    let mut table = "| Key | Values | Default | Broker default | Meaning |\n|---|---|---|---|---|\n".to_owned();
     for key in topic_keys().iter().filter(|key| !key.internal) {
         let names: Vec<String> = key.synonyms.iter().map(|synonym| format!("`{}`", synonym.name)).collect();
-        let effect = if key.honoured { "yes" } else { "none" };
+        let effect = if key.honoured { "" } else { " (ignored)" };
         let (name, values, default) = (key.name, key.values(), default_of(key));
         let _ =
-            writeln!(table, "| `{name}` | {values} | {default} | {} | {effect} | {} |", names.join(", "), meaning(key));
+            writeln!(table, "| `{name}`{effect} | {values} | {default} | {} | {} |", names.join(", "), meaning(key));
     }
     table
 }
@@ -135,13 +173,13 @@ fn the_tables_of_the_configuration_document_are_the_tables_of_the_code() {
     replace_or_check(CONFIGURATION, |found| {
         let tables = [
             ("our keys", honoured(ours.1)),
-            ("kafka's keys", parts(|key| key.honoured, honoured)),
+            ("kafka's keys", parts(|key| key.honoured && !is_topic_default(key) && !is_for_group_key(key), honoured)),
             ("topics", topics()),
-            ("groups", listed(group_keys().iter().filter(|key| !key.internal))),
+            ("groups", groups()),
             ("client metrics", listed(client_metrics_keys())),
             ("keys without a use", parts(|key| !key.honoured && !is_refused(key), names).replace("###", "####")),
             ("keys that somebody relies on", relied_on()),
-            ("refused keys", listed(security.iter().filter(|key| is_refused(key)))),
+            ("refused keys", names(security.iter().filter(|key| is_refused(key)).collect())),
         ];
         tables.iter().fold(found.to_owned(), |text, (name, table)| replace(&text, name, table))
     });
