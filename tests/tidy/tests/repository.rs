@@ -4,8 +4,8 @@ use std::process::Command;
 
 use stream_tidy::repository::{Offence, Repository, root};
 use stream_tidy::rules::{
-    deletions, dependencies, documentation, handlers, machine_paths, modules, names, purity, size, structure, todo,
-    traps, unused, unwrap,
+    deletions, dependencies, documentation, handlers, links, machine_paths, modules, names, purity, size, structure,
+    todo, traps, unused, unwrap,
 };
 
 fn assert_none(rule: &str, mut offences: Vec<Offence>) {
@@ -88,4 +88,9 @@ fn every_trap_of_the_protocol_has_its_test() {
 #[test]
 fn documents_agree_with_the_code() {
     assert_none("documentation", documentation::check(&Repository::load()));
+}
+
+#[test]
+fn links_lead_somewhere_and_the_index_is_complete() {
+    assert_none("links", links::check(&Repository::load()));
 }

@@ -4,6 +4,7 @@ pub mod deletions;
 pub mod dependencies;
 pub mod documentation;
 pub mod handlers;
+pub mod links;
 pub mod machine_paths;
 pub mod modules;
 pub mod names;
