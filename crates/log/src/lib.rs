@@ -21,6 +21,7 @@ mod damage;
 mod dedup;
 mod dir_health;
 mod empty_offsets;
+mod empty_runs;
 mod epoch;
 mod error;
 mod extent;

@@ -6,7 +6,6 @@
 //! The index is derived from the log, and names only records that are in it. Only the samples of offset and time are stored and
 //! replicated. Whatever is lost or in doubt makes ids expire early: a repeat may then be stored, but no first occurrence is dropped.
 
-mod empty_runs;
 mod filter;
 mod ids;
 mod index;
