@@ -21,6 +21,7 @@ mod commit;
 mod delete;
 mod delete_offsets;
 mod describe;
+mod epoch;
 mod expire;
 mod fetch;
 mod handle;

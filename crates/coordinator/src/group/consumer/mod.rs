@@ -42,19 +42,13 @@ use stream_types::{Monotonic, WallMillis};
 use super::classic::ProtocolCounts;
 use crate::JoinProtocol;
 use crate::assignor::{Partitions, TopicPartition};
+use crate::group::epoch::{INITIAL_EPOCH, JOIN_EPOCH, STATIC_LEAVE_EPOCH};
 use metadata::ClusterMetadata;
 use transition::Transition;
 
 pub(super) use describe::REBALANCE_STATES;
 pub(super) use transition::as_millis;
 pub(super) use validate::check_member_size;
-
-/// The member epoch of a heartbeat that joins.
-const JOIN_EPOCH: i32 = 0;
-/// The member epoch of a static member that has left and keeps its partitions until its session ends.
-const STATIC_LEAVE_EPOCH: i32 = -2;
-/// The group epoch and target epoch of a new group. A member that joins before the first assignment gets this epoch.
-const INITIAL_EPOCH: i32 = 1;
 
 /// What one shard needs to serve consumer groups.
 #[derive(Debug, Default)]

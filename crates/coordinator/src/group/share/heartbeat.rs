@@ -15,11 +15,10 @@ use super::record::member_tombstones;
 use super::{ShareGroup, Transition};
 use crate::group::Groups;
 use crate::group::consumer::{as_millis, check_member_size};
+use crate::group::epoch::{JOIN_EPOCH, LEAVE_EPOCH};
 use crate::group::timers::TimerKey;
 use crate::{AcceptedHeartbeat, Rejection, Step};
 
-const JOIN_EPOCH: i32 = 0;
-const LEAVE_EPOCH: i32 = -1;
 const MEMBER_ID_BYTES_MAX: usize = 36;
 /// The heartbeat interval while an assignment is on its way, so that a new member does not idle for a whole interval.
 const PENDING_INTERVAL: Duration = Duration::from_millis(200);

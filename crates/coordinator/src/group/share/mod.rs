@@ -27,12 +27,10 @@ use stream_codec::stored::share_group::{
 use stream_types::{ErrorCode, Now, Uuid, WallMillis};
 
 use super::{Group, Groups};
+use crate::group::epoch::INITIAL_EPOCH;
 use crate::{GroupReply, Rejection, Step};
 use command::{DISABLED, ShareCommand, ShareReply, ShareSettings};
 use transition::Transition;
-
-/// The group epoch and target epoch of a new group.
-const INITIAL_EPOCH: i32 = 1;
 
 /// Sorted partitions by topic.
 type Assignment = BTreeMap<Uuid, Vec<i32>>;

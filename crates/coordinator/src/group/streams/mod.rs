@@ -32,6 +32,7 @@ use stream_codec::Str;
 use stream_codec::stored::streams_group::{StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMetadataValue};
 use stream_types::Monotonic;
 
+use crate::group::epoch::{INITIAL_EPOCH, JOIN_EPOCH, STATIC_LEAVE_EPOCH};
 use layout::Layout;
 use transition::Transition;
 
@@ -47,12 +48,6 @@ pub use validate::{validate, validate_size};
 
 /// The only assignor.
 pub const ASSIGNOR: &str = "sticky";
-
-const JOIN_EPOCH: i32 = 0;
-/// Of a static member that has left, and keeps its tasks until its session ends.
-const STATIC_LEAVE_EPOCH: i32 = -2;
-/// The group epoch and target epoch of a new group.
-const INITIAL_EPOCH: i32 = 1;
 
 /// What one shard needs to serve streams groups.
 #[derive(Debug, Default)]
