@@ -42,8 +42,7 @@ CHANGES = {
 def browser(shared_production):
     browser = logged_in(shared_production, 4)
     yield browser
-    # Chromium occasionally gives this hint although every password form has a user name.
-    troubles = [text for text in browser.troubles() if "should have (optionally hidden) username" not in text]
+    troubles = browser.troubles()
     browser.close()
     assert troubles == []
 
