@@ -140,6 +140,7 @@ pub async fn release_throttles(client: &Client, why: Release) -> Result<bool, Cl
     let is_moving = |entry: &Entry| broker_id(&entry.resource).is_none() && moving.contains(&entry.resource.name);
     let needs_rates = log.iter().filter_map(|text| Entry::parse(text)).any(|entry| is_moving(&entry));
     let (live, mut released) = (live_brokers(client).await?, Vec::new());
+    let mut denial = None;
     for text in &log {
         if let Some(entry) = Entry::parse(text) {
             match broker_id(&entry.resource) {
@@ -148,7 +149,14 @@ pub async fn release_throttles(client: &Client, why: Release) -> Result<bool, Cl
                 Some(id) if !live.contains(&id) && has_replicas(client, id).await? => continue,
                 // It was drained and stopped.
                 Some(id) if !live.contains(&id) => {}
-                _ => restore(client, &entry).await?,
+                _ => match restore(client, &entry).await {
+                    // Another user's topic must not keep the other throttles in place.
+                    Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+                        denial = Some(error);
+                        continue;
+                    }
+                    result => result?,
+                },
             }
         }
         released.push(text.clone());
@@ -158,7 +166,7 @@ pub async fn release_throttles(client: &Client, why: Release) -> Result<bool, Cl
     if is_empty {
         client.alter_configs(&all_brokers(), &[delete(UNDO_LOG_KEY)], false).await?;
     }
-    Ok(is_empty)
+    denial.map_or(Ok(is_empty), Err)
 }
 
 /// Adds the replicas that are throttled already to a topic's `changes`, and notes how to get back to the operator's values.

@@ -163,6 +163,7 @@ fn cancel(pages: &Pages, topics: &[String], executes: bool) -> Result<Effect, Re
                 why: format!("Cancelled, but the throttle is still set. {}", refused.why),
                 ..refused
             };
+            let _turn = try_run(THROTTLE_TURN.acquire()).map_err(partly)?;
             run(reassign::release_throttles(&client, Release::Cancelled)).map_err(partly)?;
         }
     }
