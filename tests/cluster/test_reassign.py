@@ -79,6 +79,7 @@ def test_a_throttle_is_undone_and_the_operators_own_stay(shared_cluster, topic_n
     assert "the throttle stays set" in cluster.run(*command, "-r", "3", "--throttle", "1", "--no-wait").stderr
     during = throttles(cluster, topic)
     assert (during[f"{topic} {leaders}"], during[f"{topic} {followers}"], during[f"1 {rate}"]) == ("0:1,7:1,8:1", "*", "1"), during
+    assert "throttled.replicas" not in cluster.command("export", "--only", "topics")
     cluster.command("configs", "alter", "--broker", "2", "--set", f"{rate}=800000000")
     own[f"2 {rate}"] = "800000000"
     cluster.command(*command, "--cancel")

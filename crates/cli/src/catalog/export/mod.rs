@@ -12,6 +12,7 @@ use clap::Args;
 use serde_json::{Map, Value, json};
 use stream_admin::dead_letters::REPLAY_GROUP;
 use stream_admin::problems::committed;
+use stream_admin::reassign::throttle::REPLICAS_KEYS;
 use stream_catalog::{ArchiveDeclaration, Catalog, RETENTION_KEY, format_millis, is_group_setting, is_topic_setting};
 use stream_client::{AclFilter, Client, ClientQuotas, ResourceType, Topic};
 use stream_types::ErrorCode;
@@ -143,6 +144,8 @@ fn declaration(name: &str, topic: &Existing, remarks: &mut Vec<String>) -> Value
     declared.insert("replication".to_owned(), topic.replication.last().copied().unwrap_or(1).into());
     let mut config = Map::new();
     let own = topic.configs.iter().filter(|(_, setting)| setting.is_own).chain(inherited::settings(topic));
+    // A throttle belongs to a reassignment, and names this cluster's brokers.
+    let own = own.filter(|(key, _)| !REPLICAS_KEYS.contains(&key.as_str()));
     let mut own = own.map(|(key, setting)| (key.clone(), setting.value.clone())).collect();
     if let Some(declaration) = ArchiveDeclaration::take_from(&mut own) {
         declared.insert("archive".to_owned(), archive(declaration));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stream_admin::holds::release_warning;
+use stream_admin::reassign::throttle::REPLICAS_KEYS;
 use stream_catalog::retention_groups::GROUPS_KEY;
 use stream_catalog::{ARCHIVE_GAP_KEY, TopicDeclaration, deletion_protection};
 use stream_client::NewTopic;
@@ -11,8 +12,6 @@ use super::{TopicWork, config_change};
 use crate::catalog::change::{Action, Change, Difference};
 use crate::catalog::kind::{Comparison, Kind, Work};
 
-/// Set by a reassignment, which removes them when it ends.
-const THROTTLE_KEYS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 /// An operator sets these on purpose, and pruning must not undo that.
 const UNPRUNED_KEYS: &[&str] = &[deletion_protection::KEY, ARCHIVE_GAP_KEY, GROUPS_KEY];
 
@@ -153,7 +152,8 @@ fn made_by_hand(topic: &TopicDeclaration, existing: &Existing) -> Option<Change>
     let (declared, first) = (topic.settings_over(|key| existing.configs.contains_key(key)), topic.first_settings());
     let is_odd = |key: &str, setting: &Setting| {
         let mut others = setting.default.iter().chain(first.get(key));
-        let is_kept = declared.contains_key(key) || THROTTLE_KEYS.contains(&key) || UNPRUNED_KEYS.contains(&key);
+        // A reassignment removes its own throttles when it ends.
+        let is_kept = declared.contains_key(key) || REPLICAS_KEYS.contains(&key) || UNPRUNED_KEYS.contains(&key);
         setting.is_own && !is_kept && !others.any(|other| is_same(key, other, &setting.value))
     };
     let odd: Vec<_> = existing.configs.iter().filter(|(key, setting)| is_odd(key, setting)).collect();
