@@ -11,8 +11,10 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, To
 from lib.broker import wait_for
 from lib.file_faults import FAULTS, contents, failing_reads, flip_bit
 from lib.health import status
+from lib.produce import fetch
 from lib.quorum import wait_for_voters
 from lib.recovery import SETTINGS, TOPIC, ask, create, read, start, wait_for_isr, write
+from lib.wire import Connection
 
 pytestmark = pytest.mark.timeout(400)
 VICTIM = 1
@@ -133,6 +135,31 @@ def test_every_fault_on_every_file_of_a_partition(cluster, tmp_path):
         return {partition.leader for partition in cluster.partitions(TOPIC).values()} == {VICTIM}
 
     wait_for(serves_everything, 120, "the victim has served every record, and has not stepped aside")
+
+
+def test_a_replica_that_does_not_lead_never_sends_a_corrupt_batch(cluster):
+    """A follower here; a leader that steps aside during a Fetch is in the same state."""
+    for broker in cluster.brokers.values():
+        broker.settings["replica.selector.class"] = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+    cluster.start()
+    create(cluster, [2, VICTIM, 3])
+    for first in (0, 100):
+        write(cluster, range(first, first + 100))
+    victim = cluster.brokers[VICTIM]
+    victim.stop()
+    # The first record, behind the 61 bytes of the batch header.
+    flip_bit(min(victim.data.glob(f"{TOPIC}-0/*.log")), 65)
+    start(cluster, VICTIM)
+    wait_for_isr(cluster, {1, 2, 3})
+
+    def is_refused() -> bool:
+        fetched = fetch(connection, TOPIC, 0)
+        assert not fetched.records
+        return fetched.error_code == KafkaError.KAFKA_STORAGE_ERROR
+
+    with Connection(victim.bootstrap, 60) as connection:
+        wait_for(is_refused, 60, "the follower finds the damage")
+    assert read(cluster) == list(range(200))
 
 
 @pytest.mark.parametrize("stop", ["stop", "kill"])

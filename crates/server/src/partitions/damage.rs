@@ -45,7 +45,7 @@ impl Partition {
         }
         // Where no other broker has the records, the client gets the batches before the damage, and finds that by its checksum.
         let is_visible = !matches!(checked, Err(RangeError::Unreadable(_) | RangeError::WrongOffset { .. }));
-        (is_visible && !self.has_others_in_sync()).then(Vec::new)
+        (is_visible && self.leads_alone()).then(Vec::new)
     }
 
     /// Says why the partition's leader cannot be followed.
