@@ -136,7 +136,6 @@ impl<K: Kind> Owner<K> {
                 turn();
             }
             if self.shards.has_stopped() {
-                mailbox.close();
                 return;
             }
         }
@@ -273,6 +272,13 @@ impl<K: Kind> Owner<K> {
                 K::NAME
             );
         }
+    }
+}
+
+/// Also when the runtime cancels the task: a thread that waits for an inspection would keep the process from exiting.
+impl<K: Kind> Drop for Owner<K> {
+    fn drop(&mut self) {
+        self.mailbox.close();
     }
 }
 

@@ -287,3 +287,14 @@ async fn offsets_of_deleted_topics_are_forgotten_durably() {
     assert_eq!(again.committed().await, -1);
     again.workers.stop();
 }
+
+#[test]
+fn an_inspection_ends_when_the_runtime_has_cancelled_the_owner() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let new_machine = || stream_coordinator::Groups::new(Arc::new(config()), 1);
+    let groups = runtime.block_on(async { GroupCoordinator::with_owners(Clock::start(), 1, new_machine) });
+    let (sender, inspected) = std::sync::mpsc::channel();
+    std::thread::spawn(move || sender.send(groups.inspect(|_| ())));
+    drop(runtime);
+    assert_eq!(inspected.recv_timeout(Duration::from_secs(20)), Ok(Vec::new()));
+}
