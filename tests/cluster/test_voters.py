@@ -4,7 +4,6 @@ import json
 import uuid
 
 import pytest
-from confluent_kafka.admin import AdminClient
 
 from lib.broker import wait_for
 from lib.wire import Connection
@@ -54,9 +53,8 @@ def test_a_node_comes_and_goes(cluster):
     assert "it is still running" in cluster.refusal("cluster", "brokers", "--forget", "4")
     cluster.command("cluster", "quorum", "--remove", "4")
     cluster.brokers[4].stop()
-    admin = AdminClient({"bootstrap.servers": cluster.brokers[1].bootstrap, "log_level": 0})
-    wait_for(lambda: 4 not in admin.list_topics(timeout=20).brokers, 60, "broker 4 is fenced")
-    cluster.command("cluster", "brokers", "--forget", "4", broker=1)
+    # At once: the controller may not have fenced it yet.
+    cluster.command("cluster", "brokers", "--forget", "4", "--timeout", "60s", broker=1)
     assert roles(cluster) == with_roles("123")
     cluster.command("cluster", "status", "--check", "--wait", "60s")
 

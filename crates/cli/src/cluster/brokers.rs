@@ -1,8 +1,10 @@
 //! `cluster brokers`.
 
+use std::time::{Duration, Instant};
+
 use clap::Args;
 use serde_json::{Value, json};
-use stream_client::{Broker, Topic};
+use stream_client::{Client, Target, Topic};
 
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
@@ -13,6 +15,10 @@ Examples:
   hanzo-stream cluster brokers
   hanzo-stream cluster brokers --forget 4
       unregisters a broker that is permanently stopped";
+
+/// How long a running broker may take to respond.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Arguments of `cluster brokers`.
 #[derive(Debug, Args)]
@@ -31,7 +37,7 @@ pub(crate) async fn run(arguments: BrokersArguments) -> Result<(), CliError> {
     let cluster = client.describe_cluster().await.tried(tried)?;
     let topics = client.all_topics().await.tried(tried)?;
     if let Some(id) = arguments.forget {
-        check_gone(id, &cluster.brokers, &topics)?;
+        check_gone(&client, id, &topics).await?;
         client.unregister_broker(id).await.tried(|| format!("unregistering broker {id}"))?;
         return match arguments.connection.is_json() {
             true => print_json(&json!({"forgotten": id})),
@@ -71,18 +77,24 @@ pub(crate) async fn run(arguments: BrokersArguments) -> Result<(), CliError> {
 }
 
 /// Partitions would miss a broker that still has some of them, and one that runs would serve without being known.
-fn check_gone(id: i32, brokers: &[Broker], topics: &[Topic]) -> Result<(), CliError> {
+async fn check_gone(client: &Client, id: i32, topics: &[Topic]) -> Result<(), CliError> {
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let held = partitions.filter(|partition| partition.replicas.contains(&id)).count();
-    let refused =
-        |reason: String| CliError::Local { tried: format!("unregistering broker {id}"), reason, closed_pipe: false };
+    let tried = || format!("unregistering broker {id}");
+    let refused = |reason: String| CliError::Local { tried: tried(), reason, closed_pipe: false };
     if held > 0 {
         return Err(refused(format!(
             "{held} partitions have a replica on it; move them first: hanzo-stream cluster reassign --remove-broker {id}"
         )));
     }
-    if brokers.iter().any(|broker| broker.id == id) {
-        return Err(refused("it is still running; stop it first".to_owned()));
+    // A broker that has just stopped is listed until the controller fences it.
+    let start = Instant::now();
+    while client.describe_cluster().await.tried(tried)?.brokers.iter().any(|broker| broker.id == id) {
+        let responds = client.within(PROBE_TIMEOUT).offered_versions(Target::Node(id)).await.is_ok();
+        if responds || start.elapsed() >= client.config().timeout {
+            return Err(refused("it is still running; stop it first".to_owned()));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
