@@ -163,9 +163,6 @@ pub async fn release_throttles(client: &Client, why: Release) -> Result<bool, Cl
     }
     edit(client, ConfigOperation::Subtract, &released).await?;
     let is_empty = read(client).await?.is_empty();
-    if is_empty {
-        client.alter_configs(&all_brokers(), &[delete(UNDO_LOG_KEY)], false).await?;
-    }
     denial.map_or(Ok(is_empty), Err)
 }
 

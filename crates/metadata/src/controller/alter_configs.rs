@@ -22,6 +22,8 @@ use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::ConfigRecord;
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
+/// This list is deleted with its last entry. A client that deleted it would race with another's APPEND.
+const THROTTLE_UNDO_LOG: &str = "hanzo.reassignment.throttles";
 
 /// Resources whose configuration is replaced.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -198,7 +200,8 @@ impl Controller {
             let value = match change.operation {
                 ConfigOperation::Delete => None,
                 ConfigOperation::Set => Some(given(change)?.to_owned()),
-                ConfigOperation::Append | ConfigOperation::Subtract => Some(self.list_changed(resource, change)?),
+                ConfigOperation::Append | ConfigOperation::Subtract => Some(self.list_changed(resource, change)?)
+                    .filter(|list| !list.is_empty() || change.name != THROTTLE_UNDO_LOG),
             };
             if changes.insert(change.name.clone(), value).is_some() {
                 return Err(repeated_key(&change.name));
