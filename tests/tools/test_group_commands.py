@@ -101,6 +101,11 @@ def test_a_pattern_matches_groups_unless_it_is_an_id(production, router):
     assert "no group matches the pattern 'nope*'" in production.refusal("groups", "describe", "nope*", *JSON)
 
 
+def test_an_unknown_state_is_reported(production):
+    done = production.run("groups", "list", "--state", "stabel", "--state", "NotReady", *JSON)
+    assert (done.returncode, done.stderr.count("unknown state")) == (0, 1) and "'stabel'; the states are stable," in done.stderr
+
+
 def test_offsets_of_one_topic_are_deleted(production, router):
     commit(router, "moved", filled(production, "old"), filled(production, "used"))
     member = BareGroup(router, "moved", "used")
@@ -108,6 +113,7 @@ def test_offsets_of_one_topic_are_deleted(production, router):
     delete = ("groups", "delete-offsets", "moved", *JSON, "--topic")
     assert "GROUP_SUBSCRIBED_TO_TOPIC" in production.refusal(*delete, "used")
     assert "no offsets" in production.refusal(*delete, "old", "--topic", "typo")
+    assert "for a whole topic, such as 'old'" in production.run(*delete, "old:0").stderr
     result = {"group": "moved", "deleted": False, "partitions": [{"topic": "old", "partition": 0, "offset": 1}]}
     assert json.loads(production.command(*delete, "old", "--dry-run")) == result
     assert json.loads(production.command(*delete, "old")) == result | {"deleted": True}

@@ -29,6 +29,11 @@ impl OffsetDeletion {
     /// If the group has no offsets in the topic, or still consumes it.
     pub async fn plan(client: &Client, group: &str, topic: &str) -> Result<OffsetDeletion, AdminError> {
         let tried = || what(group, topic);
+        if let Some((name, _)) = topic.split_once(':') {
+            return Err(AdminError::usage(format!(
+                "offsets are deleted for a whole topic, such as '{name}'; kafka-consumer-groups --delete-offsets takes partitions"
+            )));
+        }
         let members = client.describe_any_group(group).await.tried(tried)?.members;
         let is_share = client.find_share_group(group).await.tried(tried)?.is_some();
         if is_share && !members.is_empty() {

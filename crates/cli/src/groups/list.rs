@@ -15,6 +15,9 @@ Examples:
   hanzo-stream groups list
   hanzo-stream groups list --state empty --output json";
 
+const STATES: [&str; 8] =
+    ["stable", "empty", "dead", "preparing-rebalance", "completing-rebalance", "assigning", "reconciling", "not-ready"];
+
 /// Arguments of `groups list`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -28,6 +31,10 @@ pub struct ListArguments {
 
 pub(crate) async fn run(arguments: ListArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
+    // Only a warning: another broker may know more states.
+    for unknown in arguments.state.iter().filter(|state| !is_wanted(&STATES.map(str::to_owned), state)) {
+        eprintln!("hanzo-stream: warning: unknown state '{}'; the states are {}", escaped(unknown), STATES.join(", "));
+    }
     let tried = || "listing groups".to_owned();
     client.topics(&[]).await.tried(tried)?;
     let (mut groups, mut outcome) = (Vec::new(), Ok(()));
