@@ -7,7 +7,7 @@ use super::{EventKind, Fault};
 
 /// Levels of arrays and objects in an event. Consumers' parsers recurse.
 const DEPTH_MAX: usize = 64;
-/// The response of the second protocol repeats every id (bytes).
+/// The response of the v1 protocol repeats every id (bytes).
 const ID_BYTES_MAX: usize = 128;
 pub(super) const PERSON_KEYS: [&str; 3] = ["$set", "$set_once", "$unset"];
 

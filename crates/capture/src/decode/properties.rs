@@ -12,7 +12,7 @@ use super::json::{close_object, for_members, is_object, write_key, write_member}
 /// Every envelope of a request repeats it (bytes).
 const SDK_INFO_BYTES_MAX: usize = 128;
 
-/// In the second protocol, some SDKs send `$lib` and `$lib_version` only as a header.
+/// In the v1 protocol, some SDKs send `$lib` and `$lib_version` only as a header.
 pub(super) fn library_members(sdk_info: &str) -> Option<String> {
     let (name, version) = sdk_info.rsplit_once('/').filter(|_| sdk_info.len() <= SDK_INFO_BYTES_MAX)?;
     Some(format!(r#""$lib":{},"$lib_version":{},"#, Value::from(name), Value::from(version)))

@@ -210,7 +210,7 @@ impl Service {
     }
 }
 
-/// The response of the second protocol. No message of a fault needs escaping.
+/// The response of the v1 protocol. No message of a fault needs escaping.
 fn results(events: &[Event]) -> Vec<u8> {
     let mut response = br#"{"results":{"#.to_vec();
     for (index, event) in events.iter().enumerate() {
