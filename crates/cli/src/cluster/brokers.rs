@@ -1,10 +1,11 @@
 //! `cluster brokers`.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value, json};
 use stream_client::{Client, Target, Topic};
+use tokio::time::Instant;
 
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
