@@ -433,7 +433,7 @@ impl Plan {
         let incremental = matches!(self.session, SessionContext::Incremental(_));
         let mut responses: Vec<FetchableTopicResponse> = Vec::new();
         let mut leaders: Option<Leaders> = None;
-        for (wanted, mut data) in self.wanted.iter().zip(pass.results) {
+        for (wanted, mut data) in self.wanted.iter().zip(drain_and_free(pass.results)) {
             if let Some(error) = ErrorCode::from_code(data.error_code).filter(|error| !error.is_none()) {
                 broker.metrics.error(ApiKey::Fetch, error);
                 self.visit.client().inspect(|client| client.failed(ApiKey::Fetch));
@@ -479,6 +479,18 @@ impl Plan {
         }
         self.responder.respond_with_files(&response, &pass.files)
     }
+}
+
+/// Frees the results as they move into the response, so that a Fetch of very many partitions does not hold them twice.
+fn drain_and_free(mut results: Vec<PartitionData>) -> impl Iterator<Item = PartitionData> {
+    const UNUSED_MAX: usize = 4096;
+    results.reverse();
+    std::iter::from_fn(move || {
+        if results.capacity() - results.len() > UNUSED_MAX {
+            results.shrink_to_fit();
+        }
+        results.pop()
+    })
 }
 
 fn partition_data(
