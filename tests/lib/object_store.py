@@ -2,6 +2,7 @@
 
 import http.client
 import itertools
+import os
 import re
 import shutil
 import ssl
@@ -199,7 +200,8 @@ class Directory(ObjectStore):
 
     def sizes(self, prefix: str = "") -> dict[str, int]:
         sizes = {}
-        for file in self._root.rglob("*"):
+        # Not rglob, which fails when a broker removes a directory meanwhile.
+        for file in (Path(parent, name) for parent, _, names in os.walk(self._root) for name in names):
             key = str(file.relative_to(self._root))
             # An unfinished upload ends in #1. The broker may delete a file at any time.
             with suppress(FileNotFoundError):
