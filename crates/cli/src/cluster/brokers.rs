@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value, json};
-use stream_client::{Client, Target, Topic};
+use stream_client::{Client, Target};
 use tokio::time::Instant;
 
 use crate::connection::ConnectionArguments;
@@ -34,17 +34,17 @@ pub struct BrokersArguments {
 
 pub(crate) async fn run(arguments: BrokersArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
-    let tried = || "listing brokers".to_owned();
-    let cluster = client.describe_cluster().await.tried(tried)?;
-    let topics = client.all_topics().await.tried(tried)?;
     if let Some(id) = arguments.forget {
-        check_gone(&client, id, &topics).await?;
+        check_gone(&client, id).await?;
         client.unregister_broker(id).await.tried(|| format!("unregistering broker {id}"))?;
         return match arguments.connection.is_json() {
             true => print_json(&json!({"forgotten": id})),
             false => print(&format!("broker {id} is unregistered\n")),
         };
     }
+    let tried = || "listing brokers".to_owned();
+    let cluster = client.describe_cluster().await.tried(tried)?;
+    let topics = client.all_topics().await.tried(tried)?;
     let count = |wanted: &dyn Fn(&stream_client::Partition) -> bool| {
         topics.iter().flat_map(|topic| &topic.partitions).filter(|partition| wanted(partition)).count()
     };
@@ -78,24 +78,28 @@ pub(crate) async fn run(arguments: BrokersArguments) -> Result<(), CliError> {
 }
 
 /// Partitions would miss a broker that still has some of them, and one that runs would serve without being known.
-async fn check_gone(client: &Client, id: i32, topics: &[Topic]) -> Result<(), CliError> {
-    let partitions = topics.iter().flat_map(|topic| &topic.partitions);
-    let held = partitions.filter(|partition| partition.replicas.contains(&id)).count();
+async fn check_gone(client: &Client, id: i32) -> Result<(), CliError> {
     let tried = || format!("unregistering broker {id}");
-    let refused = |reason: String| CliError::Local { tried: tried(), reason, closed_pipe: false };
-    if held > 0 {
-        return Err(refused(format!(
-            "{held} partitions have a replica on it; move them first: hanzo-stream cluster reassign --remove-broker {id}"
-        )));
-    }
-    // A broker that has just stopped is listed until the controller fences it.
     let start = Instant::now();
-    while client.describe_cluster().await.tried(tried)?.brokers.iter().any(|broker| broker.id == id) {
+    // A broker that has just stopped is listed until the controller fences it, and can get replicas meanwhile.
+    loop {
+        let brokers = client.describe_cluster().await.tried(tried)?.brokers;
+        let topics = client.all_topics().await.tried(tried)?;
+        let partitions = topics.iter().flat_map(|topic| &topic.partitions);
+        let held = partitions.filter(|partition| partition.replicas.contains(&id)).count();
+        if held > 0 {
+            let reason = format!(
+                "{held} partitions have a replica on it; move them first: hanzo-stream cluster reassign --remove-broker {id}"
+            );
+            return Err(CliError::refused(tried(), reason));
+        }
+        if brokers.iter().all(|broker| broker.id != id) {
+            return Ok(());
+        }
         let responds = client.within(PROBE_TIMEOUT).offered_versions(Target::Node(id)).await.is_ok();
         if responds || start.elapsed() >= client.config().timeout {
-            return Err(refused("it is still running; stop it first".to_owned()));
+            return Err(CliError::refused(tried(), "it is still running; stop it first"));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Ok(())
 }
