@@ -4,11 +4,11 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use stream_codec::Str;
-use stream_coordinator::AssignedTopic;
+use stream_coordinator::{AssignedTopic, GroupReply, Groups, Shards};
 use stream_types::share::ShareKey;
 use stream_types::{Offset, PartitionIndex, ProducerId, TopicPartition, Uuid};
 
-use super::GroupCoordinator;
+use super::{GroupCoordinator, ReplyTo};
 
 /// A page ends with the first group that brings it to this many offsets.
 pub(crate) const PAGE_OFFSETS: usize = 4096;
@@ -107,29 +107,55 @@ impl GroupCoordinator {
         })
     }
 
+    /// An owner copies from all its shards in one inspection, because each inspection wakes several threads.
     fn committed_pages(&self) -> impl Iterator<Item = Vec<Committed>> {
-        let mut shards: Vec<i32> = self.led.lock().keys().copied().collect();
-        // The last group that was copied of the last of these shards.
-        let mut after: Option<Arc<str>> = None;
+        let start = Cursor { shards: self.led.lock().keys().copied().collect(), after: None };
+        let mut unfinished: Vec<_> = self.owners.iter().map(|owner| (owner, start.clone())).collect();
         std::iter::from_fn(move || {
             let mut page = Vec::new();
-            while let Some(&shard) = shards.last().filter(|_| page.len() < PAGE_OFFSETS) {
-                let (first, room) = (after.take(), PAGE_OFFSETS - page.len());
-                let part = self.inspect_shard(shard, move |machine| {
-                    copy(
-                        machine.committed_offsets_from(first.as_deref().map_or(Bound::Unbounded, Bound::Excluded)),
-                        room,
-                    )
-                });
-                let part = part.unwrap_or_default();
-                match part.last().filter(|_| part.len() >= room) {
-                    Some(last) => after = Some(Arc::clone(&last.group)),
-                    None => drop(shards.pop()),
+            while page.len() < PAGE_OFFSETS
+                && let Some((owner, mut cursor)) = unfinished.pop()
+            {
+                let room = PAGE_OFFSETS - page.len();
+                if !cursor.shards.is_empty()
+                    && let Ok((part, cursor)) =
+                        owner.inspect(move |shards| (cursor.advance(shards, room), cursor)).blocking_recv()
+                {
+                    page.extend(part);
+                    unfinished.push((owner, cursor));
                 }
-                page.extend(part);
             }
             (!page.is_empty()).then_some(page)
         })
+    }
+}
+
+/// What remains to be copied from one owner.
+#[derive(Debug, Clone)]
+struct Cursor {
+    /// Those that the owner does not serve are skipped.
+    shards: Vec<i32>,
+    /// The last group that was copied from the last of these shards.
+    after: Option<Arc<str>>,
+}
+
+impl Cursor {
+    /// Copies the next groups, until there are at least `enough` offsets or no shard remains.
+    fn advance(&mut self, shards: &Shards<Groups<ReplyTo<GroupReply>>>, enough: usize) -> Vec<Committed> {
+        let mut copied = Vec::new();
+        while let Some(&shard) = self.shards.last() {
+            let after = self.after.take();
+            if let Some(machine) = shards.machine_of(shard) {
+                let first = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+                copied.extend(copy(machine.committed_offsets_from(first), enough - copied.len()));
+            }
+            if copied.len() >= enough {
+                self.after = copied.last().map(|last| Arc::clone(&last.group));
+                break;
+            }
+            self.shards.pop();
+        }
+        copied
     }
 }
 

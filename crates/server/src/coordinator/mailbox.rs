@@ -1,11 +1,12 @@
 //! What waits for an owner.
 
 use parking_lot::Mutex;
+use stream_coordinator::Shards;
 use stream_types::{Monotonic, limits};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 
 use super::Kind;
-use super::owner::Event;
+use super::owner::{Callback, Event};
 
 /// The events of one owner. Commands of clients are refused while it is full; what the broker itself has to say is
 /// always taken: it is one load, one append under way and its end for each shard, one response for each request, and changes of the metadata.
@@ -46,6 +47,17 @@ impl<K: Kind> Mailbox<K> {
             drop(state);
             self.arrived.notify_one();
         }
+    }
+
+    /// Has the owner call `look` with its shards. The receiver fails if the owner has ended.
+    pub(super) fn inspect<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&Shards<K::Machine>) -> T + Send + 'static,
+    ) -> oneshot::Receiver<T> {
+        let (to, result) = oneshot::channel();
+        // The caller may have given up.
+        self.post(Event::Inspect(Callback(Box::new(move |shards| drop(to.send(look(shards)))))));
+        result
     }
 
     /// Leaves a client's command.

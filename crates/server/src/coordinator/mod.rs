@@ -158,13 +158,7 @@ impl<K: Kind> Coordinator<K> {
 
     /// Has every owner call `look` with its shards, and returns the results. Blocks: not for tasks.
     pub(crate) fn inspect<T: Send + 'static>(&self, look: fn(&Shards<K::Machine>) -> T) -> Vec<T> {
-        let ask = |owner: &Arc<Mailbox<K>>| {
-            let (to, result) = oneshot::channel();
-            // The caller may have given up.
-            owner.post(Event::Inspect(Callback(Box::new(move |shards| drop(to.send(look(shards)))))));
-            result
-        };
-        let results: Vec<_> = self.owners.iter().map(ask).collect();
+        let results: Vec<_> = self.owners.iter().map(|owner| owner.inspect(look)).collect();
         // An owner that ended with the broker has no shards any more.
         results.into_iter().filter_map(|result| result.blocking_recv().ok()).collect()
     }
@@ -175,11 +169,7 @@ impl<K: Kind> Coordinator<K> {
         shard: i32,
         look: impl FnOnce(&K::Machine) -> T + Send + 'static,
     ) -> Option<T> {
-        let (to, result) = oneshot::channel();
-        // The caller may have given up.
-        let callback = move |shards: &Shards<K::Machine>| drop(to.send(shards.machine_of(shard).map(look)));
-        self.owner(shard).post(Event::Inspect(Callback(Box::new(callback))));
-        result.blocking_recv().ok().flatten()
+        self.owner(shard).inspect(move |shards| shards.machine_of(shard).map(look)).blocking_recv().ok().flatten()
     }
 
     fn submit_to(&self, shard: i32, command: K::Command) -> PendingReply<K::Reply> {
