@@ -86,7 +86,8 @@ def test_only_who_reads_old_records_waits_for_the_disk(own_broker, topic_name, t
 
             return read
 
-        with strace.Injected(broker.pid, tmp_path, SLOW_READ, calls="pread64,sendfile"), contextlib.ExitStack() as repeating:
+        with strace.Injected(broker.pid, tmp_path, SLOW_READ, calls="pread64,sendfile") as slow, contextlib.ExitStack() as repeating:
+            slow.share_one_cpu()
             for partition in range(READERS):
                 repeating.enter_context(Repeating(reader(partition)))
             until = time.monotonic() + 3
@@ -128,7 +129,8 @@ def test_a_scrape_reads_what_is_cold_after_its_answer(own_broker, topic_name, tm
     for file in broker.data.glob(f"{topic}-*/*"):
         if file.is_file():
             forget(file)
-    with strace.Injected(broker.pid, tmp_path, SLOW_READ, calls="pread64"):
+    with strace.Injected(broker.pid, tmp_path, SLOW_READ, calls="pread64") as slow:
+        slow.share_one_cpu()
         age, first = scraped("kafka_consumer_group_lag_seconds")
         lag, second = scraped("kafka_consumer_group_lag")
         print(f"age {age}, lag {lag}, {first * 1e3:.0f} and {second * 1e3:.0f} ms")

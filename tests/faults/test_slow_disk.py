@@ -107,7 +107,8 @@ def test_nobody_but_the_producer_waits_for_a_slow_disk(broker, topic_name, tmp_p
         for partition in range(PRODUCERS):
             assert produce(asking, topic, GOOD, partition=partition).error_code == 0
         asked = questions(broker, asking, topic)
-        with strace.Injected(broker.pid, tmp_path):
+        with strace.Injected(broker.pid, tmp_path) as traced:
+            traced.share_one_cpu()
             usual = {name: seconds_of(question, 0.5) for name, question in asked.items()}
 
         waited = []
@@ -140,6 +141,7 @@ def test_nobody_but_the_producer_waits_for_a_slow_disk(broker, topic_name, tmp_p
         if "Heartbeat" in asked:
             actions.append(committer())
         with strace.Injected(broker.pid, tmp_path, *SLOW) as slow, contextlib.ExitStack() as repeating:
+            slow.share_one_cpu()
             for action in actions:
                 repeating.enter_context(Repeating(action))
             during = {name: seconds_of(question, 1.2) for name, question in asked.items()}

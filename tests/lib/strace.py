@@ -1,5 +1,6 @@
 """Faults that the kernel gives a running process: `strace` answers its system calls late, or with an error."""
 
+import os
 import shutil
 import signal
 import subprocess
@@ -61,6 +62,16 @@ class Injected:
 
     def __exit__(self, *_) -> None:
         self.stop()
+
+    def share_one_cpu(self) -> None:
+        """For tests that measure latency: moves strace and the process, for the rest of its life, to one CPU.
+
+        They wake each other four times for every system call, and waking an idle virtual CPU takes milliseconds on a busy host.
+        """
+        cpu = {min(os.sched_getaffinity(self._pid))}
+        for thread in (self._process.pid, *map(int, os.listdir(f"/proc/{self._pid}/task"))):
+            with suppress(ProcessLookupError):  # it has just ended
+                os.sched_setaffinity(thread, cpu)
 
     def is_running(self) -> bool:
         return self._process is not None and self._process.poll() is None
