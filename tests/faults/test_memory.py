@@ -90,10 +90,10 @@ def test_who_waits_for_the_others_of_a_group_does_not_keep_his_request(small_bro
         second.send_raw(join_request("waiting", "", 0))
         answer = second.receive("JoinGroup", 6, 7)
         assert answer.error_code == MEMBER_ID_REQUIRED, answer
-        at_rest = Vitals(small_broker)
+        at_rest = small_broker.allocated_bytes()
         second.send_raw(join_request("waiting", answer.member_id, surplus))
         waiting = 'kafka_purgatory_requests{operation="JoinGroup"}'
         wait_for(lambda: metric(small_broker, waiting) == 1, 60, "the second member to wait")
         requests = 'hanzo_memory_used_bytes{purpose="requests"}'
         wait_for(lambda: metric(small_broker, requests) < MIB, 20, lambda: f"{metric(small_broker, requests)} bytes are kept")
-        wait_for(lambda: small_broker.resident_bytes() - at_rest.resident < surplus / 2, 20, "the memory is released")
+        wait_for(lambda: small_broker.allocated_bytes() - at_rest < surplus / 2, 20, "the memory is released")

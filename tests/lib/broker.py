@@ -167,8 +167,16 @@ class Broker:
         return False
 
     def resident_bytes(self) -> int:
-        pages = int(Path(f"/proc/{self.pid}/statm").read_text().split()[1])
-        return pages * os.sysconf("SC_PAGE_SIZE")
+        return self.memory()["VmRSS"]
+
+    def allocated_bytes(self) -> int:
+        """Resident memory without the program's code, of which the first request of a kind can map several MiB."""
+        return self.memory()["RssAnon"]
+
+    def memory(self) -> dict[str, int]:
+        """The sizes in /proc/PID/status, in bytes."""
+        status = Path(f"/proc/{self.pid}/status").read_text()
+        return {name: int(kib) * 1024 for name, kib in re.findall(r"^(\w+):\s+(\d+) kB$", status, re.M)}
 
 
 def _environment() -> dict[str, str]:

@@ -26,15 +26,14 @@ class Vitals:
 
     def restart(self) -> None:
         """Memory counts from now. Looked at before the peak is reset: what is freed in between would count as grown otherwise."""
-        self.resident = self.broker.resident_bytes()
+        memory = self.broker.memory()
+        self.resident, self._code = memory["VmRSS"], memory["RssFile"]
         Path(f"/proc/{self.pid}/clear_refs").write_text("5")
 
     def peak_growth(self) -> int:
-        """Most bytes that were resident at any time since the beginning, less those of then."""
-        for line in Path(f"/proc/{self.pid}/status").read_text().splitlines():
-            if line.startswith("VmHWM:"):
-                return int(line.split()[1]) * 1024 - self.resident
-        raise AssertionError("the kernel does not say how much was resident at most")
+        """Most bytes that were resident at any time since the beginning, less those of then and the code that was mapped since."""
+        memory = self.broker.memory()
+        return memory["VmHWM"] - self.resident - max(0, memory["RssFile"] - self._code)
 
     def cpu_ticks(self) -> int:
         """User and system time since the broker's start."""

@@ -216,7 +216,7 @@ def test_slow_readers_cost_little(broker, certificates, topic_name):
     for _ in range(64):
         producer.produce(topic, bytes(900_000))
     assert producer.flush(SECONDS) == 0
-    before = broker.resident_bytes()
+    before = broker.allocated_bytes()
     connections = [Connection(broker.address("ONE"), tls=context(certificates)) for _ in range(20)]
     try:
         for connection in connections:
@@ -228,7 +228,7 @@ def test_slow_readers_cost_little(broker, certificates, topic_name):
                 )  # fmt: skip
         time.sleep(2)
         assert answers(broker.address("ONE"), context(certificates))
-        grown = broker.resident_bytes() - before
+        grown = broker.allocated_bytes() - before
         assert grown < 40 * MIB, f"{grown / MIB:.1f} MiB for twenty clients that do not read"
     finally:
         for connection in connections:
@@ -259,7 +259,7 @@ def test_tls_on_a_plain_listener_is_closed(broker, certificates):
 def test_half_handshakes_keep_nobody_out(broker, certificates):
     """1,500 clients begin a handshake and stop: an honest one gets in, and all are closed in time."""
     hello = client_hello()
-    before = broker.resident_bytes()
+    before = broker.allocated_bytes()
     halves = []
     host, port = broker.address("ONE").split(":")
     try:
@@ -268,7 +268,7 @@ def test_half_handshakes_keep_nobody_out(broker, certificates):
             half.sendall(hello[:-1])
             halves.append(half)
         assert answers(broker.address("ONE"), context(certificates))
-        assert broker.resident_bytes() - before < 64 * MIB
+        assert broker.allocated_bytes() - before < 64 * MIB
         halves[-1].settimeout(20)
         assert halves[-1].recv(1) == b""
     finally:
@@ -294,10 +294,10 @@ def test_idle_connections_are_small(broker, certificates):
         return connection
 
     def kib_each() -> float:
-        return (broker.resident_bytes() - before) / 500 / 1024
+        return (broker.allocated_bytes() - before) / 500 / 1024
 
     warm = [connect() for _ in range(100)]
-    before = broker.resident_bytes()
+    before = broker.allocated_bytes()
     idle = [connect() for _ in range(500)]
     # Buffers are given back at the next look at a connection.
     wait_for(lambda: kib_each() < 40, 60, "small connections")

@@ -65,13 +65,13 @@ def test_announced_bytes_cost_nothing(request, shared_broker):
     """200 connections announce 100 MiB each. It takes Apache Kafka's default heap down; here it may cost a few MiB."""
     if request.config.getoption("--kafka") or not isinstance(shared_broker, Broker):
         pytest.skip("Apache Kafka does not survive this, and somebody else's broker is not to be measured")
-    before = shared_broker.resident_bytes()
+    before = shared_broker.allocated_bytes()
     connections = [Connection(shared_broker.bootstrap) for _ in range(200)]
     try:
         for connection in connections:
             connection.send_raw(struct.pack(">i", 100 * MIB) + request_header(0, 9))
         assert_serves(shared_broker.bootstrap)
-        grown = shared_broker.resident_bytes() - before
+        grown = shared_broker.allocated_bytes() - before
         assert grown < 16 * MIB, f"{grown / MIB:.1f} MiB for bytes that never came"
     finally:
         for connection in connections:
