@@ -227,8 +227,18 @@ class Workload:
 
     def _new_id_of(self, topic: str) -> str | None:
         """Some brokers may know only its predecessor yet."""
-        found = {str(row.topic_id) for _, rows in self._metadata([topic]) for row in rows if row.error_code == 0}
-        return next(iter(found - self._ids), None)
+        return next(iter(self._reported_ids(topic) - self._ids), None)
+
+    def _reported_ids(self, topic: str) -> set[str]:
+        return {str(row.topic_id) for _, rows in self._metadata([topic]) for row in rows if row.error_code == 0}
+
+    def _wait_for_predecessor_to_go(self, topic: str) -> None:
+        """librdkafka can keep the leaders of a deleted topic if their epochs are higher than its successor's (librdkafka issue 4898).
+
+        The wait is bounded, because a broker that is cut off from the controller reports the deleted topic until it is back.
+        """
+        deadline = time.monotonic() + 3
+        self._wait_for(lambda: self._reported_ids(topic) <= self._logs.keys() or time.monotonic() > deadline, f"the old {topic} is gone")
 
     def _delete(self, topic_id: str) -> None:
         """By its id: a request that arrives late must not delete the successor."""
@@ -293,6 +303,7 @@ class Workload:
             logs = self._create(self._recreated, life)
             onlooker = self._consumer("fans")
             self._note_committed(onlooker, "fans", logs)
+            self._wait_for_predecessor_to_go(self._recreated)
             producer = self._producer()
             for number in range(40):
                 self._send(producer, Record(logs[number % PARTITIONS], f"life-{life}", number))
