@@ -4,7 +4,10 @@ import json
 import os
 import re
 import struct
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
 
 import pytest
 
@@ -80,6 +83,31 @@ def test_pages_and_scrapes_of_many_offsets_keep_to_the_memory_budget(own_node):
     shown = samples(text, "kafka_consumer_group_lag")
     assert shown == [lag / PARTITIONS for lag in lags for _ in range(PARTITIONS)][: len(shown)]
     assert len(shown) + metric(text, "hanzo_metrics_series_left_out", family="kafka_consumer_group_lag") == GROUPS * PARTITIONS
+
+
+def test_a_scrape_wakes_no_thread_for_each_partition_of_the_offsets_topic(own_node):
+    partitions = 300
+    node = own_node({"offsets.topic.num.partitions": str(partitions)})
+    node.wait_for_coordinator("any")
+
+    def context_switches() -> Counter:
+        by_thread = Counter()
+        for thread in Path(f"/proc/{node.brokers[1].pid}/task").iterdir():
+            with suppress(FileNotFoundError, ProcessLookupError):  # it has just ended
+                by_thread[thread] = sum(map(int, re.findall(r"ctxt_switches:\s+(\d+)", (thread / "status").read_text())))
+        return by_thread
+
+    costs = []
+
+    def is_cheap() -> bool:
+        before = context_switches()
+        node.scrape()
+        costs.append((context_switches() - before).total())
+        return costs[-1] < partitions
+
+    # Background work, such as opening the partitions, only adds to the count.
+    wait_for(is_cheap, SECONDS, lambda: f"a scrape with few context switches; the fewest were {min(costs)}")
+    print(f"context switches of a scrape: {costs}")
 
 
 def create_acls(connection: Connection, numbers: range) -> None:
