@@ -233,7 +233,8 @@ class Workload:
         return {str(row.topic_id) for _, rows in self._metadata([topic]) for row in rows if row.error_code == 0}
 
     def _wait_for_predecessor_to_go(self, topic: str) -> None:
-        """librdkafka can keep the leaders of a deleted topic if their epochs are higher than its successor's (librdkafka issue 4898).
+        """Until a broker has applied a deletion, it reports the deleted topic's committed offsets and leaders. librdkafka keeps those
+        leaders if their epochs are higher than the successor's (librdkafka issue 4898).
 
         The wait is bounded, because a broker that is cut off from the controller reports the deleted topic until it is back.
         """
@@ -301,9 +302,9 @@ class Workload:
         """The last life stays, to be looked at."""
         for life in itertools.count(1):
             logs = self._create(self._recreated, life)
+            self._wait_for_predecessor_to_go(self._recreated)
             onlooker = self._consumer("fans")
             self._note_committed(onlooker, "fans", logs)
-            self._wait_for_predecessor_to_go(self._recreated)
             producer = self._producer()
             for number in range(40):
                 self._send(producer, Record(logs[number % PARTITIONS], f"life-{life}", number))
