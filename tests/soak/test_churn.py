@@ -59,14 +59,13 @@ class Usage:
 def usage(deployment: Deployment, number: int) -> Usage:
     broker = deployment.brokers[number]
     series = sum(not line.startswith("#") for line in deployment.scrape(number).splitlines())
-    status = dict(line.split(":", 1) for line in Path(f"/proc/{broker.pid}/status").read_text().splitlines())
     files = disk = 0
     for parent, directories, names in os.walk(broker.data):
         files += len(directories) + len(names)
         for name in names:
             with suppress(FileNotFoundError):
                 disk += 0 if name == JOURNAL or parent.endswith(METADATA_LOG) else os.stat(Path(parent, name)).st_size
-    return Usage(int(status["RssAnon"].split()[0]) * 1024, len(os.listdir(f"/proc/{broker.pid}/fd")), series, files, disk)
+    return Usage(broker.allocated_bytes(), len(os.listdir(f"/proc/{broker.pid}/fd")), series, files, disk)
 
 
 def use_groups(router: Router, name: str) -> None:
