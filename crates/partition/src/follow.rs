@@ -59,10 +59,12 @@ impl FollowError {
 }
 
 impl<Token> Replica<Token> {
-    /// What to ask the leader for; `None` where this replica does not follow, or has to sync first.
+    /// What to ask the leader for; `None` where this replica does not follow, has to sync first, or is being reset.
     pub fn next_fetch(&self) -> Option<FetchPosition> {
         let log_start = self.saved_log_start();
-        match &self.standing.lock().role {
+        let standing = self.standing.lock();
+        match &standing.role {
+            Role::Following(_) if standing.is_resetting => None,
             Role::Following(follower) => Some(FetchPosition { log_start, ..follower.next_fetch()? }),
             Role::Idle | Role::Leading(_) => None,
         }
@@ -278,10 +280,7 @@ impl<Token> Replica<Token> {
         if log.is_syncing() {
             return Ok(false);
         }
-        log.reset(offset, set_aside, now.wall, note_end)?;
-        if let Role::Following(follower) = &mut self.standing.lock().role {
-            follower.truncated(end_of(&log.reader()));
-        }
+        self.reset_log(log, |log| log.reset(offset, set_aside, now.wall, note_end))?;
         Ok(true)
     }
 }
@@ -372,7 +371,8 @@ impl<Token> Writer<'_, Token> {
                 }
             }
             FollowerAction::RestartAt(offset) => {
-                log.reset(offset, is_stale.then_some(SetAsideReason::MissedTombstones), now.wall, note_end)?;
+                let set_aside = is_stale.then_some(SetAsideReason::MissedTombstones);
+                self.replica.reset_log(log, |log| log.reset(offset, set_aside, now.wall, note_end))?;
             }
         }
         Ok((Pace::On, self.replica.followed(log, action, answered.answer)?))

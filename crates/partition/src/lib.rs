@@ -22,6 +22,7 @@ mod mirror;
 mod open;
 mod reject;
 mod replica;
+mod reset;
 mod role;
 mod sync;
 mod tiered;

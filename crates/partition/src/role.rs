@@ -89,11 +89,21 @@ pub(crate) struct Standing<Token> {
     pub(crate) remote: Option<Option<RemoteRange>>,
     /// It has no role until `Writer::truncate_mirror` has run.
     pub(crate) awaits_truncation: bool,
+    /// A reset of the log has begun, and has not succeeded yet (see `reset`). It outlasts changes of the role.
+    pub(crate) is_resetting: bool,
 }
 
 impl<Token> Standing<Token> {
     pub(crate) fn new(assignment: Assignment) -> Standing<Token> {
-        Standing { assignment, replicas_min: 1, terms: None, role: Role::Idle, remote: None, awaits_truncation: false }
+        Standing {
+            assignment,
+            replicas_min: 1,
+            terms: None,
+            role: Role::Idle,
+            remote: None,
+            awaits_truncation: false,
+            is_resetting: false,
+        }
     }
 
     pub(crate) fn is_in_sync(&self, node: NodeId) -> bool {

@@ -8,7 +8,7 @@ use stream_replica::FetchPosition;
 use stream_types::{NodeId, Now, Offset};
 
 use crate::replica::{Replica, Writer};
-use crate::role::{Role, Standing, end_of};
+use crate::role::{Role, Standing};
 
 /// Where a follower can continue.
 #[derive(Debug, Clone)]
@@ -62,10 +62,9 @@ impl<Token> Writer<'_, Token> {
         if !is_current || start.state.offset <= start.position.fetch_offset.max(start.log_start) || log.is_syncing() {
             return Ok(false);
         }
-        log.reset_tiered(start.log_start, &start.state, now.wall, note_end)?;
-        let mut standing = self.replica.standing.lock();
-        let Role::Following(follower) = &mut standing.role else { unreachable!("roles change while nobody writes") };
-        follower.truncated(end_of(&log.reader()));
+        // An invalid state is the store's fault, and must not count as a failed reset of an intact log.
+        start.state.validate(&log.reader().dir(), start.log_start)?;
+        self.replica.reset_log(log, |log| log.reset_tiered(start.log_start, &start.state, now.wall, note_end))?;
         Ok(true)
     }
 }

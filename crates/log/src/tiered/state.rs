@@ -29,6 +29,11 @@ pub struct LogState {
 }
 
 impl LogState {
+    /// Whether [`Log::reset_tiered`] would accept the state for the log in `dir`.
+    pub fn validate(&self, dir: &Path, log_start: Offset) -> Result<(), LogError> {
+        self.check(dir, log_start).map(drop)
+    }
+
     /// Validates the state, which comes from the object store; the epochs of a log in `dir` that starts at `log_start`.
     fn check(&self, dir: &Path, log_start: Offset) -> Result<Epochs, LogError> {
         let malformed = |reason: &str| LogError::Malformed {

@@ -70,6 +70,13 @@ impl Partition {
         }
     }
 
+    /// A follower whose reset has failed sends no Fetch. As a damaged log it is reset again, unless its directory is offline.
+    pub(super) fn report_failed_reset(&self, error: &dyn std::error::Error) {
+        if self.writer().has_failed_reset() && !self.is_offline() {
+            self.found_damaged(&format!("the log could not be reset: {error}"));
+        }
+    }
+
     /// Reports a read that has failed for damage. Missing offsets were reported when the log was opened.
     pub(crate) fn read_failed(&self, error: &ReadError) {
         if error.is_damage() && !matches!(error, ReadError::Missing { .. }) {

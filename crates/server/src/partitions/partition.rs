@@ -277,7 +277,7 @@ impl Partition {
         if let FetchAnswer::Records { high_watermark, .. } = answered.answer {
             self.leader_high_watermark.store(high_watermark.get(), Memory::Relaxed);
         }
-        let (pace, effects) = followed?;
+        let (pace, effects) = followed.inspect_err(|error| self.report_failed_reset(error))?;
         Ok((pace, self.carry_out(effects)))
     }
 
@@ -299,7 +299,8 @@ impl Partition {
         start: &RemoteStart,
         log_dirs: &LogDirs,
     ) -> Result<bool, LogError> {
-        let is_done = self.writer().restart_tiered(now, start, |end| log_dirs.write_end(self, end))?;
+        let restarted = self.writer().restart_tiered(now, start, |end| log_dirs.write_end(self, end));
+        let is_done = restarted.inspect_err(|error| self.report_failed_reset(error))?;
         if is_done {
             // Under `always`, and while it is being added, a follower fetches only once its log is synced.
             self.sync_at_once();
@@ -320,6 +321,7 @@ impl Partition {
             Ok(false) => false,
             Err(error) => {
                 tracing::error!(partition = %self.id, "the damaged log cannot be emptied: {error}");
+                self.report_failed_reset(&error);
                 false
             }
         }
