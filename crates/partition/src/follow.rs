@@ -6,7 +6,7 @@ use bytes::Bytes;
 use stream_codec::batch::{BatchHeader, HEADER_BYTES};
 use stream_log::{AppendError, Log, LogError, LogReader, RetentionRole, SampleAge, SetAsideReason};
 use stream_replica::{
-    ClockCheck, EpochEnd, FetchAnswer, FetchPosition, FollowerAction, IsrDecision, NotAReplica, diverging,
+    ClockCheck, EpochEnd, FetchAnswer, FetchOrigin, FetchPosition, FollowerAction, IsrDecision, NotAReplica, diverging,
 };
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Now, Offset, planted};
 
@@ -101,12 +101,11 @@ impl<Token> Replica<Token> {
         matches!(self.standing.lock().role, Role::Following(_))
     }
 
-    /// A follower that is registered with `broker_epoch` fetches at `position`: it holds everything below. This log begins at `log_start`.
+    /// A follower fetches at `position`: it holds everything below. This log begins at `log_start`.
     fn fetched(
         &self,
         now: Monotonic,
-        node: NodeId,
-        broker_epoch: i64,
+        origin: FetchOrigin,
         position: FetchPosition,
         log_start: Offset,
     ) -> Result<Effects<Token>, NotAReplica> {
@@ -115,8 +114,9 @@ impl<Token> Replica<Token> {
         let mut effects = self.with_standing(|standing| {
             let committed = standing.leader().map(|leader| {
                 leader.set_log_start(log_start);
-                has_new_start = leader.record_follower_log_start(node, position.log_start);
-                leader.fetched(now, node, broker_epoch, position.fetch_offset)
+                has_new_start = leader.record_follower_log_start(origin.node, position.log_start);
+                leader.check_completeness(origin, position);
+                leader.fetched(now, origin.node, origin.broker_epoch, position.fetch_offset)
             });
             match committed {
                 Some(Ok(committed)) => {
@@ -133,7 +133,7 @@ impl<Token> Replica<Token> {
 
     /// A follower asks this leader for what comes after all that it holds. With where its log parts from this one.
     ///
-    /// `broker_epoch` is that of the registration for which it speaks, `registered` the newest that this broker knows (KIP-903). A process
+    /// `origin` has the registration for which it speaks, and `registered` is the newest that this broker knows (KIP-903). A process
     /// of before a restart may have held more. Where it is this broker that does not know of the restart yet, it believes nothing, and
     /// answers all the same.
     ///
@@ -142,8 +142,7 @@ impl<Token> Replica<Token> {
     pub fn asked_by(
         &self,
         now: Monotonic,
-        node: NodeId,
-        broker_epoch: i64,
+        origin: FetchOrigin,
         registered: i64,
         asked: FetchPosition,
     ) -> Result<(Option<EpochEnd>, Effects<Token>), ErrorCode> {
@@ -151,13 +150,13 @@ impl<Token> Replica<Token> {
         if self.is_offline() {
             return Err(ErrorCode::KafkaStorageError);
         }
-        if broker_epoch < registered {
+        if origin.broker_epoch < registered {
             return Err(ErrorCode::StaleBrokerEpoch);
         }
         let reader = self.reader().ok_or(ErrorCode::NotLeaderOrFollower)?;
         let last_epoch = asked.last_fetched_epoch;
         let log_start = reader.log_start();
-        if self.standing.lock().must_restart(node, asked, log_start) {
+        if self.standing.lock().must_restart(origin.node, asked, log_start) {
             return Ok((Some(EpochEnd { epoch: last_epoch, end_offset: log_start }), Effects::default()));
         }
         // An epoch that is newer than all of this log ends where this leader began.
@@ -169,10 +168,10 @@ impl<Token> Replica<Token> {
             return Ok((Some(diverging), Effects::default()));
         }
         // A fetch beyond the end gets OFFSET_OUT_OF_RANGE. It does not show that the follower has this log's records.
-        if broker_epoch > registered || asked.fetch_offset > reader.log_end() {
+        if origin.broker_epoch > registered || asked.fetch_offset > reader.log_end() {
             return Ok((None, Effects::default()));
         }
-        let effects = self.fetched(now, node, broker_epoch, asked, log_start);
+        let effects = self.fetched(now, origin, asked, log_start);
         Ok((None, effects.map_err(|_| ErrorCode::NotLeaderOrFollower)?))
     }
 
@@ -205,9 +204,9 @@ impl<Token> Replica<Token> {
         standing.leader().map_or(IsrDecision::Keep, |leader| leader.review_isr(now, lag_max, registered))
     }
 
-    /// Whether a replica is assigned that is not in sync, as the leader knows.
-    pub fn is_under_replicated(&self) -> bool {
-        self.standing.lock().leader().is_some_and(|leader| leader.is_under_replicated())
+    /// Whether a follower's Fetch may have given [`Replica::review_isr`] something to do.
+    pub fn needs_isr_review(&self) -> bool {
+        self.standing.lock().leader().is_some_and(|leader| leader.needs_isr_review())
     }
 
     /// Where the logs of in-sync followers end, if this broker leads.

@@ -18,6 +18,8 @@ pub struct IsrProposal {
     pub isr: Vec<NodeId>,
     /// Those of them that join, each with the registration in which it has caught up (KIP-903).
     pub joining: Vec<(NodeId, i64)>,
+    /// A follower that leaves because it lacks committed records.
+    pub incomplete: Option<NodeId>,
     /// The epoch of the leader that proposes.
     pub leader_epoch: LeaderEpoch,
     /// The partition epoch that the proposal rests on.
@@ -111,6 +113,10 @@ impl<Token> Leader<Token> {
         registered: impl Fn(NodeId) -> Option<i64>,
     ) -> IsrDecision {
         self.syncs_first = false;
+        // This waits for no other proposal and no sync: until the controller knows, it can elect the follower.
+        if let Some(report) = self.take_incomplete_report() {
+            return IsrDecision::Propose(report);
+        }
         if self.proposed.is_some() {
             return IsrDecision::Keep;
         }
@@ -137,6 +143,7 @@ impl<Token> Leader<Token> {
         IsrDecision::Propose(IsrProposal {
             isr,
             joining,
+            incomplete: None,
             leader_epoch: self.epoch,
             partition_epoch: self.partition_epoch,
         })

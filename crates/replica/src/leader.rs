@@ -47,6 +47,8 @@ pub struct Leader<Token> {
     pub(crate) isr: Vec<NodeId>,
     /// The in-sync set that the controller was asked for.
     pub(crate) proposed: Option<Vec<NodeId>>,
+    /// A follower that lacks committed records, until that is reported (see `incomplete`).
+    pub(crate) incomplete: Option<NodeId>,
     pub(crate) partition_epoch: PartitionEpoch,
     /// Every other assigned replica.
     pub(crate) followers: BTreeMap<NodeId, Progress>,
@@ -88,6 +90,7 @@ impl<Token> Leader<Token> {
             epoch_start: log_end,
             isr,
             proposed: None,
+            incomplete: None,
             partition_epoch: PartitionEpoch(-1),
             followers: BTreeMap::new(),
             flush_policy,
@@ -166,6 +169,7 @@ impl<Token> Leader<Token> {
         self.epoch = epoch;
         self.epoch_start = self.log_end;
         self.proposed = None;
+        self.incomplete = None;
         for progress in self.followers.values_mut() {
             // What a follower held is known again once it fetches in this epoch.
             progress.log_end = None;

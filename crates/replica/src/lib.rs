@@ -7,6 +7,7 @@
 
 mod epoch;
 mod follower;
+mod incomplete;
 mod isr;
 mod isr_proposer;
 mod leader;
@@ -18,6 +19,7 @@ mod voter_clocks;
 
 pub use epoch::{EpochEnd, EpochMismatch, check_epoch, diverging, truncation_offset};
 pub use follower::{FetchAnswer, FetchPosition, Follower, FollowerAction};
+pub use incomplete::FetchOrigin;
 pub use isr::{FollowerStatus, IsrDecision, IsrProposal, NotAReplica};
 pub use isr_proposer::{IsrEffects, IsrProposer, PartitionKey};
 pub use leader::{FlushPolicy, Leader, SyncNeed};

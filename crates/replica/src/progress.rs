@@ -17,6 +17,8 @@ pub(crate) struct Progress {
     pub(crate) last_caught_up: Monotonic,
     /// The registration of the broker that fetched last. Another may hold less.
     pub(crate) broker_epoch: i64,
+    /// The broker epoch and the number of the newest connection on which it has fetched.
+    pub(crate) newest_connection: (i64, u64),
     leader_log_end_at_fetch: Offset,
 }
 
@@ -29,6 +31,7 @@ impl Progress {
             last_fetch: None,
             last_caught_up: now,
             broker_epoch: -1,
+            newest_connection: (-1, 0),
             leader_log_end_at_fetch: Offset(i64::MAX),
         }
     }

@@ -4,6 +4,7 @@
 //! - A reassignment whose new replicas are now all in sync ends with it.
 //! - Only brokers that are not fenced become in-sync replicas (KIP-841): INELIGIBLE_REPLICA. Who is fenced after that leaves by itself.
 //! - So is one that has registered again since its leader saw it catch up (KIP-903): it may have lost records with its power or its disk.
+//! - A follower that its leader reports as incomplete leaves the ISR and the eligible leader replicas.
 //! - A leader counts with what it has asked for until the partition epoch changes. So every refusal has a newer one, or makes one.
 
 use std::collections::HashSet;
@@ -43,6 +44,9 @@ pub struct InSyncReplicas {
     /// Those of them that join, each with the registration in which it has caught up. Older nodes do not say.
     #[serde(default)]
     pub joining: Vec<(NodeId, i64)>,
+    /// A follower that lacks committed records. A controller of 0.4.0 ignores this, and only applies `isr`, which is without it.
+    #[serde(default)]
+    pub incomplete: Option<NodeId>,
 }
 
 /// One answer for each partition asked for, in the order of the request.
@@ -79,7 +83,7 @@ impl Controller {
 
     fn alter_isr(&self, broker: NodeId, wanted: &InSyncReplicas) -> Result<MetadataRecord, ApiError> {
         let refused = |code, message: String| Err(ApiError::new(code, message));
-        let InSyncReplicas { topic_id, index, leader_epoch, partition_epoch, isr, joining } = wanted;
+        let InSyncReplicas { topic_id, index, leader_epoch, partition_epoch, isr, joining, incomplete } = wanted;
         let topic = self.image.topics().by_id(*topic_id);
         let Some((topic, partition)) = topic.and_then(|topic| Some((topic, topic.partition(*index)?))) else {
             return refused(ErrorCode::UnknownTopicId, format!("there is no partition {index} of a topic {topic_id}"));
@@ -88,6 +92,17 @@ impl Controller {
         if partition.leader != Some(broker) || partition.leader_epoch != *leader_epoch {
             let message = format!("broker {broker} does not lead {name} in epoch {leader_epoch}");
             return refused(ErrorCode::FencedLeaderEpoch, message);
+        }
+        // The partition epoch does not matter here: the change that the leader has missed may be the one that made the follower electable.
+        if let Some(follower) = *incomplete {
+            if follower == broker {
+                return refused(ErrorCode::InvalidRequest, format!("broker {broker} is not a follower of {name}"));
+            }
+            let mut record = change_of(*topic_id, *index);
+            self.step_down(follower, false, topic, partition, &mut record);
+            // A new leader epoch voids the follower's earlier fetches, a pending proposal to add it, and a repeat of this request.
+            record.leader = broker.get();
+            return Ok(record.into());
         }
         if partition.partition_epoch != *partition_epoch && !planted::is("an-isr-change-rests-on-nothing") {
             let known = partition.partition_epoch;

@@ -55,6 +55,11 @@ fn tiered() {
 }
 
 #[test]
+fn incomplete_followers() {
+    check("incomplete_followers.txt");
+}
+
+#[test]
 fn elections() {
     check("elections.txt");
 }

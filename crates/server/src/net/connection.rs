@@ -76,7 +76,7 @@ pub(crate) struct Session {
     pub(crate) listener: Arc<ListenerInfo>,
     /// The client's address.
     pub(crate) peer: SocketAddr,
-    /// No other connection of this process has it.
+    /// A connection that was accepted later has a higher one.
     pub(crate) number: u64,
     /// When the connection was accepted.
     pub(crate) opened: Monotonic,

@@ -47,8 +47,12 @@ fn poll(broker: &Broker, proposer: &mut IsrProposer) -> IsrEffects {
 
 async fn send(broker: &Broker, proposer: &mut IsrProposer, request: Vec<(PartitionKey, IsrProposal)>) {
     let mut partitions = Vec::with_capacity(request.len());
-    for ((topic_id, index), IsrProposal { isr, joining, leader_epoch, partition_epoch }) in request {
-        partitions.push(InSyncReplicas { topic_id, index, leader_epoch, partition_epoch, isr, joining });
+    for ((topic_id, index), IsrProposal { isr, joining, incomplete, leader_epoch, partition_epoch }) in request {
+        if let Some((follower, partition)) = incomplete.zip(broker.partitions.get(topic_id, index)) {
+            tracing::warn!(partition = %partition.id,
+                "broker {follower} fetches below the high watermark, so it lacks committed records; removing it from the ISR");
+        }
+        partitions.push(InSyncReplicas { topic_id, index, leader_epoch, partition_epoch, isr, joining, incomplete });
     }
     let command = AlterPartition { broker_id: broker.node_id(), broker_epoch: broker.broker_epoch(), partitions };
     let Ok(Reply::AlterPartition(reply)) = broker.controller.submit(Command::AlterPartition(command)).await else {

@@ -11,8 +11,8 @@ use stream_log::{CheckRules, Cut, Log, LogError, LogReader, SyncWork};
 use stream_partition::{
     Answered, Assignment, Effects, FollowError, OpenPlan, Pace, Relocation, RemoteStart, Replica, Unsynced,
 };
-use stream_replica::{EpochEnd, FetchAnswer, FetchPosition};
-use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Now, TopicPartition, Uuid};
+use stream_replica::{EpochEnd, FetchAnswer, FetchOrigin, FetchPosition};
+use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, TopicPartition, Uuid};
 
 use super::append::Producing;
 use super::append_route::AppendRoute;
@@ -355,11 +355,11 @@ impl Partition {
     pub(crate) fn hear(
         self: &Arc<Self>,
         now: Monotonic,
-        node: NodeId,
-        (broker_epoch, registered): (i64, i64),
+        origin: FetchOrigin,
+        registered: i64,
         asked: FetchPosition,
     ) -> Result<Option<EpochEnd>, ErrorCode> {
-        let (diverging, effects) = self.asked_by(now, node, broker_epoch, registered, asked)?;
+        let (diverging, effects) = self.asked_by(now, origin, registered, asked)?;
         self.carry_out(effects);
         Ok(diverging)
     }

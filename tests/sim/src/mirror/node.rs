@@ -11,7 +11,7 @@ use stream_log::{Appended, DirHealth, LogConfig, LogReader, MemoryBudget, ReadBo
 use stream_metadata::MetadataImage;
 use stream_mirror::PartitionMirror;
 use stream_partition::{Answered, Appender, Assignment, Effects, MirrorAppend, OpenPlan, Replica, Shared};
-use stream_replica::{FetchAnswer, FlushPolicy};
+use stream_replica::{FetchAnswer, FetchOrigin, FlushPolicy};
 use stream_types::{NodeId, Now, Offset, PartitionIndex, TopicPartition, WallMillis};
 
 use super::TOPIC;
@@ -128,7 +128,8 @@ impl Node {
         let Some(position) = self.replica.next_fetch().filter(|position| position.leader == leader.id) else {
             return Ok(());
         };
-        let Ok((diverging, _)) = leader.replica.asked_by(now.monotonic, self.id, 0, 0, position) else { return Ok(()) };
+        let origin = FetchOrigin { node: self.id, broker_epoch: 0, connection: 0 };
+        let Ok((diverging, _)) = leader.replica.asked_by(now.monotonic, origin, 0, position) else { return Ok(()) };
         let (log_start, high_watermark) = (leader.log().log_start(), leader.log().high_watermark());
         let records = leader.read(position.fetch_offset, ReadBound::LogEnd);
         let answer = match (diverging, &records) {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use stream_log::{LogReader, ReadBound, ReadError, SetAsideReason};
 use stream_partition::Answered;
-use stream_replica::{FetchAnswer, FetchPosition};
+use stream_replica::{FetchAnswer, FetchOrigin, FetchPosition};
 use stream_types::{NodeId, Offset};
 
 use super::config::Partition;
@@ -58,11 +58,12 @@ impl Replication<'_> {
         let FetchRequest { follower, life, broker_epoch, number, .. } = request;
         let now = self.now(process).monotonic;
         let registered = process.image.broker(follower).map_or(-1, |broker| broker.epoch);
+        // Requests overtake each other here, as if each had its own connection.
+        let origin = FetchOrigin { node: follower, broker_epoch, connection: number };
         let mut partitions = Vec::new();
         for (partition, position) in request.partitions {
             let Some(hosted) = process.replicas.get_mut(&partition) else { continue };
-            let Ok((diverging, effects)) = hosted.replica.asked_by(now, follower, broker_epoch, registered, position)
-            else {
+            let Ok((diverging, effects)) = hosted.replica.asked_by(now, origin, registered, position) else {
                 partitions.push((
                     partition,
                     Answered { position, answer: FetchAnswer::NotLeader, records: Bytes::new(), samples: Vec::new() },
@@ -86,7 +87,7 @@ impl Replication<'_> {
             let is_sent =
                 records.is_empty() || process.image.may_replicate_to(partition.state(&process.image), follower);
             let (answer, records) = if is_sent { (answer, records) } else { (FetchAnswer::NotLeader, Bytes::new()) };
-            if diverging.is_none() && hosted.replica.is_under_replicated() {
+            if diverging.is_none() && hosted.replica.needs_isr_review() {
                 process.proposer.review(hosted.key());
             }
             let samples = hosted.replica.samples_for(now, follower, position.fetch_offset);

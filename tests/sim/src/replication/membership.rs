@@ -176,8 +176,16 @@ impl Replication<'_> {
         let sync: Vec<Partition> = sync.into_iter().filter_map(find).map(|(partition, _)| *partition).collect();
         sync.into_iter().for_each(|partition| self.begin_sync(process, partition));
         let mut partitions = Vec::new();
-        for ((topic_id, index), IsrProposal { isr, joining, leader_epoch, partition_epoch }) in request {
-            partitions.push(InSyncReplicas { topic_id, index, leader_epoch, partition_epoch, isr, joining });
+        for ((topic_id, index), IsrProposal { isr, joining, incomplete, leader_epoch, partition_epoch }) in request {
+            partitions.push(InSyncReplicas {
+                topic_id,
+                index,
+                leader_epoch,
+                partition_epoch,
+                isr,
+                joining,
+                incomplete,
+            });
         }
         if !partitions.is_empty() {
             let command = AlterPartition { broker_id: process.node, broker_epoch: process.broker_epoch, partitions };

@@ -106,11 +106,12 @@ fn level(words: &[&str]) -> FeatureUpdate {
     FeatureUpdate { name: name.to_owned(), level: number(level), may_lower: words.get(1) == Some(&"lower") }
 }
 
-/// `BROKER BROKER-EPOCH PARTITION=LEADER-EPOCH/PARTITION-EPOCH:NODE,NODE...`..., where `NODE@BROKER-EPOCH` joins.
+/// `BROKER BROKER-EPOCH PARTITION=LEADER-EPOCH/PARTITION-EPOCH:NODE,NODE...`..., where `NODE@BROKER-EPOCH` joins. A final `!NODE` is incomplete.
 fn isr(words: &[&str], image: &MetadataImage) -> AlterPartition {
     let wanted = |word: &&str| {
         let (name, rest) = word.split_once('=').expect("partition=epochs:nodes");
         let (epochs, isr) = rest.split_once(':').expect("epochs:nodes");
+        let (isr, incomplete) = isr.split_once('!').map_or((isr, None), |(isr, id)| (isr, Some(node(id))));
         let (leader_epoch, partition_epoch) = epochs.split_once('/').expect("leader epoch/partition epoch");
         let partition = partition(name);
         InSyncReplicas {
@@ -119,6 +120,7 @@ fn isr(words: &[&str], image: &MetadataImage) -> AlterPartition {
             leader_epoch: LeaderEpoch(number(leader_epoch)),
             partition_epoch: PartitionEpoch(number(partition_epoch)),
             isr: isr.split(',').map(|word| node(word.split('@').next().expect("a node"))).collect(),
+            incomplete,
             joining: isr
                 .split(',')
                 .filter_map(|word| word.split_once('@'))

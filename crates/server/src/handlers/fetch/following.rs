@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_metadata::MetadataImage;
-use stream_replica::{EpochEnd, FetchPosition};
+use stream_replica::{EpochEnd, FetchOrigin, FetchPosition};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset};
 use stream_wire::fetch::{AppendTime, FetchPartition, FetchRequest};
 
 use super::{Pass, Plan, Wanted, failed_data};
 use crate::broker::Broker;
+use crate::handlers::request::Request;
 use crate::partitions::Partition;
 
 /// The controller tells all brokers of a start at about the same time.
@@ -18,27 +19,25 @@ const UNKNOWN_WAIT_MAX: Duration = Duration::from_millis(50);
 /// A broker that fetches, with the epoch of its registration as it says it, and as this broker knows it.
 #[derive(Clone, Copy)]
 pub(super) struct Follower {
-    pub(super) node: NodeId,
-    pub(super) epochs: (i64, i64),
+    origin: FetchOrigin,
+    registered: i64,
 }
 
 impl Follower {
-    pub(super) fn new(image: &MetadataImage, node: NodeId, version: i16, body: &FetchRequest) -> Follower {
+    pub(super) fn new(image: &MetadataImage, node: NodeId, request: &Request, body: &FetchRequest) -> Follower {
         let registered = image.broker(node).map_or(-1, |broker| broker.epoch);
-        let broker_epoch = if version >= 15 { body.replica_state.replica_epoch } else { registered };
-        Follower { node, epochs: (broker_epoch, registered) }
+        let broker_epoch = if request.version() >= 15 { body.replica_state.replica_epoch } else { registered };
+        Follower { origin: FetchOrigin { node, broker_epoch, connection: request.session.number }, registered }
     }
 
     /// Its broker epoch, if that is the registered one.
     pub(super) fn known_epoch(self) -> Option<i64> {
-        let (epoch, registered) = self.epochs;
-        (epoch == registered).then_some(epoch)
+        (self.origin.broker_epoch == self.registered).then_some(self.registered)
     }
 
     /// How long its Fetch may wait. Until its start is known here, what it says it holds counts for nothing, so it is to say it again soon.
     pub(super) fn wait_max(self) -> Duration {
-        let (epoch, registered) = self.epochs;
-        if epoch > registered { UNKNOWN_WAIT_MAX } else { Duration::MAX }
+        if self.origin.broker_epoch > self.registered { UNKNOWN_WAIT_MAX } else { Duration::MAX }
     }
 }
 
@@ -107,7 +106,7 @@ impl Wanted {
         match hear(broker, follower, partition, &self.asked.partition) {
             Ok(diverging) => {
                 self.diverging = diverging;
-                self.is_slowed = partition.is_slow_leader() && !partition.is_in_sync(follower.node);
+                self.is_slowed = partition.is_slow_leader() && !partition.is_in_sync(follower.origin.node);
                 self.must_wait =
                     self.is_slowed && !broker.replication.leader_throttle.has_room(broker.clock.monotonic());
             }
@@ -129,8 +128,8 @@ fn hear(
         last_fetched_epoch: LeaderEpoch(asked.last_fetched_epoch),
         log_start: Offset(asked.log_start_offset),
     };
-    let diverging = partition.hear(broker.clock.monotonic(), follower.node, follower.epochs, position)?;
-    if diverging.is_none() && partition.is_under_replicated() {
+    let diverging = partition.hear(broker.clock.monotonic(), follower.origin, follower.registered, position)?;
+    if diverging.is_none() && partition.needs_isr_review() {
         broker.replication.review(partition);
     }
     Ok(diverging)

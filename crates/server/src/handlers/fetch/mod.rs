@@ -190,7 +190,7 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<Plan, 
     let image = broker.image();
     let by_id = request.version() >= 13;
     let follower = follower(request.version(), &body);
-    let speaker = follower.map(|node| Follower::new(&image, node, request.version(), &body));
+    let speaker = follower.map(|node| Follower::new(&image, node, request, &body));
     let bound = read_bound(follower, &body);
     let bytes_max = usize::try_from(body.max_bytes).unwrap_or(0).min(broker.config.network.fetch_bytes_max);
     let (session, client_id) = (&request.session, request.client_id.as_deref());

@@ -59,6 +59,7 @@ fn asked<'a>(random: &mut Random, image: &'a MetadataImage) -> Option<(AlterPart
         partition_epoch: partition.partition_epoch,
         isr: partition.isr.clone(),
         joining: Vec::new(),
+        incomplete: None,
     };
     let broker_epoch = image.broker(broker_id)?.epoch;
     Some((AlterPartition { broker_id, broker_epoch, partitions: vec![wanted] }, partition))
