@@ -105,8 +105,6 @@ pub fn check(metadata: &str) -> Vec<Offence> {
         let manifest = format!("{name}/Cargo.toml");
         for target in package["targets"].as_array().into_iter().flatten() {
             let kinds = target["kind"].as_array().into_iter().flatten().filter_map(|kind| kind.as_str());
-            // The server's build script only passes a linker argument (docs/contributors/adr/2026-12-27-code-layout.md).
-            let kinds = kinds.filter(|kind| (from, *kind) != ("server", "custom-build"));
             for kind in kinds.filter(|kind| matches!(*kind, "custom-build" | "proc-macro")) {
                 offences.push(Offence::new(
                     &manifest,
