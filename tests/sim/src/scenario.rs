@@ -86,7 +86,7 @@ impl Scenario {
     pub fn describe(&self, seed: u64, report: &Report, violation: &str) -> String {
         let last: Vec<&str> = report.trace.last().collect();
         format!(
-            "{}\n{} seed {seed}: {violation}\nrepeat it: cargo run -p stream-sim -- {} --seed {seed}\n\
+            "{}\n{} seed {seed}: {violation}\nrepeat it: cargo run --example stream-sim -- {} --seed {seed}\n\
              then keep it: add the seed to tests/sim/src/regressions.rs",
             last.join("\n"),
             self.name,

@@ -1,4 +1,5 @@
-//! Seeds of every scenario, all promises kept. `STREAM_SIM_SEEDS=N` runs N seeds of each instead of the usual few.
+//! Seeds of every scenario, all promises kept. `STREAM_SIM_SEEDS=N` runs N seeds of each instead of a few.
+//! `STREAM_SIM_SEEDS=all`, as in CI, runs each scenario's own number, with which it must also reach every outcome.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +11,19 @@ use stream_sim::scenario::{SCENARIOS, Scenario};
 use stream_sim::storage;
 use stream_sim::store::twins;
 
-fn seeds(usual: u64) -> u64 {
-    std::env::var("STREAM_SIM_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(usual)
+/// Enough to notice a broken scenario, in a build without optimisation.
+const FEW_SEEDS: u64 = 2;
+
+fn is_full_run() -> bool {
+    std::env::var("STREAM_SIM_SEEDS").is_ok_and(|seeds| seeds == "all")
+}
+
+fn seeds(all: u64) -> u64 {
+    match std::env::var("STREAM_SIM_SEEDS") {
+        Ok(_) if is_full_run() => all,
+        Ok(seeds) => seeds.parse().expect("STREAM_SIM_SEEDS is a number, or `all`"),
+        Err(_) => FEW_SEEDS,
+    }
 }
 
 /// Runs a scenario's seeds; how often each outcome was reached.
@@ -32,7 +44,7 @@ fn run(name: &str) -> BTreeMap<String, u64> {
 
 fn assert_reached<'a>(reached: &BTreeMap<String, u64>, aims: impl IntoIterator<Item = &'a str>) {
     let missed: Vec<&str> = aims.into_iter().filter(|aim| !reached.contains_key(*aim)).collect();
-    assert!(missed.is_empty(), "never reached: {missed:?}");
+    assert!(missed.is_empty() || !is_full_run(), "never reached: {missed:?}");
     assert!(!reached.contains_key("not aimed for"), "something happened that nobody aimed for");
 }
 
@@ -158,18 +170,20 @@ fn mirrors_keep_records_and_group_offsets() {
 #[test]
 fn every_small_workload_survives_a_power_loss_at_every_operation() {
     let mut points = 0;
-    for workload in every_workload(3) {
+    let (steps, points_min) = if is_full_run() { (3, 10_000) } else { (1, 100) };
+    for workload in every_workload(steps) {
         points += run_workload(&workload).unwrap_or_else(|violation| panic!("{violation}"));
     }
     println!("{points} power losses");
-    assert!(points > 10_000, "workloads have operations to fail");
+    assert!(points > points_min, "workloads have operations to fail");
 }
 
 #[test]
 fn the_same_seed_gives_the_same_trace() {
+    let seeds = if is_full_run() { 4 } else { FEW_SEEDS };
     for scenario in SCENARIOS {
         let mut hashes = Vec::new();
-        for seed in 0..4 {
+        for seed in 0..seeds {
             let first = scenario.run(seed, "", false).trace;
             let second = scenario.run(seed, "", false).trace;
             assert_eq!((first.hash(), first.lines()), (second.hash(), second.lines()), "{} {seed}", scenario.name);
@@ -179,6 +193,6 @@ fn the_same_seed_gives_the_same_trace() {
         }
         hashes.sort_unstable();
         hashes.dedup();
-        assert_eq!(hashes.len(), 4, "another seed is another trace");
+        assert_eq!(hashes.len() as u64, seeds, "another seed is another trace");
     }
 }

@@ -1,4 +1,4 @@
-//! `cargo run -p stream-sim -- [SCENARIO] [--seed N | --seeds N | --long] [--from N] [--planted BUG]`: simulations by hand.
+//! `cargo run --example stream-sim -- [SCENARIO] [--seed N | --seeds N | --long] [--from N] [--planted BUG]`: simulations by hand.
 
 use std::hash::{BuildHasher, RandomState};
 use std::process::ExitCode;
@@ -13,7 +13,7 @@ const USAGE: &str = "usage: stream-sim [SCENARIO] [--seed N | --seeds N | --long
   --seeds N      run N seeds of each scenario
   --long         run fresh seeds, twenty times as many as the tests do
   --from N       begin with this seed, not with 0 or a fresh one
-  --planted BUG  with a bug of tests/sim/tests/found.rs; needs `cargo run --features planted`";
+  --planted BUG  with a bug of tests/sim/tests/found.rs; needs `cargo run --features stream-sim/planted`";
 
 #[derive(Default)]
 struct Options {
