@@ -105,4 +105,12 @@ mod tests {
             assert_eq!(meaning(key, value), "");
         }
     }
+
+    #[test]
+    fn pairs_need_an_equals_sign_and_a_key() {
+        assert_eq!(key_and_value("a=b=c"), Ok(("a".to_owned(), "b=c".to_owned())));
+        assert_eq!(key_and_value("a="), Ok(("a".to_owned(), String::new())));
+        assert!(key_and_value("a").is_err());
+        assert!(key_and_value("=b").is_err());
+    }
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+pub(crate) use stream_client::client_properties::TIMEOUT;
 use stream_client::{Client, ClientConfig, parse_bootstrap};
 
 use crate::error::CliError;
@@ -37,7 +38,6 @@ pub(crate) struct ConnectionArguments {
     pub(crate) output: Format,
 }
 
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 const BOOTSTRAP_VARIABLE: &str = "HANZO_STREAM_BOOTSTRAP";
 const DEFAULT_BOOTSTRAP: &str = "localhost:9092";
 
@@ -63,7 +63,10 @@ impl ConnectionArguments {
     /// What the file says that this command names, or the profile of this command, or that of every command.
     fn properties(&self) -> Result<ClientProperties, CliError> {
         let file = profile::properties_file(self.command_config.as_deref(), self.profile.as_deref())?;
-        file.map_or_else(|| Ok(ClientProperties::default()), |path| ClientProperties::load(&path))
+        file.map_or_else(
+            || Ok(ClientProperties::default()),
+            |path| ClientProperties::load(&path).map_err(CliError::usage),
+        )
     }
 
     /// Where the cluster is, and who says so. A file that is named for this command counts more than the variable of every command.
@@ -101,7 +104,7 @@ pub(crate) fn client(
     timeout: Option<Duration>,
 ) -> Result<Client, CliError> {
     let properties = match properties {
-        Some(path) => ClientProperties::load(path)?,
+        Some(path) => ClientProperties::load(path).map_err(CliError::usage)?,
         None => ClientProperties::default(),
     };
     client_with(bootstrap_server, properties, timeout)
@@ -118,20 +121,6 @@ pub fn client_config(
     let arguments =
         ConnectionArguments { bootstrap_server, command_config, profile: None, timeout: None, output: Format::Table };
     Ok(arguments.silent_client()?.config().clone())
-}
-
-/// The client configuration in a properties file, without the defaults of the command line and its environment.
-///
-/// # Errors
-/// If the file is invalid, or has no `bootstrap.servers`.
-pub fn client_config_of_file(path: &Path, default_client_id: &str) -> Result<ClientConfig, CliError> {
-    let mut properties = ClientProperties::load(path)?;
-    properties.client_id.get_or_insert_with(|| default_client_id.to_owned());
-    let servers = properties
-        .bootstrap_servers
-        .take()
-        .ok_or_else(|| CliError::usage(format!("{} has no bootstrap.servers", path.display())))?;
-    Ok(connect(&servers, "bootstrap.servers", properties, None)?.config().clone())
 }
 
 /// As [`client`], with properties that were read already.
@@ -157,12 +146,7 @@ fn connect(
     timeout: Option<Duration>,
 ) -> Result<Client, CliError> {
     let bootstrap = parse_bootstrap(servers).map_err(|error| CliError::usage(format!("{given_by}: {error}")))?;
-    let mut config = ClientConfig::new(bootstrap, timeout.or(properties.timeout).unwrap_or(TIMEOUT));
-    // Whoever says when to give up means one slow answer, too.
-    config.request_timeout = properties.request_timeout.or(timeout).unwrap_or(config.request_timeout);
-    config.client_id = properties.client_id.unwrap_or(config.client_id);
-    config.security = properties.security;
-    Ok(Client::new(config))
+    Ok(Client::new(properties.into_config(bootstrap, timeout)))
 }
 
 #[cfg(test)]

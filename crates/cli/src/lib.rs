@@ -41,6 +41,6 @@ use stream_admin::{loss, moving, retention, time, units};
 pub use backup::{BackupCommand, ListBackupsArguments, key_and_value};
 pub use command::{Command, run};
 pub use completions::answer_shell;
-pub use connection::{client_config, client_config_of_file};
+pub use connection::client_config;
 pub use error::CliError;
 pub use kafka_tools::run_called_as;

@@ -8,6 +8,7 @@
 mod admin;
 mod authentication;
 mod client;
+pub mod client_properties;
 pub mod clock;
 mod config;
 mod connection;

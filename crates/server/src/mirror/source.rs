@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use stream_client::client_properties::config_of_file;
 use stream_client::{AclFilter, Client, ClientConfig, ClientError, OffsetSpec, ResourceType, Target, Topic};
 use stream_codec::batch::{BatchError, BatchHeader};
 use stream_metadata::acl::NewAcl;
@@ -56,8 +57,7 @@ impl Source {
         let node = context.node_id();
         let unset = || format!("{KEY} is not set on broker {node}: set it on every broker, and restart them");
         let path = context.config.mirror_source_file.clone().ok_or_else(unset)?;
-        let config =
-            tokio::task::spawn_blocking(move || stream_cli::client_config_of_file(&path, "hanzo-stream-mirror")).await;
+        let config = tokio::task::spawn_blocking(move || config_of_file(&path, "hanzo-stream-mirror")).await;
         let config =
             config.map_err(|error| error.to_string())?.map_err(|error| format!("{KEY} of broker {node}: {error}"))?;
         let client = Client::new(ClientConfig { timeout: TIMEOUT, ..config });
