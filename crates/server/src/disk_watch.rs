@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use stream_host::{Host, spawn_thread};
 use stream_log::disk::Disk;
 use stream_log::disk::watched::{InFlight, WatchedDisk};
 use tokio::sync::Notify;
@@ -44,7 +45,7 @@ impl DiskWatch {
     ///
     /// # Errors
     /// When the operating system gives no thread.
-    pub(crate) fn start(self: &Arc<Self>, timeout: Duration) -> io::Result<()> {
+    pub(crate) fn start(self: &Arc<Self>, host: &Arc<dyn Host>, timeout: Duration) -> io::Result<()> {
         let weak = Arc::downgrade(self);
         let run = move || {
             while let Some(watch) = weak.upgrade() {
@@ -52,7 +53,7 @@ impl DiskWatch {
                 std::thread::sleep(TICK);
             }
         };
-        std::thread::Builder::new().name("disk-watch".into()).stack_size(256 * 1024).spawn(run).map(drop)
+        spawn_thread(host, std::thread::Builder::new().name("disk-watch".into()).stack_size(256 * 1024), run).map(drop)
     }
 
     /// Each log directory, and whether it hangs.

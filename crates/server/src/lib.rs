@@ -6,9 +6,13 @@ pub mod config;
 pub mod ephemeral;
 pub mod node;
 pub mod offline;
+pub mod process;
 pub mod telemetry;
 
+use std::sync::Arc;
+
 use stream_client::clock;
+use stream_host::{Host, LinuxHost};
 use stream_rpc::stopping;
 
 use config::{Arguments, ConfigError, Loaded, ServerConfig};
@@ -21,6 +25,12 @@ pub use net::doubts_about_clients;
 /// What is wrong with the first of them, in one line.
 pub fn load_config(arguments: &Arguments) -> Result<Loaded, ConfigError> {
     ServerConfig::load(arguments, net::check_tls)
+}
+
+/// The host of production, which writes the queued log lines before the process ends.
+pub fn linux_host() -> Arc<dyn Host> {
+    use telemetry::logging::{finish, last_words};
+    Arc::new(LinuxHost { flush_log: || _ = finish(), write_last_line: |line| last_words(line) })
 }
 
 mod audit;

@@ -9,7 +9,7 @@ use stream_server::adopt::{self, AdoptArguments, ReportFormat};
 use stream_server::config::{Arguments, Loaded, ServerConfig, Warning};
 use stream_server::ephemeral::EphemeralDir;
 use stream_server::offline::{self, Confirmation, OfflineError, RestoreOptions};
-use stream_server::{node, telemetry};
+use stream_server::{linux_host, node, process, telemetry};
 use stream_types::WallMillis;
 
 /// Wrong usage or configuration, as `docs/configuration.md` lists the exit codes.
@@ -283,7 +283,7 @@ fn main() -> ExitCode {
         Command::Server(arguments) => server(arguments),
         Command::Capture(CaptureArguments { bootstrap_server, command_config, config, set }) => {
             let arguments = Arguments { config_file: config, set, ..Arguments::default() };
-            node::run_capture(arguments, bootstrap_server, command_config)
+            process::run_capture(arguments, bootstrap_server, command_config)
         }
         Command::Adopt(AdoptCommand { dirs, dry_run, undo, config, output }) => {
             let format = match output {
@@ -410,17 +410,19 @@ fn server(arguments: ServerArguments) -> ExitCode {
     for warning in &warnings {
         tracing::warn!(target: "configuration", "{warning}");
     }
-    let status = if check { describe(&config) } else { node::run(config) };
+    let status = if check { describe(&config) } else { process::run_server(config) };
     telemetry::logging::finish();
     status
 }
 
 fn describe(config: &ServerConfig) -> ExitCode {
     print!("{}", config.describe());
-    for doubt in stream_server::doubts_about_clients(config).into_iter().chain(node::missing_log_dirs(config)) {
+    for doubt in
+        stream_server::doubts_about_clients(config).into_iter().chain(node::missing_log_dirs(&*linux_host(), config))
+    {
         tracing::warn!(target: "configuration", "{doubt}");
     }
-    if let Err(error) = node::check_data(config) {
+    if let Err(error) = node::check_data(&*linux_host(), config) {
         telemetry::logging::last_words(error);
         return ExitCode::from(EXIT_CONFIGURATION);
     }

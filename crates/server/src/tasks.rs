@@ -1,50 +1,17 @@
-//! Starts the broker's long-lived tasks, and ends the process if one of them panics.
+//! Starts the broker's long-lived tasks.
 //!
-//! A broker that has lost a task would stay ready while it does not replicate, apply metadata or clean. So every panic ends the process,
+//! A broker that has lost a task would stay ready while it does not replicate, apply metadata or clean. So the binary ends at every panic,
 //! except in code that `stream_types::panics` isolates.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
-use stream_types::panics::{self, Scope};
+use parking_lot::Mutex;
+use stream_host::Host;
+use stream_types::panics::Scope;
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
 
 use crate::stopping::Stopping;
-use crate::telemetry::logging;
-
-static IS_SUPERVISING: AtomicBool = AtomicBool::new(false);
-
-/// Panics end the process while this lives. Drop it before the runtime, whose shutdown makes timers panic.
-#[derive(Debug)]
-pub(crate) struct Supervisor(());
-
-impl Supervisor {
-    pub(crate) fn start() -> Supervisor {
-        IS_SUPERVISING.store(true, Ordering::Release);
-        let report = std::panic::take_hook();
-        std::panic::set_hook(Box::new(move |info| {
-            if logging::finish() {
-                report(info);
-            }
-            if let Scope::Critical(task) = panics::scope()
-                && IS_SUPERVISING.load(Ordering::Acquire)
-            {
-                let thread = std::thread::current();
-                let name = task.or(thread.name()).unwrap_or("unnamed");
-                logging::last_words(format_args!(
-                    "a bug has ended the task '{name}'; aborting, so that the node can be restarted"
-                ));
-                std::process::abort();
-            }
-        }));
-        Supervisor(())
-    }
-}
-
-impl Drop for Supervisor {
-    fn drop(&mut self) {
-        IS_SUPERVISING.store(false, Ordering::Release);
-    }
-}
 
 /// Runs `task` until it ends or the broker stops.
 pub(crate) fn spawn(name: &'static str, stopping: &Stopping, task: impl Future<Output = ()> + Send + 'static) {
@@ -68,5 +35,54 @@ pub(crate) fn until_stopped<F: Future<Output = ()>>(stopping: &Stopping, task: F
             () = stopping.requested() => {}
             () = task => {}
         }
+    }
+}
+
+/// A runtime beside the node's main one. Its threads start with its first task.
+#[derive(Debug)]
+pub(crate) struct LazyRuntime {
+    host: Arc<dyn Host>,
+    name: &'static str,
+    threads: usize,
+    handle: OnceLock<Option<Handle>>,
+    runtime: Mutex<Option<Runtime>>,
+}
+
+impl LazyRuntime {
+    pub(crate) fn new(host: Arc<dyn Host>, name: &'static str, threads: usize) -> LazyRuntime {
+        LazyRuntime { host, name, threads, handle: OnceLock::new(), runtime: Mutex::new(None) }
+    }
+
+    /// `None` if the operating system gives no threads. The caller then does the work on its own.
+    pub(crate) fn handle(&self) -> Option<Handle> {
+        self.handle.get_or_init(|| self.start()).clone()
+    }
+
+    /// Cancels its tasks, without waiting for one that blocks.
+    pub(crate) fn shut_down(&self) {
+        // First, so that a late request cannot start it again.
+        self.handle.get_or_init(|| None);
+        if let Some(runtime) = self.runtime.lock().take() {
+            runtime.shutdown_background();
+        }
+    }
+
+    fn start(&self) -> Option<Handle> {
+        let host = Arc::clone(&self.host);
+        let built = Builder::new_multi_thread()
+            .worker_threads(self.threads)
+            .thread_name(self.name)
+            .on_thread_start(move || host.enter_thread())
+            .enable_time()
+            .build();
+        let runtime =
+            built.inspect_err(|error| tracing::warn!("cannot start the {} threads: {error}", self.name)).ok()?;
+        Some(self.runtime.lock().insert(runtime).handle().clone())
+    }
+}
+
+impl Drop for LazyRuntime {
+    fn drop(&mut self) {
+        self.shut_down();
     }
 }

@@ -14,7 +14,8 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use stream_types::{NodeId, PartitionIndex, Uuid};
+use stream_client::Finding;
+use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid};
 
 use crate::audit::AuditTrail;
 use crate::authorization::Authorization;
@@ -39,6 +40,7 @@ use crate::retention_groups::RetentionGroups;
 use crate::share::Queues;
 use crate::share_state::ShareState;
 use crate::store::StoreState;
+use crate::tasks::LazyRuntime;
 use crate::telemetry::metrics::Metrics;
 use crate::transactions::Transactions;
 use crate::validation::Validation;
@@ -46,7 +48,7 @@ use crate::validation::Validation;
 pub(crate) use dead_letter_target::OtherKeys;
 pub(crate) use producer_ids::ProducerIds;
 
-/// What every connection and handler of this process shares. It dereferences to its [`Context`].
+/// What every connection and handler of this node shares. It dereferences to its [`Context`].
 #[derive(Debug)]
 pub(crate) struct Broker {
     pub(crate) context: Arc<Context>,
@@ -61,6 +63,8 @@ pub(crate) struct Broker {
     pub(crate) replication: Replication,
     pub(crate) disk_watch: Arc<DiskWatch>,
     pub(crate) fetch_sessions: FetchSessions,
+    /// See `handlers/long`.
+    pub(crate) long_requests: LazyRuntime,
     pub(crate) producer_ids: ProducerIds,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) group_metadata: Arc<GroupMetadata>,
@@ -90,6 +94,9 @@ pub(crate) struct Broker {
     pub(crate) memory: Arc<Memory>,
 
     pub(crate) metrics: Metrics,
+    /// When the last round of `health/inter_broker` ended, and its findings. Concurrent requests share a round, so clients cannot multiply
+    /// connections.
+    pub(crate) inter_broker_checks: tokio::sync::Mutex<Option<(Monotonic, Vec<Finding>)>>,
     pub(crate) history: History,
     pub(crate) clients: Clients,
     pub(crate) client_metrics: ClientMetrics,

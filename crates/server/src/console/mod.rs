@@ -34,7 +34,7 @@ use stream_http::console::{
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::NodeId;
 
-use crate::reports::{HoldScope, SharedWork, Viewer};
+use crate::reports::{HoldScope, Viewer};
 
 pub(crate) use auth::ConsoleAuthenticator;
 
@@ -99,15 +99,21 @@ impl Console for Pages {
     }
 
     fn overview(&self) -> Overview {
-        static WORK: SharedWork<Overview> = SharedWork::new();
         let pages = self.clone();
-        Overview { address: self.address(), ..WORK.get(&self.session, "", move || overview::overview(&pages)) }
+        Overview {
+            address: self.address(),
+            ..self
+                .broker
+                .large_work
+                .shared(&self.session.principal, self.session.peer.ip(), "", move || overview::overview(&pages))
+        }
     }
 
     fn topics(&self, with_internal: bool) -> Partial<TopicRow> {
-        static WORK: SharedWork<Partial<TopicRow>> = SharedWork::new();
         let (pages, key) = (self.clone(), if with_internal { "internal" } else { "" });
-        WORK.get(&self.session, key, move || topic_list::list(&pages, with_internal))
+        self.broker.large_work.shared(&self.session.principal, self.session.peer.ip(), key, move || {
+            topic_list::list(&pages, with_internal)
+        })
     }
 
     fn topic_names(&self) -> Vec<String> {
@@ -116,9 +122,10 @@ impl Console for Pages {
     }
 
     fn topic(&self, name: &str) -> Option<Topic> {
-        static WORK: SharedWork<Option<Topic>> = SharedWork::new();
         let (pages, topic) = (self.clone(), name.to_owned());
-        WORK.get(&self.session, name, move || topics::one(&pages, &topic))
+        self.broker
+            .large_work
+            .shared(&self.session.principal, self.session.peer.ip(), name, move || topics::one(&pages, &topic))
     }
 
     fn messages(&self, topic: &str, query: &MessageQuery) -> Option<Messages> {
@@ -126,9 +133,8 @@ impl Console for Pages {
     }
 
     fn groups(&self) -> Partial<GroupRow> {
-        static WORK: SharedWork<Partial<GroupRow>> = SharedWork::new();
         let pages = self.clone();
-        WORK.get(&self.session, "", move || groups::rows(&pages))
+        self.broker.large_work.shared(&self.session.principal, self.session.peer.ip(), "", move || groups::rows(&pages))
     }
 
     fn group_names(&self) -> Partial<String> {

@@ -1,10 +1,12 @@
 //! What every feature of the broker builds on. A feature owns its state and takes a [`Context`], never the broker.
 
 mod metadata;
+mod permits;
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use stream_host::Host;
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::controller::NewTopic;
 use stream_metadata::image::SCHEMAS_TOPIC;
@@ -16,17 +18,20 @@ use stream_types::{ErrorCode, NodeId, PartitionIndex};
 use crate::clock::Clock;
 use crate::config::ServerConfig;
 use crate::controller::ControllerHandle;
+use crate::large_work::LargeWork;
 use crate::partitions::{DiskSpace, LogDirs, Partition, PartitionTable};
 use crate::stopping::Stopping;
 use crate::tasks;
 
 pub(crate) use metadata::Metadata;
+pub(crate) use permits::{PermitPool, Permits};
 
 /// This node's configuration, metadata and partitions, and its way to other nodes.
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) config: ServerConfig,
     pub(crate) static_config: Arc<StaticConfig>,
+    pub(crate) host: Arc<dyn Host>,
     pub(crate) clock: Clock,
     /// See `node/voter_clocks`.
     pub(crate) voter_clocks: Mutex<VoterClocks>,
@@ -36,6 +41,8 @@ pub(crate) struct Context {
     pub(crate) log_dirs: Arc<LogDirs>,
     pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) router: Router,
+    pub(crate) permits: Permits,
+    pub(crate) large_work: LargeWork,
     pub(crate) stopping: Stopping,
 }
 

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use serde::{Deserialize, Serialize};
 use stream_controller::{QuorumController, Refused, SnapshotLimits, Turn};
+use stream_host::{Host, spawn_thread};
 use stream_log::disk::Disk;
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{Command, MetadataImage, RandomSource, Reply};
@@ -234,6 +235,7 @@ impl ControllerHandle {
 /// What the controller needs to start.
 #[derive(Debug)]
 pub(crate) struct ControllerStart {
+    pub(crate) host: Arc<dyn Host>,
     pub(crate) disk: Arc<dyn Disk>,
     /// `hanzo-metadata/`.
     pub(crate) dir: PathBuf,
@@ -262,6 +264,7 @@ impl RandomSource for SystemRandom {
 
 /// Lends the controller a thread, a clock and a source of random numbers.
 struct Driver {
+    host: Arc<dyn Host>,
     controller: QuorumController<ReplyTo>,
     clock: Clock,
     published: mpsc::Sender<Published>,
@@ -283,9 +286,11 @@ struct Driver {
 pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumError> {
     let lists_others = start.node.voters != [start.node.node_id];
     let node = match Node::open(Arc::clone(&start.disk), &start.dir, start.node, clock::random_u64()) {
-        Err(error) if lists_others && error.is_damage() => {
-            fatal::replace_damaged_log(&error, &stream_quorum::set_damaged_log_aside(&*start.disk, &start.dir)?)
-        }
+        Err(error) if lists_others && error.is_damage() => fatal::replace_damaged_log(
+            &*start.host,
+            &error,
+            &stream_quorum::set_damaged_log_aside(&*start.disk, &start.dir)?,
+        ),
         opened => opened?.expecting_restores(),
     };
     let started_alone = !lists_others && !node.knows_others();
@@ -296,6 +301,7 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
     let peers = Arc::new(Peers::new(start.peers, Arc::clone(&mailbox) as Arc<dyn PeerListener>));
     let controller = QuorumController::new(node, start.image, start.static_config, SNAPSHOT_ENTRIES);
     let mut driver = Driver {
+        host: Arc::clone(&start.host),
         controller: controller.with_session_timeout(start.session_timeout).with_snapshot_limits(start.snapshot_limits),
         clock: start.clock,
         published: start.published,
@@ -308,10 +314,9 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
         has_withheld_image: false,
     };
     let in_thread = Arc::clone(&mailbox);
-    let thread = thread::Builder::new()
-        .name("controller".into())
-        .spawn(move || driver.run(&in_thread))
-        .map_err(|error| QuorumError::Io { action: "starting the thread", file: "controller".into(), error })?;
+    let thread =
+        spawn_thread(&start.host, thread::Builder::new().name("controller".into()), move || driver.run(&in_thread))
+            .map_err(|error| QuorumError::Io { action: "starting the thread", file: "controller".into(), error })?;
     Ok(ControllerHandle {
         mailbox,
         status,
@@ -399,7 +404,7 @@ impl Driver {
                     break;
                 }
                 Ok(turn) => self.take(turn),
-                Err(error) => fatal::end(&error),
+                Err(error) => fatal::end(&*self.host, &error),
             }
         }
         let status = self.controller.status();

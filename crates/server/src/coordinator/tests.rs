@@ -38,7 +38,7 @@ impl Running {
         let clock = Clock::start();
         let context = WorkerContext {
             clock,
-            flusher: Flusher::start(clock, Arc::default()).unwrap(),
+            flusher: Flusher::start(crate::linux_host(), clock, Arc::default()).unwrap(),
             shared: Shared {
                 flush_policy: FlushPolicy::Auto,
                 disk: Arc::new(disk.clone()),
@@ -46,7 +46,7 @@ impl Running {
                 memory: MemoryBudget::new(1 << 20),
             },
         };
-        let workers = Workers::start(1, context).unwrap();
+        let workers = Workers::start(&crate::linux_host(), 1, context).unwrap();
         let traffic = Metrics::new().topic(OFFSETS_TOPIC);
         let id = TopicPartition::new(OFFSETS_TOPIC, PartitionIndex(0));
         let partition = Arc::new(Partition::new(

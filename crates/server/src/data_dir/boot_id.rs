@@ -2,26 +2,23 @@
 //!
 //! Linux gives itself a new id whenever it starts. Where the directory was moved to another machine, the id is another one too.
 
-use std::fs;
 use std::path::Path;
 
-const OF_MACHINE: &str = "/proc/sys/kernel/random/boot_id";
+use stream_host::Host;
+
 /// In the directory of the metadata log.
 const NOTED: &str = "boot-id";
 
 /// Whether the machine has the id that was noted last.
-pub(crate) fn is_known(metadata_dir: &Path) -> bool {
-    let read = |path: &Path| fs::read_to_string(path).ok().filter(|id| !id.trim().is_empty());
-    read(Path::new(OF_MACHINE)).is_some_and(|id| read(&metadata_dir.join(NOTED)) == Some(id))
+pub(crate) fn is_known(host: &dyn Host, metadata_dir: &Path) -> bool {
+    host.boot_id()
+        .is_some_and(|id| host.disk().read(&metadata_dir.join(NOTED), id.len()).is_ok_and(|noted| noted == id))
 }
 
-/// Notes the machine's id. What is not noted only makes the next start more careful.
-pub(crate) fn note(metadata_dir: &Path) {
-    if is_known(metadata_dir) {
-        return;
-    }
-    let noted = fs::read(OF_MACHINE).and_then(|id| fs::write(metadata_dir.join(NOTED), id));
-    if let Err(error) = noted {
+/// Notes the machine's id, without a sync. What is not noted only makes the next start more careful.
+pub(crate) fn note(host: &dyn Host, metadata_dir: &Path) {
+    let Some(id) = host.boot_id().filter(|_| !is_known(host, metadata_dir)) else { return };
+    if let Err(error) = host.disk().create(&metadata_dir.join(NOTED)).and_then(|file| file.write_at(&id, 0)) {
         tracing::debug!("cannot record this machine's boot id: {error}");
     }
 }

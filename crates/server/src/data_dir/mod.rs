@@ -11,18 +11,15 @@
 //!   joined its cluster accepts another id.
 
 pub(crate) mod boot_id;
-pub(crate) mod file_id;
 mod meta_properties;
 mod metadata_log;
-pub(crate) mod mount_id;
 mod permissions;
 mod unjoined;
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-use stream_log::disk::file::FileDisk;
+use stream_host::Host;
 use stream_log::disk::{Disk, DiskLock};
 use stream_partition::KnownDir;
 use stream_partition::dirs::known;
@@ -35,7 +32,7 @@ use meta_properties::MetaProperties;
 pub(crate) use permissions::{close_to_others, hand_over};
 
 const META_PROPERTIES: &str = "meta.properties";
-const LOCK: &str = ".lock";
+pub(crate) const LOCK: &str = ".lock";
 /// Our metadata log.
 pub(crate) const METADATA_DIR: &str = "hanzo-metadata";
 /// Kafka's.
@@ -161,18 +158,18 @@ impl DataDirError {
 ///
 /// # Errors
 /// When a directory cannot be used; directories that have data are unchanged then.
-pub(crate) fn open(config: &ServerConfig) -> Result<DataDir, DataDirError> {
+pub(crate) fn open(host: &dyn Host, config: &ServerConfig) -> Result<DataDir, DataDirError> {
     refuse_unfinished_restore(config)?;
-    refuse_zookeeper_cluster(config)?;
-    refuse_unnamed_cluster(config)?;
-    let data_dir = format_dirs(config, config.cluster_id.clone(), !config.is_sole_voter())?;
+    refuse_zookeeper_cluster(host, config)?;
+    refuse_unnamed_cluster(host, config)?;
+    let data_dir = format_dirs(host, config, config.cluster_id.clone(), !config.is_sole_voter())?;
     if data_dir.copies_metadata {
         let dir = data_dir.metadata_dir();
         tracing::warn!(
             "this node has no metadata log: it keeps its partitions, and copies the log from the others into {}",
             dir.display()
         );
-        let begun = stream_quorum::begin_copy(Arc::new(FileDisk), &dir);
+        let begun = stream_quorum::begin_copy(host.disk(), &dir);
         begun.map_err(|error| unusable(&dir, "write to")(io::Error::other(error)))?;
     }
     Ok(data_dir)
@@ -182,15 +179,24 @@ pub(crate) fn open(config: &ServerConfig) -> Result<DataDir, DataDirError> {
 ///
 /// # Errors
 /// When a directory cannot be used.
-pub(crate) fn format(config: &ServerConfig, cluster_id: Option<String>) -> Result<DataDir, DataDirError> {
-    format_dirs(config, cluster_id, false)
+pub(crate) fn format(
+    host: &dyn Host,
+    config: &ServerConfig,
+    cluster_id: Option<String>,
+) -> Result<DataDir, DataDirError> {
+    format_dirs(host, config, cluster_id, false)
 }
 
-fn format_dirs(config: &ServerConfig, cluster_id: Option<String>, has_peers: bool) -> Result<DataDir, DataDirError> {
+fn format_dirs(
+    host: &dyn Host,
+    config: &ServerConfig,
+    cluster_id: Option<String>,
+    has_peers: bool,
+) -> Result<DataDir, DataDirError> {
     let wanted = Wanted { node_id: config.node_id, cluster_id, dirs: config.log_dirs.clone(), has_peers };
-    let data_dir = open_on(&FileDisk, &wanted, &mut || Uuid::from_random(clock::random_16()))?;
+    let data_dir = open_on(&*host.disk(), &wanted, &mut || Uuid::from_random(clock::random_16()))?;
     let log_dir = &data_dir.log_dirs[data_dir.metadata_index].path;
-    permissions::create_metadata_dir(log_dir).map_err(unusable(log_dir, "create the metadata log in"))?;
+    permissions::create_metadata_dir(host, log_dir).map_err(unusable(log_dir, "create the metadata log in"))?;
     close_to_others(log_dir);
     Ok(data_dir)
 }
@@ -199,34 +205,34 @@ fn format_dirs(config: &ServerConfig, cluster_id: Option<String>, has_peers: boo
 ///
 /// # Errors
 /// When it would not.
-pub(crate) fn look_for_metadata(config: &ServerConfig) -> Result<(), DataDirError> {
+pub(crate) fn look_for_metadata(host: &dyn Host, config: &ServerConfig) -> Result<(), DataDirError> {
     refuse_unfinished_restore(config)?;
-    let is_copied = !config.is_sole_voter() && metadata_log::place_for_copy(&FileDisk, &config.log_dirs).is_some();
-    if is_copied { Ok(()) } else { locate_metadata(config) }
+    let is_copied = !config.is_sole_voter() && metadata_log::place_for_copy(&*host.disk(), &config.log_dirs).is_some();
+    if is_copied { Ok(()) } else { locate_metadata(host, config) }
 }
 
 /// As [`look_for_metadata`], also during a restore.
 ///
 /// # Errors
 /// When the metadata log is missing or ambiguous.
-pub(crate) fn locate_metadata(config: &ServerConfig) -> Result<(), DataDirError> {
-    metadata_log::find(&FileDisk, &config.log_dirs)?;
-    refuse_zookeeper_cluster(config)?;
-    refuse_unnamed_cluster(config)
+pub(crate) fn locate_metadata(host: &dyn Host, config: &ServerConfig) -> Result<(), DataDirError> {
+    metadata_log::find(&*host.disk(), &config.log_dirs)?;
+    refuse_zookeeper_cluster(host, config)?;
+    refuse_unnamed_cluster(host, config)
 }
 
 /// Log directories that this node had and that are not there now; needs no lock.
-pub(crate) fn missing(config: &ServerConfig) -> Vec<PathBuf> {
-    let Ok(Some(holder)) = metadata_log::find(&FileDisk, &config.log_dirs) else { return Vec::new() };
-    let known = known::read(&FileDisk, &config.log_dirs[holder]).unwrap_or_default();
-    let id = |dir: &PathBuf| read_meta(&FileDisk, dir).ok()??.directory_id;
+pub(crate) fn missing(host: &dyn Host, config: &ServerConfig) -> Vec<PathBuf> {
+    let Ok(Some(holder)) = metadata_log::find(&*host.disk(), &config.log_dirs) else { return Vec::new() };
+    let known = known::read(&*host.disk(), &config.log_dirs[holder]).unwrap_or_default();
+    let id = |dir: &PathBuf| read_meta(&*host.disk(), dir).ok()??.directory_id;
     let here: Vec<Uuid> = config.log_dirs.iter().filter_map(id).collect();
     known.into_iter().filter(|known| !here.contains(&known.id)).map(|known| known.path).collect()
 }
 
 /// Whether the directories belong to no cluster yet; needs no lock.
-pub(crate) fn is_new(config: &ServerConfig) -> bool {
-    matches!(metadata_log::find(&FileDisk, &config.log_dirs), Ok(None))
+pub(crate) fn is_new(host: &dyn Host, config: &ServerConfig) -> bool {
+    matches!(metadata_log::find(&*host.disk(), &config.log_dirs), Ok(None))
 }
 
 fn refuse_unfinished_restore(config: &ServerConfig) -> Result<(), DataDirError> {
@@ -236,16 +242,16 @@ fn refuse_unfinished_restore(config: &ServerConfig) -> Result<(), DataDirError> 
     }
 }
 
-fn refuse_zookeeper_cluster(config: &ServerConfig) -> Result<(), DataDirError> {
+fn refuse_zookeeper_cluster(host: &dyn Host, config: &ServerConfig) -> Result<(), DataDirError> {
     match config.waits_for_zookeeper() {
-        Some(given) if is_new(config) => Err(DataDirError::ZooKeeperCluster { given }),
+        Some(given) if is_new(host, config) => Err(DataDirError::ZooKeeperCluster { given }),
         _ => Ok(()),
     }
 }
 
 /// Each node would make an id of its own, and then not know the others.
-fn refuse_unnamed_cluster(config: &ServerConfig) -> Result<(), DataDirError> {
-    if config.is_sole_voter() || config.cluster_id.is_some() || !is_new(config) {
+fn refuse_unnamed_cluster(host: &dyn Host, config: &ServerConfig) -> Result<(), DataDirError> {
+    if config.is_sole_voter() || config.cluster_id.is_some() || !is_new(host, config) {
         return Ok(());
     }
     Err(DataDirError::UnnamedCluster { example: Uuid::from_random(clock::random_16()) })

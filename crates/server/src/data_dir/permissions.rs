@@ -1,26 +1,26 @@
 //! Who may look into directories that hold secrets: the metadata log has the keys of SCRAM users. They are for the broker's user and its
-//! group; the group keeps its rights, because that is whom Kubernetes gives a volume to (`fsGroup`).
+//! group.
 
-use std::fs::{self, DirBuilder, Permissions};
+use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};
 use std::path::Path;
 
+use stream_host::Host;
+use stream_host::linux::USER_AND_GROUP;
 use stream_log::disk::Disk;
-use stream_log::disk::file::FileDisk;
 
 use super::{ADOPTED_DIR, METADATA_DIR};
 
 const SECRET_DIRS: [&str; 2] = [METADATA_DIR, ADOPTED_DIR];
-const USER_AND_GROUP: u32 = 0o770;
 const OTHERS: u32 = 0o007;
 /// All that a mode says but the kind of file.
 const ALL: u32 = 0o7777;
 
 /// Creates the directory of the metadata log in `log_dir` unless it is there.
-pub(super) fn create_metadata_dir(log_dir: &Path) -> io::Result<()> {
-    match DirBuilder::new().mode(USER_AND_GROUP).create(log_dir.join(METADATA_DIR)) {
-        Ok(()) => FileDisk.sync_dir(log_dir),
+pub(super) fn create_metadata_dir(host: &dyn Host, log_dir: &Path) -> io::Result<()> {
+    match host.create_private_dir(&log_dir.join(METADATA_DIR)) {
+        Ok(()) => host.disk().sync_dir(log_dir),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
         Err(error) => Err(error),
     }

@@ -1,5 +1,7 @@
 //! Taking possession of directories of the real disk.
 
+use stream_log::disk::file::FileDisk;
+
 use super::*;
 
 /// A directory that goes with the value.

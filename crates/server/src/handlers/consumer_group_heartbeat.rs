@@ -16,20 +16,16 @@ use stream_coordinator::{
 };
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
-use stream_types::panics::{isolated, isolated_fn};
+use stream_types::panics::isolated;
 use stream_wire::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
-use tokio::sync::Semaphore;
 
 use super::join_group::client_host;
 use super::request::Request;
 use crate::broker::Broker;
 use crate::coordinator::PendingReply;
 use crate::net::{Pending, Session};
-
-/// Limits the threads that resolve regular expressions and compute assignments.
-static BACKGROUND: Semaphore = Semaphore::const_new(2);
 
 /// Joins, keeps or leaves a membership.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -105,10 +101,10 @@ async fn decide(
             }
             ConsumerHeartbeatReply::ResolveRegex(regex) => {
                 let (broker, owned_session) = (Arc::clone(broker), session.clone());
-                match in_background(move || resolve(&broker, &owned_session, regex)).await {
-                    Some(Ok(resolved)) => heartbeat.resolved = Some(resolved),
-                    Some(Err(rejection)) => return rejected(session, rejection),
-                    None => return failed(ErrorCode::CoordinatorNotAvailable),
+                match broker.permits.assignments.clone().run(move || resolve(&broker, &owned_session, regex)).await {
+                    Ok(Ok(resolved)) => heartbeat.resolved = Some(resolved),
+                    Ok(Err(rejection)) => return rejected(session, rejection),
+                    Err(_) => return failed(ErrorCode::CoordinatorNotAvailable),
                 }
             }
         }
@@ -124,20 +120,10 @@ fn resolve(broker: &Broker, session: &Session, regex: Str) -> Result<ResolvedReg
 }
 
 async fn assign(broker: Arc<Broker>, group_id: Str, job: Box<AssignmentJob>) {
-    if let Some(computed) = in_background(move || job.run()).await {
+    if let Ok(computed) = broker.permits.assignments.run(move || job.run()).await {
         // A result that is lost is computed again.
         let _: PendingReply = broker.groups.submit(&group_id, GroupCommand::StoreAssignment(computed));
     }
-}
-
-/// `None` if the broker stops.
-async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    let permit = BACKGROUND.acquire().await.ok()?;
-    let work = move || {
-        let _permit = permit;
-        work()
-    };
-    tokio::task::spawn_blocking(isolated_fn(work)).await.ok()
 }
 
 fn response(accepted: AcceptedHeartbeat) -> ConsumerGroupHeartbeatResponse {

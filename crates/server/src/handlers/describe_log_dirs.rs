@@ -23,7 +23,7 @@ use stream_wire::describe_log_dirs::{
 use super::request::Request;
 use crate::broker::Broker;
 use crate::net::{Answer, Pending};
-use crate::partitions::{Partition, Space};
+use crate::partitions::Partition;
 use crate::store::TieredSize;
 
 /// Describes the log directories of this broker.
@@ -70,7 +70,7 @@ fn describe(broker: &Broker, wanted: Option<&[DescribableLogDirTopic]>) -> Vec<D
                 result.error_code = ErrorCode::KafkaStorageError.code();
                 return Some(result);
             }
-            match Space::of(path) {
+            match broker.host.space(path) {
                 // As Kafka says what it does not know: with the defaults.
                 Ok(None) => {}
                 Ok(Some(space)) => {

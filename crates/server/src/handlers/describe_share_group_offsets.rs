@@ -10,7 +10,6 @@ use std::sync::Arc;
 use stream_codec::Str;
 use stream_coordinator::{AssignedTopic, Rejection};
 use stream_security::acl::{Operation, ResourceType};
-use stream_types::panics::isolated_fn;
 use stream_types::{ErrorCode, Uuid};
 use stream_wire::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as RequestGroup,
@@ -18,7 +17,6 @@ use stream_wire::describe_share_group_offsets::{
     DescribeShareGroupOffsetsResponseGroup as Group, DescribeShareGroupOffsetsResponsePartition as Partition,
     DescribeShareGroupOffsetsResponseTopic as Topic,
 };
-use tokio::sync::Semaphore;
 
 use super::list_answer::ListAnswer;
 use super::request::Request;
@@ -29,8 +27,6 @@ use crate::net::{Pending, Session};
 
 /// How often one request may name a group. Each time costs calls to other brokers.
 const REPEATS_MAX: usize = 4;
-/// Limits the threads that measure lag.
-static MEASUREMENTS: Semaphore = Semaphore::const_new(4);
 
 /// By topic and partition.
 type Offsets = BTreeMap<Arc<str>, BTreeMap<i32, Partition>>;
@@ -111,11 +107,8 @@ async fn measure(broker: &Arc<Broker>, partitions: Vec<Committed>) -> Offsets {
         let partition = Partition { partition_index, start_offset, leader_epoch, error_code, ..Default::default() };
         offsets.entry(Arc::clone(&one.topic)).or_default().insert(partition_index, partition);
     }
-    let (broker, permit) = (Arc::clone(broker), MEASUREMENTS.acquire().await);
-    let lags = tokio::task::spawn_blocking(isolated_fn(move || {
-        let _permit = permit;
-        broker.lag.begin(Vec::new()).measure_with(partitions, &states)
-    }));
+    let measuring = Arc::clone(broker);
+    let lags = broker.permits.share_lag.run(move || measuring.lag.begin(Vec::new()).measure_with(partitions, &states));
     for lag in lags.await.unwrap_or_default() {
         let partition = offsets.get_mut(&lag.topic).zip(lag.partition).and_then(|(topic, index)| topic.get_mut(&index));
         if let Some((partition, backlog)) = partition.zip(lag.backlog) {

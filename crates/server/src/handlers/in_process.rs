@@ -16,14 +16,13 @@ use stream_wire::api::ApiKey;
 use stream_wire::node_message::MessageKind;
 use stream_wire::{frame, header};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
-use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use super::request::{Request, Responder};
 use super::{answer_and_charge, long};
 use crate::broker::Broker;
 use crate::forwarding::{self, Envelope};
-use crate::large_work::{REPORTING, START_BYTES};
+use crate::large_work::START_BYTES;
 use crate::net::{Answer, ListenerInfo, OutputSegment, Pending, Session};
 use crate::reports::{self, GroupScope, Query};
 
@@ -32,9 +31,6 @@ const BUFFER_BYTES: usize = 64 * 1024;
 /// Stands for this broker until a client has metadata.
 const BOOTSTRAP: &str = "this broker";
 const DISK_HANGS: &str = "it is fenced because its disk hangs";
-
-/// Limits the threads that compute reports for other brokers.
-static REPORT_PERMITS: Semaphore = Semaphore::const_new(4);
 
 /// A client of the whole cluster in the name of `session`, with `wait` for each operation. It reaches this broker in process, and
 /// others through `forwarding`.
@@ -144,16 +140,15 @@ async fn serve_query(broker: Arc<Broker>, envelope: Envelope) -> io::Result<Byte
     } else if query.status || !query.findings {
         return Err(io::Error::other(DISK_HANGS));
     }
-    let permit = REPORT_PERMITS.acquire().await;
-    let report = spawn_blocking(isolated_fn(move || {
-        let _permit = permit;
+    let permits = broker.permits.reports.clone();
+    let report = permits.run(move || {
         let is_large =
             matches!(query.groups, Some(GroupScope::All | GroupScope::Reading(_))) && broker.groups.has_many_offsets();
-        REPORTING.run_if(is_large, move || {
+        Arc::clone(&broker).large_work.reporting.run_if(is_large, move || {
             let mut json = Vec::with_capacity(START_BYTES);
             serde_json::to_writer(&mut json, &reports::report(&broker, &envelope.session, &query)).map(|()| json)
         })
-    }));
+    });
     Ok(report.await.map_err(io::Error::other)??.into())
 }
 

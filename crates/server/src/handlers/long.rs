@@ -8,12 +8,12 @@
 //! - Where an answer may be much larger than its request, it waits while others have all the memory.
 
 use std::future::Future;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use stream_types::limits;
 use stream_types::panics::isolated;
 use stream_wire::api::ApiKey;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Handle;
 use tokio::task::{JoinError, JoinHandle};
 
 use super::request::Request;
@@ -102,7 +102,7 @@ fn answers_much(api: ApiKey) -> bool {
 
 /// Begins a request on the threads for long ones, which answer it too.
 pub(super) fn begin(broker: &Arc<Broker>, request: Request) -> Pending {
-    let Some(threads) = threads() else { return super::answer_and_charge(broker, &request) };
+    let Some(threads) = broker.long_requests.handle() else { return super::answer_and_charge(broker, &request) };
     let broker = Arc::clone(broker);
     // A client that leaves does not take back what it sent.
     let beginning = threads.spawn(isolated(async move {
@@ -118,24 +118,24 @@ pub(super) fn begin(broker: &Arc<Broker>, request: Request) -> Pending {
 }
 
 /// Has what is left of the request done there, too.
-fn go_on(threads: &'static Runtime, pending: Pending) -> Pending {
+fn go_on(threads: Handle, pending: Pending) -> Pending {
     match pending {
         Pending::Ready(answer) => Pending::Ready(answer),
         Pending::Later(answer) => Pending::later(answered(threads, answer)),
         Pending::Parked(answer) => Pending::parked(answered(threads, answer)),
         Pending::Beginning(stage) => Pending::beginning(async move {
-            run(threads, stage).await.map_or_else(|error| ended(&error), |pending| go_on(threads, pending))
+            run(&threads, stage).await.map_or_else(|error| ended(&error), |pending| go_on(threads, pending))
         }),
     }
 }
 
-async fn answered(threads: &'static Runtime, answer: impl Future<Output = Answer> + Send + 'static) -> Answer {
-    run(threads, answer).await.unwrap_or_else(|error| Answer::Close(reason(&error)))
+async fn answered(threads: Handle, answer: impl Future<Output = Answer> + Send + 'static) -> Answer {
+    run(&threads, answer).await.unwrap_or_else(|error| Answer::Close(reason(&error)))
 }
 
 /// Runs the future there, as long as somebody waits for it.
 async fn run<T: Send + 'static>(
-    threads: &'static Runtime,
+    threads: &Handle,
     future: impl Future<Output = T> + Send + 'static,
 ) -> Result<T, JoinError> {
     let mut running = Running(threads.spawn(isolated(future)));
@@ -156,18 +156,4 @@ fn ended(error: &JoinError) -> Pending {
 
 fn reason(error: &JoinError) -> String {
     format!("its request ended without a response: {error}")
-}
-
-/// None: the operating system gives no threads, and requests are answered where they arrive.
-fn threads() -> Option<&'static Runtime> {
-    static THREADS: OnceLock<Option<Runtime>> = OnceLock::new();
-    let start = || {
-        let threads = Builder::new_multi_thread()
-            .worker_threads(limits::LONG_REQUEST_THREADS)
-            .thread_name("long-request")
-            .enable_time()
-            .build();
-        threads.inspect_err(|error| tracing::warn!("there are no threads for long requests: {error}")).ok()
-    };
-    THREADS.get_or_init(start).as_ref()
 }

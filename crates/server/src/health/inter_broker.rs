@@ -9,9 +9,8 @@ use bytes::Bytes;
 use stream_client::{ClientError, Finding};
 use stream_metadata::MetadataImage;
 use stream_rpc::{Call, CallError, Peer, address_of};
-use stream_types::{ErrorCode, Monotonic, NodeId};
+use stream_types::{ErrorCode, NodeId};
 use stream_wire::node_message::MessageKind;
-use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
 use crate::broker::Broker;
@@ -21,16 +20,13 @@ const LACKS_ACL: &str = "the inter-broker user lacks ClusterAction";
 /// The longest wait for another broker.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// When the last round of checks ended, and its findings. Concurrent requests share a round, so clients cannot multiply connections.
-static LAST_ROUND: Mutex<Option<(Monotonic, Vec<Finding>)>> = Mutex::const_new(None);
-
 /// One finding for each unfenced broker that cannot be followed within `wait`. Nothing is checked if that is zero.
 pub(crate) async fn findings(broker: &Arc<Broker>, wait: Duration) -> Vec<Finding> {
     if wait.is_zero() {
         return Vec::new();
     }
     let requested = broker.clock.monotonic();
-    let mut last_round = LAST_ROUND.lock().await;
+    let mut last_round = broker.inter_broker_checks.lock().await;
     if let Some((ended, findings)) = &*last_round
         && *ended > requested
     {

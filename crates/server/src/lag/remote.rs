@@ -47,7 +47,7 @@ impl Measurement<'_> {
         };
         add(&local, measure(lag, &local, self.started));
         let started = context.clock.monotonic();
-        let responses = crate::large_work::await_brokers(responses);
+        let responses = context.large_work.await_brokers(responses);
         self.waited += context.clock.monotonic().since(started);
         for (node, (BacklogsRequest(positions), response)) in nodes.into_iter().zip(responses) {
             match response {

@@ -19,7 +19,7 @@ impl Measurement<'_> {
         }
         let clock = self.lag.context.clock;
         let (started, timeout) = (clock.monotonic(), COORDINATOR_WAIT_MAX.min(WAITED_MAX.saturating_sub(self.waited)));
-        let states = crate::large_work::await_brokers(self.lag.share_state.describe(keys, timeout));
+        let states = self.lag.context.large_work.await_brokers(self.lag.share_state.describe(keys, timeout));
         self.waited += clock.monotonic().since(started);
         states
     }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use stream_host::spawn_thread;
 use stream_log::{Compacted, CompactionError, CompactionPlan, LogError};
 use stream_metadata::config_def::{self, TopicConfig};
 use stream_remote::backup::PartitionId;
@@ -36,10 +37,15 @@ pub(super) struct Cleaner;
 impl Cleaner {
     /// Starts the thread; it ends when `signal` says so and its current compaction is done.
     pub(super) fn start(broker: &Arc<Broker>, signal: &Arc<StopSignal>) -> io::Result<Cleaner> {
-        let (broker, signal) = (Arc::clone(broker), Arc::clone(signal));
+        let signal = Arc::clone(signal);
         let last = broker.clock.now();
-        let mut work = Work { broker, uncleanable: HashSet::new(), last, wall_trusted_from: Monotonic::default() };
-        thread::Builder::new().name("cleaner".into()).spawn(move || {
+        let mut work = Work {
+            broker: Arc::clone(broker),
+            uncleanable: HashSet::new(),
+            last,
+            wall_trusted_from: Monotonic::default(),
+        };
+        spawn_thread(&broker.host, thread::Builder::new().name("cleaner".into()), move || {
             let mut wait = Duration::ZERO;
             while signal.goes_on_after(wait) {
                 work.clean_all();

@@ -7,6 +7,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
+use stream_host::spawn_thread;
 use stream_log::{Log, LogError};
 use stream_types::{Monotonic, Now, PartitionIndex, Uuid};
 
@@ -68,7 +69,8 @@ impl Maintenance {
             last: None,
             synced: HashMap::new(),
         };
-        let thread = thread::Builder::new().name("maintenance".into()).spawn(move || maintainer.run())?;
+        let thread =
+            spawn_thread(&broker.host, thread::Builder::new().name("maintenance".into()), move || maintainer.run())?;
         Ok(Maintenance { signal, thread })
     }
 

@@ -4,7 +4,6 @@ use std::collections::HashSet;
 use std::path::PathBuf;
 
 use stream_log::delete::Cause;
-use stream_log::disk::file::FileDisk;
 use stream_log::set_aside::{self, Disposal, Entry, Limits, SetAsideReason};
 use stream_metadata::MetadataImage;
 
@@ -23,7 +22,7 @@ impl SetAsidePruner {
         let limits = Limits { bytes_max: config.set_aside_bytes_max, disk_reserve_bytes: config.disk_reserve_bytes };
         let dirs = broker.disk_space.known().map(|(dir, _, _)| dir);
         for dir in dirs.filter(|dir| offline.iter().all(|failed| failed.path != *dir)) {
-            match set_aside::prune(&FileDisk, dir, limits, |entry| disposal(broker, &image, entry)) {
+            match set_aside::prune(&*broker.host.disk(), dir, limits, |entry| disposal(broker, &image, entry)) {
                 Ok(pruned) => {
                     self.failing.remove(dir);
                     broker.disk_space.record_set_aside(dir, pruned.kept_bytes);

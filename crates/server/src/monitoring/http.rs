@@ -18,7 +18,6 @@ use crate::config::{HTTP_LISTENER, HttpListener, ServerConfig};
 use crate::console::ConsoleAuthenticator;
 use crate::health::readiness::StartProgress;
 use crate::http::access::HttpAccess;
-use crate::large_work::GATHERING;
 use crate::net::{HttpBodies, ListenerTls};
 use crate::tasks;
 
@@ -117,7 +116,7 @@ impl Backend for Health {
     fn metrics(&self) -> String {
         planted::panic_at("panic-in-a-request");
         let broker = Arc::clone(&self.broker);
-        GATHERING.run_if(broker.groups.has_many_offsets(), move || {
+        self.broker.large_work.gathering.run_if(broker.groups.has_many_offsets(), move || {
             let mut families = Families::default();
             scrape::write(&mut families, &broker.metrics, &state::take(&broker), broker.config.metrics);
             families.into_text()

@@ -9,8 +9,6 @@ use tokio::time::MissedTickBehavior;
 use crate::broker::Broker;
 use crate::history::{STEP, Sample};
 use crate::lag::{self, Backlog};
-use crate::large_work::GATHERING;
-use crate::partitions::Space;
 use crate::telemetry::metrics::{LATENCY_BOUNDS, TrafficCount};
 
 /// Looking at the groups may take one part in so many of the time: with very many offsets it is done less often.
@@ -46,7 +44,7 @@ pub(super) async fn keep_history(broker: &Arc<Broker>) {
         let broker = Arc::clone(broker);
         // File systems and the owners of groups may take their time.
         let taken = tokio::task::spawn_blocking(move || {
-            GATHERING.run_if(broker.groups.has_many_offsets(), move || {
+            Arc::clone(&broker).large_work.gathering.run_if(broker.groups.has_many_offsets(), move || {
                 let sample = sampler.take(&broker);
                 broker.history.note(broker.clock.now(), &sample);
                 sampler
@@ -77,7 +75,7 @@ impl Sampler {
         let lag = self.groups.lags.iter().map(|(_, lag)| lag).sum();
         let topics = broker.metrics.topics().into_iter();
         let disks = broker.disk_space.known().filter_map(|(path, _, _)| {
-            let space = Space::of(path).ok().flatten()?;
+            let space = broker.host.space(path).ok().flatten()?;
             Some((path.to_string_lossy().into(), space.free_bytes as f32))
         });
         Sample {

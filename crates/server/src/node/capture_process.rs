@@ -1,7 +1,5 @@
 //! `hanzo-stream capture`: capture as a client of a cluster, which can respond with 503 while the brokers are down.
 
-use std::path::PathBuf;
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,55 +7,30 @@ use stream_capture::{Capture, HttpMemory, Tokens, USER};
 use stream_client::{Client, ClientConfig};
 use stream_http::{Sockets, Tls};
 
-use super::start::{StartError, leave_no_core, raise_file_limit, report, surroundings};
-use super::stop::StopSignals;
+use super::NodeError;
 use crate::clock::Clock;
 use crate::config::{Arguments, CaptureProcessConfig, Endpoint};
 use crate::monitoring::capture::process_text;
 use crate::net::{self, ListenerTls};
 use crate::stopping::Stopping;
 use crate::tasks;
-use crate::telemetry::logging;
 
 /// How often the configuration file is read for new tokens.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 /// The listener leaves this part of the file descriptors to connections to brokers.
 const RESERVED_DESCRIPTORS_PART: usize = 8;
 
-/// Runs capture until SIGTERM or Ctrl-C. 0: stopped as told; 2: the configuration does not allow a start.
-pub fn run_capture(
+/// Serves until `stop` completes.
+///
+/// # Errors
+/// When a port or a certificate cannot be opened.
+pub async fn serve_capture(
     arguments: Arguments,
-    bootstrap_server: Option<String>,
-    command_config: Option<PathBuf>,
-) -> ExitCode {
-    let loaded = CaptureProcessConfig::load(&arguments).map_err(surroundings).and_then(|config| {
-        let client = stream_cli::client_config(bootstrap_server, command_config).map_err(surroundings)?;
-        config.require_tokens().map_err(surroundings)?;
-        Ok((config, client))
-    });
-    let (config, client) = match loaded {
-        Ok(loaded) => loaded,
-        Err(error) => return report(error),
-    };
-    logging::start(config.log_format, &config.log_level);
-    for warning in config.warnings.iter().map(ToString::to_string).chain(client.security.warnings.iter().cloned()) {
-        tracing::warn!(target: "configuration", "{warning}");
-    }
-    raise_file_limit();
-    leave_no_core();
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(surroundings);
-    let served = runtime.and_then(|runtime| {
-        let _supervisor = tasks::Supervisor::start();
-        runtime.block_on(Box::pin(serve(arguments, config, client)))
-    });
-    let status = served.map_or_else(report, |()| ExitCode::SUCCESS);
-    logging::finish();
-    status
-}
-
-async fn serve(arguments: Arguments, config: CaptureProcessConfig, mut client: ClientConfig) -> Result<(), StartError> {
-    let signals = StopSignals::catch().map_err(surroundings)?;
-    let tls = config.tls.map(ListenerTls::open).transpose().map_err(surroundings)?.map(Arc::new);
+    config: CaptureProcessConfig,
+    mut client: ClientConfig,
+    stop: impl Future<Output = ()>,
+) -> Result<(), NodeError> {
+    let tls = config.tls.map(ListenerTls::open).transpose().map_err(NodeError::configuration)?.map(Arc::new);
     let sockets = bind(&config.capture.endpoint).await?;
     let http_sockets = match &config.http_listener {
         Some(endpoint) => Some(bind(endpoint).await?),
@@ -80,15 +53,15 @@ async fn serve(arguments: Arguments, config: CaptureProcessConfig, mut client: C
             reload_tokens(arguments, config.tokens, Arc::clone(&capture), stopping.clone()),
         );
     }
-    signals.wait(std::future::pending(), false).await;
+    stop.await;
     stopping.request();
     capture.stop().await;
     tracing::info!("stopped");
     Ok(())
 }
 
-async fn bind(endpoint: &Endpoint) -> Result<Sockets, StartError> {
-    Sockets::bind(&endpoint.host, endpoint.port).await.map_err(surroundings)
+async fn bind(endpoint: &Endpoint) -> Result<Sockets, NodeError> {
+    Sockets::bind(&endpoint.host, endpoint.port).await.map_err(NodeError::configuration)
 }
 
 /// Applies what two reads in a row agree on: a file that is being written may lack tokens for a moment, and SDKs drop events on 401.

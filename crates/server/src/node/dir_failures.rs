@@ -8,16 +8,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use stream_host::Exit;
 use stream_metadata::controller::OfflineLogDirs;
 use stream_metadata::{Command, Reply};
 use stream_partition::FailedDir;
 
 use crate::broker::Broker;
 use crate::tasks;
-use crate::telemetry::logging::last_words;
 
-/// The exit status that says that the storage failed.
-const EXIT_STORAGE: i32 = 4;
 /// Before the controller is told again, which did not take it.
 const TELL_AGAIN: Duration = Duration::from_secs(1);
 
@@ -32,10 +30,10 @@ pub(super) async fn watch(broker: Arc<Broker>) {
         let offline = broker.log_dirs.offline();
         let new: Vec<_> = offline.iter().filter(|dir| !known.contains(dir)).cloned().collect();
         if let Some(fatal) = offline.iter().find(|dir| dir.holds_metadata) {
-            end(fatal, "it holds the metadata log");
+            end(&broker, fatal, "it holds the metadata log");
         }
         if let Some(last) = new.last().filter(|_| offline.len() == broker.log_dirs.count()) {
-            end(last, "no other is left");
+            end(&broker, last, "no other is left");
         }
         for dir in &new {
             let path = dir.path.display();
@@ -49,14 +47,13 @@ pub(super) async fn watch(broker: Arc<Broker>) {
     }
 }
 
-fn end(dir: &FailedDir, why: &str) -> ! {
-    last_words(format_args!(
+fn end(broker: &Broker, dir: &FailedDir, why: &str) -> ! {
+    broker.host.exit(Exit::Storage, &format!(
         "log directory {} failed, and {why}: {}; exiting to avoid acknowledging writes that cannot be stored; check \
          the disk and restart",
         dir.path.display(),
         dir.reason
-    ));
-    std::process::exit(EXIT_STORAGE);
+    ))
 }
 
 fn give_up(broker: &Broker) {

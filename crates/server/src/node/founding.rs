@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use stream_host::Host;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -20,11 +21,11 @@ const PROXY_CLOSE_MAX: Duration = Duration::from_secs(2);
 const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 0, 0xff, 0xff];
 
 /// Refuses a voter that names another pod of this pod's StatefulSet. Uses no network.
-pub(super) fn check_name(config: &ServerConfig) -> Result<(), String> {
+pub(super) fn check_name(host: &dyn Host, config: &ServerConfig) -> Result<(), String> {
     // Kafka's dynamic quorum names the sole voter by this key instead.
     let bootstrap = config.static_config().remove("controller.quorum.bootstrap.servers");
     let listed = listed_voter(config).map(|voter| voter.endpoint.to_string());
-    let Some(address) = listed.or(bootstrap).filter(|_| would_found(config)) else { return Ok(()) };
+    let Some(address) = listed.or(bootstrap).filter(|_| would_found(host, config)) else { return Ok(()) };
     let own_name = rustix::system::uname().nodename().to_string_lossy().into_owned();
     if is_sibling(&own_name, &address) {
         return Err(refusal(&format!("{address} names another pod than this one, {own_name}")));
@@ -33,9 +34,9 @@ pub(super) fn check_name(config: &ServerConfig) -> Result<(), String> {
 }
 
 /// Also refuses a voter whose address is served. Must run before this node binds its listeners.
-pub(super) async fn check(config: &ServerConfig) -> Result<(), String> {
-    check_name(config)?;
-    match listed_voter(config).filter(|_| would_found(config)) {
+pub(super) async fn check(host: &dyn Host, config: &ServerConfig) -> Result<(), String> {
+    check_name(host, config)?;
+    match listed_voter(config).filter(|_| would_found(host, config)) {
         Some(voter) if is_served(config, voter).await => {
             Err(refusal(&format!("{voter} is the address of another process")))
         }
@@ -43,8 +44,8 @@ pub(super) async fn check(config: &ServerConfig) -> Result<(), String> {
     }
 }
 
-fn would_found(config: &ServerConfig) -> bool {
-    config.is_sole_voter() && !config.is_ephemeral && data_dir::is_new(config)
+fn would_found(host: &dyn Host, config: &ServerConfig) -> bool {
+    config.is_sole_voter() && !config.is_ephemeral && data_dir::is_new(host, config)
 }
 
 /// An inferred voter is left out: its port is a placeholder, which unrelated brokers on one machine share.

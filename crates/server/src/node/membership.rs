@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use stream_host::Exit;
 use stream_metadata::controller::{
     ElectLeaders, ElectionType, RegisterBroker, ShutDownBroker, StepAside, UnfenceBroker,
 };
@@ -13,7 +14,6 @@ use stream_rpc::join_address;
 use stream_types::{PartitionIndex, Uuid};
 
 use crate::broker::Broker;
-use crate::telemetry::logging::last_words;
 
 /// Between two looks at whether this broker is fenced, where no news of the metadata come.
 const LOOK: Duration = Duration::from_secs(1);
@@ -53,16 +53,14 @@ async fn come_back(broker: &Broker, registration: RegisterBroker) {
 
 /// Ends the process if another has registered with its id since. Both would lead, and acknowledge records that only one of them keeps.
 pub(super) fn exit_if_replaced(broker: &Broker, image: &MetadataImage) {
-    const EXIT_CONFIGURATION: i32 = 2;
     let (node, epoch) = (broker.node_id(), broker.broker_epoch());
     let other = image.broker(node).filter(|other| other.incarnation_id != broker.incarnation_id);
     if let Some(other) = other.filter(|other| epoch >= 0 && other.epoch > epoch) {
         let addresses: Vec<String> = other.endpoints.iter().map(|at| join_address(&at.host, at.port)).collect();
-        last_words(format_args!(
+        broker.host.exit(Exit::Configuration, &format!(
             "DUPLICATE_BROKER_REGISTRATION: another process, at {}, has replaced this one as broker {node}; give each node its own node.id",
             addresses.join(", ")
         ));
-        std::process::exit(EXIT_CONFIGURATION);
     }
 }
 

@@ -1,8 +1,9 @@
-//! One node: how it starts and stops, and what it does with committed metadata. It alone knows everybody.
+//! One node: how it starts and stops, and what it does with committed metadata. It alone knows all other modules.
 
 mod capture_process;
 mod check;
 mod dir_failures;
+mod error;
 mod expired_tokens;
 mod founding;
 mod full_dirs;
@@ -24,10 +25,57 @@ mod relocate;
 mod remote_ranges;
 mod repair;
 mod report_logs;
+mod serve;
 mod start;
 mod stop;
 mod voter_clocks;
 
-pub use capture_process::run_capture;
-pub use check::check_data;
-pub use start::{missing_log_dirs, run};
+use std::fmt;
+use std::sync::Arc;
+
+use stream_metadata::controller::RegisterBroker;
+use tokio::task::JoinHandle;
+
+use crate::broker::Broker;
+use crate::config::ServerConfig;
+use crate::data_dir::DataDir;
+use crate::maintenance::Maintenance;
+use crate::monitoring::http::Health;
+
+pub use capture_process::serve_capture;
+pub use check::{check_data, missing_log_dirs};
+pub use error::NodeError;
+
+/// A broker, a controller, or both. Its life is [`Node::start`], [`Node::register`], [`Node::serve`] and [`Node::stop`].
+///
+/// Its tasks run on the caller's runtime, which must be multi-threaded. A process can have several nodes, each with its own runtime.
+pub struct Node {
+    broker: Arc<Broker>,
+    /// Holds the locks of the log directories.
+    data_dir: DataDir,
+    health: Arc<Health>,
+    publishing: Option<JoinHandle<publish::Publisher>>,
+    /// `None` for a node that is only a controller.
+    registration: Option<RegisterBroker>,
+    unserved: Option<serve::Unserved>,
+    /// Runs while the node serves.
+    maintenance: Option<Maintenance>,
+}
+
+impl Node {
+    /// Its configuration, with the ports that its listeners got.
+    pub fn config(&self) -> &ServerConfig {
+        &self.broker.config
+    }
+
+    /// Whether it is the whole cluster, so that its registration waits for no other node.
+    pub fn started_alone(&self) -> bool {
+        self.broker.controller.started_alone()
+    }
+}
+
+impl fmt::Debug for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Node").field("id", &self.broker.node_id()).finish_non_exhaustive()
+    }
+}

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use stream_host::Host;
 use stream_remote::backup::MANIFESTS;
 use stream_rpc::{CallError, ClientId, NodeIdentity, Peer};
 use stream_store::{Store, StoreError};
@@ -22,11 +23,11 @@ const REQUEST_MAX: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// Writes nothing. The error is the reason why this node must not start.
-pub(super) async fn check(config: &ServerConfig, patience: &Patience) -> Result<(), String> {
+pub(super) async fn check(host: &dyn Host, config: &ServerConfig, patience: &Patience) -> Result<(), String> {
     let lowest = config.quorum_voters.iter().map(|voter| voter.node_id).min();
     let Some(settings) = config.store.as_ref().filter(|_| lowest == Some(config.node_id)) else { return Ok(()) };
     // The start itself reports what is wrong with the directories.
-    if !data_dir::is_new(config) || data_dir::look_for_metadata(config).is_err() {
+    if !data_dir::is_new(host, config) || data_dir::look_for_metadata(host, config).is_err() {
         return Ok(());
     }
     let store = Store::without_retries(settings.clone());

@@ -15,15 +15,13 @@ use stream_store::backup::{Backups, read_blob};
 use stream_store::tier::Manifests;
 use stream_store::{Store, StoreError, Task};
 use stream_types::{LeaderEpoch, Offset};
-use tokio::sync::{OnceCell, Semaphore, oneshot};
+use tokio::sync::{OnceCell, oneshot};
 
 use crate::broker::Broker;
-use crate::offline::{OfflineError, abort_open_transactions, append_piece, tiered_state};
 use crate::partitions::Partition;
 use crate::store::backup::contents;
+use crate::store::restore_log::{RestoreError, append_piece, end_open_transactions, tiered_state};
 
-/// Partitions that are filled at a time. Each holds one piece in memory.
-static PERMITS: Semaphore = Semaphore::const_new(4);
 const SYNC_POLL: Duration = Duration::from_millis(5);
 
 /// The refills that this process has begun.
@@ -66,7 +64,7 @@ impl Refills {
         self.backups = Arc::downgrade(&backups);
         let refill = Refill { broker: Arc::clone(broker), store: store.clone(), partition: Arc::clone(partition) };
         broker.spawn("refill from a backup", async move {
-            let _held = (running, PERMITS.acquire().await);
+            let _held = (running, refill.broker.permits.refills.acquire().await);
             if let Err(error) = Box::pin(refill.run(&backups)).await {
                 tracing::error!(partition = %refill.partition.id, "the lost log is not completely restored from its backup: {error}");
             }
@@ -82,7 +80,7 @@ struct Refill {
 }
 
 impl Refill {
-    async fn run(&self, backups: &OnceCell<Backups>) -> Result<(), OfflineError> {
+    async fn run(&self, backups: &OnceCell<Backups>) -> Result<(), RestoreError> {
         let (store, id, now) = (&self.store, id_of(&self.partition), self.broker.clock.now());
         // Otherwise the backups may be those of another copy of the cluster.
         self.read(|| store.check_owner()).await?;
@@ -119,7 +117,7 @@ impl Refill {
         .await;
         // The markers and the producers' last batches may be among what is lost.
         self.write(move |partition, log| {
-            abort_open_transactions(log, &partition.id, now)?;
+            end_open_transactions(log, &partition.id, now, |_| false)?;
             log.sync_now().map_err(stream_log::LogError::from)?;
             let end = log.reader().log_end();
             log.reader().set_high_watermark(end);
@@ -149,8 +147,8 @@ impl Refill {
     /// Runs on the log's thread, between two syncs, and only while the replica has no role.
     async fn write(
         &self,
-        work: impl FnOnce(&Partition, &mut Log) -> Result<(), OfflineError> + Clone + Send + 'static,
-    ) -> Result<(), OfflineError> {
+        work: impl FnOnce(&Partition, &mut Log) -> Result<(), RestoreError> + Clone + Send + 'static,
+    ) -> Result<(), RestoreError> {
         loop {
             let ((sender, result), work) = (oneshot::channel(), work.clone());
             self.partition.with_log(move |partition, log| {
@@ -163,7 +161,7 @@ impl Refill {
             match result.await {
                 Ok(Some(result)) => return result,
                 Ok(None) => tokio::time::sleep(SYNC_POLL).await,
-                Err(_) => return Err(OfflineError::Write("it was closed, or has got a leader".to_owned())),
+                Err(_) => return Err(RestoreError::Write("it was closed, or has got a leader".to_owned())),
             }
         }
     }

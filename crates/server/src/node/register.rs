@@ -9,10 +9,10 @@ use stream_metadata::{Command, Endpoint, Reply, features};
 use stream_partition::RunFacts;
 use stream_types::ErrorCode;
 
-use super::start::{StartError, storage, surroundings};
+use super::error::NodeError;
 use crate::broker::Broker;
 use crate::config::FlushPolicy;
-use crate::data_dir::{DataDir, boot_id, file_id, mount_id};
+use crate::data_dir::{DataDir, LOCK, boot_id};
 use crate::health::duplicate_broker;
 
 /// How long there may be no controller before somebody wants to know why.
@@ -22,7 +22,7 @@ const UNFENCE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Tells the controller where this broker is to be reached; then all that was in the metadata log is known. What was told, if this node is
 /// a broker.
-pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result<Option<RegisterBroker>, StartError> {
+pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result<Option<RegisterBroker>, NodeError> {
     let config = &broker.config;
     if !config.roles.broker {
         return Ok(None);
@@ -37,12 +37,14 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
             security_protocol: listener.protocol,
         })
         .collect();
+    let identities: Vec<_> =
+        data_dir.paths().iter().map(|dir| broker.host.dir_identity(dir, &dir.join(LOCK))).collect();
     let run = RunFacts {
         syncs_every_write: config.flush_policy == FlushPolicy::Always,
-        file_ids: data_dir.log_dirs.iter().map(|dir| file_id::of(&dir.path)).collect(),
-        mount_ids: data_dir.log_dirs.iter().map(|dir| mount_id::of(&dir.path)).collect(),
+        file_ids: identities.iter().map(|dir| dir.file_id).collect(),
+        mount_ids: identities.iter().map(|dir| dir.mount_id).collect(),
     };
-    let claim = broker.log_dirs.claim(&run, boot_id::is_known(&data_dir.metadata_dir()));
+    let claim = broker.log_dirs.claim(&run, boot_id::is_known(&*broker.host, &data_dir.metadata_dir()));
     let command = RegisterBroker {
         broker_id: config.node_id,
         cluster_id: data_dir.cluster_id.clone(),
@@ -59,32 +61,34 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
     };
     match submit_registration(broker, &command).await {
         Ok(Reply::RegisterBroker(Err(refusal))) => {
-            Err(surroundings(format!("the controller refused to register this broker: {refusal}")))
+            Err(NodeError::configuration(format!("the controller refused to register this broker: {refusal}")))
         }
         Ok(Reply::RegisterBroker(Ok(epoch))) => {
             broker.current_epoch.store(epoch, Ordering::Relaxed);
             // Not before: what a power loss took is told until the controller has heard it.
             if command.fenced {
                 let log_dirs = Arc::clone(&broker.log_dirs);
-                tokio::task::spawn_blocking(move || log_dirs.registered(&run, epoch)).await.map_err(storage)?;
+                tokio::task::spawn_blocking(move || log_dirs.registered(&run, epoch))
+                    .await
+                    .map_err(NodeError::storage)?;
             }
-            boot_id::note(&data_dir.metadata_dir());
+            boot_id::note(&*broker.host, &data_dir.metadata_dir());
             broker.replication.set_registered(epoch);
             set_unknown_aside(broker).await?;
             report_missing_dirs(broker);
             // Whatever happens while it runs, its logs are as it left them.
             Ok(Some(RegisterBroker { is_whole: true, disks: None, ..command }))
         }
-        Ok(_) => Err(storage("unexpected response from the controller to the registration")),
-        Err(ErrorCode::ClusterAuthorizationFailed) => Err(surroundings(
+        Ok(_) => Err(NodeError::storage("unexpected response from the controller to the registration")),
+        Err(ErrorCode::ClusterAuthorizationFailed) => Err(NodeError::configuration(
             "the controller denied this broker's registration: grant its principal ClusterAction on the cluster, or \
              list it in super.users of every node",
         )),
-        Err(ErrorCode::InvalidRequest) => Err(surroundings(
+        Err(ErrorCode::InvalidRequest) => Err(NodeError::configuration(
             "the controller did not understand this broker: does controller.quorum.voters name the CONTROLLER listener of every node, and \
              not the one for clients?",
         )),
-        Err(error) => Err(storage(format!("the controller did not register this broker: {error}"))),
+        Err(error) => Err(NodeError::storage(format!("the controller did not register this broker: {error}"))),
     }
 }
 
@@ -147,11 +151,12 @@ fn awaited(broker: &Broker) -> String {
 
 /// Looks after directories that belong to no topic. The registration was the last record of the metadata log, and so the image holds
 /// every topic that there is.
-async fn set_unknown_aside(broker: &Arc<Broker>) -> Result<(), StartError> {
+async fn set_unknown_aside(broker: &Arc<Broker>) -> Result<(), NodeError> {
     const NAMES_MAX: usize = 5;
     let of_task = Arc::clone(broker);
     let set_aside = move || of_task.log_dirs.set_unknown_aside(&of_task.image());
-    let stray = tokio::task::spawn_blocking(set_aside).await.map_err(storage)?.map_err(storage)?;
+    let stray =
+        tokio::task::spawn_blocking(set_aside).await.map_err(NodeError::storage)?.map_err(NodeError::storage)?;
     if !stray.is_empty() {
         let names: Vec<_> = stray.iter().take(NAMES_MAX).map(|dir| dir.display().to_string()).collect();
         let more = if stray.len() > NAMES_MAX { ", ..." } else { "" };
@@ -185,7 +190,7 @@ fn report_missing_dirs(broker: &Broker) {
 }
 
 /// Makes the metadata log hold the ACLs that the configuration declares, and no others of those that it declared before.
-pub(super) async fn declare_acls(broker: &Arc<Broker>) -> Result<(), StartError> {
+pub(super) async fn declare_acls(broker: &Arc<Broker>) -> Result<(), NodeError> {
     let acls = broker.config.declared.acls.clone();
     // Controllers alone may wait for each other, and the brokers have the same file.
     if !broker.config.roles.broker || acls.is_empty() && broker.image().security().declared_acls.is_empty() {
@@ -201,7 +206,7 @@ pub(super) async fn declare_acls(broker: &Arc<Broker>) -> Result<(), StartError>
             }
             Ok(())
         }
-        Ok(_) => Err(storage("unexpected response from the controller to the ACLs of the catalog file")),
-        Err(error) => Err(storage(format!("the controller did not accept the declared ACLs: {error}"))),
+        Ok(_) => Err(NodeError::storage("unexpected response from the controller to the ACLs of the catalog file")),
+        Err(error) => Err(NodeError::storage(format!("the controller did not accept the declared ACLs: {error}"))),
     }
 }

@@ -10,6 +10,8 @@ use stream_quorum::QuorumError;
 use stream_store::StoreError;
 use stream_types::NodeId;
 
+use crate::store::restore_log::RestoreError;
+
 /// Why an offline command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum OfflineError {
@@ -50,6 +52,9 @@ pub enum OfflineError {
         /// Whether `--skip-damaged` was given.
         skips_damaged: bool,
     },
+    /// A log cannot be filled from the object store.
+    #[error(transparent)]
+    Restore(#[from] RestoreError),
     /// A restore cannot fill the directories.
     #[error("{0}")]
     Write(String),

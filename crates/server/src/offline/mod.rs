@@ -16,7 +16,6 @@ mod stopped_node;
 
 pub use error::OfflineError;
 pub use from_store::{RestoreOptions, list_backups, restore_from_store};
-pub(crate) use from_store::{abort_open_transactions, append_piece, tiered_state};
 pub use recover_quorum::{Confirmation, recover_quorum};
 pub use repair_log::repair_log;
 pub use replay_journal::replay_journal;

@@ -23,7 +23,7 @@ use crate::{clock, data_dir};
 pub fn restore_in_place(config: &ServerConfig, dry_run: bool) -> Result<(), OfflineError> {
     let node = StoppedNode::open(config)?;
     check_alone(&node)?;
-    if let Some(dir) = data_dir::missing(config).first() {
+    if let Some(dir) = data_dir::missing(&*crate::linux_host(), config).first() {
         let reason = format!("log directory {} is missing: restore and name every one of log.dirs", dir.display());
         return Err(OfflineError::Refused(reason));
     }

@@ -39,7 +39,8 @@ impl StoppedNode {
                 dirs.join(", ")
             )));
         };
-        data_dir::locate_metadata(config).map_err(|error| OfflineError::Refused(error.to_string()))?;
+        data_dir::locate_metadata(&*crate::linux_host(), config)
+            .map_err(|error| OfflineError::Refused(error.to_string()))?;
         let locks = lock_all(&*disk, &config.log_dirs)?;
         let log = OfflineLog::read(Arc::clone(&disk), &holder.join(METADATA_DIR), clock::random_u64())?;
         let log = log.ok_or_else(|| refused(holder, "has an empty or incomplete metadata log"))?;

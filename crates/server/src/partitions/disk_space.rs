@@ -3,30 +3,11 @@
 //! When no more than `hanzo.disk.reserve.bytes` is free, producers are refused in that directory: what is left is for
 //! the metadata log and for what the broker itself writes. It goes on by itself when there is more.
 
-use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
-/// Room on a file system.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Space {
-    /// Its size (bytes).
-    pub(crate) total_bytes: u64,
-    /// What this process may still write (bytes).
-    pub(crate) free_bytes: u64,
-}
-
-impl Space {
-    /// Asks the file system that `path` is on; `None` where it does not know, as FUSE file systems and a tmpfs without a size.
-    /// May wait for it.
-    pub(crate) fn of(path: &Path) -> io::Result<Option<Space>> {
-        let stat = rustix::fs::statvfs(path)?;
-        Ok((stat.f_blocks > 0).then(|| Space {
-            total_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
-            free_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
-        }))
-    }
-}
+use stream_host::{Host, Space};
 
 #[derive(Debug)]
 struct Dir {
@@ -43,13 +24,14 @@ struct Dir {
 /// The room in every log directory.
 #[derive(Debug)]
 pub(crate) struct DiskSpace {
+    host: Arc<dyn Host>,
     reserve_bytes: u64,
     dirs: Vec<Dir>,
 }
 
 impl DiskSpace {
     /// Nothing is known before the first [`DiskSpace::look`] or the first batch.
-    pub(crate) fn new(log_dirs: &[PathBuf], reserve_bytes: u64) -> DiskSpace {
+    pub(crate) fn new(host: Arc<dyn Host>, log_dirs: &[PathBuf], reserve_bytes: u64) -> DiskSpace {
         let dir = |path: &PathBuf| Dir {
             path: path.clone(),
             is_full: AtomicBool::new(false),
@@ -58,7 +40,7 @@ impl DiskSpace {
             free_bytes: AtomicU64::new(0),
             set_aside_bytes: AtomicU64::new(0),
         };
-        DiskSpace { reserve_bytes, dirs: log_dirs.iter().map(dir).collect() }
+        DiskSpace { host, reserve_bytes, dirs: log_dirs.iter().map(dir).collect() }
     }
 
     /// Whether the directory that this partition's is in was full when it was looked at last.
@@ -120,7 +102,7 @@ impl DiskSpace {
     }
 
     fn look_at(&self, dir: &Dir) {
-        let space = match Space::of(&dir.path) {
+        let space = match self.host.space(&dir.path) {
             Ok(Some(space)) => space,
             // Without a number there is no reserve to keep: the disk is full when a write says so.
             Ok(None) => {
@@ -183,14 +165,14 @@ mod tests {
     fn a_full_directory_refuses_and_a_roomy_one_takes() {
         let here = vec![std::env::temp_dir()];
         let partition = here[0].join("t-0");
-        let roomy = DiskSpace::new(&here, 0);
+        let roomy = DiskSpace::new(crate::linux_host(), &here, 0);
         assert!(roomy.admits(&partition, 1000));
         assert!(!roomy.look());
-        let full = DiskSpace::new(&here, u64::MAX);
+        let full = DiskSpace::new(crate::linux_host(), &here, u64::MAX);
         assert!(!full.admits(&partition, 1));
         assert!(full.look());
         // Other directories are not its business.
-        let two = DiskSpace::new(&[here[0].clone(), "/nowhere".into()], u64::MAX);
+        let two = DiskSpace::new(crate::linux_host(), &[here[0].clone(), "/nowhere".into()], u64::MAX);
         assert!(!two.admits(&partition, 1));
         assert!(two.admits("/elsewhere/t-0".as_ref(), 1));
     }

@@ -11,6 +11,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
+use stream_host::{Host, spawn_thread};
 use stream_log::SyncWork;
 use stream_log::journal::Journal;
 use stream_types::Monotonic;
@@ -47,6 +48,7 @@ struct Journals {
 
 #[derive(Debug)]
 struct Shared {
+    host: Arc<dyn Host>,
     queue: Mutex<Queue>,
     arrived: Condvar,
     journals: Mutex<Journals>,
@@ -80,9 +82,9 @@ impl Flusher {
     ///
     /// # Errors
     /// When the operating system gives no thread.
-    pub(crate) fn start(clock: Clock, latency: Arc<Latency>) -> io::Result<Flusher> {
+    pub(crate) fn start(host: Arc<dyn Host>, clock: Clock, latency: Arc<Latency>) -> io::Result<Flusher> {
         let (queue, arrived, journals, arriving) = Default::default();
-        let flusher = Flusher { shared: Arc::new(Shared { queue, arrived, journals, arriving, clock, latency }) };
+        let flusher = Flusher { shared: Arc::new(Shared { host, queue, arrived, journals, arriving, clock, latency }) };
         let first = flusher.spawn("0", Flusher::run)?;
         flusher.shared.queue.lock().threads.push(first);
         Ok(flusher)
@@ -206,7 +208,11 @@ impl Flusher {
 
     fn spawn(&self, name: &str, run: impl FnOnce(&Flusher) + Send + 'static) -> io::Result<JoinHandle<()>> {
         let flusher = self.clone();
-        thread::Builder::new().name(format!("flusher-{name}")).stack_size(256 * 1024).spawn(move || run(&flusher))
+        spawn_thread(
+            &self.shared.host,
+            thread::Builder::new().name(format!("flusher-{name}")).stack_size(256 * 1024),
+            move || run(&flusher),
+        )
     }
 
     fn run(&self) {

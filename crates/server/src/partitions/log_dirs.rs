@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use stream_host::Host;
 use stream_log::LogError;
 use stream_log::disk::Disk;
 use stream_log::journal::JournalConfig;
@@ -64,10 +65,10 @@ impl LogDirs {
     ///
     /// # Errors
     /// When one cannot be read, or the mark cannot be removed.
-    pub(crate) fn load(disk: &Arc<dyn Disk>, data_dir: &DataDir) -> Result<LogDirs, LogError> {
+    pub(crate) fn load(host: &Arc<dyn Host>, disk: &Arc<dyn Disk>, data_dir: &DataDir) -> Result<LogDirs, LogError> {
         let held = data_dir.log_dirs.iter();
         let held = held.map(|dir| HeldDir { path: dir.path.clone(), id: dir.id, is_known: dir.is_known }).collect();
-        let helper = Arc::new(Helper { remover: Remover::new(disk), failed: Notify::new() });
+        let helper = Arc::new(Helper { remover: Remover::new(host, disk), failed: Notify::new() });
         let caretaker = Arc::clone(&helper) as Arc<dyn Caretaker>;
         let missing = data_dir.missing.clone();
         let dirs = stream_partition::LogDirs::load(disk, held, data_dir.metadata_index, missing, caretaker)?;

@@ -31,7 +31,7 @@ mod unopened;
 mod worker;
 
 pub(crate) use catch_up::SYNC_WAIT_MAX;
-pub(crate) use disk_space::{DiskSpace, Space};
+pub(crate) use disk_space::DiskSpace;
 pub(crate) use fetch_waiter::{ChangedPartitions, FetchWaiter, FetchWaiters};
 pub(crate) use flusher::Flusher;
 pub(crate) use log_dirs::LogDirs;

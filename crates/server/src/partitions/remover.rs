@@ -6,6 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use stream_host::{Host, spawn_thread};
 use stream_log::delete;
 use stream_log::disk::Disk;
 
@@ -22,13 +23,14 @@ struct Queue {
 /// Removes directories that are marked as deleted. What it has not come to when the process ends is left to the next start.
 #[derive(Debug)]
 pub(super) struct Remover {
+    host: Arc<dyn Host>,
     disk: Arc<dyn Disk>,
     queue: Arc<Mutex<Queue>>,
 }
 
 impl Remover {
-    pub(super) fn new(disk: &Arc<dyn Disk>) -> Remover {
-        Remover { disk: Arc::clone(disk), queue: Arc::default() }
+    pub(super) fn new(host: &Arc<dyn Host>, disk: &Arc<dyn Disk>) -> Remover {
+        Remover { host: Arc::clone(host), disk: Arc::clone(disk), queue: Arc::default() }
     }
 
     /// Has these directories removed.
@@ -39,7 +41,7 @@ impl Remover {
             return;
         }
         let (disk, in_thread) = (Arc::clone(&self.disk), Arc::clone(&self.queue));
-        match thread::Builder::new().name("remover".into()).spawn(move || run(&*disk, &in_thread)) {
+        match spawn_thread(&self.host, thread::Builder::new().name("remover".into()), move || run(&*disk, &in_thread)) {
             Ok(_) => queue.has_thread = true,
             Err(error) => {
                 tracing::warn!(

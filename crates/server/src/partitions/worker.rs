@@ -9,6 +9,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
+use stream_host::{Host, spawn_thread};
 use stream_log::{AppendOrigin, CheckedBatch, Log, LogError};
 use stream_partition::{Answered, Assignment, OpenPlan, Pace, Shared, Unsynced};
 use stream_replica::FlushPolicy;
@@ -207,7 +208,7 @@ impl Workers {
     ///
     /// # Errors
     /// When the operating system gives no thread.
-    pub(crate) fn start(count: usize, context: WorkerContext) -> io::Result<Workers> {
+    pub(crate) fn start(host: &Arc<dyn Host>, count: usize, context: WorkerContext) -> io::Result<Workers> {
         assert!(count > 0, "a broker has at least one worker");
         let context = Arc::new(context);
         let unopened = Arc::new(UnopenedLogs::default());
@@ -221,8 +222,9 @@ impl Workers {
             });
             let in_thread = Arc::clone(&mailbox);
             let context = Arc::clone(&context);
-            let thread =
-                thread::Builder::new().name(format!("append-{index}")).spawn(move || run(&in_thread, &context))?;
+            let thread = spawn_thread(host, thread::Builder::new().name(format!("append-{index}")), move || {
+                run(&in_thread, &context)
+            })?;
             handles.push(WorkerHandle { index, mailbox, unopened: Arc::clone(&unopened) });
             threads.push(thread);
         }

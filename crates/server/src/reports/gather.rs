@@ -66,7 +66,7 @@ pub(crate) fn gather_from(viewer: &Viewer, query: &Query, is_wanted: impl Fn(Nod
     let reports = BTreeMap::from_iter(own);
     let mut gathered = Reports { image, reports, failures: BTreeMap::new(), fenced: BTreeMap::new() };
     for (node, is_fenced, deadline, task) in pending {
-        let result = match crate::large_work::await_brokers(async { timeout_at(deadline, task).await }) {
+        let result = match broker.large_work.await_brokers(async { timeout_at(deadline, task).await }) {
             Ok(joined) => joined.unwrap_or_else(|error| Err(io::Error::other(error))),
             Err(_) => Err(forwarding::timed_out()),
         };

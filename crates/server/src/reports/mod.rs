@@ -12,7 +12,6 @@ pub(crate) mod group_rows;
 mod groups;
 mod holds;
 mod share_group;
-mod shared_work;
 mod status;
 mod streams_group;
 pub(crate) mod symptoms;
@@ -39,7 +38,6 @@ use crate::net::Session;
 pub(crate) use broker::BrokerReport;
 pub(crate) use groups::GroupReport;
 pub(crate) use holds::HoldScope;
-pub(crate) use shared_work::SharedWork;
 pub(crate) use status::Status;
 pub(crate) use topics::{InvalidRecords, LedPartition, Rates};
 

@@ -11,7 +11,6 @@ use crate::audit::{Refused, Why};
 use crate::broker::Broker;
 use crate::config::{CAPTURE_LISTENER, HTTP_LISTENER, REGISTRY_LISTENER, REST_LISTENER};
 use crate::health;
-use crate::partitions::Space;
 
 /// A rejected client is reported for this long (milliseconds).
 const REFUSALS_MILLIS: i64 = 600_000;
@@ -72,7 +71,7 @@ fn log_dirs(broker: &Broker) -> Vec<LogDir> {
         let absolute = std::path::absolute(path).unwrap_or_else(|_| path.clone());
         let is_offline = missing.contains(&absolute) || failed.iter().any(|failed| failed.path == *path);
         let is_full = broker.disk_space.known().any(|(known, _, is_full)| known == path && is_full);
-        let space = if is_offline { None } else { Space::of(path).ok().flatten() };
+        let space = if is_offline { None } else { broker.host.space(path).ok().flatten() };
         let mut dir = LogDir {
             broker: broker.node_id().get(),
             path: absolute.to_string_lossy().into_owned(),

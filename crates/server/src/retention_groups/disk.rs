@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use stream_host::Space;
 use stream_log::hold::{ExpiredSegment, release_oldest};
 use stream_rpc::{NodeRequest, json_content};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Offset};
@@ -14,7 +15,7 @@ use stream_wire::node_message::MessageKind;
 
 use super::positions::ROUTE;
 use super::{Hold, PartitionKey, RetentionGroups, key_of};
-use crate::partitions::{Partition, Space};
+use crate::partitions::Partition;
 
 const GIB: u64 = 1024 * 1024 * 1024;
 /// A directory is nearly full with less than this part of its size free above the reserve, and less than these bytes.

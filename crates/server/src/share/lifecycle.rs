@@ -10,7 +10,7 @@ use stream_types::share::StateWrite;
 use stream_types::{ErrorCode, LeaderEpoch, Offset};
 use tokio::time::{sleep, timeout};
 
-use super::read::{on_disk_thread, readable_end};
+use super::read::readable_end;
 use super::{Closed, Queue, Queues};
 use crate::partitions::{Partition, error_map};
 
@@ -98,7 +98,7 @@ impl Queues {
     async fn offset_for_time(&self, partition: &Partition, timestamp: i64) -> Result<Option<Offset>, ErrorCode> {
         let log = partition.online_reader()?;
         let searched = Arc::clone(log);
-        let local = on_disk_thread(move || searched.offset_for_time(timestamp, ReadBound::HighWatermark)).await?;
+        let local = self.on_disk_thread(move || searched.offset_for_time(timestamp, ReadBound::HighWatermark)).await?;
         let mut found = local.map_err(|error| error_map::read_error(&partition.id, &error))?;
         let local_start = log.local_start();
         let tiered = log.log_start()..local_start;

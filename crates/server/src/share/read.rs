@@ -8,17 +8,13 @@ use stream_log::disk::file::without_waiting;
 use stream_log::{AbortedTransaction, LogReader, LogSlice, ReadBound, ReadError, SlicePart};
 use stream_partition::share::LogBatch;
 use stream_store::read::{ReadRequest, RemoteRead};
-use stream_types::panics::isolated_fn;
 use stream_types::{ErrorCode, Offset, limits};
-use tokio::sync::Semaphore;
 
 use super::Queues;
 use crate::partitions::{Partition, error_map};
 
 /// Of one partition in one response, unless its first batch is larger.
 pub(super) const READ_BYTES_MAX: usize = 1024 * 1024;
-
-static DISK_THREADS: Semaphore = Semaphore::const_new(limits::COLD_FETCHES_MAX);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReadPlan {
@@ -107,7 +103,7 @@ impl Queues {
             Err(STORAGE_ERROR) => queues.read_verified(&partition, ReadPlan { bytes_max: 1, ..plan }),
             result => result,
         };
-        on_disk_thread(read).await.map_err(ReadFailure::Error)?
+        self.on_disk_thread(read).await.map_err(ReadFailure::Error)?
     }
 
     /// Waits until a read that ended with [`ReadFailure::Remote`] is worth repeating; without one, for ever.
@@ -170,13 +166,20 @@ impl Queues {
         }
     }
 
+    pub(super) async fn on_disk_thread<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ErrorCode> {
+        self.context.permits.queue_reads.run(work).await.map_err(|_| ErrorCode::UnknownServerError)
+    }
+
     /// Runs `work`, which decompresses one batch at a time, on a thread that may block.
     pub(super) async fn decompressing<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, String> + Send + 'static,
     ) -> Result<T, String> {
         let room = self.memory.room_to_open().await;
-        let result = on_disk_thread(move || {
+        let result = self.on_disk_thread(move || {
             let _room = room;
             work()
         });
@@ -217,17 +220,6 @@ pub(super) fn record_bytes(record: &RecordView) -> usize {
 
 pub(super) fn readable_end(log: &LogReader, is_read_committed: bool) -> Offset {
     if is_read_committed { log.last_stable_offset() } else { log.high_watermark() }
-}
-
-pub(super) async fn on_disk_thread<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, ErrorCode> {
-    let permit = DISK_THREADS.acquire().await;
-    let result = tokio::task::spawn_blocking(isolated_fn(move || {
-        let _permit = permit;
-        work()
-    }));
-    result.await.map_err(|_| ErrorCode::UnknownServerError)
 }
 
 fn read_local(log: &LogReader, plan: ReadPlan) -> Result<(LogSlice, Vec<AbortedTransaction>), ReadError> {

@@ -12,6 +12,7 @@ mod claims;
 mod followers;
 mod oldest_backup;
 mod remote_reads;
+pub(crate) mod restore_log;
 mod tier;
 
 use std::sync::Arc;

@@ -36,7 +36,8 @@ const EXEMPT: [(&str, &str); 10] = [
 const WRITES: [&str; 5] = [".write_at(", ".write_vectored_at(", "disk.create(", "disk().create(", "dir.create("];
 
 /// Where these may stand too.
-const WRITERS: [(&str, &str); 13] = [
+const WRITERS: [(&str, &str); 14] = [
+    ("crates/server/src/data_dir/boot_id.rs", "that file"),
     ("crates/log/src/write.rs", "appends at the end of the active segment"),
     ("crates/log/src/segment.rs", "begins a segment"),
     ("crates/log/src/compact/run.rs", "a .cleaned file"),

@@ -27,9 +27,11 @@ pub const TABLE: &[(&str, &[&str])] = &[
     ("mirror", &["types", "codec", "log", "partition", "metadata"]),
     ("remote", &["types", "codec", "log"]),
     ("store", &["types", "codec", "log", "remote"]),
+    ("host", &["log"]),
     (
         "server",
         &[
+            "host",
             "types",
             "codec",
             "wire",

@@ -10,16 +10,13 @@ use stream_http::console::{Effect, Failure, Refused, ReplicaMove, ReplicasChange
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::NodeId;
 use stream_types::panics::isolated;
-use tokio::sync::Semaphore;
 
 use super::{CHANGE_WAIT_MAX, Pages, authorize, authorize_on_cluster, no_topic, run, run_admin, sentence, try_run};
 use crate::console::reassignments::{is_throttled, measure};
+use crate::context::PermitPool;
 
 /// How often a throttled reassignment is checked for its end.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(2);
-
-/// Keeps this broker from setting a throttle while it is still removing the previous one.
-static THROTTLE_TURN: Semaphore = Semaphore::const_new(1);
 
 pub(super) fn change(pages: &Pages, change: &ReplicasChange, executes: bool) -> Result<Effect, Refused> {
     authorize_on_cluster(pages, Operation::Alter)?;
@@ -49,10 +46,10 @@ pub(super) fn change(pages: &Pages, change: &ReplicasChange, executes: bool) -> 
     effect.warnings.extend(stuck);
     effect.warnings.extend(try_run(reassign::min_isr_warnings(&client, &moves))?.iter().map(|it| sentence(it)));
     if executes {
-        let _turn = rate.map(|_| try_run(THROTTLE_TURN.acquire())).transpose()?;
+        let _turn = rate.map(|_| try_run(pages.broker.permits.throttle_changes.acquire())).transpose()?;
         let notes = run_admin(reassign::start(&client, &goal, &mut moves, rate));
         if rate.is_some() {
-            tokio::spawn(isolated(release_at_end(client)));
+            tokio::spawn(isolated(release_at_end(client, pages.broker.permits.throttle_changes.clone())));
         }
         effect.says.extend(notes?.iter().map(|note| sentence(note)));
     } else if let Some(rate) = rate {
@@ -163,7 +160,7 @@ fn cancel(pages: &Pages, topics: &[String], executes: bool) -> Result<Effect, Re
                 why: format!("Cancelled, but the throttle is still set. {}", refused.why),
                 ..refused
             };
-            let _turn = try_run(THROTTLE_TURN.acquire()).map_err(partly)?;
+            let _turn = try_run(pages.broker.permits.throttle_changes.acquire()).map_err(partly)?;
             run(reassign::release_throttles(&client, Release::Cancelled)).map_err(partly)?;
         }
     }
@@ -171,10 +168,10 @@ fn cancel(pages: &Pages, topics: &[String], executes: bool) -> Result<Effect, Re
 }
 
 /// Removes the throttle in the user's name. If this broker stops first, the page of reassignments offers to remove it.
-async fn release_at_end(client: Client) {
+async fn release_at_end(client: Client, throttle_changes: PermitPool) {
     loop {
         tokio::time::sleep(RELEASE_INTERVAL).await;
-        let _turn = THROTTLE_TURN.acquire().await;
+        let _turn = throttle_changes.acquire().await;
         match reassign::release_throttles(&client, Release::Completed).await {
             Ok(true) => return,
             Err(error) if !error.is_unreachable() && !error.is_retriable() => {

@@ -36,14 +36,12 @@ use stream_log::disk::file::without_waiting;
 use stream_log::{LogReader, LogSlice, ReadBound, ReadError, SlicePart};
 use stream_replica::EpochEnd;
 use stream_security::quota::QuotaType;
-use stream_types::panics::isolated_fn;
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset, limits};
 use stream_wire::api::ApiKey;
 use stream_wire::fetch::{
     AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
     NodeEndpoint, PartitionData,
 };
-use tokio::sync::Semaphore;
 
 use self::closest::{CLOSEST_VERSION, closest};
 use self::following::Follower;
@@ -61,8 +59,6 @@ use crate::partitions::{ChangedPartitions, Partition, error_map};
 
 /// The first version that says who leads, to clients that looked elsewhere.
 const HINTS_VERSION: i16 = 16;
-/// Who waits for a disk.
-static COLD_FETCHES: Semaphore = Semaphore::const_new(limits::COLD_FETCHES_MAX);
 
 /// One partition that a client wants to read.
 #[derive(Debug, Clone)]
@@ -291,14 +287,12 @@ impl Plan {
         if let Some(pass) = self.pass_now(broker) {
             return pass;
         }
-        // The semaphore is never closed.
-        let _permit = COLD_FETCHES.acquire().await;
         let (plan, shared) = (Arc::clone(self), Arc::clone(broker));
-        let read = tokio::task::spawn_blocking(isolated_fn(move || {
+        let read = broker.permits.cold_reads.run(move || {
             let mut pass = plan.pass(&shared);
             plan.verify_files(&mut pass);
             pass
-        }));
+        });
         // The thread gives no pass only where the runtime ends.
         read.await.unwrap_or_else(|_| self.pass(broker))
     }

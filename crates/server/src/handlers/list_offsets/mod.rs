@@ -24,12 +24,11 @@ use std::time::Duration;
 use stream_log::{LogReader, ReadBound};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::panics::isolated_fn;
-use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, limits};
+use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex};
 use stream_wire::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopicResponse,
 };
-use tokio::sync::Semaphore;
 
 use self::remote::Tiered;
 use super::request::Request;
@@ -71,7 +70,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
                 lookup.run();
                 continue;
             }
-            let turn = TURNS.acquire().await.expect("the turns of lookups are never closed");
+            let turn = broker.permits.time_lookups.acquire().await;
             let room = broker.memory.room_to_open().await;
             let mut blocking = lookup.clone();
             // Looking into segments may wait for the disk: not on a thread that serves connections.
@@ -91,9 +90,6 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         responder.respond(&answer(&body, lookups))
     })
 }
-
-/// Who may look into segments now.
-static TURNS: Semaphore = Semaphore::const_new(limits::TIME_LOOKUPS_MAX);
 
 /// One partition of a request, and what was found.
 #[derive(Debug, Clone)]

@@ -7,28 +7,25 @@ use serde_json::json;
 use stream_rpc::to_json;
 use stream_types::ErrorCode;
 use stream_wire::node_message::MessageKind;
-use tokio::sync::Semaphore;
 
 use super::{Request, response};
+use crate::broker::Broker;
 use crate::net::Pending;
-use crate::store::StoreState;
 
-/// Limits the listings that clients can have in memory.
-static LIST_PERMITS: Semaphore = Semaphore::const_new(2);
-
-pub(super) fn handle(store: Arc<StoreState>, request: &Request, kind: MessageKind, content: &[u8]) -> Pending {
+pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: &[u8]) -> Pending {
     let Some(wait_ms) = std::str::from_utf8(content).ok().and_then(|text| text.parse::<u64>().ok()) else {
         return request.ready(&response(Err(ErrorCode::InvalidRequest)));
     };
     let responder = request.responder;
     Pending::beginning(async move {
+        let store = &broker.store;
         let work = Box::pin(async {
             match kind {
                 MessageKind::BackUpNow => store.back_up_now().await,
                 MessageKind::TakeOverStore => store.take_over().await,
                 MessageKind::TakeOverArchive => store.take_over_archive().await,
                 _ => {
-                    let _permit = LIST_PERMITS.acquire().await;
+                    let _permit = broker.permits.backup_listings.acquire().await;
                     store.list_backups().await
                 }
             }

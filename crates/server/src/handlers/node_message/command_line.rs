@@ -4,24 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use stream_client::{Finding, PendingOffsets};
 use stream_rpc::to_json;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 use stream_types::panics::isolated_fn;
-use tokio::sync::Semaphore;
 
-use super::{READ_PERMITS, Request, respond_blocking, response};
+use super::{Request, respond_blocking, response};
 use crate::broker::Broker;
 use crate::coordinator::OFFSETS_TOPIC;
 use crate::health;
 use crate::net::{Pending, Session};
-use crate::reports::{SharedWork, Viewer, symptoms};
-
-/// Separate from the permits for backlogs, because these requests wait for those of other brokers.
-static LOST_RECORDS_PERMITS: Semaphore = Semaphore::const_new(2);
-static SYMPTOMS_PERMITS: Semaphore = Semaphore::const_new(4);
+use crate::reports::{Viewer, symptoms};
 
 /// The group id or topic name that is the content of a request.
 pub(super) fn resource_name(content: &[u8]) -> Result<&str, ErrorCode> {
@@ -32,7 +26,7 @@ pub(super) fn resource_name(content: &[u8]) -> Result<&str, ErrorCode> {
 pub(super) fn lost_records(broker: &Arc<Broker>, request: &Request, content: &[u8]) -> Pending {
     let group = Box::<str>::from(resource_name(content).unwrap_or_default());
     let (broker, session) = (Arc::clone(broker), request.session.clone());
-    respond_blocking(request, &LOST_RECORDS_PERMITS, move || {
+    respond_blocking(request, broker.permits.lost_records.clone(), move || {
         let mut committed = broker.groups.offsets_of(&group);
         committed.retain(|offset| broker.would_let(&session, Operation::Describe, ResourceType::Topic, &offset.topic));
         let lags = broker.lag.begin(Vec::new()).measure(committed).into_iter();
@@ -44,7 +38,7 @@ pub(super) fn lost_records(broker: &Arc<Broker>, request: &Request, content: &[u
 
 pub(super) fn pending_offsets(broker: Arc<Broker>, request: &Request, content: &[u8]) -> Pending {
     let (group, session) = (Box::<str>::from(resource_name(content).unwrap_or_default()), request.session.clone());
-    respond_blocking(request, &READ_PERMITS, move || {
+    respond_blocking(request, broker.permits.peer_reads.clone(), move || {
         Ok(to_json(&visible_pending(&broker, &session, &group).unwrap_or_default()))
     })
 }
@@ -73,10 +67,14 @@ fn visible_pending(broker: &Broker, session: &Session, group: &str) -> Option<Ve
 }
 
 pub(super) fn symptoms(broker: Arc<Broker>, request: &Request) -> Pending {
-    static WORK: SharedWork<Bytes> = SharedWork::new();
-    let viewer = Viewer { broker, session: request.session.clone() };
-    respond_blocking(request, &SYMPTOMS_PERMITS, move || {
-        Ok(WORK.get(&viewer.session.clone(), "", move || to_json(&symptoms::collect(&viewer))))
+    let viewer = Viewer { broker: Arc::clone(&broker), session: request.session.clone() };
+    respond_blocking(request, broker.permits.symptoms.clone(), move || {
+        Ok(broker.large_work.shared(
+            &viewer.session.principal.clone(),
+            viewer.session.peer.ip(),
+            "symptoms",
+            move || to_json(&symptoms::collect(&viewer)),
+        ))
     })
 }
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use stream_rpc::to_json;
 use stream_wire::node_message::MessageKind;
-use tokio::sync::Semaphore;
 
 use super::command_line::resource_name;
 use super::{Request, respond_blocking, serve};
@@ -13,9 +12,6 @@ use crate::broker::Broker;
 use crate::net::Pending;
 use crate::reports::{HoldScope, Viewer};
 use crate::retention_groups::{PositionsRequest, ReleaseRequest};
-
-/// Limits the threads that wait for the reports of other brokers.
-static DESCRIBE_PERMITS: Semaphore = Semaphore::const_new(4);
 
 pub(super) fn positions(broker: Arc<Broker>, request: &Request, content: Bytes) -> Pending {
     serve(request, content, |wanted: PositionsRequest| async move {
@@ -33,5 +29,5 @@ pub(super) fn describe(broker: Arc<Broker>, request: &Request, kind: MessageKind
     let name = resource_name(content).unwrap_or_default().to_owned();
     let scope = if kind == MessageKind::TopicHolds { HoldScope::Topic(name) } else { HoldScope::Group(name) };
     let viewer = Viewer { broker, session: request.session.clone() };
-    respond_blocking(request, &DESCRIBE_PERMITS, move || Ok(to_json(&scope.collect(&viewer))))
+    respond_blocking(request, viewer.broker.permits.holds.clone(), move || Ok(to_json(&scope.collect(&viewer))))
 }

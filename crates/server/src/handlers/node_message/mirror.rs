@@ -9,15 +9,11 @@ use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 use stream_types::panics::isolated;
 use stream_wire::node_message::MessageKind;
-use tokio::sync::Semaphore;
 
 use super::{Pending, Request, Session, response};
 use crate::broker::Broker;
 use crate::mirror::UNCONFIRMED;
 
-/// Limit what clients can make a broker read and hold. A source that hangs delays no change.
-static STATUS_PERMITS: Semaphore = Semaphore::const_new(8);
-static VERIFY_PERMITS: Semaphore = Semaphore::const_new(4);
 /// Any client can send a request to verify, and it is parsed before it is authorized.
 const REQUEST_BYTES_MAX: usize = 1024 * 1024;
 
@@ -40,7 +36,7 @@ async fn serve(broker: Arc<Broker>, session: Session, kind: MessageKind, content
         MessageKind::MirrorVerify => verify(&broker, &session, from_json(&content).ok_or(invalid)?).await,
         MessageKind::MirrorPromotions => Ok(to_json(&broker.mirrors.promotions().await?)),
         _ => {
-            let _permit = STATUS_PERMITS.acquire().await;
+            let _permit = broker.permits.mirror_status.acquire().await;
             Ok(to_json(&broker.mirrors.status(from_json(&content).ok_or(invalid)?).await))
         }
     }
@@ -101,7 +97,7 @@ async fn verify(broker: &Broker, session: &Session, request: VerifyRequest) -> R
         None if topics.is_empty() => return refuse("there are no mirror topics".to_owned().into()),
         None => {}
     }
-    let _permit = VERIFY_PERMITS.acquire().await;
+    let _permit = broker.permits.mirror_verify.acquire().await;
     let VerifyRequest::Read { topic, partition, start, end } = request else {
         return Ok(to_json(&mirrors.source_ranges(&topics).await));
     };

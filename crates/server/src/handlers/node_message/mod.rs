@@ -20,15 +20,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use stream_rpc::{Content, NodeRequest};
 use stream_security::acl::{Operation, ResourceType};
-use stream_types::panics::isolated_fn;
 use stream_types::{ErrorCode, NodeId};
 use stream_wire::node_message::{MessageKind, NodeMessageRequest, NodeMessageResponse, Permission, ServedOn};
-use tokio::sync::Semaphore;
 
 use super::in_process;
 use super::request::Request;
 use crate::audit;
 use crate::broker::Broker;
+use crate::context::PermitPool;
 use crate::credentials::RedundantCredentialsRequest;
 use crate::health::{duplicate_broker, known_nodes};
 use crate::internal_topics::{self, AppendRequest};
@@ -41,9 +40,6 @@ use crate::store::ArchiveGroupRequest;
 use crate::transactions::RejectedBatch;
 
 pub(crate) use poll_quorum::probe_overdue_brokers;
-
-/// Limits the threads that read logs for other brokers.
-static READ_PERMITS: Semaphore = Semaphore::const_new(4);
 
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let body: NodeMessageRequest = match request.decode() {
@@ -121,20 +117,22 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::ForwardedRequest | MessageKind::ForwardedQuery => {
             in_process::handle_forwarded(&broker, request, kind, &content)
         }
-        MessageKind::LeaderLogs => {
-            serve_blocking(request, content, move |queries: LeaderLogsRequest| leader_logs::serve(&broker, &queries))
-        }
+        MessageKind::LeaderLogs => serve_blocking(broker, request, content, |broker, queries: LeaderLogsRequest| {
+            leader_logs::serve(broker, &queries)
+        }),
         MessageKind::DuplicateBroker => {
             ready(decode(content).map(|probe| duplicate_broker::serve(&broker, sender, &probe).encode()))
         }
         MessageKind::DeclaredUsers => ready(Ok(broker.credentials.declared_users().encode())),
-        MessageKind::RedundantCredentials => serve_blocking(request, content, move |_: RedundantCredentialsRequest| {
-            Ok(broker.credentials.overrides(&broker.image()).redundant)
-        }),
+        MessageKind::RedundantCredentials => {
+            serve_blocking(broker, request, content, |broker, _: RedundantCredentialsRequest| {
+                Ok(broker.credentials.overrides(&broker.image()).redundant)
+            })
+        }
         MessageKind::ListBackups
         | MessageKind::BackUpNow
         | MessageKind::TakeOverStore
-        | MessageKind::TakeOverArchive => backup::handle(Arc::clone(&broker.store), request, kind, &content),
+        | MessageKind::TakeOverArchive => backup::handle(broker, request, kind, &content),
         MessageKind::RejectedBatch => {
             serve(request, content, |batch: RejectedBatch| broker.transactions.serve_rejected(&batch))
         }
@@ -154,7 +152,7 @@ fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind
         MessageKind::QueueAcknowledge => queues::acknowledge(&broker, request, content),
         MessageKind::InFlight => queues::in_flight(broker, request, content),
         MessageKind::Backlogs => {
-            serve_blocking(request, content, move |backlogs: BacklogsRequest| broker.lag.serve(&backlogs))
+            serve_blocking(broker, request, content, |broker, backlogs: BacklogsRequest| broker.lag.serve(&backlogs))
         }
         MessageKind::LostRecords => command_line::lost_records(&broker, request, &content),
         MessageKind::PendingOffsets => command_line::pending_offsets(broker, request, &content),
@@ -188,11 +186,14 @@ where
 
 /// As [`serve`], on a thread that may block.
 fn serve_blocking<R: NodeRequest>(
+    broker: Arc<Broker>,
     request: &Request,
     content: Bytes,
-    handler: impl FnOnce(R) -> Result<R::Response, ErrorCode> + Send + 'static,
+    handler: impl FnOnce(&Broker, R) -> Result<R::Response, ErrorCode> + Send + 'static,
 ) -> Pending {
-    respond_blocking(request, &READ_PERMITS, move || Ok(handler(decode(content)?)?.encode()))
+    respond_blocking(request, broker.permits.peer_reads.clone(), move || {
+        Ok(handler(&broker, decode(content)?)?.encode())
+    })
 }
 
 fn decode<R: NodeRequest>(content: Bytes) -> Result<R, ErrorCode> {
@@ -210,16 +211,12 @@ fn respond_later<T: Content>(
 /// Computes the response on a thread that may block. The connection begins no other request meanwhile.
 fn respond_blocking(
     request: &Request,
-    permits: &'static Semaphore,
+    permits: PermitPool,
     compute: impl FnOnce() -> Result<Bytes, ErrorCode> + Send + 'static,
 ) -> Pending {
     let responder = request.responder;
     Pending::beginning(async move {
-        let permit = permits.acquire().await;
-        let content = tokio::task::spawn_blocking(isolated_fn(move || {
-            let _permit = permit;
-            compute()
-        }));
+        let content = permits.run(compute);
         Pending::Ready(responder.respond(&response(content.await.unwrap_or(Err(ErrorCode::UnknownServerError)))))
     })
 }

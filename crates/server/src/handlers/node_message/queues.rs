@@ -8,7 +8,7 @@ use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 use stream_types::panics::isolated;
 
-use super::{READ_PERMITS, Request, command_line, respond_blocking, serve};
+use super::{Request, command_line, respond_blocking, serve};
 use crate::broker::Broker;
 use crate::net::Pending;
 use crate::share::http::{AcknowledgeRequest, AcquireRequest, WatchRequest};
@@ -32,7 +32,7 @@ pub(super) fn acknowledge(broker: &Broker, request: &Request, content: Bytes) ->
 /// For the topics that the client may describe.
 pub(super) fn in_flight(broker: Arc<Broker>, request: &Request, content: Bytes) -> Pending {
     let session = request.session.clone();
-    respond_blocking(request, &READ_PERMITS, move || {
+    respond_blocking(request, broker.permits.peer_reads.clone(), move || {
         let mut rows = broker.queues.in_flight(command_line::resource_name(&content)?);
         rows.retain(|row| broker.would_let(&session, Operation::Describe, ResourceType::Topic, &row.topic));
         Ok(to_json(&rows))

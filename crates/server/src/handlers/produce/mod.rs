@@ -20,7 +20,7 @@ mod peek;
 mod rejected;
 mod verify;
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -37,7 +37,7 @@ use stream_wire::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, ProduceRequest,
     ProduceResponse, TopicProduceResponse,
 };
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tokio::task::JoinError;
 
 use self::peek::{idempotent_header, is_intact, is_transactional, is_zstd};
@@ -59,10 +59,6 @@ use crate::validation::{Sender, Validated, Verdict};
 const ZSTD_VERSION: i16 = 7;
 /// The first version that says who leads, to clients that looked elsewhere.
 const HINTS_VERSION: i16 = 10;
-
-/// Who may check large batches: as many at a time as there are processors.
-static CHECKS: LazyLock<Semaphore> =
-    LazyLock::new(|| Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from)));
 
 /// Where each partition of the request stands in the answer.
 #[derive(Debug)]
@@ -398,7 +394,7 @@ impl Submission {
         mut self,
         step: impl FnOnce(&mut Submission) + Send + 'static,
     ) -> Result<(Submission, Duration), JoinError> {
-        let turn = CHECKS.acquire().await;
+        let turn = self.broker.permits.batch_validations.acquire().await;
         let room = self.broker.memory.room_to_open().await;
         tokio::task::spawn_blocking(isolated_fn(move || {
             let began = self.broker.clock.monotonic();

@@ -11,8 +11,9 @@ use stream_store::tier::Manifests;
 use stream_store::{PART_BYTES, Store, StoreError};
 use stream_types::{Offset, TieredRange, Uuid};
 
-use super::plan::{Plan, state_after};
+use super::plan::Plan;
 use crate::offline::error::OfflineError;
+use crate::store::restore_log::state_after;
 
 /// No broker deletes from this directory.
 const UNUSED: &str = "backup/unused";

@@ -7,8 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use stream_codec::batch::{Batch, BatchBuilder, BatchHeader, BatchIter, Marker};
+use stream_codec::batch::BatchBuilder;
 use stream_codec::stored::transaction::TransactionLogValue;
 use stream_coordinator::transaction::TxnState;
 use stream_log::checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
@@ -16,7 +15,7 @@ use stream_log::disk::Disk;
 use stream_log::{Log, LogConfig, OpenTransaction, log_dir};
 use stream_metadata::config_def::StaticConfig;
 use stream_store::Store;
-use stream_types::{Now, Offset, PartitionIndex, ProducerId, TopicPartition, Uuid, WallMillis};
+use stream_types::{Now, PartitionIndex, ProducerId, TopicPartition, Uuid, WallMillis};
 
 use super::downloads::Downloads;
 use super::plan::{PartitionPlan, Plan};
@@ -27,6 +26,7 @@ use crate::data_dir::DataDir;
 use crate::offline::error::OfflineError;
 use crate::offline::fence_producers::newest_states;
 use crate::partitions::TopicSettings;
+use crate::store::restore_log::{append_at, append_piece, end_open_transactions};
 
 /// The log directory of each partition.
 pub(super) type Directories = BTreeMap<(Uuid, PartitionIndex), Uuid>;
@@ -131,41 +131,6 @@ fn fill(
     Ok(())
 }
 
-/// Appends the batches of a piece that are not tiered.
-pub(crate) fn append_piece(log: &mut Log, name: &TopicPartition, piece: &Bytes, now: Now) -> Result<(), OfflineError> {
-    let (batches, end) = (BatchIter::new(piece.clone()).map_while(Result::ok), log.reader().log_end());
-    let skipped: usize =
-        batches.take_while(|batch| batch.header().base_offset < end).map(|batch| batch.bytes().len()).sum();
-    append(log, name, &piece.slice(skipped..), now)
-}
-
-/// For a log that is restored without its coordinator.
-pub(crate) fn abort_open_transactions(log: &mut Log, name: &TopicPartition, now: Now) -> Result<(), OfflineError> {
-    Transactions::default().end_open(log, name, now)
-}
-
-/// Appends a batch at `offset`, in the log's latest leader epoch.
-fn append_at(
-    log: &mut Log,
-    name: &TopicPartition,
-    batch: &Bytes,
-    offset: Offset,
-    now: Now,
-) -> Result<(), OfflineError> {
-    let batch = Batch::parse(batch).map_err(OfflineError::write)?;
-    let partition_leader_epoch = log.reader().latest_epoch().unwrap_or_default();
-    let header = BatchHeader { base_offset: offset, partition_leader_epoch, ..*batch.header() };
-    append(log, name, &[&header.to_bytes()[..], &batch.stored_body()].concat().into(), now)
-}
-
-fn append(log: &mut Log, name: &TopicPartition, batches: &Bytes, now: Now) -> Result<(), OfflineError> {
-    if !batches.is_empty() {
-        let appended = log.append_as_follower(now, batches);
-        appended.map_err(|error| OfflineError::write(format!("cannot write {name}: {error}")))?;
-    }
-    Ok(())
-}
-
 impl Transactions {
     fn note_prepared(&mut self, states: impl Iterator<Item = TransactionLogValue>) {
         let prepared = states.filter(|state| state.transaction_status == TxnState::PrepareCommit as i8);
@@ -173,15 +138,11 @@ impl Transactions {
     }
 
     fn end_open(&mut self, log: &mut Log, name: &TopicPartition, now: Now) -> Result<(), OfflineError> {
-        let reader = log.reader();
-        while let Some(open) = reader.oldest_open_transaction() {
-            let OpenTransaction { producer_id, producer_epoch, coordinator_epoch, .. } = open;
-            let is_commit = self.prepared.get(&producer_id).is_some_and(|state| includes(state, name, &open));
-            let marker = Marker { producer_id, producer_epoch, is_commit, coordinator_epoch: coordinator_epoch.max(0) };
-            append_at(log, name, &marker.to_batch(now.wall), reader.log_end(), now)?;
-            self.ended.insert((producer_id, is_commit));
-        }
-        Ok(())
+        Ok(end_open_transactions(log, name, now, |open| {
+            let is_commit = self.prepared.get(&open.producer_id).is_some_and(|state| includes(state, name, open));
+            self.ended.insert((open.producer_id, is_commit));
+            is_commit
+        })?)
     }
 }
 

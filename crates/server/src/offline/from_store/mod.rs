@@ -37,9 +37,6 @@ use plan::Plan;
 use target::Target;
 use watch::Watch;
 
-pub(crate) use logs::{abort_open_transactions, append_piece};
-pub(crate) use plan::tiered_state;
-
 /// The flags of `restore`.
 #[derive(Clone, Copy, Debug)]
 pub struct RestoreOptions {
@@ -186,7 +183,8 @@ fn follow_archive(
 fn write_node(config: &ServerConfig, store: &Store, plan: &Plan) -> Result<Ended, OfflineError> {
     let disk: Arc<dyn Disk> = Arc::new(FileDisk);
     let cluster_id = plan.image.cluster_id().to_owned();
-    let data_dir = data_dir::format(config, Some(cluster_id.clone())).map_err(OfflineError::write)?;
+    let data_dir =
+        data_dir::format(&*crate::linux_host(), config, Some(cluster_id.clone())).map_err(OfflineError::write)?;
     let (directories, ended) = logs::write_all(config, store, &disk, &data_dir, plan)?;
     let directory = |topic_id, index| directories.get(&(topic_id, index)).copied().unwrap_or_default();
     let image = as_single_node(&plan.image, config.node_id, plan.generation, directory)?;

@@ -4,21 +4,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stream_admin::time::format_moment;
-use stream_log::{EpochStart, LogState};
+use stream_log::LogState;
 use stream_metadata::MetadataImage;
 use stream_metadata::restore::without_remote_segments;
 use stream_remote::backup::{Entry, Key, Manifest, PartitionId, Piece, Writer, select};
-use stream_remote::tier::{self, PartitionKey};
+use stream_remote::tier::PartitionKey;
 use stream_store::backup::{Backups, Found};
 use stream_store::tier::Manifests;
 use stream_store::{Concurrent, Store, StoreError};
-use stream_types::{LeaderEpoch, NodeId, Offset, TieredRange, TopicPartition, WallMillis};
+use stream_types::{NodeId, Offset, TieredRange, TopicPartition, WallMillis};
 
 use super::RestoreOptions;
 use super::downloads::Downloads;
 use crate::coordinator::TRANSACTIONS_TOPIC;
 use crate::offline::error::OfflineError;
 use crate::store::backup::read_image;
+use crate::store::restore_log::tiered_state;
 
 /// What a restore writes.
 #[derive(Debug)]
@@ -247,36 +248,6 @@ impl Verifier<'_> {
     fn skips(&self, error: &StoreError) -> bool {
         self.skips_damaged && error.is_damage()
     }
-}
-
-/// The state of a log after its tiered records. If only the state object is damaged, that error comes with a substitute.
-pub(crate) async fn tiered_state(
-    tiered: Manifests,
-    key: PartitionKey,
-    range: TieredRange,
-) -> Result<(LogState, Option<StoreError>), StoreError> {
-    match state_after(&tiered, key, &*tiered.get(key, range).await?).await {
-        Err(error) if error.is_damage() => Ok((last_epoch_only(range), Some(error))),
-        state => Ok((state?, None)),
-    }
-}
-
-pub(super) async fn state_after(
-    tiered: &Manifests,
-    key: PartitionKey,
-    manifest: &tier::Manifest,
-) -> Result<LogState, StoreError> {
-    let range = manifest.range();
-    let last = manifest.segments().next_back().filter(|last| last.id.end == range.end);
-    let Some(last) = last else { return Ok(last_epoch_only(range)) };
-    let stored = tiered.state(key, &last.id).await?;
-    Ok(LogState { offset: range.end, epochs: stored.epochs, producers: stored.producers })
-}
-
-fn last_epoch_only(range: TieredRange) -> LogState {
-    let last_epoch = EpochStart { epoch: range.last_epoch, start_offset: range.end.plus(-1) };
-    let epochs = [last_epoch].into_iter().filter(|last| last.epoch != LeaderEpoch::NONE).collect();
-    LogState { offset: range.end, epochs, ..LogState::default() }
 }
 
 fn unverified(id: PartitionId, name: TopicPartition, chosen: Option<(Writer, &Entry)>) -> PartitionPlan {

@@ -1,0 +1,24 @@
+//! The resource limits of the process.
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+/// A core would hold passwords and keys. 1 instead of 0: the kernel then hands none to a program either.
+pub(super) fn leave_no_core() {
+    let limit = getrlimit(Resource::Core);
+    let most = limit.maximum.map_or(1, |maximum| maximum.min(1));
+    if let Err(error) = setrlimit(Resource::Core, Rlimit { current: Some(most), maximum: Some(most) }) {
+        tracing::warn!("cannot turn core dumps off: {error}");
+    }
+}
+
+/// Every connection and open segment is a descriptor: take what the system allows, and let logs know how much that is.
+pub(super) fn raise_file_limit() {
+    let limit = getrlimit(Resource::Nofile);
+    if limit.current != limit.maximum {
+        // The soft limit stays as it is where the system says no.
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
+    }
+    if let Some(count) = getrlimit(Resource::Nofile).current {
+        stream_log::limit_descriptors(usize::try_from(count).unwrap_or(usize::MAX));
+    }
+}

@@ -1,0 +1,113 @@
+//! Runs a node, or capture alone, as a process: its runtime, signals, resource limits and exit status.
+
+mod limits;
+mod signals;
+mod supervisor;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use stream_host::Host;
+
+use self::limits::{leave_no_core, raise_file_limit};
+use self::signals::StopSignals;
+use self::supervisor::Supervisor;
+use crate::adopt::adopt_at_start;
+use crate::config::{Arguments, CaptureProcessConfig, ServerConfig};
+use crate::ephemeral;
+use crate::linux_host;
+use crate::node::{Node, NodeError, serve_capture};
+use crate::telemetry::logging;
+
+/// Runs the server until SIGTERM, Ctrl-C or a failure. 0: stopped as told; 2: the configuration or the environment does not allow a
+/// start; 4: the storage failed.
+pub fn run_server(config: ServerConfig) -> ExitCode {
+    raise_file_limit();
+    leave_no_core();
+    let host = linux_host();
+    // One more than CPUs: a connection's thread may be inside a write (partitions/direct.rs).
+    let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(host.cpus() + 1).enable_all().build()
+    {
+        Ok(runtime) => runtime,
+        Err(error) => return report(cannot("start the runtime's threads")(error)),
+    };
+    let _supervisor = Supervisor::start();
+    let orphaned = ephemeral::parent_ended();
+    runtime.block_on(Box::pin(serve(config, host, orphaned))).map_or_else(report, |()| ExitCode::SUCCESS)
+}
+
+async fn serve(config: ServerConfig, host: Arc<dyn Host>, orphaned: impl Future<Output = ()>) -> Result<(), NodeError> {
+    signals::survive_quit().map_err(cannot("catch SIGQUIT"))?;
+    let is_ephemeral = config.is_ephemeral;
+    let mut node = Node::start_with(config, host, adopt).await?;
+    // A single node's registration waits only for the recovery of its logs, which a signal may simply cut short.
+    if node.started_alone() {
+        node.register().await?;
+    }
+    // Before it serves: a client that sees it ready may stop it at once.
+    let mut stop = Box::pin(StopSignals::catch().map_err(cannot("catch SIGTERM"))?.wait(orphaned, is_ephemeral));
+    if !node.started_alone() {
+        tokio::select! {
+            registered = node.register() => registered?,
+            () = &mut stop => return node.stop().await,
+        }
+    }
+    node.serve().await?;
+    if is_ephemeral {
+        ephemeral::print_address(&node.config().advertised_listeners[0].endpoint);
+    }
+    stop.await;
+    node.stop().await
+}
+
+/// Takes the data directories over from Apache Kafka, if they are Kafka's.
+fn adopt(config: &ServerConfig) -> Result<(), NodeError> {
+    adopt_at_start(&linux_host().disk(), config).map_err(|error| {
+        let failure = if error.is_storage() { NodeError::storage(&error) } else { NodeError::configuration(&error) };
+        NodeError { is_retriable: error.may_pass(), ..failure }
+    })
+}
+
+/// Runs capture until SIGTERM or Ctrl-C. 0: stopped as told; 2: the configuration does not allow a start.
+pub fn run_capture(
+    arguments: Arguments,
+    bootstrap_server: Option<String>,
+    command_config: Option<PathBuf>,
+) -> ExitCode {
+    let loaded = CaptureProcessConfig::load(&arguments).map_err(NodeError::configuration).and_then(|config| {
+        let client = stream_cli::client_config(bootstrap_server, command_config).map_err(NodeError::configuration)?;
+        config.require_tokens().map_err(NodeError::configuration)?;
+        Ok((config, client))
+    });
+    let (config, client) = match loaded {
+        Ok(loaded) => loaded,
+        Err(error) => return report(error),
+    };
+    logging::start(config.log_format, &config.log_level);
+    for warning in config.warnings.iter().map(ToString::to_string).chain(client.security.warnings.iter().cloned()) {
+        tracing::warn!(target: "configuration", "{warning}");
+    }
+    raise_file_limit();
+    leave_no_core();
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(NodeError::configuration);
+    let served = runtime.and_then(|runtime| {
+        let _supervisor = Supervisor::start();
+        runtime.block_on(async {
+            let signals = StopSignals::catch().map_err(NodeError::configuration)?;
+            Box::pin(serve_capture(arguments, config, client, signals.wait(std::future::pending(), false))).await
+        })
+    });
+    let status = served.map_or_else(report, |()| ExitCode::SUCCESS);
+    logging::finish();
+    status
+}
+
+fn cannot(what: &'static str) -> impl Fn(std::io::Error) -> NodeError {
+    move |error| NodeError::storage(format!("cannot {what}: {error}"))
+}
+
+fn report(error: NodeError) -> ExitCode {
+    logging::last_words(error.message);
+    ExitCode::from(error.exit.status())
+}

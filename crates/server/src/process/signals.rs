@@ -1,0 +1,66 @@
+//! The signals that stop the process, and the one that does not.
+
+use std::io;
+
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+/// Goes on after SIGQUIT, from now on: a JVM writes its threads' stacks then, and runbooks ask for them so.
+///
+/// # Errors
+/// When the operating system refuses.
+pub(super) fn survive_quit() -> io::Result<()> {
+    let mut quit = signal(SignalKind::quit())?;
+    tokio::spawn(async move {
+        while quit.recv().await.is_some() {
+            tracing::info!("SIGQUIT ignored: there is no JVM to dump threads from");
+        }
+    });
+    Ok(())
+}
+
+/// Whether whoever started the process has it ignore SIGHUP, as `nohup` does.
+fn ignores_hang_up() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    // One bit for each signal; SIGHUP is the first.
+    ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 != 0)
+}
+
+/// SIGTERM, Ctrl-C and SIGHUP, caught from the moment this exists: whoever sees the broker serve may stop it.
+#[derive(Debug)]
+pub(super) struct StopSignals {
+    terminate: Signal,
+    interrupt: Signal,
+    hang_up: Option<Signal>,
+}
+
+impl StopSignals {
+    /// Takes the signals over.
+    ///
+    /// # Errors
+    /// When the operating system refuses.
+    pub(super) fn catch() -> io::Result<StopSignals> {
+        let hang_up = if ignores_hang_up() { None } else { Some(signal(SignalKind::hangup())?) };
+        Ok(StopSignals {
+            terminate: signal(SignalKind::terminate())?,
+            interrupt: signal(SignalKind::interrupt())?,
+            hang_up,
+        })
+    }
+
+    /// Waits for one of them, and for the end of the process that started this one where the broker is ephemeral.
+    pub(super) async fn wait(mut self, parent_ended: impl Future<Output = ()>, is_ephemeral: bool) {
+        let hang_up = async {
+            match &mut self.hang_up {
+                Some(signal) => drop(signal.recv().await),
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            () = hang_up => tracing::info!("SIGHUP: stopping"),
+            _ = self.terminate.recv() => tracing::info!("SIGTERM: stopping"),
+            _ = self.interrupt.recv() => tracing::info!("interrupted: stopping"),
+            () = parent_ended, if is_ephemeral => tracing::info!("the process that started this broker has ended: stopping"),
+        }
+    }
+}
