@@ -9,7 +9,7 @@ from confluent_kafka.admin import AdminClient
 
 from lib.broker import REPOSITORY, HanzoStream, release_binary
 
-BROUGHT = REPOSITORY / "crates/server/testdata/brought"
+BROUGHT = REPOSITORY / "crates/config/testdata/brought"
 
 
 class WithFile(HanzoStream):

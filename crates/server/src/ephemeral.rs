@@ -11,10 +11,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use stream_client::clock;
+use stream_config::Endpoint;
 use stream_types::Uuid;
-
-use crate::clock;
-use crate::config::Endpoint;
 
 const PREFIX: &str = "hanzo-stream-ephemeral-";
 /// Reads from a pipe of which the broker has the other end, and nothing is written to it: it is closed when the broker ends.

@@ -4,12 +4,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use stream_broker::{linux_host, logging};
 use stream_cli::{BackupCommand, ListBackupsArguments, key_and_value};
+use stream_config::{Arguments, Loaded, ServerConfig, Warning};
 use stream_server::adopt::{self, AdoptArguments, ReportFormat};
-use stream_server::config::{Arguments, Loaded, ServerConfig, Warning};
 use stream_server::ephemeral::EphemeralDir;
 use stream_server::offline::{self, Confirmation, OfflineError, RestoreOptions};
-use stream_server::{linux_host, node, process, telemetry};
+use stream_server::process;
 use stream_types::WallMillis;
 
 /// Wrong usage or configuration, as `docs/configuration.md` lists the exit codes.
@@ -332,7 +333,7 @@ fn repair(
     command: impl FnOnce(&ServerConfig, bool) -> Result<(), OfflineError>,
 ) -> ExitCode {
     let StoppedNodeArguments { config, set, data_dir, dry_run } = node;
-    let loaded = stream_server::load_config(&Arguments { config_file: config, set, data_dir, ephemeral: false });
+    let loaded = stream_broker::load_config(&Arguments { config_file: config, set, data_dir, ephemeral: false });
     let loaded = loaded.map_err(|error| OfflineError::Refused(error.to_string()));
     let warnings = loaded.iter().flat_map(|loaded| &loaded.warnings);
     // The other warnings concern a running broker.
@@ -398,7 +399,7 @@ fn server(arguments: ServerArguments) -> ExitCode {
         }
     };
     let data_dir = temporary.as_ref().map(|temporary| temporary.path().to_owned()).or(data_dir);
-    let loaded = stream_server::load_config(&Arguments { config_file: config, set, data_dir, ephemeral });
+    let loaded = stream_broker::load_config(&Arguments { config_file: config, set, data_dir, ephemeral });
     let Loaded { config, warnings } = match loaded {
         Ok(loaded) => loaded,
         Err(error) => {
@@ -406,24 +407,25 @@ fn server(arguments: ServerArguments) -> ExitCode {
             return ExitCode::from(EXIT_CONFIGURATION);
         }
     };
-    telemetry::logging::start(config.log_format, &config.log_level);
+    logging::start(config.log_format, &config.log_level);
     for warning in &warnings {
         tracing::warn!(target: "configuration", "{warning}");
     }
     let status = if check { describe(&config) } else { process::run_server(config) };
-    telemetry::logging::finish();
+    logging::finish();
     status
 }
 
 fn describe(config: &ServerConfig) -> ExitCode {
     print!("{}", config.describe());
-    for doubt in
-        stream_server::doubts_about_clients(config).into_iter().chain(node::missing_log_dirs(&*linux_host(), config))
+    for doubt in stream_broker::doubts_about_clients(config)
+        .into_iter()
+        .chain(stream_broker::missing_log_dirs(&*linux_host(), config))
     {
         tracing::warn!(target: "configuration", "{doubt}");
     }
-    if let Err(error) = node::check_data(&*linux_host(), config) {
-        telemetry::logging::last_words(error);
+    if let Err(error) = stream_broker::check_data(&*linux_host(), config) {
+        logging::last_words(error);
         return ExitCode::from(EXIT_CONFIGURATION);
     }
     ExitCode::SUCCESS

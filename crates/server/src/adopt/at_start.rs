@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use stream_broker::offline::unsecured;
+use stream_client::clock;
+use stream_config::ServerConfig;
 use stream_log::disk::Disk;
 
 use super::error::AdoptError;
 use super::survey::{self, Survey};
 use super::{KAFKA_METADATA_DIR, METADATA_DIR, carry_out, finish, report};
-use crate::clock;
-use crate::config::ServerConfig;
-use crate::unsecured;
 
 /// Adopts what is in `log.dirs`, or finishes an adoption that was begun; nothing happens where there is no Kafka's.
 ///

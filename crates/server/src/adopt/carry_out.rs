@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use stream_client::clock;
 use stream_log::disk::Disk;
 use stream_log::log_dir::{self, MetaProperties};
 use stream_metadata::{MetadataImage, MetadataRecord, encode_entry};
@@ -15,7 +16,6 @@ use stream_types::{Now, Uuid};
 use super::error::{AdoptError, io_error};
 use super::survey::{KafkaDir, Survey};
 use super::{ADOPTED_DIR, ADOPTING_DIR, KAFKA_METADATA_DIR, METADATA_DIR};
-use crate::clock;
 
 /// Records of one entry: far below the largest entry that the quorum takes.
 const ENTRY_RECORDS: usize = 1_000;

@@ -40,9 +40,9 @@ pub(crate) use state_topics::{each_record, read_share_states};
 use survey::Survey;
 use undo::Undo;
 
-use crate::config::Arguments;
-use crate::data_dir::{ADOPTED_DIR, KAFKA_METADATA_DIR, METADATA_DIR, close_to_others, hand_over};
-use crate::{clock, net};
+use stream_broker::offline::data_dir::{ADOPTED_DIR, KAFKA_METADATA_DIR, METADATA_DIR, close_to_others, hand_over};
+use stream_client::clock;
+use stream_config::Arguments;
 
 /// Ours while it is being written, inside Kafka's.
 const ADOPTING_DIR: &str = "hanzo-metadata.adopting";
@@ -122,8 +122,8 @@ fn undo(arguments: &AdoptArguments) -> Result<(), AdoptError> {
 /// What will not go on as it was with this configuration, or with that of the environment: a move is the wrong time to find out.
 fn doubts_about(config: Option<PathBuf>) -> Vec<String> {
     let is_named = config.is_some();
-    match crate::load_config(&Arguments { config_file: config, ..Arguments::default() }) {
-        Ok(loaded) => net::doubts_about_clients(&loaded.config),
+    match stream_broker::load_config(&Arguments { config_file: config, ..Arguments::default() }) {
+        Ok(loaded) => stream_broker::doubts_about_clients(&loaded.config),
         Err(error) if is_named => vec![format!("the broker would not start: {error}")],
         // Nobody said that the environment is the node's.
         Err(_) => Vec::new(),

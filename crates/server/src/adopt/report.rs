@@ -4,7 +4,6 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use serde_json::{Value, json};
-
 use stream_metadata::MetadataImage;
 
 use super::state_topics::StateTopics;

@@ -4,13 +4,12 @@ use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use stream_broker::offline::restore_log::RestoreError;
 use stream_log::LogError;
 use stream_metadata::MetadataError;
 use stream_quorum::QuorumError;
 use stream_store::StoreError;
 use stream_types::NodeId;
-
-use crate::store::restore_log::RestoreError;
 
 /// Why an offline command failed.
 #[derive(Debug, thiserror::Error)]

@@ -2,16 +2,16 @@
 
 use std::io::{self, IsTerminal};
 
+use stream_broker::offline::known_nodes;
+use stream_client::clock;
 use stream_client::{ClientError, NodeIdentity};
+use stream_config::ServerConfig;
 use stream_metadata::restore::{incomplete_without, skip_ahead, without_brokers};
 use stream_rpc::{CallError, join_address};
 use stream_types::{NodeId, WallMillis};
 
 use super::error::OfflineError;
 use super::stopped_node::{StoppedNode, list, print_line, short_list};
-use crate::clock;
-use crate::config::ServerConfig;
-use crate::health::known_nodes;
 
 /// Whether the operator has agreed to the change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

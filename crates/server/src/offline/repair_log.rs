@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use stream_config::ServerConfig;
 use stream_log::journal::needs_replay;
 use stream_log::{Loss, log_dir, read_topic_id};
 use stream_partition::dirs;
@@ -9,7 +10,6 @@ use stream_types::{NodeId, TopicPartition, Uuid};
 
 use super::error::OfflineError;
 use super::stopped_node::{StoppedNode, list, print_fact, print_line, restore_owner};
-use crate::config::ServerConfig;
 
 /// Sets the damaged parts of the partition's log aside, and names the offsets that are lost.
 ///

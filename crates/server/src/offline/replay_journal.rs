@@ -1,5 +1,6 @@
 //! `hanzo-stream replay-journal`: completes the segments of a node that crashed, so that other programs can read them.
 
+use stream_config::ServerConfig;
 use stream_log::disk::file::FileDisk;
 use stream_log::journal::needs_replay;
 use stream_log::log_dir;
@@ -7,7 +8,6 @@ use stream_partition::dirs;
 
 use super::error::OfflineError;
 use super::stopped_node::{lock_all, print_line, restore_owner};
-use crate::config::ServerConfig;
 
 /// Replays and removes the journal of each log directory. The metadata log need not be among them.
 ///

@@ -2,6 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stream_broker::offline::data_dir;
+use stream_broker::offline::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use stream_client::clock;
+use stream_config::ServerConfig;
 use stream_log::{Log, log_dir};
 use stream_metadata::restore::{SKIPPED_EPOCHS, skip_ahead};
 use stream_partition::dirs::recover_with;
@@ -11,9 +15,6 @@ use super::error::OfflineError;
 use super::fence_producers::Fenced;
 use super::stopped_node::{StoppedNode, list, print_line, short_list};
 use super::{committed_offsets, share_state};
-use crate::config::ServerConfig;
-use crate::coordinator::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
-use crate::{clock, data_dir};
 
 /// Raises the next producer id and the leader epochs, forgets producer sequences, fences transactional producers, and lowers
 /// committed offsets to the log ends.
@@ -23,7 +24,7 @@ use crate::{clock, data_dir};
 pub fn restore_in_place(config: &ServerConfig, dry_run: bool) -> Result<(), OfflineError> {
     let node = StoppedNode::open(config)?;
     check_alone(&node)?;
-    if let Some(dir) = data_dir::missing(&*crate::linux_host(), config).first() {
+    if let Some(dir) = data_dir::missing(&*stream_broker::linux_host(), config).first() {
         let reason = format!("log directory {} is missing: restore and name every one of log.dirs", dir.display());
         return Err(OfflineError::Refused(reason));
     }

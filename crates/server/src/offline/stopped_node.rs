@@ -6,6 +6,9 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stream_broker::offline::data_dir::{self, METADATA_DIR};
+use stream_client::clock;
+use stream_config::ServerConfig;
 use stream_log::disk::file::FileDisk;
 use stream_log::disk::{Disk, DiskLock};
 use stream_log::{LogError, log_dir};
@@ -14,9 +17,6 @@ use stream_quorum::OfflineLog;
 use stream_types::NodeId;
 
 use super::error::OfflineError;
-use crate::clock;
-use crate::config::ServerConfig;
-use crate::data_dir::{self, METADATA_DIR};
 
 #[derive(Debug)]
 pub(super) struct StoppedNode {
@@ -39,7 +39,7 @@ impl StoppedNode {
                 dirs.join(", ")
             )));
         };
-        data_dir::locate_metadata(&*crate::linux_host(), config)
+        data_dir::locate_metadata(&*stream_broker::linux_host(), config)
             .map_err(|error| OfflineError::Refused(error.to_string()))?;
         let locks = lock_all(&*disk, &config.log_dirs)?;
         let log = OfflineLog::read(Arc::clone(&disk), &holder.join(METADATA_DIR), clock::random_u64())?;

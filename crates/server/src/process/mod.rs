@@ -8,17 +8,17 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use stream_broker::linux_host;
+use stream_broker::logging;
+use stream_broker::{Node, NodeError, serve_capture};
+use stream_config::{Arguments, CaptureProcessConfig, ServerConfig};
 use stream_host::Host;
 
 use self::limits::{leave_no_core, raise_file_limit};
 use self::signals::StopSignals;
 use self::supervisor::Supervisor;
 use crate::adopt::adopt_at_start;
-use crate::config::{Arguments, CaptureProcessConfig, ServerConfig};
 use crate::ephemeral;
-use crate::linux_host;
-use crate::node::{Node, NodeError, serve_capture};
-use crate::telemetry::logging;
 
 /// Runs the server until SIGTERM, Ctrl-C or a failure. 0: stopped as told; 2: the configuration or the environment does not allow a
 /// start; 4: the storage failed.

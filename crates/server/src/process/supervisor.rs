@@ -2,9 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use stream_broker::logging;
 use stream_types::panics::{self, Scope};
-
-use crate::telemetry::logging;
 
 static IS_SUPERVISING: AtomicBool = AtomicBool::new(false);
 

@@ -4,7 +4,8 @@ use crate::repository::{Offence, Repository};
 use crate::source::line_of;
 
 /// The crates that work in log directories.
-const CRATES: [&str; 5] = ["crates/log/", "crates/partition/", "crates/remote/", "crates/server/", "crates/store/"];
+const CRATES: [&str; 6] =
+    ["crates/broker/", "crates/log/", "crates/partition/", "crates/remote/", "crates/server/", "crates/store/"];
 
 const CALLS: [&str; 9] = [
     ".set_len(",
@@ -37,7 +38,7 @@ const WRITES: [&str; 5] = [".write_at(", ".write_vectored_at(", "disk.create(", 
 
 /// Where these may stand too.
 const WRITERS: [(&str, &str); 14] = [
-    ("crates/server/src/data_dir/boot_id.rs", "that file"),
+    ("crates/broker/src/storage/data_dir/boot_id.rs", "that file"),
     ("crates/log/src/write.rs", "appends at the end of the active segment"),
     ("crates/log/src/segment.rs", "begins a segment"),
     ("crates/log/src/compact/run.rs", "a .cleaned file"),

@@ -68,9 +68,9 @@ fn metrics(repository: &Repository) -> Vec<Offence> {
     };
     let mut in_code = BTreeSet::new();
     for file in &repository.files {
-        let exports = file.path.starts_with("crates/http/src/") || file.path.starts_with("crates/server/src/");
+        let exports = file.path.starts_with("crates/http/src/") || file.path.starts_with("crates/broker/src/");
         // docs/moving-from-kafka.md has these, and tests/observe/test_exporter_names.py compares them.
-        let is_alias = file.path.contains("/monitoring/exporter_names/");
+        let is_alias = file.path.contains("/exporter_names/");
         if exports && !is_alias && file.path.ends_with(".rs") {
             in_code.extend(literals(file).into_iter().filter(|name| is_metric(name)));
         }
@@ -81,7 +81,7 @@ fn metrics(repository: &Repository) -> Vec<Offence> {
 }
 
 const CONFIGURATION: &str = "docs/configuration.md";
-const CONFIGURATION_SOURCES: &[&str] = &["crates/server/src/config/keys.rs"];
+const CONFIGURATION_SOURCES: &[&str] = &["crates/config/src/keys.rs"];
 const RESOURCE_KEYS: [&str; 2] = ["crates/metadata/src/config_def/topic", "crates/metadata/src/config_def/group"];
 
 /// docs/configuration.md names every key that start-up reads, and of ours (`hanzo.`) no other.

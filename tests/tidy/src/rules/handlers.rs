@@ -5,7 +5,7 @@ use crate::repository::{Offence, Repository};
 use crate::source::Rust;
 
 const API_TABLE: &str = "crates/wire/src/api.rs";
-const HANDLERS: &str = "crates/server/src/handlers/";
+const HANDLERS: &str = "crates/broker/src/handlers/";
 
 /// Files beside the handlers that are shared by them.
 const SHARED: &[&str] = &[
@@ -109,24 +109,24 @@ mod tests {
         assert!(
             offences(&[])
                 .iter()
-                .any(|offence| { offence.message.contains("there is no crates/server/src/handlers/produce.rs") })
+                .any(|offence| { offence.message.contains("there is no crates/broker/src/handlers/produce.rs") })
         );
     }
 
     #[test]
     fn a_handler_begins_with_its_contract() {
-        assert_eq!(offences(&[("crates/server/src/handlers/produce.rs", "//! Produce (key 0), versions 3-13.\n")]), []);
-        assert_eq!(offences(&[("crates/server/src/handlers/produce.rs", "use std::io;\n")]).len(), 1);
+        assert_eq!(offences(&[("crates/broker/src/handlers/produce.rs", "//! Produce (key 0), versions 3-13.\n")]), []);
+        assert_eq!(offences(&[("crates/broker/src/handlers/produce.rs", "use std::io;\n")]).len(), 1);
     }
 
     #[test]
     fn a_handler_needs_a_served_api() {
-        let produce = ("crates/server/src/handlers/produce.rs", "//! Produce (key 0)\n");
+        let produce = ("crates/broker/src/handlers/produce.rs", "//! Produce (key 0)\n");
         assert_eq!(
-            offences(&[produce, ("crates/server/src/handlers/offset_fetch.rs", "//! OffsetFetch (key 9)\n")]).len(),
+            offences(&[produce, ("crates/broker/src/handlers/offset_fetch.rs", "//! OffsetFetch (key 9)\n")]).len(),
             1
         );
-        assert_eq!(offences(&[produce, ("crates/server/src/handlers/error_map.rs", "")]), []);
+        assert_eq!(offences(&[produce, ("crates/broker/src/handlers/error_map.rs", "")]), []);
     }
 
     #[test]

@@ -1,11 +1,13 @@
-//! The modules of `server` are layers and no knot: whoever imports another is not imported by it, whatever the way round.
+//! The modules of `broker` are layers and no knot: whoever imports another is not imported by it, whatever the way round.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::repository::{Offence, Repository};
 use crate::source::words;
 
-const ROOT: &str = "crates/server/src/";
+const ROOT: &str = "crates/broker/src/";
+/// Folders that only gather modules by subject. The layers are the modules in them.
+const GROUPS: [&str; 5] = ["coordinators", "features", "monitoring", "security", "storage"];
 
 type Imports<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
 
@@ -35,16 +37,21 @@ pub fn check(repository: &Repository) -> Vec<Offence> {
     offences
 }
 
-/// The first folder or file below the root of the crate, without `lib` and `main`, which know everybody.
+/// The first folder or file below the root of the crate or below one of its [`GROUPS`]. `lib` and `main` know every module.
 fn module_of(path: &str) -> Option<&str> {
-    let first = path.strip_prefix(ROOT)?.split('/').next()?;
-    let module = first.strip_suffix(".rs").unwrap_or(first);
+    let path = path.strip_prefix(ROOT)?;
+    let length = path.split('/').next()?.len();
+    let length = if GROUPS.contains(&&path[..length]) { length + 1 + path.split('/').nth(1)?.len() } else { length };
+    let module = path[..length].trim_end_matches(".rs");
     (!matches!(module, "lib" | "main")).then_some(module)
 }
 
 fn imports_module(code: &str, module: &str) -> bool {
+    let (parent, module) = module
+        .split_once('/')
+        .map_or(("crate::".to_owned(), module), |(group, name)| (format!("crate::{group}::"), name));
     words(code, "crate").any(|start| {
-        let Some(path) = code[start..].strip_prefix("crate::") else { return false };
+        let Some(path) = code[start..].strip_prefix(&parent) else { return false };
         let one = |path: &str| path.split(|c: char| !(c.is_alphanumeric() || c == '_')).next() == Some(module);
         match path.strip_prefix('{') {
             Some(several) => several[..several.find(';').unwrap_or(several.len())].split([',', ' ']).any(one),
@@ -80,20 +87,20 @@ mod tests {
     #[test]
     fn a_circle_is_told_once_with_its_way() {
         let files = [
-            ("crates/server/src/net/mod.rs", "use crate::broker::Broker;"),
-            ("crates/server/src/broker.rs", "use crate::{clock, config::Key};"),
-            ("crates/server/src/config/load.rs", "fn f() { crate::net::check(); }"),
-            ("crates/server/src/clock.rs", ""),
+            ("crates/broker/src/net/mod.rs", "use crate::broker::Broker;"),
+            ("crates/broker/src/broker.rs", "use crate::clock; use crate::storage::{table, dirs::Key};"),
+            ("crates/broker/src/storage/dirs/load.rs", "fn f() { crate::net::check(); }"),
+            ("crates/broker/src/clock.rs", ""),
         ];
-        assert_eq!(offences(&files), ["broker imports config imports net imports broker"]);
+        assert_eq!(offences(&files), ["broker imports storage/dirs imports net imports broker"]);
         assert_eq!(offences(&files[..2]), [""; 0]);
     }
 
     #[test]
     fn tests_may_import_anybody() {
         let files = [
-            ("crates/server/src/net.rs", "use crate::broker::Broker;"),
-            ("crates/server/src/broker.rs", "#[cfg(test)]\nmod tests { use crate::net::bind; }"),
+            ("crates/broker/src/net.rs", "use crate::broker::Broker;"),
+            ("crates/broker/src/broker.rs", "#[cfg(test)]\nmod tests { use crate::net::bind; }"),
         ];
         assert_eq!(offences(&files), [""; 0]);
     }

@@ -124,12 +124,12 @@ mod tests {
     fn there_is_one_clock() {
         assert_eq!(offences("crates/client/src/clock.rs", "fn f() { SystemTime::now(); getrandom(); }"), 0);
         assert_eq!(
-            offences("crates/server/src/net/connection.rs", "use std::time::Instant;\nfn f() { Instant::now(); }"),
+            offences("crates/broker/src/net/connection.rs", "use std::time::Instant;\nfn f() { Instant::now(); }"),
             1
         );
         assert_eq!(
             offences(
-                "crates/server/src/net/connection.rs",
+                "crates/broker/src/net/connection.rs",
                 "use tokio::time::{Instant, Sleep};\nfn f() { Instant::now(); }"
             ),
             0

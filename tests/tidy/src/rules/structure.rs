@@ -1,31 +1,26 @@
-//! In `server` there is one way to call another node and one way to start a task, and a feature does not know the broker.
+//! In `broker` there is one way to call another node and one way to start a task, and a feature does not know the broker.
 
 use crate::repository::{Offence, Repository};
 use crate::source::{line_of, words};
 
-const SERVER: &str = "crates/server/src/";
+const BROKER: &str = "crates/broker/src/";
 /// They take a `Context`.
 const FEATURES: &[&str] = &[
-    "audit/",
-    "internal_topics/",
-    "lag/",
-    "mirror/",
-    "registry/",
-    "retention_groups/",
-    "share/",
-    "share_state/",
-    "store/",
-    "transactions/",
-    "validation/",
+    "coordinators/internal_topics/",
+    "coordinators/share_state/",
+    "coordinators/transactions/",
+    "features/",
+    "monitoring/lag/",
+    "security/audit/",
 ];
 /// They work on a client's input, where a panic must not end the process.
-const REQUEST_CODE: &[&str] = &["console/", "handlers/", "http/", "registry/"];
+const REQUEST_CODE: &[&str] = &["console/", "handlers/", "http/", "features/registry/"];
 
 /// Calls, tasks and imports that bypass these.
 pub fn check(repository: &Repository) -> Vec<Offence> {
     let mut offences = Vec::new();
     for (file, rust) in repository.rust() {
-        let Some(path) = file.path.strip_prefix(SERVER) else { continue };
+        let Some(path) = file.path.strip_prefix(BROKER) else { continue };
         let code = &rust.production;
         let is_in = |folders: &[&str]| folders.iter().any(|folder| path.starts_with(folder));
         let mut forbid = |word: &str, unless_followed_by: Option<&str>, why: &str| {
@@ -64,7 +59,7 @@ mod tests {
     use super::*;
 
     fn count(path: &str, code: &str) -> usize {
-        check(&Repository::of(&[(&format!("{SERVER}{path}"), code)])).len()
+        check(&Repository::of(&[(&format!("{BROKER}{path}"), code)])).len()
     }
 
     #[test]
@@ -76,7 +71,7 @@ mod tests {
 
     #[test]
     fn a_feature_does_not_know_the_broker() {
-        assert_eq!(count("lag/mod.rs", "use crate::broker::Broker; const A: Kind = Kind::Broker;"), 1);
+        assert_eq!(count("monitoring/lag/mod.rs", "use crate::broker::Broker; const A: Kind = Kind::Broker;"), 1);
         assert_eq!(count("console/mod.rs", "use crate::broker::Broker;"), 0);
     }
 

@@ -5,12 +5,11 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use stream_client::clock::Clock;
 use stream_remote::backup::{Piece, Writer};
 use stream_store::backup::read_blob;
 use stream_store::{Concurrent, Store, StoreError};
 use tokio::time::Instant;
-
-use crate::clock::Clock;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The end of a download of this size is shown even if it was fast.

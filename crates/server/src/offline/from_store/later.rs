@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use stream_broker::offline::restore_log::state_after;
 use stream_log::LogState;
 use stream_metadata::MetadataImage;
 use stream_metadata::restore::set_remote_segments;
@@ -13,7 +14,6 @@ use stream_types::{Offset, TieredRange, Uuid};
 
 use super::plan::Plan;
 use crate::offline::error::OfflineError;
-use crate::store::restore_log::state_after;
 
 /// No broker deletes from this directory.
 const UNUSED: &str = "backup/unused";

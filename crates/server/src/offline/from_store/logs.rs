@@ -7,8 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use stream_broker::offline::TRANSACTIONS_TOPIC;
+use stream_broker::offline::TopicSettings;
+use stream_broker::offline::data_dir::DataDir;
+use stream_broker::offline::restore_log::{append_at, append_piece, end_open_transactions};
+use stream_client::clock;
 use stream_codec::batch::BatchBuilder;
 use stream_codec::stored::transaction::TransactionLogValue;
+use stream_config::ServerConfig;
 use stream_coordinator::transaction::TxnState;
 use stream_log::checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
 use stream_log::disk::Disk;
@@ -19,14 +25,8 @@ use stream_types::{Now, PartitionIndex, ProducerId, TopicPartition, Uuid, WallMi
 
 use super::downloads::Downloads;
 use super::plan::{PartitionPlan, Plan};
-use crate::clock;
-use crate::config::ServerConfig;
-use crate::coordinator::TRANSACTIONS_TOPIC;
-use crate::data_dir::DataDir;
 use crate::offline::error::OfflineError;
 use crate::offline::fence_producers::newest_states;
-use crate::partitions::TopicSettings;
-use crate::store::restore_log::{append_at, append_piece, end_open_transactions};
 
 /// The log directory of each partition.
 pub(super) type Directories = BTreeMap<(Uuid, PartitionIndex), Uuid>;
@@ -158,7 +158,7 @@ fn includes(prepared: &TransactionLogValue, name: &TopicPartition, open: &OpenTr
 #[cfg(test)]
 mod tests {
     use stream_codec::stored::transaction::PartitionsSchema;
-    use stream_types::ProducerEpoch;
+    use stream_types::{Offset, ProducerEpoch};
 
     use super::*;
 

@@ -19,6 +19,9 @@ mod watch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use stream_broker::offline::data_dir;
+use stream_client::clock;
+use stream_config::ServerConfig;
 use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
 use stream_metadata::restore::{advance_archive, as_clone, as_single_node, skip_ahead};
@@ -30,8 +33,7 @@ use stream_types::WallMillis;
 use super::error::OfflineError;
 use super::restore::restore_logs;
 use super::stopped_node::{StoppedNode, print_line};
-use crate::config::ServerConfig;
-use crate::{adopt, clock, data_dir};
+use crate::adopt;
 use logs::Ended;
 use plan::Plan;
 use target::Target;
@@ -60,7 +62,7 @@ pub fn list_backups(config: &ServerConfig) -> Result<serde_json::Value, OfflineE
     let settings =
         config.store.clone().ok_or_else(|| OfflineError::Refused("hanzo.store.url is not set".to_owned()))?;
     let store = Store::open(settings);
-    Ok(store.block_on(crate::store::backup_commands::list(&store))?)
+    Ok(store.block_on(stream_broker::offline::list_backups(&store))?)
 }
 
 /// Restores a backup as a cluster of one node.
@@ -183,8 +185,8 @@ fn follow_archive(
 fn write_node(config: &ServerConfig, store: &Store, plan: &Plan) -> Result<Ended, OfflineError> {
     let disk: Arc<dyn Disk> = Arc::new(FileDisk);
     let cluster_id = plan.image.cluster_id().to_owned();
-    let data_dir =
-        data_dir::format(&*crate::linux_host(), config, Some(cluster_id.clone())).map_err(OfflineError::write)?;
+    let data_dir = data_dir::format(&*stream_broker::linux_host(), config, Some(cluster_id.clone()))
+        .map_err(OfflineError::write)?;
     let (directories, ended) = logs::write_all(config, store, &disk, &data_dir, plan)?;
     let directory = |topic_id, index| directories.get(&(topic_id, index)).copied().unwrap_or_default();
     let image = as_single_node(&plan.image, config.node_id, plan.generation, directory)?;

@@ -4,6 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stream_admin::time::format_moment;
+use stream_broker::offline::TRANSACTIONS_TOPIC;
+use stream_broker::offline::read_image;
+use stream_broker::offline::restore_log::tiered_state;
 use stream_log::LogState;
 use stream_metadata::MetadataImage;
 use stream_metadata::restore::without_remote_segments;
@@ -16,10 +19,7 @@ use stream_types::{NodeId, Offset, TieredRange, TopicPartition, WallMillis};
 
 use super::RestoreOptions;
 use super::downloads::Downloads;
-use crate::coordinator::TRANSACTIONS_TOPIC;
 use crate::offline::error::OfflineError;
-use crate::store::backup::read_image;
-use crate::store::restore_log::tiered_state;
 
 /// What a restore writes.
 #[derive(Debug)]

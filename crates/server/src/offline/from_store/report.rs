@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use stream_admin::time::format_moment;
+use stream_broker::offline::{age_text, contents};
+use stream_client::clock;
+use stream_config::ServerConfig;
 use stream_metadata::config_def::StaticConfig;
 use stream_remote::backup::Contents;
 use stream_types::WallMillis;
 
 use super::plan::{PartitionPlan, Plan};
-use crate::clock;
-use crate::config::ServerConfig;
 use crate::offline::stopped_node::{list, print_fact, print_line, short_list};
-use crate::store::backup::{age_text, contents};
 
 /// `facts` are those that only a real run knows.
 pub(super) fn print(config: &ServerConfig, plan: &Plan, facts: &[(&str, String)]) {

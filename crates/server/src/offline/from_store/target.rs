@@ -7,12 +7,12 @@ use std::fs;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
+use stream_broker::offline::data_dir::RESTORING;
+use stream_config::ServerConfig;
 use stream_log::disk::file::FileDisk;
 use stream_log::disk::{Disk, DiskLock};
 use stream_log::log_dir::LOCK;
 
-use crate::config::ServerConfig;
-use crate::data_dir::RESTORING;
 use crate::offline::error::OfflineError;
 use crate::offline::stopped_node::lock_all;
 

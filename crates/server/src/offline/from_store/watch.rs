@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use stream_client::clock::Clock;
+use stream_config::ServerConfig;
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::StaticConfig;
 use stream_remote::backup::{Latest, Writer};
@@ -10,8 +12,6 @@ use stream_store::backup::heartbeats;
 use stream_store::{Store, StoreError};
 
 use super::downloads::print_progress;
-use crate::clock::Clock;
-use crate::config::ServerConfig;
 use crate::offline::error::OfflineError;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,0 +1,203 @@
+//! Creating, growing, purging and deleting topics.
+
+use stream_admin::hold_change::HoldChange;
+use stream_admin::holds::{purge_warning, topic_deletion_warning};
+use stream_admin::loss::{LossCounter, LossEstimate};
+use stream_admin::retention::Retention;
+use stream_client::{Client, ConfigResource, OffsetSpec, Topic};
+use stream_http::console::{Effect, Missing, Refused};
+use stream_metadata::deletion_protection;
+use stream_security::acl::{Operation, ResourceType};
+use stream_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
+use stream_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
+use stream_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+
+use super::{
+    CHANGE_WAIT_MAX, Pages, TIMEOUT_MS, admin_refusal, authorize, call, check, no_topic, run, settings, shown, try_run,
+};
+use crate::monitoring::reports::HoldScope;
+
+/// A topic with a record that is newer than this still has producers (ms).
+const RECENT_MS: i64 = 5 * 60_000;
+
+pub(super) fn create(
+    pages: &Pages,
+    topic: &str,
+    (partitions, replicas): (Option<i32>, Option<i16>),
+    configuration: &[String],
+    executes: bool,
+) -> Result<Effect, Refused> {
+    if !pages.broker.would_let_on_cluster(&pages.session, Operation::Create) {
+        authorize(pages, Operation::Create, ResourceType::Topic, topic)?;
+    }
+    let configuration = settings(configuration)?;
+    let configs = configuration
+        .iter()
+        .map(|(key, value)| CreatableTopicConfig { name: key.as_str().into(), value: Some(value.as_str().into()) });
+    let new = CreatableTopic {
+        name: topic.into(),
+        num_partitions: partitions.unwrap_or(-1),
+        replication_factor: replicas.unwrap_or(-1),
+        configs: configs.collect(),
+        ..CreatableTopic::default()
+    };
+    let request = CreateTopicsRequest { topics: vec![new], timeout_ms: TIMEOUT_MS, validate_only: !executes };
+    let response = call(pages, &request)?;
+    let created = response.topics.first();
+    let result = created.map(|created| (created.error_code, created.error_message.as_ref()));
+    check(&format!("topic {topic}"), result, executes)?;
+    // The response has these numbers only for users with DescribeConfigs.
+    let numbers = created.filter(|created| created.num_partitions > 0).map(|created| {
+        format!(" Partitions: {}, replication factor: {}.", created.num_partitions, created.replication_factor)
+    });
+    let mut says = vec![format!("New topic: {topic}.{}", numbers.unwrap_or_default())];
+    says.extend(configuration.iter().map(|(key, value)| format!("{key}: {}", shown(key, value))));
+    // The topic may exist by now, so this must not fail.
+    says.extend(hold_notes(&pages.client(), &HoldChange::of_new_topic(&configuration)).unwrap_or_default());
+    Ok(Effect { says, ..Effect::default() })
+}
+
+pub(super) fn hold_notes(client: &Client, hold: &HoldChange) -> Result<Vec<String>, Refused> {
+    Ok(try_run(hold.notes(client))?.iter().map(|note| format!("Note: {note}.")).collect())
+}
+
+pub(super) fn add_partitions(pages: &Pages, topic: &str, partitions: i32, executes: bool) -> Result<Effect, Refused> {
+    authorize(pages, Operation::Alter, ResourceType::Topic, topic)?;
+    let before = pages.broker.image().topic(topic).ok_or_else(|| no_topic(topic))?.partition_count();
+    let wanted = CreatePartitionsTopic { name: topic.into(), count: partitions, assignments: None };
+    let request = CreatePartitionsRequest { topics: vec![wanted], timeout_ms: TIMEOUT_MS, validate_only: !executes };
+    let response = call(pages, &request)?;
+    let result = response.results.first().map(|result| (result.error_code, result.error_message.as_ref()));
+    check(&format!("topic {topic}"), result, executes)?;
+    let says = vec![format!("Partitions of topic {topic}: {before} → {partitions}")];
+    let warning = "New records of a key may go to another partition than its old ones. This cannot be undone.";
+    Ok(Effect { says, warnings: vec![warning.to_owned()], ..Effect::default() })
+}
+
+pub(super) fn purge(pages: &Pages, name: &str, partition: Option<i32>, executes: bool) -> Result<Effect, Refused> {
+    authorize(pages, Operation::Delete, ResourceType::Topic, name)?;
+    check_deletable(pages, name)?;
+    let client = pages.client();
+    let topic = run(stream_admin::purge::partitions_to_purge(&client, name, partition))?;
+    let what = partition.map_or_else(|| format!("topic {name}"), |index| format!("partition {name}-{index}"));
+    if pages.broker.would_let(&pages.session, Operation::DescribeConfigs, ResourceType::Topic, name) {
+        let entries = run(client.describe_configs(&ConfigResource::topic(name), false))?;
+        let policy = entries.into_iter().find(|entry| entry.name == "cleanup.policy").and_then(|entry| entry.value);
+        if policy.is_some_and(|policy| !policy.contains("delete")) {
+            return Err(format!("Topic {name} cannot be purged: its cleanup.policy does not include delete.").into());
+        }
+    }
+    let is_offline = topic.partitions.iter().any(|partition| partition.leader < 0);
+    if executes {
+        let purged =
+            try_run(stream_admin::purge::purge(&pages.client_within(CHANGE_WAIT_MAX), &topic))?.map_err(admin_refusal);
+        purged.map_err(|refused| if is_offline { Refused::unavailable(refused.why) } else { refused })?;
+        return Ok(Effect { says: vec![format!("Purged {what}.")], ..Effect::default() });
+    }
+    let estimate = run(LossCounter::new(&client).of(&topic, Retention::default(), Retention::NOTHING))?;
+    let mut warnings = vec![format!("Purging {what} deletes {}. This cannot be undone.", lost(&estimate))];
+    let image = pages.broker.image();
+    let holds = HoldScope::Topic(name.to_owned()).select(&pages.broker, &pages.session, &image);
+    warnings.extend(purge_warning(holds.into_iter().map(|(_, group)| group)).map(|warning| warning + "."));
+    if is_offline {
+        warnings.push("The purge fails while a partition is offline. Wait for it, or purge single partitions.".into());
+    }
+    Ok(Effect {
+        says: vec!["The topic, its configuration and the committed offsets of groups stay.".to_owned()],
+        warnings,
+        missing: missing(name, &estimate),
+        ..Effect::default()
+    })
+}
+
+pub(super) fn delete(pages: &Pages, name: &str, executes: bool) -> Result<Effect, Refused> {
+    if !pages.broker.would_let_on_cluster(&pages.session, Operation::Delete) {
+        authorize(pages, Operation::Delete, ResourceType::Topic, name)?;
+    }
+    check_deletable(pages, name)?;
+    if stream_admin::purge::holds_cluster_state(name) {
+        return Err(format!("Topic {name} is internal, and cannot be deleted in the console.").into());
+    }
+    if !executes {
+        return preview_delete(pages, name);
+    }
+    let state = DeleteTopicState { name: Some(name.into()), ..DeleteTopicState::default() };
+    let request = DeleteTopicsRequest { topics: vec![state], timeout_ms: TIMEOUT_MS, ..DeleteTopicsRequest::default() };
+    let response = call(pages, &request)?;
+    let result = response.responses.first().map(|result| (result.error_code, result.error_message.as_ref()));
+    check(&format!("topic {name}"), result, executes)?;
+    Ok(Effect { says: vec![format!("Deleted topic {name}.")], ..Effect::default() })
+}
+
+fn check_deletable(pages: &Pages, name: &str) -> Result<(), Refused> {
+    let (image, key) = (pages.broker.image(), deletion_protection::KEY);
+    image.topic(name).ok_or_else(|| no_topic(name))?;
+    if image.is_deletion_protected(name) {
+        return Err(format!(
+            "Topic {name} is protected (POLICY_VIOLATION). Remove {key} from its configuration first."
+        )
+        .into());
+    }
+    Ok(())
+}
+
+fn preview_delete(pages: &Pages, name: &str) -> Result<Effect, Refused> {
+    let warning = |lost: &str| format!("Deleting topic {name} deletes {lost}. This cannot be undone.");
+    if !pages.sees_topic(name) {
+        let warnings = vec![warning("all of its records")];
+        return Ok(Effect { warnings, missing: vec![uncountable(name)], ..Effect::default() });
+    }
+    let client = pages.client();
+    let topic = run(client.topic(name))?;
+    let estimate = run(LossCounter::new(&client).of(&topic, Retention::default(), Retention::NOTHING))?;
+    let mut warnings = vec![warning(&lost(&estimate))];
+    let image = pages.broker.image();
+    let holds = HoldScope::Topic(name.to_owned()).select(&pages.broker, &pages.session, &image);
+    warnings.extend(topic_deletion_warning(holds.into_iter().map(|(_, group)| group)).map(|warning| warning + "."));
+    if has_recent_records(pages, &client, &topic, &estimate)? {
+        warnings.push("Records were produced in the last five minutes; a producer may re-create the topic.".to_owned());
+    }
+    if !estimate.groups.is_empty() {
+        let groups: Vec<&str> = estimate.groups.iter().map(String::as_str).collect();
+        warnings.push(format!("These groups lose their committed offsets in it: {}.", groups.join(", ")));
+    }
+    let says = vec![format!("Partitions: {}", topic.partitions.len())];
+    Ok(Effect { says, warnings, missing: missing(name, &estimate), ..Effect::default() })
+}
+
+fn has_recent_records(pages: &Pages, client: &Client, topic: &Topic, estimate: &LossEstimate) -> Result<bool, Refused> {
+    let is_counted = |index: &i32| estimate.uncounted.values().all(|uncounted| !uncounted.contains(index));
+    let counted: Vec<i32> = topic.partitions.iter().map(|partition| partition.index).filter(is_counted).collect();
+    let since = OffsetSpec::At(pages.broker.clock.wall().0 - RECENT_MS);
+    let offsets = run(client.list_offsets_online(&topic.name, &counted, since))?;
+    Ok(offsets.found.values().any(|found| found.offset >= 0))
+}
+
+/// What a change deletes, as the object of a sentence.
+pub(super) fn lost(estimate: &LossEstimate) -> String {
+    let counted = if estimate.loss.records > 0 { estimate.loss.text() } else { "0 records".to_owned() };
+    match estimate.uncounted.values().map(Vec::len).sum::<usize>() {
+        0 => counted,
+        1 => format!("an unknown number of records in 1 unavailable partition, and {counted}"),
+        count => format!("an unknown number of records in {count} unavailable partitions, and {counted}"),
+    }
+}
+
+/// What an estimate lacks.
+pub(super) fn missing(topic: &str, estimate: &LossEstimate) -> Vec<Missing> {
+    let partitions = estimate.uncounted.iter().map(|(why, partitions)| Missing::partitions(topic, partitions, why));
+    let others = [
+        (
+            estimate.lacks_sizes,
+            "Partition sizes are missing, so every record is counted; they need Describe on the cluster.",
+        ),
+        (estimate.lacks_groups, "Consumer groups are missing: a coordinator did not respond."),
+    ];
+    let others = others.into_iter().filter(|(is_missing, _)| *is_missing);
+    partitions.chain(others.map(|(_, what)| Missing { broker: None, what: what.to_owned() })).collect()
+}
+
+/// For a user who may change a topic but not list its offsets.
+pub(super) fn uncountable(topic: &str) -> Missing {
+    Missing { broker: None, what: format!("The number of records is missing: it needs Describe on topic {topic}.") }
+}

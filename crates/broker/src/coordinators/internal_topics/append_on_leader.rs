@@ -1,0 +1,157 @@
+//! Appends the broker's own records to a partition, whichever broker leads it.
+//!
+//! Another leader gets a NodeMessage, which needs only ClusterAction and counts for no quota. One of an older release gets Produce.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use stream_codec::Records;
+use stream_codec::batch::BatchBuilder;
+use stream_log::CheckedBatch;
+use stream_rpc::{Backoff, Call, CallError, Content, KafkaRequest, NodeRequest, Peer, Route};
+use stream_types::panics::isolated_fn;
+use stream_types::{ErrorCode, PartitionIndex, TopicPartition};
+use stream_wire::node_message::MessageKind;
+use stream_wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use tokio::task::spawn_blocking;
+
+use super::append::{build, submit, trusted};
+use super::{InternalTopic, Writers};
+use crate::context::Context;
+use crate::storage::partitions::{Partition, error_map};
+
+/// The newest version that names topics.
+const PRODUCE_VERSION: i16 = 12;
+/// The leader of a topic that was just created may learn of it later than this broker.
+const NEW_TOPIC_RETRIES: u32 = 100;
+const NEW_TOPIC_BACKOFF: Duration = Duration::from_millis(50);
+
+/// One batch for one partition. On the wire: the partition's index (int32), the topic's name after its length (int16), the batch.
+#[derive(Clone, Debug)]
+pub(crate) struct AppendRequest {
+    partition: TopicPartition,
+    batch: Bytes,
+}
+
+impl Content for AppendRequest {
+    fn encode(&self) -> Bytes {
+        let topic = self.partition.topic.as_bytes();
+        let (index, length) = (self.partition.partition.get().to_be_bytes(), (topic.len() as u16).to_be_bytes());
+        [&index[..], &length, topic, &self.batch].concat().into()
+    }
+
+    fn decode(mut content: Bytes) -> Option<AppendRequest> {
+        let (index, length) = (content.try_get_i32().ok()?, usize::from(content.try_get_u16().ok()?));
+        let partition = TopicPartition::new(std::str::from_utf8(content.get(..length)?).ok()?, PartitionIndex(index));
+        Some(AppendRequest { partition, batch: content.slice(length..) })
+    }
+}
+
+impl NodeRequest for AppendRequest {
+    const KIND: MessageKind = MessageKind::AppendRecords;
+    type Response = ();
+}
+
+/// The request, with the fallback to Produce.
+struct Append(AppendRequest);
+
+/// Appends the records as one batch, and returns once it is committed.
+///
+/// # Errors
+/// [`CallError::Rejected`] has the code of Produce.
+pub(crate) async fn append_on_leader(
+    context: &Context,
+    partition: TopicPartition,
+    route: Route,
+    builder: BatchBuilder,
+) -> Result<(), CallError> {
+    let call = Append(AppendRequest { partition, batch: build(builder).map_err(CallError::rejected)? });
+    let local = || async { submit(&admit(context, &call.0)?, trusted(call.0.batch.clone())?).await.map(drop) };
+    context.router.call_leader(&call.0.partition, route, Some(new_topic_backoff()), &call, local).await
+}
+
+/// As [`append_on_leader`], but the topic's limits apply on this broker too.
+///
+/// # Errors
+/// The same.
+pub(crate) async fn append_checked(
+    context: &Arc<Context>,
+    partition: TopicPartition,
+    route: Route,
+    batch: Bytes,
+) -> Result<(), CallError> {
+    let request = AppendRequest { partition, batch };
+    let local = || serve_append(Arc::clone(context), request.clone());
+    context.router.call_leader(&request.partition, route, Some(new_topic_backoff()), &request, local).await
+}
+
+fn new_topic_backoff() -> Backoff {
+    Backoff::new(NEW_TOPIC_BACKOFF).retries(NEW_TOPIC_RETRIES).only_if(CallError::is_stale_metadata)
+}
+
+/// Serves another broker's request. Its batch is checked as a producer's is, but not validated against a schema.
+///
+/// # Errors
+/// As Produce.
+pub(crate) async fn serve_append(context: Arc<Context>, request: AppendRequest) -> Result<(), ErrorCode> {
+    let partition = admit(&context, &request)?;
+    let (rules, now) = (partition.rules(), context.clock.wall());
+    let checked = spawn_blocking(isolated_fn(move || CheckedBatch::check(request.batch, &rules, now))).await;
+    let batch =
+        checked.map_err(|_| ErrorCode::UnknownServerError)?.map_err(|error| error_map::check_error(&error).error)?;
+    if batch.header().has_producer_id() || batch.header().attributes.is_transactional() {
+        return Err(ErrorCode::InvalidRecord);
+    }
+    submit(&partition, batch).await.map(drop)
+}
+
+/// The local replica, if the batch may go there.
+fn admit(context: &Context, request: &AppendRequest) -> Result<Arc<Partition>, ErrorCode> {
+    let TopicPartition { topic, partition } = &request.partition;
+    if InternalTopic::named(context, topic).is_some_and(|topic| topic.writers() != Writers::BrokersAndClients) {
+        return Err(ErrorCode::InvalidTopicException);
+    }
+    let image = context.image();
+    let partition =
+        context.partition(image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?, partition.get())?;
+    // The reserve is for what the cluster cannot work without.
+    if partition.reader().is_some_and(|reader| !context.disk_space.admits(&reader.dir(), request.batch.len())) {
+        return Err(ErrorCode::KafkaStorageError);
+    }
+    Ok(partition)
+}
+
+impl Call for Append {
+    type Response = ();
+
+    async fn send(&self, peer: Peer<'_>) -> Result<(), CallError> {
+        match self.0.send(peer).await {
+            Err(CallError::Unsupported) => self.0.produce(peer).await,
+            result => result,
+        }
+    }
+}
+
+impl AppendRequest {
+    async fn produce(&self, peer: Peer<'_>) -> Result<(), CallError> {
+        let records = Some(Records::from(self.batch.clone()));
+        let partition_data = vec![PartitionProduceData { index: self.partition.partition.get(), records }];
+        let request = ProduceRequest {
+            acks: -1,
+            timeout_ms: i32::try_from(peer.timeout.as_millis()).unwrap_or(i32::MAX),
+            topic_data: vec![TopicProduceData {
+                name: (&self.partition.topic).into(),
+                partition_data,
+                ..Default::default()
+            }],
+            ..ProduceRequest::default()
+        };
+        let response = KafkaRequest { request, version: PRODUCE_VERSION }.send(peer).await?;
+        let result = response.responses.first().and_then(|topic| topic.partition_responses.first());
+        match result.and_then(|result| ErrorCode::from_code(result.error_code)) {
+            Some(ErrorCode::None) => Ok(()),
+            error => Err(CallError::rejected(error.unwrap_or(ErrorCode::UnknownServerError))),
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Reads the groups of both clusters, and writes those of this one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::join_all;
+use stream_client::ClientError;
+use stream_metadata::MetadataImage;
+use stream_metadata::config_def::topic_key;
+use stream_metadata::controller::mirror::AlterMirrors;
+use stream_metadata::image::ARCHIVE_GROUP_KEY;
+use stream_mirror::api::Refusal;
+use stream_mirror::{SourceGroup, Survey, group_scope, rejoin};
+use stream_types::mirror::{GroupOffset, GroupScope, LocalGroup, OffsetCopy};
+use stream_types::{Offset, PartitionIndex, TopicPartition};
+
+use super::Mirrors;
+use super::peers::PeerQuery;
+use super::source::{Source, unreadable};
+use crate::coordinators::internal_topics::InternalTopic;
+use crate::coordinators::shards::OFFSETS_TOPIC;
+
+const GROUPS_AT_ONCE: usize = 64;
+/// A busy transactional application has stable offsets only between its transactions.
+const STABLE_ATTEMPTS: usize = 4;
+const STABLE_BACKOFF: std::time::Duration = std::time::Duration::from_millis(30);
+
+impl Mirrors {
+    /// All of them, or an error.
+    pub(super) async fn local_groups(&self, scope: &GroupScope) -> Result<BTreeMap<String, LocalGroup>, Refusal> {
+        let shard_count = self.context.image().topic(OFFSETS_TOPIC).map_or(0, |topic| topic.partition_count());
+        let responses = self.call_all(PeerQuery::Groups(scope.clone())).await;
+        let shards: BTreeMap<_, _> = responses.into_iter().flat_map(|response| response.groups).collect();
+        if shards.len() < shard_count {
+            return Err(Refusal::retriable("a group coordinator of this cluster is not available"));
+        }
+        Ok(shards.into_values().flatten().map(|group| (group.id.clone(), group)).collect())
+    }
+
+    /// Whether all are committed.
+    pub(super) async fn copy_offsets(&self, scope: &GroupScope, copies: &[OffsetCopy]) -> bool {
+        let mut copied = 0;
+        for some in copies.chunks(GROUPS_AT_ONCE) {
+            InternalTopic::Offsets.ensure_or_warn(&self.context).await;
+            let responses = self.call_all(PeerQuery::CopyOffsets(scope.clone(), some.to_vec())).await;
+            copied += responses.iter().map(|response| response.copied).sum::<usize>();
+        }
+        copied == copies.len()
+    }
+
+    /// Lowers the group offsets of rejoining topics. It needs no source, and can be repeated.
+    pub(super) async fn complete_rejoins(&self) -> Result<(), Refusal> {
+        let image = self.context.image();
+        let scope = group_scope(&image, true);
+        if scope.topics.is_empty() {
+            return Ok(());
+        }
+        let groups = self.local_groups(&scope).await?;
+        let copies: Vec<_> = groups.values().filter_map(|group| rejoin::lowered_offsets(&image, group)).collect();
+        if !self.copy_offsets(&scope, &copies).await {
+            return Err(Refusal::retriable("the group offsets of a rejoin are not lowered yet"));
+        }
+        self.submit(AlterMirrors::MarkGroups {
+            groups: copies.into_iter().map(|copy| copy.group).collect(),
+            have_moved: false,
+        })
+        .await?;
+        self.submit_transitions(rejoin::completions(&image)).await.map(drop)
+    }
+}
+
+impl Source {
+    /// Adds the source's groups to a survey that has the local ones.
+    pub(super) async fn read_groups(&self, scope: &GroupScope, survey: &mut Survey) -> Result<(), String> {
+        // Only OffsetFetch proves that offsets are gone: a listing lacks the groups of a coordinator that is down.
+        let known = survey.local_groups.values().filter(|group| !group.offsets.is_empty());
+        let mut has_members: BTreeMap<String, bool> = known.clone().map(|group| (group.id.clone(), false)).collect();
+        let mut share_groups: BTreeSet<String> =
+            known.filter(|group| group.is_share).map(|group| group.id.clone()).collect();
+        for group in self.client.list_groups().await.map_err(unreadable)? {
+            if group.is_share() {
+                share_groups.insert(group.group_id.clone());
+            } else {
+                share_groups.remove(&group.group_id);
+            }
+            *has_members.entry(group.group_id).or_default() |= !matches!(group.state.as_str(), "Empty" | "Dead");
+        }
+        for group in archive_groups(&survey.image) {
+            has_members.remove(&group);
+        }
+        for some in Vec::from_iter(has_members).chunks(GROUPS_AT_ONCE) {
+            let reads: Vec<_> = some
+                .iter()
+                .map(|(id, has_members)| {
+                    let listed = SourceGroup {
+                        has_members: *has_members,
+                        is_share: share_groups.contains(id),
+                        ..SourceGroup::default()
+                    };
+                    self.group(scope, id, listed)
+                })
+                .collect();
+            for (group, (id, _)) in join_all(reads).await.into_iter().zip(some) {
+                match group {
+                    Ok(group) => drop(survey.source_groups.insert(id.clone(), group)),
+                    Err(error) if error.is_unreachable() => return Err(unreadable(error)),
+                    Err(error) => survey.group_errors.push(unreadable(error)),
+                }
+            }
+        }
+        let offsets_topic = self.topics(Some(&[OFFSETS_TOPIC])).await?;
+        if offsets_topic.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.leader < 0) {
+            survey.group_errors.push("a group coordinator of the mirror's source is offline".to_owned());
+        }
+        Ok(())
+    }
+
+    async fn group(&self, scope: &GroupScope, id: &str, listed: SourceGroup) -> Result<SourceGroup, ClientError> {
+        let mut stable = None;
+        for _ in 0..STABLE_ATTEMPTS {
+            stable = match listed.is_share {
+                true if self.client.find_share_group(id).await?.is_none() => Some(BTreeMap::new()),
+                true => Some(self.client.group_positions(id, true).await?),
+                false => self.client.all_stable_offsets(id).await?,
+            };
+            if stable.is_some() {
+                break;
+            }
+            tokio::time::sleep(STABLE_BACKOFF).await;
+        }
+        let (is_unstable, offsets) = match stable {
+            Some(offsets) => (false, offsets),
+            None => (true, self.client.committed_offsets(id).await?),
+        };
+        let offsets = offsets.into_iter().filter(|((topic, _), _)| scope.topics.contains_key(topic)).map(
+            |((topic, index), it)| {
+                (
+                    TopicPartition::new(topic, PartitionIndex(index)),
+                    GroupOffset { offset: Offset(it.offset), metadata: it.metadata },
+                )
+            },
+        );
+        Ok(SourceGroup { is_unstable, offsets: offsets.collect(), ..listed })
+    }
+}
+
+/// They report the progress of each cluster's own archive.
+fn archive_groups(image: &MetadataImage) -> Vec<String> {
+    let default = topic_key(ARCHIVE_GROUP_KEY).and_then(|key| key.default).map(str::to_owned);
+    image.archived_topics().map(|(_, settings)| settings.group).chain(default).collect()
+}

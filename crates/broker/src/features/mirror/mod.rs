@@ -1,0 +1,149 @@
+//! Mirror topics: connections, tasks and timers for the machines of `stream_mirror`.
+//!
+//! Every broker copies the partitions that it leads (`leaders`, `routes`, `fetcher`). The unfenced broker with the lowest id is also
+//! the *mirror coordinator*: it compares the clusters (`rounds`), and serves the command line. Without mirrors, the tasks only wait
+//! for the metadata to change.
+
+mod commands;
+mod fetcher;
+mod groups;
+mod late_records;
+mod leaders;
+mod peers;
+mod plan;
+mod rounds;
+mod routes;
+mod share_groups;
+mod source;
+mod source_leader;
+mod start;
+mod verify;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use stream_metadata::controller::mirror::{AlterMirrors, TopicTransition};
+use stream_metadata::{Command, MetadataImage, Reply};
+use stream_mirror::api::{Refusal, Status};
+use stream_mirror::status::Round;
+use stream_types::{PartitionIndex, Uuid};
+use tokio::sync::{Notify, watch};
+
+pub(crate) use peers::PeerRequest;
+
+use crate::context::Context;
+use crate::controller::LEADERLESS_MAX;
+use crate::coordinators::shards::GroupCoordinator;
+use crate::coordinators::share_state::ShareState;
+use crate::features::retention_groups::RetentionGroups;
+use crate::replication::Throttle;
+use crate::security::audit::AuditTrail;
+
+/// The one refusal after which a change may have happened.
+pub(crate) const UNCONFIRMED: &str = "this cluster's controller has not confirmed the change";
+/// Bounds an entry of the metadata log. A larger topic has a command of its own.
+const PARTITIONS_PER_COMMAND: usize = 2_000;
+
+type PartitionKey = (Uuid, PartitionIndex);
+
+/// This broker's part in mirroring.
+#[derive(Debug)]
+pub(crate) struct Mirrors {
+    context: Arc<Context>,
+    groups: Arc<GroupCoordinator>,
+    share_state: Arc<ShareState>,
+    audit: Arc<AuditTrail>,
+    retention_groups: Arc<RetentionGroups>,
+    led: watch::Sender<Arc<BTreeMap<PartitionKey, Arc<leaders::Led>>>>,
+    /// `hanzo.mirror.bytes.per.second`
+    throttle: Throttle,
+    needs_routes: Notify,
+    needs_round: Notify,
+    round: watch::Sender<Arc<Round>>,
+    /// Kept between the requests of `mirror verify`.
+    verify_source: Mutex<Option<source::Source>>,
+}
+
+impl Mirrors {
+    pub(crate) fn new(
+        context: Arc<Context>,
+        groups: Arc<GroupCoordinator>,
+        share_state: Arc<ShareState>,
+        audit: Arc<AuditTrail>,
+        retention_groups: Arc<RetentionGroups>,
+    ) -> Mirrors {
+        Mirrors {
+            context,
+            groups,
+            share_state,
+            audit,
+            retention_groups,
+            led: watch::Sender::default(),
+            throttle: Throttle::default(),
+            needs_routes: Notify::new(),
+            needs_round: Notify::new(),
+            round: watch::Sender::default(),
+            verify_source: Mutex::default(),
+        }
+    }
+
+    /// Starts the tasks when the cluster gets its first mirror. Call it once the broker is registered.
+    pub(crate) fn start(self: &Arc<Self>) {
+        let mirrors = Arc::clone(self);
+        self.context.spawn("mirror start", async move {
+            let (context, shared) = (&mirrors.context, || Arc::clone(&mirrors));
+            drop(context.metadata.changes().wait_for(|image| !image.mirror_source().cluster_id.is_empty()).await);
+            context.spawn("mirror leaders", leaders::follow_metadata(shared()));
+            context.spawn("mirror reports", leaders::report(shared()));
+            context.spawn("mirror holds", leaders::check_holds(shared()));
+            context.spawn("mirror routes", routes::run(shared()));
+            context.spawn("mirror coordinator", rounds::run(shared()));
+        });
+    }
+
+    /// The status as of the last round, if this broker is the coordinator.
+    pub(crate) fn last_status(&self, image: &MetadataImage) -> Option<Status> {
+        let round = Arc::clone(&self.round.borrow());
+        self.is_coordinator(image).then(|| round.status(image, &self.context.static_config, self.context.clock.wall()))
+    }
+
+    /// It does no harm if two brokers believe so for a while: every change that they request is conditional.
+    fn is_coordinator(&self, image: &MetadataImage) -> bool {
+        image.unfenced_brokers().next().is_some_and(|first| first.id == self.context.node_id())
+    }
+
+    /// Returns what was refused, with the reasons.
+    async fn submit(&self, command: AlterMirrors) -> Result<Vec<(String, String)>, Refusal> {
+        match self.context.controller.submit_within(Command::AlterMirrors(command), LEADERLESS_MAX).await {
+            Ok(Reply::AlterMirrors(reply)) => reply.map_err(|error| error.message.into()),
+            Ok(_) | Err(_) => Err(Refusal::retriable(UNCONFIRMED)),
+        }
+    }
+
+    async fn submit_transitions(&self, transitions: Vec<TopicTransition>) -> Result<Vec<(String, String)>, Refusal> {
+        let (image, mut refused) = (self.context.image(), Vec::new());
+        for some in
+            commands_of(transitions, |it| image.topics().by_id(it.topic_id).map_or(0, |topic| topic.partition_count()))
+        {
+            refused.extend(self.submit(AlterMirrors::Transitions(some)).await?);
+        }
+        Ok(refused)
+    }
+}
+
+/// Divides topics among commands.
+fn commands_of<T>(topics: Vec<T>, partition_count: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
+    let (mut commands, mut size): (Vec<Vec<T>>, usize) = (Vec::new(), 0);
+    for topic in topics {
+        size += partition_count(&topic);
+        match commands.last_mut().filter(|_| size <= PARTITIONS_PER_COMMAND) {
+            Some(last) => last.push(topic),
+            None => {
+                size = partition_count(&topic);
+                commands.push(vec![topic]);
+            }
+        }
+    }
+    commands
+}

@@ -1,0 +1,8 @@
+//! One folder for each feature beyond the log. A feature takes a `Context`, never the `Broker`.
+
+pub(crate) mod mirror;
+pub(crate) mod registry;
+pub(crate) mod retention_groups;
+pub(crate) mod share;
+pub(crate) mod store;
+pub(crate) mod validation;

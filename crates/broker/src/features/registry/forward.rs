@@ -1,0 +1,111 @@
+//! Sends a registry request to the leader of `_schemas`.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use stream_metadata::image::SCHEMAS_TOPIC;
+use stream_rpc::{Backoff, Call, CallError, Lane, NodeRequest, Peer, Route, json_content};
+use stream_schema::registry::{RegistryError, Request};
+use stream_types::{ErrorCode, Offset, Uuid};
+use stream_wire::node_message::MessageKind;
+
+use super::{Schemas, SchemasPartition, timed_out};
+use crate::coordinators::internal_topics::InternalTopic;
+
+/// The timeout is longer than the leader may wait for its own replay.
+const ROUTE: Route = Route { lane: Lane::SchemaChange, timeout: Duration::from_secs(30) };
+/// Enough for an election.
+const RETRIES: u32 = 20;
+const RETRY_BACKOFF: Duration = Duration::from_millis(250);
+
+/// A request that the sending broker has authorized.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct ForwardedRequest(Request);
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum ForwardedResponse {
+    #[serde(rename = "Answered")]
+    Served(Served),
+    /// `error_code` and message.
+    #[serde(rename = "Refused")]
+    Rejected(i32, String),
+    NotLeader,
+}
+
+/// The leader's response, and how far a broker must have replayed before it passes that on.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Served {
+    #[serde(rename = "answer")]
+    pub(super) response: Value,
+    /// Whether records were appended.
+    pub(super) is_changed: bool,
+    pub(super) topic: Uuid,
+    pub(super) end: Offset,
+}
+
+json_content!(ForwardedRequest, ForwardedResponse);
+
+impl NodeRequest for ForwardedRequest {
+    const KIND: MessageKind = MessageKind::Registry;
+    type Response = ForwardedResponse;
+}
+
+/// Turns [`ForwardedResponse::NotLeader`] into an error that the router retries.
+struct LeaderCall(ForwardedRequest);
+
+impl Call for LeaderCall {
+    type Response = Result<Served, RegistryError>;
+
+    async fn send(&self, peer: Peer<'_>) -> Result<Self::Response, CallError> {
+        match self.0.send(peer).await? {
+            ForwardedResponse::Served(served) => Ok(Ok(served)),
+            ForwardedResponse::Rejected(code, message) => Ok(Err(RegistryError::new(code, message))),
+            ForwardedResponse::NotLeader => Err(CallError::rejected(ErrorCode::NotLeaderOrFollower)),
+        }
+    }
+}
+
+impl Schemas {
+    /// Has the leader serve the request, which may be this broker. The topic is created if it is missing.
+    pub(super) async fn call_leader(&self, request: Request) -> Result<Served, RegistryError> {
+        InternalTopic::Schemas.ensure(&self.context).await.map_err(|error| match error.code {
+            ErrorCode::RequestTimedOut | ErrorCode::NotController => {
+                timed_out("the topic _schemas could not be created")
+            }
+            _ => RegistryError::new(50001, format!("the topic {SCHEMAS_TOPIC} cannot be created: {error}")),
+        })?;
+        self.route(request, ROUTE, Some(Backoff::new(RETRY_BACKOFF).retries(RETRIES))).await.map_err(|error| {
+            let problem = match error {
+                CallError::NoLeader => "the topic _schemas has no leader".to_owned(),
+                other => other.to_string(),
+            };
+            RegistryError::new(
+                50003,
+                format!("Error while forwarding the request to the primary: {problem}; try again"),
+            )
+        })?
+    }
+
+    pub(super) async fn route(
+        &self,
+        request: Request,
+        route: Route,
+        backoff: Option<Backoff>,
+    ) -> Result<Result<Served, RegistryError>, CallError> {
+        let call = LeaderCall(ForwardedRequest(request));
+        let local =
+            || async { self.serve_as_leader(call.0.0.clone()).await.transpose().ok_or(ErrorCode::NotLeaderOrFollower) };
+        self.context.router.call_leader(&SchemasPartition::id(), route, backoff, &call, local).await
+    }
+
+    /// Serves another broker's request.
+    pub(crate) async fn serve_forwarded(&self, request: ForwardedRequest) -> ForwardedResponse {
+        match self.serve_as_leader(request.0).await {
+            Ok(Some(served)) => ForwardedResponse::Served(served),
+            Ok(None) => ForwardedResponse::NotLeader,
+            Err(error) => ForwardedResponse::Rejected(error.code, error.message),
+        }
+    }
+}

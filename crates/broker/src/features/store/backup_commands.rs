@@ -1,0 +1,134 @@
+//! The broker's side of `hanzo-stream backup`, and the last backup before a stop. Errors are messages for the operator.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use stream_metadata::Command;
+use stream_metadata::controller::ClaimStore;
+use stream_metadata::features::are_identity_checks_enabled;
+use stream_store::{Store, StoreError, backoff};
+use tokio::time::{sleep, timeout};
+
+use super::{StoreState, claims};
+
+/// How often `backup now` repeats a backup that lacks a partition, whose leader was probably just elected.
+const RETRIES_MAX: u32 = 5;
+
+/// The kept backups, as `backup list` takes them.
+pub async fn list(store: &Store) -> Result<Value, StoreError> {
+    let moments = stream_store::backup::list(store).await?.into_iter();
+    Ok(moments
+        .map(|one| json!({"timestamp": one.time.0, "generation": one.generation, "brokers": one.brokers}))
+        .collect())
+}
+
+impl StoreState {
+    pub(crate) async fn list_backups(&self) -> Result<Value, String> {
+        list(self.readable()?).await.map_err(|error| error.to_string())
+    }
+
+    pub(crate) async fn back_up_now(&self) -> Result<Value, String> {
+        self.check_backups().await?;
+        let mut failures = 0;
+        loop {
+            match self.backups.request().await {
+                Err(_) if failures < RETRIES_MAX => failures += 1,
+                result => return result.map(|time| json!({"timestamp": time.0})),
+            }
+            sleep(backoff(failures)).await;
+        }
+    }
+
+    /// Takes a backup before a stop, if this broker takes any. Returns what is left of `wait`, unless another attempt is of no use.
+    pub(crate) async fn back_up_last(&self, wait: Duration) -> Option<Duration> {
+        let clock = self.context.clock;
+        self.backups.age_ms(clock.wall())?;
+        let deadline = clock.monotonic().plus(wait);
+        let backup = async {
+            self.check_backups().await?;
+            // An offline partition keeps its earlier backup.
+            let _ = self.backups.request().await;
+            Ok(())
+        };
+        match timeout(wait, backup).await.unwrap_or_else(|_| Err(self.timeout_reason())) {
+            Ok(()) => Some(deadline.since(clock.monotonic())),
+            Err(reason) => {
+                tracing::info!("stopping without a last backup: {reason}");
+                None
+            }
+        }
+    }
+
+    /// Makes this cluster the writer of its store. It can be repeated after a failure at any step.
+    pub(crate) async fn take_over(&self) -> Result<Value, String> {
+        let store = self.writable()?;
+        let is_changed = match store.renew_claim().await {
+            Ok(()) => false,
+            Err(StoreError::NotWriter { .. } | StoreError::Superseded { .. }) => true,
+            Err(error) => return Err(error.to_string()),
+        };
+        if is_changed {
+            let no_controller = |code| format!("no controller responds: {code}");
+            self.context.metadata.catch_up().await.map_err(no_controller)?;
+            let image = self.context.image();
+            if !are_identity_checks_enabled(&image) {
+                return Err("a takeover needs hanzo.version 2: run `hanzo-stream cluster upgrade` first".to_owned());
+            }
+            let generation = store.begin_takeover(claims::owner(&image)).await.map_err(|error| error.to_string())?;
+            self.context
+                .controller
+                .submit(Command::ClaimStore(ClaimStore::TakeOver { generation }))
+                .await
+                .map_err(no_controller)?;
+            store.renew_claim().await.map_err(|error| error.to_string())?;
+            tracing::info!("this cluster has taken over the object store {}, in generation {generation}", store.url());
+        }
+        Ok(json!({"url": store.url().to_string(), "changed": is_changed}))
+    }
+
+    /// Makes the archive name this cluster's store.
+    pub(crate) async fn take_over_archive(&self) -> Result<Value, String> {
+        let store = self.writable()?;
+        let archive = claims::named_archive(&self.context, store)
+            .ok_or("hanzo.archive.url is not set: the archive is a part of the store")?;
+        store.renew_claim().await.map_err(|error| error.to_string())?;
+        let is_changed = archive.check_archive_owner().await.is_err();
+        if is_changed {
+            archive.take_over_archive().await.map_err(|error| error.to_string())?;
+            tracing::info!("this cluster has taken over the archive {}", archive.url());
+        }
+        Ok(json!({"url": archive.url().to_string(), "changed": is_changed}))
+    }
+
+    /// Why work on the store has not ended in time, as far as that is known.
+    pub(crate) fn timeout_reason(&self) -> String {
+        let problem = self.client.iter().flat_map(Store::problems).next();
+        problem.map_or_else(|| "it did not complete in time".to_owned(), |problem| problem.message)
+    }
+
+    /// Fails if waiting for a backup is of no use.
+    async fn check_backups(&self) -> Result<(), String> {
+        let store = self.writable()?;
+        if self.context.config.backup_interval.is_none() {
+            return Err("backups are off: they need remote.log.storage.system.enable=true, and hanzo.backup.interval.ms above 0".to_owned());
+        }
+        match store.check_owner().await {
+            Ok(()) | Err(StoreError::Unavailable { .. } | StoreError::Timeout { .. } | StoreError::NoController) => {
+                Ok(())
+            }
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    fn readable(&self) -> Result<&Store, &'static str> {
+        self.client.as_ref().ok_or("hanzo.store.url is not set")
+    }
+
+    fn writable(&self) -> Result<&Store, &'static str> {
+        if self.context.image().is_clone() {
+            Err("this cluster is a clone, and never changes the object store")
+        } else {
+            self.readable()
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Connects the broker to the object store: starts the tasks of `stream_store`, and gives them what they need.
+//!
+//! All of them run on the store's runtime. A start does not wait for the store, and a stop only briefly, for its last backup.
+
+mod archive;
+mod archive_group;
+mod archive_offsets;
+mod archive_status;
+pub(crate) mod backup;
+pub(crate) mod backup_commands;
+mod claims;
+mod followers;
+mod oldest_backup;
+mod remote_reads;
+pub mod restore_log;
+mod tier;
+
+use std::sync::Arc;
+
+use stream_store::Store;
+use stream_store::backup::BackupStatus;
+use stream_store::tier::TierStatus;
+
+use crate::context::Context;
+use crate::coordinators::shards::GroupCoordinator;
+use crate::features::retention_groups::RetentionGroups;
+use crate::net::Memory;
+use crate::replication::RemoteStarts;
+use crate::stopping::Stopping;
+use crate::tasks;
+use archive_status::ArchiveStatus;
+use oldest_backup::OldestImage;
+use remote_reads::RemoteReads;
+
+pub(crate) use archive_group::ArchiveGroupRequest;
+pub(crate) use archive_status::ArchiveCounts;
+pub(crate) use remote_reads::TieredSize;
+
+/// This broker's use of the object store.
+#[derive(Debug)]
+pub(crate) struct StoreState {
+    context: Arc<Context>,
+    /// It keeps the offsets that report an archive's progress.
+    groups: Arc<GroupCoordinator>,
+    retention_groups: Arc<RetentionGroups>,
+    /// `None` without `hanzo.store.url`.
+    pub(crate) client: Option<Store>,
+    pub(crate) remote_reads: RemoteReads,
+    pub(crate) tiering: TierStatus,
+    pub(crate) archive: ArchiveStatus,
+    pub(crate) backups: BackupStatus,
+    /// Ends the backups, which outlast the other tasks.
+    pub(crate) backups_end: Stopping,
+    oldest_backup: OldestImage,
+}
+
+impl StoreState {
+    pub(crate) fn new(
+        context: Arc<Context>,
+        groups: Arc<GroupCoordinator>,
+        retention_groups: Arc<RetentionGroups>,
+        memory: &Arc<Memory>,
+    ) -> StoreState {
+        let client = context.config.store.clone().map(Store::without_retries);
+        let remote_reads = RemoteReads::new(client.as_ref(), memory, &context.static_config);
+        let (tiering, archive, backups, backups_end, oldest_backup) = Default::default();
+        StoreState {
+            context,
+            groups,
+            retention_groups,
+            client,
+            remote_reads,
+            tiering,
+            archive,
+            backups,
+            backups_end,
+            oldest_backup,
+        }
+    }
+
+    /// Starts the work on the store, if there is one. The broker is registered, so its metadata is current.
+    pub(crate) fn start(self: &Arc<Self>, remote_starts: Option<&RemoteStarts>) {
+        let context = &self.context;
+        let Some(store) = self.client.as_ref().filter(|_| context.config.roles.broker) else { return };
+        if let Some(remote_starts) = remote_starts {
+            followers::start(context, store, remote_starts);
+        }
+        if context.image().is_clone() {
+            tracing::info!("this cluster is a clone: it reads the object store {}, and never changes it", store.url());
+            return;
+        }
+        claims::start(context, store);
+        tier::start(self, store);
+        archive::start(self, store);
+        context.spawn("archive offsets", archive_offsets::report(Arc::clone(self)));
+        backup::start(self, store);
+    }
+}
+
+/// Runs a task on the store's runtime until the broker stops.
+fn spawn(context: &Context, store: &Store, task: impl Future<Output = ()> + Send + 'static) {
+    store.spawn(tasks::until_stopped(&context.stopping, task));
+}

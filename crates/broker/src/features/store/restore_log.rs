@@ -1,0 +1,101 @@
+//! The steps that fill a log from the object store, for `restore` and for a broker that has lost a disk.
+
+use bytes::Bytes;
+use stream_codec::batch::{Batch, BatchHeader, BatchIter, Marker};
+use stream_log::{EpochStart, Log, LogError, LogState, OpenTransaction};
+use stream_remote::tier::{self, PartitionKey};
+use stream_store::StoreError;
+use stream_store::tier::Manifests;
+use stream_types::{LeaderEpoch, Now, Offset, TieredRange, TopicPartition};
+
+/// Why a log could not be restored.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    /// The disk refused.
+    #[error(transparent)]
+    Log(#[from] LogError),
+    /// A request to the object store failed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The log did not accept a batch.
+    #[error("{0}")]
+    Write(String),
+}
+
+/// Appends the batches of a piece that are not tiered.
+pub fn append_piece(log: &mut Log, name: &TopicPartition, piece: &Bytes, now: Now) -> Result<(), RestoreError> {
+    let (batches, end) = (BatchIter::new(piece.clone()).map_while(Result::ok), log.reader().log_end());
+    let skipped: usize =
+        batches.take_while(|batch| batch.header().base_offset < end).map(|batch| batch.bytes().len()).sum();
+    append(log, name, &piece.slice(skipped..), now)
+}
+
+/// Appends a marker for each open transaction: a commit if `is_commit` says so, and otherwise an abort.
+pub fn end_open_transactions(
+    log: &mut Log,
+    name: &TopicPartition,
+    now: Now,
+    mut is_commit: impl FnMut(&OpenTransaction) -> bool,
+) -> Result<(), RestoreError> {
+    let reader = log.reader();
+    while let Some(open) = reader.oldest_open_transaction() {
+        let OpenTransaction { producer_id, producer_epoch, coordinator_epoch, .. } = open;
+        let is_commit = is_commit(&open);
+        let marker = Marker { producer_id, producer_epoch, is_commit, coordinator_epoch: coordinator_epoch.max(0) };
+        append_at(log, name, &marker.to_batch(now.wall), reader.log_end(), now)?;
+    }
+    Ok(())
+}
+
+/// Appends a batch at `offset`, in the log's latest leader epoch.
+pub fn append_at(
+    log: &mut Log,
+    name: &TopicPartition,
+    batch: &Bytes,
+    offset: Offset,
+    now: Now,
+) -> Result<(), RestoreError> {
+    let batch = Batch::parse(batch).map_err(|error| RestoreError::Write(error.to_string()))?;
+    let partition_leader_epoch = log.reader().latest_epoch().unwrap_or_default();
+    let header = BatchHeader { base_offset: offset, partition_leader_epoch, ..*batch.header() };
+    append(log, name, &[&header.to_bytes()[..], &batch.stored_body()].concat().into(), now)
+}
+
+fn append(log: &mut Log, name: &TopicPartition, batches: &Bytes, now: Now) -> Result<(), RestoreError> {
+    if !batches.is_empty() {
+        let appended = log.append_as_follower(now, batches);
+        appended.map_err(|error| RestoreError::Write(format!("cannot write {name}: {error}")))?;
+    }
+    Ok(())
+}
+
+/// The state of a log after its tiered records. If only the state object is damaged, that error comes with a substitute.
+pub async fn tiered_state(
+    tiered: Manifests,
+    key: PartitionKey,
+    range: TieredRange,
+) -> Result<(LogState, Option<StoreError>), StoreError> {
+    match state_after(&tiered, key, &*tiered.get(key, range).await?).await {
+        Err(error) if error.is_damage() => Ok((last_epoch_only(range), Some(error))),
+        state => Ok((state?, None)),
+    }
+}
+
+/// The state of a log after the records of this manifest.
+pub async fn state_after(
+    tiered: &Manifests,
+    key: PartitionKey,
+    manifest: &tier::Manifest,
+) -> Result<LogState, StoreError> {
+    let range = manifest.range();
+    let last = manifest.segments().next_back().filter(|last| last.id.end == range.end);
+    let Some(last) = last else { return Ok(last_epoch_only(range)) };
+    let stored = tiered.state(key, &last.id).await?;
+    Ok(LogState { offset: range.end, epochs: stored.epochs, producers: stored.producers })
+}
+
+fn last_epoch_only(range: TieredRange) -> LogState {
+    let last_epoch = EpochStart { epoch: range.last_epoch, start_offset: range.end.plus(-1) };
+    let epochs = [last_epoch].into_iter().filter(|last| last.epoch != LeaderEpoch::NONE).collect();
+    LogState { offset: range.end, epochs, ..LogState::default() }
+}

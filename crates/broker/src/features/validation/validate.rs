@@ -1,0 +1,143 @@
+//! Whether records fit the schema that counts for them.
+
+use std::fmt;
+use std::sync::Arc;
+
+use stream_codec::batch::RecordView;
+use stream_log::{BatchIds, CheckedBatch};
+use stream_schema::registry::Registry;
+use stream_schema::{KeyField, Named, VALUE_SCHEMA_HEADER, Validator, unframe};
+
+use crate::features::registry::Schemas;
+use crate::storage::partitions::TopicValidation;
+
+/// A record that does not fit.
+#[derive(Debug)]
+pub(super) struct Fault {
+    /// Its place in the batch.
+    pub(super) place: i32,
+    pub(super) schema_id: Option<i32>,
+    /// Whether the record names a schema that its subject does not have here.
+    pub(super) is_schema_unknown: bool,
+    /// Where in the value.
+    pub(super) path: String,
+    pub(super) message: String,
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.path.is_empty() {
+            write!(f, "{}: ", self.path)?;
+        }
+        f.write_str(&self.message)
+    }
+}
+
+/// Why nothing can be said of a batch.
+pub(super) struct Unvalidated(pub(super) String);
+
+/// The schema of the records before: most batches need one.
+struct Last {
+    named: Named,
+    id: i32,
+    validator: Arc<Validator>,
+}
+
+/// Whether validation may block its thread.
+#[derive(Clone, Copy)]
+pub(super) enum Pace {
+    /// Only schemas that are at hand and quick are used: others leave the batch unvalidated.
+    AtOnce,
+    InItsTime,
+}
+
+/// The records that do not fit, in their order. `ids` gets the others in the same pass.
+pub(super) fn validate(
+    schemas: &Schemas,
+    validation: &TopicValidation,
+    batch: &CheckedBatch,
+    pace: Pace,
+    ids: &mut Option<BatchIds>,
+) -> Result<Vec<Fault>, Unvalidated> {
+    let registry = schemas.registry();
+    let field = validation.key.as_deref().map(KeyField::new);
+    let mut last: Option<Last> = None;
+    let (mut faults, mut unvalidated) = (Vec::new(), None);
+    let walked = batch.each(|record| {
+        let Some(value) = &record.value else {
+            ids.iter_mut().for_each(|ids| ids.push(&record));
+            return Ok(true);
+        };
+        let header = record.headers.iter().find(|header| header.key == VALUE_SCHEMA_HEADER);
+        let header = header.and_then(|header| header.value.as_deref());
+        let (named, payload) = unframe(value, header);
+        if last.as_ref().is_none_or(|last| last.named != named) {
+            match find(schemas, &registry, validation, named, pace) {
+                Ok(Some(found)) => last = Some(found),
+                Ok(None) => {
+                    faults.push(unknown_schema(&record, validation, named));
+                    return Ok(true);
+                }
+                Err(problem) => {
+                    unvalidated = Some(problem);
+                    return Ok(false);
+                }
+            }
+        }
+        if let Some(last) = &last
+            && let Some(fault) =
+                look_at(&record, &last.validator.with_message_indexes(payload, header), last, field.as_ref())
+        {
+            faults.push(fault);
+        } else if let Some(ids) = ids {
+            ids.push(&record);
+        }
+        Ok(true)
+    });
+    match (unvalidated, walked) {
+        (Some(problem), _) => Err(Unvalidated(problem)),
+        (None, Err(error)) => Err(Unvalidated(error.to_string())),
+        (None, Ok(())) => Ok(faults),
+    }
+}
+
+fn find(
+    schemas: &Schemas,
+    registry: &Registry,
+    validation: &TopicValidation,
+    named: Named,
+    pace: Pace,
+) -> Result<Option<Last>, String> {
+    let subject = &validation.subject;
+    let Some(id) = registry.payload_schema(subject, named) else {
+        if registry.payload_schema(subject, Named::No).is_none() {
+            return Err(format!(
+                "the topic validates records against subject {subject}, which has no registered schema"
+            ));
+        }
+        return Ok(None);
+    };
+    let found = match pace {
+        Pace::AtOnce => {
+            schemas.known(registry, subject, id).filter(|(_, validator)| validator.is_quick()).ok_or_else(String::new)
+        }
+        Pace::InItsTime => schemas.validator(registry, subject, id),
+    };
+    let (_, validator) =
+        found.map_err(|error| format!("the schema {id} of {subject} cannot be used for validation: {error}"))?;
+    Ok(Some(Last { named, id, validator }))
+}
+
+fn unknown_schema(record: &RecordView, validation: &TopicValidation, named: Named) -> Fault {
+    let schema_id = if let Named::Id(id) = named { Some(id) } else { None };
+    let named = schema_id.map_or_else(|| "by a guid".to_owned(), |id| id.to_string());
+    let message = format!("it names the schema {named}, which is not one of {}", validation.subject);
+    Fault { place: record.offset_delta, schema_id, is_schema_unknown: true, path: String::new(), message }
+}
+
+fn look_at(record: &RecordView, payload: &[u8], schema: &Last, field: Option<&KeyField>) -> Option<Fault> {
+    let violations = schema.validator.check_record(schema.named, payload, record.key.as_deref(), field).err()?;
+    let first = violations.into_iter().next();
+    let (path, message) = first.map(|first| (first.path, first.message)).unwrap_or_default();
+    Some(Fault { place: record.offset_delta, schema_id: Some(schema.id), is_schema_unknown: false, path, message })
+}

@@ -1,0 +1,114 @@
+//! Offsets without a record, where a consumer would come to harm at them.
+//!
+//! - Retention that waits for groups deletes the markers and repeats behind a committed offset. A Fetch there continues at the log
+//!   start: after OFFSET_OUT_OF_RANGE, `auto.offset.reset=latest` would skip the records that were held.
+//! - Up to version 11, a consumer gets no empty batches of a partition that deduplicates or diverts dead letters. kafka-go panics at two
+//!   in a row, and KafkaJS never passes a response that has nothing else. Version 11 gets the one that ends the log,
+//!   or librdkafka would not reach the end.
+
+use std::io::ErrorKind;
+
+use stream_codec::batch::{Batch, BatchIter, check_checksum};
+use stream_log::{LogReader, LogSlice, ReadError, SlicePart};
+use stream_types::{ErrorCode, Offset};
+
+use super::{Plan, Read, ReadFailure};
+use crate::broker::Broker;
+use crate::storage::partitions::Partition;
+
+const VERSION_WITH_LAST_EMPTY_BATCH: i16 = 11;
+/// One pass skips at most this much. The next continues behind it.
+const SKIPPED_BYTES_MAX: usize = 1024 * 1024;
+const READS_MAX: usize = 256;
+
+impl Plan {
+    /// Reads from either tier. `limits` are the most bytes, and whether one batch may exceed them.
+    pub(super) fn read_records(
+        &self,
+        broker: &Broker,
+        partition: &Partition,
+        reader: &LogReader,
+        offset: Offset,
+        limits: (usize, bool),
+    ) -> Result<Read, ReadFailure> {
+        let read_at = |offset| self.read_at(broker, partition, reader, offset, limits);
+        let version = self.responder.version;
+        let leaves_empty_batches = || reader.has_deduplicated() || partition.diverts_invalid_records();
+        if version > VERSION_WITH_LAST_EMPTY_BATCH || self.follower.is_some() || !leaves_empty_batches() {
+            return read_at(offset);
+        }
+        let (read, skipped_to) = without_empty_batches(reader, offset, read_at)?;
+        let ends_empty = read.slice.len == 0 && !read.slice.has_more && skipped_to > offset;
+        if ends_empty && version == VERSION_WITH_LAST_EMPTY_BATCH {
+            return Ok(Read { is_padding: true, ..read_at(Offset(skipped_to.0 - 1))? });
+        }
+        Ok(read)
+    }
+
+    fn read_at(
+        &self,
+        broker: &Broker,
+        partition: &Partition,
+        reader: &LogReader,
+        offset: Offset,
+        limits: (usize, bool),
+    ) -> Result<Read, ReadFailure> {
+        self.read_local(reader, offset, limits.0, limits.1).or_else(|error| match error {
+            // The mirror has yet to copy that offset. OFFSET_OUT_OF_RANGE would reset the consumer.
+            ReadError::OffsetOutOfRange { log_end, .. }
+                if offset > log_end && self.follower.is_none() && partition.is_mirror() =>
+            {
+                Err(ReadFailure::Answer(ErrorCode::OffsetNotAvailable))
+            }
+            ReadError::Tiered { .. } => self.read_remote(broker, partition, offset, limits),
+            ReadError::OffsetOutOfRange { log_start, .. }
+                if (Offset::ZERO..log_start).contains(&offset)
+                    && self.follower.is_none()
+                    && broker.image().hold_settings(&partition.id.topic).is_some()
+                    && reader.deleted_records(offset..log_start).map_err(|_| ReadFailure::WouldWait)? == 0 =>
+            {
+                self.read_at(broker, partition, reader, log_start, limits)
+            }
+            error => Err(ReadFailure::of(partition, &error)),
+        })
+    }
+}
+
+fn without_empty_batches(
+    reader: &LogReader,
+    from: Offset,
+    read_at: impl Fn(Offset) -> Result<Read, ReadFailure>,
+) -> Result<(Read, Offset), ReadFailure> {
+    let (generation, mut skipped_bytes, mut reads) = (reader.generation(), 0, 0);
+    let mut offset = reader.end_of_empty_run(from);
+    loop {
+        let mut read = read_at(offset)?;
+        let Some(mut batches) = intact_batches_with_empty(&read.slice)? else { return Ok((read, offset)) };
+        offset = batches.last().map_or(offset, |last| last.header().next_offset());
+        (skipped_bytes, reads) = (skipped_bytes + read.slice.len, reads + 1);
+        batches.retain(|batch| !is_empty(batch));
+        read.slice.parts = batches.iter().map(|batch| SlicePart::Bytes(batch.bytes().clone())).collect();
+        read.slice.len = batches.iter().map(|batch| batch.bytes().len()).sum();
+        if batches.is_empty() {
+            reader.note_empty_run(generation, from..offset);
+        }
+        if !batches.is_empty() || skipped_bytes >= SKIPPED_BYTES_MAX || reads >= READS_MAX {
+            return Ok((read, offset));
+        }
+    }
+}
+
+/// The whole batches, if one is empty. What is damaged is left to the verification of the response.
+fn intact_batches_with_empty(slice: &LogSlice) -> Result<Option<Vec<Batch>>, ReadFailure> {
+    let batches = match slice.to_bytes() {
+        Ok(bytes) => BatchIter::new(bytes).collect::<Result<Vec<_>, _>>().ok(),
+        Err(error) if error.kind() == ErrorKind::WouldBlock => return Err(ReadFailure::WouldWait),
+        Err(_) => None,
+    };
+    let is_intact = |batch: &Batch| check_checksum(batch.bytes(), batch.header()).is_ok();
+    Ok(batches.filter(|batches| batches.iter().any(is_empty) && batches.iter().all(is_intact)))
+}
+
+fn is_empty(batch: &Batch) -> bool {
+    batch.header().record_count == 0
+}

@@ -1,0 +1,136 @@
+//! What a follower says by its Fetch, and how fast it may copy.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stream_metadata::MetadataImage;
+use stream_replica::{EpochEnd, FetchOrigin, FetchPosition};
+use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset};
+use stream_wire::fetch::{AppendTime, FetchPartition, FetchRequest};
+
+use super::{Pass, Plan, Wanted, failed_data};
+use crate::broker::Broker;
+use crate::handlers::request::Request;
+use crate::storage::partitions::Partition;
+
+/// The controller tells all brokers of a start at about the same time.
+const UNKNOWN_WAIT_MAX: Duration = Duration::from_millis(50);
+
+/// A broker that fetches, with the epoch of its registration as it says it, and as this broker knows it.
+#[derive(Clone, Copy)]
+pub(super) struct Follower {
+    origin: FetchOrigin,
+    registered: i64,
+}
+
+impl Follower {
+    pub(super) fn new(image: &MetadataImage, node: NodeId, request: &Request, body: &FetchRequest) -> Follower {
+        let registered = image.broker(node).map_or(-1, |broker| broker.epoch);
+        let broker_epoch = if request.version() >= 15 { body.replica_state.replica_epoch } else { registered };
+        Follower { origin: FetchOrigin { node, broker_epoch, connection: request.session.number }, registered }
+    }
+
+    /// Its broker epoch, if that is the registered one.
+    pub(super) fn known_epoch(self) -> Option<i64> {
+        (self.origin.broker_epoch == self.registered).then_some(self.registered)
+    }
+
+    /// How long its Fetch may wait. Until its start is known here, what it says it holds counts for nothing, so it is to say it again soon.
+    pub(super) fn wait_max(self) -> Duration {
+        if self.origin.broker_epoch > self.registered { UNKNOWN_WAIT_MAX } else { Duration::MAX }
+    }
+}
+
+impl Plan {
+    /// Takes the records out of the response to an offline replica. Called after the read, so that any bound which this leader reports
+    /// for the replica covers all that was sent.
+    pub(super) fn withhold_from_offline(&self, broker: &Broker, pass: &mut Pass) {
+        let Some(follower) = self.follower.filter(|_| pass.bytes > 0) else { return };
+        let image = broker.image();
+        for (wanted, data) in self.wanted.iter().zip(&mut pass.results) {
+            let Ok(partition) = &wanted.partition else { continue };
+            if data.records.as_ref().is_none_or(|records| records.is_empty()) {
+                continue;
+            }
+            let state =
+                image.topics().by_id(partition.topic_id).and_then(|topic| topic.partition(partition.id.partition));
+            if state.is_some_and(|state| !image.may_replicate_to(state, follower)) {
+                *data = failed_data(wanted, ErrorCode::ReplicaNotAvailable, Some(partition));
+            }
+        }
+    }
+
+    /// Tells a follower the ages of the records of deduplicating partitions. Called after the read, so that they cover it.
+    pub(super) fn add_append_times(&self, broker: &Broker, pass: &mut Pass) {
+        let Some(follower) = self.follower.filter(|_| broker.memory.budget().indexed() > 0) else { return };
+        let now = broker.clock.monotonic();
+        for (wanted, data) in self.wanted.iter().zip(&mut pass.results) {
+            let Ok(partition) = &wanted.partition else { continue };
+            let samples = partition.samples_for(now, follower, Offset(wanted.asked.partition.fetch_offset));
+            data.append_times = samples
+                .iter()
+                .map(|sample| AppendTime { offset: sample.offset.get(), age_ms: sample.age_ms })
+                .collect();
+        }
+    }
+
+    /// Whether a follower needs a response even without records.
+    pub(super) fn has_news_for_follower(&self) -> bool {
+        self.follower.is_some() && (self.wanted.iter().any(Wanted::has_old_log_start) || self.has_committed_more())
+    }
+
+    /// Whether a follower that answers consumers does not know yet how far they may read.
+    fn has_committed_more(&self) -> bool {
+        if !self.is_spread || self.follower.is_none() {
+            return false;
+        }
+        let Some(mut session) = self.session.lock() else { return false };
+        self.wanted.iter().any(|wanted| {
+            let reader = wanted.partition.as_ref().ok().and_then(|partition| partition.reader());
+            reader.is_some_and(|reader| session.told_less(&wanted.asked, reader.high_watermark().get()))
+        })
+    }
+}
+
+impl Wanted {
+    /// Whether the follower has yet to store the leader's log start, for which DeleteRecords waits.
+    fn has_old_log_start(&self) -> bool {
+        let reader = self.partition.as_ref().ok().and_then(|partition| partition.reader());
+        let reported = self.asked.partition.log_start_offset;
+        !self.must_wait && reader.is_some_and(|reader| (0..reader.log_start().get()).contains(&reported))
+    }
+
+    /// A follower says by what it asks for how far its log goes.
+    pub(super) fn hear(&mut self, broker: &Broker, follower: Follower) {
+        let Ok(partition) = &self.partition else { return };
+        match hear(broker, follower, partition, &self.asked.partition) {
+            Ok(diverging) => {
+                self.diverging = diverging;
+                self.is_slowed = partition.is_slow_leader() && !partition.is_in_sync(follower.origin.node);
+                self.must_wait =
+                    self.is_slowed && !broker.replication.leader_throttle.has_room(broker.clock.monotonic());
+            }
+            Err(error) => self.partition = Err(error),
+        }
+    }
+}
+
+fn hear(
+    broker: &Broker,
+    follower: Follower,
+    partition: &Arc<Partition>,
+    asked: &FetchPartition,
+) -> Result<Option<EpochEnd>, ErrorCode> {
+    let position = FetchPosition {
+        leader: broker.node_id(),
+        current_leader_epoch: LeaderEpoch(asked.current_leader_epoch),
+        fetch_offset: Offset(asked.fetch_offset),
+        last_fetched_epoch: LeaderEpoch(asked.last_fetched_epoch),
+        log_start: Offset(asked.log_start_offset),
+    };
+    let diverging = partition.hear(broker.clock.monotonic(), follower.origin, follower.registered, position)?;
+    if diverging.is_none() && partition.needs_isr_review() {
+        broker.replication.review(partition);
+    }
+    Ok(diverging)
+}

@@ -1,0 +1,95 @@
+//! The requests of `cluster status` and `groups describe`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use stream_client::{Finding, PendingOffsets};
+use stream_rpc::to_json;
+use stream_security::acl::{Operation, ResourceType};
+use stream_types::ErrorCode;
+use stream_types::panics::isolated_fn;
+
+use super::{Request, respond_blocking, response};
+use crate::broker::Broker;
+use crate::coordinators::shards::OFFSETS_TOPIC;
+use crate::monitoring::health;
+use crate::monitoring::reports::{Viewer, symptoms};
+use crate::net::{Pending, Session};
+
+/// The group id or topic name that is the content of a request.
+pub(super) fn resource_name(content: &[u8]) -> Result<&str, ErrorCode> {
+    std::str::from_utf8(content).ok().filter(|name| i16::try_from(name.len()).is_ok()).ok_or(ErrorCode::InvalidRequest)
+}
+
+/// The values of `kafka_consumer_group_lost_records`, for the topics that the client may describe.
+pub(super) fn lost_records(broker: &Arc<Broker>, request: &Request, content: &[u8]) -> Pending {
+    let group = Box::<str>::from(resource_name(content).unwrap_or_default());
+    let (broker, session) = (Arc::clone(broker), request.session.clone());
+    respond_blocking(request, broker.permits.lost_records.clone(), move || {
+        let mut committed = broker.groups.offsets_of(&group);
+        committed.retain(|offset| broker.would_let(&session, Operation::Describe, ResourceType::Topic, &offset.topic));
+        let lags = broker.lag.begin(Vec::new()).measure(committed).into_iter();
+        let rows: Vec<_> =
+            lags.filter_map(|lag| Some((lag.topic.to_string(), lag.partition?, lag.backlog?.lost?))).collect();
+        Ok(to_json(&rows))
+    })
+}
+
+pub(super) fn pending_offsets(broker: Arc<Broker>, request: &Request, content: &[u8]) -> Pending {
+    let (group, session) = (Box::<str>::from(resource_name(content).unwrap_or_default()), request.session.clone());
+    respond_blocking(request, broker.permits.peer_reads.clone(), move || {
+        Ok(to_json(&visible_pending(&broker, &session, &group).unwrap_or_default()))
+    })
+}
+
+/// Of the topics that the client may describe; `None` if this broker does not hold the group.
+fn visible_pending(broker: &Broker, session: &Session, group: &str) -> Option<Vec<PendingOffsets>> {
+    let shard = broker.groups.partition_of(group)?;
+    let log = broker.partitions.get(broker.image().topic(OFFSETS_TOPIC)?.id, shard)?;
+    let mut by_producer = BTreeMap::<_, Vec<String>>::new();
+    for (producer_id, partition) in broker.groups.pending_offsets_of(shard, group) {
+        if broker.would_let(session, Operation::Describe, ResourceType::Topic, &partition.topic) {
+            by_producer.entry(producer_id).or_default().push(partition.to_string());
+        }
+    }
+    let transactions = by_producer.into_iter().filter_map(|(producer_id, partitions)| {
+        let open = log.reader()?.open_transaction_of(producer_id)?;
+        Some(PendingOffsets {
+            producer_id: producer_id.get(),
+            partitions,
+            offsets_partition: shard.get(),
+            start_offset: open.first_offset.get(),
+            since_ms: open.started.0,
+        })
+    });
+    Some(transactions.collect())
+}
+
+pub(super) fn symptoms(broker: Arc<Broker>, request: &Request) -> Pending {
+    let viewer = Viewer { broker: Arc::clone(&broker), session: request.session.clone() };
+    respond_blocking(request, broker.permits.symptoms.clone(), move || {
+        Ok(broker.large_work.shared(
+            &viewer.session.principal.clone(),
+            viewer.session.peer.ip(),
+            "symptoms",
+            move || to_json(&symptoms::collect(&viewer)),
+        ))
+    })
+}
+
+pub(super) fn findings(broker: &Arc<Broker>, request: &Request, content: &[u8]) -> Pending {
+    let Some(wait_ms) = std::str::from_utf8(content).ok().and_then(|text| text.parse::<u64>().ok()) else {
+        return request.ready(&response(Err(ErrorCode::InvalidRequest)));
+    };
+    let (broker, responder) = (Arc::clone(broker), request.responder);
+    // The connection begins no other request meanwhile, and every partition is visited off the threads that poll sockets.
+    Pending::beginning(async move {
+        let mut findings = health::inter_broker::findings(&broker, Duration::from_millis(wait_ms)).await;
+        let content = tokio::task::spawn_blocking(isolated_fn(move || {
+            findings.extend(health::findings(&broker));
+            Finding::encode_all(&findings)
+        }));
+        Pending::Ready(responder.respond(&response(content.await.map_err(|_| ErrorCode::UnknownServerError))))
+    })
+}

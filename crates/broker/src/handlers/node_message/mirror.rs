@@ -1,0 +1,110 @@
+//! The requests of `hanzo-stream mirror`. A response is a `Result` as one line of JSON; record batches may follow it.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use stream_mirror::api::{Change, ChangeRequest, Refusal, VerifyRequest};
+use stream_rpc::{from_json, to_json};
+use stream_security::acl::{Operation, ResourceType};
+use stream_types::ErrorCode;
+use stream_types::panics::isolated;
+use stream_wire::node_message::MessageKind;
+
+use super::{Pending, Request, Session, response};
+use crate::broker::Broker;
+use crate::features::mirror::UNCONFIRMED;
+
+/// Any client can send a request to verify, and it is parsed before it is authorized.
+const REQUEST_BYTES_MAX: usize = 1024 * 1024;
+
+pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: Bytes) -> Pending {
+    let (responder, session) = (request.responder, request.session.clone());
+    Pending::beginning(async move {
+        Pending::Ready(responder.respond(&response(Box::pin(serve(broker, session, kind, content)).await)))
+    })
+}
+
+async fn serve(broker: Arc<Broker>, session: Session, kind: MessageKind, content: Bytes) -> Result<Bytes, ErrorCode> {
+    let invalid = ErrorCode::InvalidRequest;
+    match kind {
+        _ if content.len() > REQUEST_BYTES_MAX => Err(ErrorCode::MessageTooLarge),
+        MessageKind::MirrorChange => {
+            // Spawned, so that a client disconnect leaves no change out of the audit log.
+            let changing = tokio::spawn(isolated(change(broker, session, from_json(&content).ok_or(invalid)?)));
+            changing.await.map_err(|_| ErrorCode::UnknownServerError)
+        }
+        MessageKind::MirrorVerify => verify(&broker, &session, from_json(&content).ok_or(invalid)?).await,
+        MessageKind::MirrorPromotions => Ok(to_json(&broker.mirrors.promotions().await?)),
+        _ => {
+            let _permit = broker.permits.mirror_status.acquire().await;
+            Ok(to_json(&broker.mirrors.status(from_json(&content).ok_or(invalid)?).await))
+        }
+    }
+}
+
+async fn change(broker: Arc<Broker>, session: Session, request: ChangeRequest) -> Bytes {
+    let changed = broker.mirrors.change(&request, &broker.credentials.declared_users()).await;
+    let (action, flag) = match &request.change {
+        Change::Start(options) => ("StartMirror", if options.rejoin { " rejoin=true" } else { "" }),
+        Change::Promote { .. } => ("PromoteMirror", ""),
+        Change::CancelPromotion => ("PromoteMirror", " cancelled=true"),
+        Change::Force => ("PromoteMirror", " force=true"),
+        Change::Demote => ("DemoteTopic", ""),
+        Change::UndoDemote => ("DemoteTopic", " undo=true"),
+        Change::RenewPromotion { .. } => return to_json(&changed),
+    };
+    if !request.is_dry_run && changed.as_ref().is_err_and(|refusal| refusal.message == UNCONFIRMED) {
+        let topics =
+            request.topics.as_ref().map_or("all topics".to_owned(), |names| format!("topics {}", names.join(",")));
+        broker.audit.changed(&session, action, format_args!("{topics}{flag} outcome=unknown"));
+    }
+    if let Some(changed) = changed.as_ref().ok().filter(|_| !request.is_dry_run) {
+        changed
+            .topics
+            .iter()
+            .for_each(|topic| broker.audit.changed(&session, action, format_args!("topic {topic}{flag}")));
+        if matches!(request.change, Change::Start(_))
+            && request.topics.is_none()
+            && broker.image().mirror_source().all_except.is_some()
+        {
+            broker.audit.changed(
+                &session,
+                action,
+                format_args!("all topics of cluster {}", changed.plan.source_cluster_id),
+            );
+        }
+    }
+    to_json(&changed)
+}
+
+async fn verify(broker: &Broker, session: &Session, request: VerifyRequest) -> Result<Bytes, ErrorCode> {
+    let (mirrors, image) = (&broker.mirrors, broker.image());
+    let topics = match &request {
+        VerifyRequest::Ranges(topics) if topics.is_empty() => image
+            .mirrors()
+            .map(|(topic, _)| topic.name.to_string())
+            .filter(|name| mirrors.is_verifiable(name))
+            .collect(),
+        VerifyRequest::Ranges(topics) => topics.clone(),
+        VerifyRequest::Read { topic, .. } => vec![topic.clone()],
+    };
+    if !topics.iter().all(|topic| broker.may(session, Operation::Read, ResourceType::Topic, topic)) {
+        return Err(ErrorCode::TopicAuthorizationFailed);
+    }
+    let refuse = |refusal: Refusal| Ok(to_json(&Err::<(), _>(refusal)));
+    match topics.iter().find(|topic| !mirrors.is_verifiable(topic)) {
+        Some(topic) => return refuse(format!("{topic} is not a mirror topic").into()),
+        None if topics.is_empty() => return refuse("there are no mirror topics".to_owned().into()),
+        None => {}
+    }
+    let _permit = broker.permits.mirror_verify.acquire().await;
+    let VerifyRequest::Read { topic, partition, start, end } = request else {
+        return Ok(to_json(&mirrors.source_ranges(&topics).await));
+    };
+    match mirrors.read_source(&topic, partition, start..end).await {
+        Ok((read, batches)) => {
+            Ok([vec![to_json(&Ok::<_, Refusal>(read)), Bytes::from_static(b"\n")], batches].concat().concat().into())
+        }
+        Err(refusal) => refuse(refusal),
+    }
+}

@@ -1,0 +1,229 @@
+//! NodeMessage (key 10000), version 0.
+//!
+//! - Requests between nodes, and some of the command line. Not advertised.
+//! - The table in `stream_wire::node_message` has each kind's listeners and ACL. The ACL is checked first; an unknown kind needs
+//!   ClusterAction.
+//! - A kind that is unknown, or not served on the listener, gets INVALID_REQUEST: senders recognize an older release by that.
+//! - A request that a console forwards is also authorized for the original principal (`forwarding`).
+
+mod backup;
+mod command_line;
+mod controller;
+mod holds;
+mod mirror;
+mod poll_quorum;
+mod queues;
+mod share_state;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use stream_rpc::{Content, NodeRequest};
+use stream_security::acl::{Operation, ResourceType};
+use stream_types::{ErrorCode, NodeId};
+use stream_wire::node_message::{MessageKind, NodeMessageRequest, NodeMessageResponse, Permission, ServedOn};
+
+use super::in_process;
+use super::request::Request;
+use crate::broker::Broker;
+use crate::context::PermitPool;
+use crate::coordinators::internal_topics::{self, AppendRequest};
+use crate::coordinators::transactions::RejectedBatch;
+use crate::features::mirror::PeerRequest;
+use crate::features::registry::{ForwardedRequest, ReadRequest};
+use crate::features::store::ArchiveGroupRequest;
+use crate::monitoring::health::{duplicate_broker, known_nodes};
+use crate::monitoring::lag::BacklogsRequest;
+use crate::net::{Pending, Session};
+use crate::replication::leader_logs::{self, LeaderLogsRequest};
+use crate::security::audit;
+use crate::security::credentials::RedundantCredentialsRequest;
+
+pub(crate) use poll_quorum::probe_overdue_brokers;
+
+pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
+    let body: NodeMessageRequest = match request.decode() {
+        Ok(body) => body,
+        Err(pending) => return pending,
+    };
+    match admit(broker, &request.session, &body) {
+        Ok(kind) => dispatch(Arc::clone(broker), request, kind, body),
+        Err(error) => request.ready(&response(Err(error))),
+    }
+}
+
+/// Applies the kind's row of the table.
+fn admit(broker: &Broker, session: &Session, body: &NodeMessageRequest) -> Result<MessageKind, ErrorCode> {
+    let kind = MessageKind::from_code(body.kind);
+    let on_cluster = |operation| (broker.may_on_cluster(session, operation), ErrorCode::ClusterAuthorizationFailed);
+    let (is_allowed, denial) = match kind.map_or(Permission::ClusterAction, MessageKind::permission) {
+        Permission::ClusterAction => on_cluster(Operation::ClusterAction),
+        Permission::DescribeCluster => on_cluster(Operation::Describe),
+        Permission::AlterCluster => on_cluster(Operation::Alter),
+        Permission::DescribeTopic => {
+            let topic = command_line::resource_name(&body.content)?;
+            (broker.may(session, Operation::Describe, ResourceType::Topic, topic), ErrorCode::TopicAuthorizationFailed)
+        }
+        Permission::ReadTopics => (true, ErrorCode::TopicAuthorizationFailed),
+        Permission::DescribeGroup => {
+            let group = command_line::resource_name(&body.content)?;
+            (broker.may(session, Operation::Describe, ResourceType::Group, group), ErrorCode::GroupAuthorizationFailed)
+        }
+    };
+    if !is_allowed {
+        return Err(denial);
+    }
+    let listener = if session.listener.is_controller { ServedOn::Controller } else { ServedOn::Broker };
+    kind.filter(|kind| [ServedOn::Any, listener].contains(&kind.served_on())).ok_or(ErrorCode::InvalidRequest)
+}
+
+fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: NodeMessageRequest) -> Pending {
+    let (sender, content) = (NodeId(body.sender_id), body.content);
+    let context = || Arc::clone(&broker.context);
+    let ready = |result| request.ready(&response(result));
+    match kind {
+        MessageKind::Quorum => {
+            broker.controller.receive(sender, &body.sender_address, content);
+            ready(Ok(Bytes::new()))
+        }
+        MessageKind::Command => respond_later(request, controller::command(context(), sender, content)),
+        MessageKind::QuorumStatus => ready(controller::quorum_status(&broker)),
+        MessageKind::ChangeVoters => respond_later(request, controller::change_voters(context(), sender, content)),
+        MessageKind::PollQuorum => {
+            let messages = poll_quorum::serve(context(), sender);
+            respond_later(request, async { Ok(messages.await) })
+        }
+        MessageKind::Registry => serve(request, content, |forwarded: ForwardedRequest| async move {
+            Ok(broker.schemas.serve_forwarded(forwarded).await)
+        }),
+        MessageKind::Voters => ready(controller::voters(&broker, &content)),
+        MessageKind::Clock => ready(Ok(broker.clock.wall().0.to_be_bytes().to_vec().into())),
+        MessageKind::Findings => command_line::findings(&broker, request, &content),
+        MessageKind::Symptoms => command_line::symptoms(broker, request),
+        MessageKind::KnownNode => ready(Ok(known_nodes::respond(&broker, sender).encode())),
+        MessageKind::AuditEvents => {
+            let listener = Arc::clone(&request.session.listener);
+            respond_later(
+                request,
+                async move { audit::append_forwarded(&broker, &listener.name, sender, content).await },
+            )
+        }
+        MessageKind::AppendRecords => {
+            serve(request, content, |append: AppendRequest| internal_topics::serve_append(context(), append))
+        }
+        MessageKind::ReadSchemas => {
+            serve(request, content, |read: ReadRequest| async move { broker.schemas.serve_read(read).await })
+        }
+        MessageKind::ForwardedRequest | MessageKind::ForwardedQuery => {
+            in_process::handle_forwarded(&broker, request, kind, &content)
+        }
+        MessageKind::LeaderLogs => serve_blocking(broker, request, content, |broker, queries: LeaderLogsRequest| {
+            leader_logs::serve(broker, &queries)
+        }),
+        MessageKind::DuplicateBroker => {
+            ready(decode(content).map(|probe| duplicate_broker::serve(&broker, sender, &probe).encode()))
+        }
+        MessageKind::DeclaredUsers => ready(Ok(broker.credentials.declared_users().encode())),
+        MessageKind::RedundantCredentials => {
+            serve_blocking(broker, request, content, |broker, _: RedundantCredentialsRequest| {
+                Ok(broker.credentials.overrides(&broker.image()).redundant)
+            })
+        }
+        MessageKind::ListBackups
+        | MessageKind::BackUpNow
+        | MessageKind::TakeOverStore
+        | MessageKind::TakeOverArchive => backup::handle(broker, request, kind, &content),
+        MessageKind::RejectedBatch => {
+            serve(request, content, |batch: RejectedBatch| broker.transactions.serve_rejected(&batch))
+        }
+        _ => dispatch_for_groups(broker, request, kind, content),
+    }
+}
+
+/// The kinds about groups, their positions and their mirrors.
+fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: Bytes) -> Pending {
+    match kind {
+        MessageKind::ShareState => share_state::operate(&broker, request, content),
+        MessageKind::ShareSubscribe => share_state::subscribe(broker, request, content),
+        MessageKind::ShareStateReset => share_state::reset(&broker, request, content),
+        MessageKind::ShareArchiving => share_state::archiving(&broker, request, content),
+        MessageKind::QueueAcquire => queues::acquire(&broker, request, content),
+        MessageKind::QueueWatch => queues::watch(&broker, request, content),
+        MessageKind::QueueAcknowledge => queues::acknowledge(&broker, request, content),
+        MessageKind::InFlight => queues::in_flight(broker, request, content),
+        MessageKind::Backlogs => {
+            serve_blocking(broker, request, content, |broker, backlogs: BacklogsRequest| broker.lag.serve(&backlogs))
+        }
+        MessageKind::LostRecords => command_line::lost_records(&broker, request, &content),
+        MessageKind::PendingOffsets => command_line::pending_offsets(broker, request, &content),
+        MessageKind::ArchiveGroup => serve(request, content, |offsets: ArchiveGroupRequest| async move {
+            broker.store.serve_archive_group(&offsets).await
+        }),
+        MessageKind::GroupPositions => holds::positions(broker, request, content),
+        MessageKind::ReleaseHold => holds::release(&broker, request, content),
+        MessageKind::TopicHolds | MessageKind::GroupHolds => holds::describe(broker, request, kind, &content),
+        MessageKind::MirrorChange
+        | MessageKind::MirrorStatus
+        | MessageKind::MirrorPromotions
+        | MessageKind::MirrorVerify => mirror::handle(broker, request, kind, content),
+        MessageKind::MirrorPeer => {
+            serve(request, content, |peer: PeerRequest| async move { broker.mirrors.serve_peer(peer).await })
+        }
+        _ => request.ready(&response(Err(ErrorCode::InvalidRequest))),
+    }
+}
+
+/// Decodes a request, and responds with the result of `handler`.
+fn serve<R: NodeRequest, F>(request: &Request, content: Bytes, handler: impl FnOnce(R) -> F) -> Pending
+where
+    F: Future<Output = Result<R::Response, ErrorCode>> + Send + 'static,
+{
+    match decode(content) {
+        Ok(decoded) => respond_later(request, handler(decoded)),
+        Err(error) => request.ready(&response(Err(error))),
+    }
+}
+
+/// As [`serve`], on a thread that may block.
+fn serve_blocking<R: NodeRequest>(
+    broker: Arc<Broker>,
+    request: &Request,
+    content: Bytes,
+    handler: impl FnOnce(&Broker, R) -> Result<R::Response, ErrorCode> + Send + 'static,
+) -> Pending {
+    respond_blocking(request, broker.permits.peer_reads.clone(), move || {
+        Ok(handler(&broker, decode(content)?)?.encode())
+    })
+}
+
+fn decode<R: NodeRequest>(content: Bytes) -> Result<R, ErrorCode> {
+    R::decode(content).ok_or(ErrorCode::InvalidRequest)
+}
+
+fn respond_later<T: Content>(
+    request: &Request,
+    result: impl Future<Output = Result<T, ErrorCode>> + Send + 'static,
+) -> Pending {
+    let responder = request.responder;
+    Pending::later(async move { responder.respond(&response(result.await.map(|content| content.encode()))) })
+}
+
+/// Computes the response on a thread that may block. The connection begins no other request meanwhile.
+fn respond_blocking(
+    request: &Request,
+    permits: PermitPool,
+    compute: impl FnOnce() -> Result<Bytes, ErrorCode> + Send + 'static,
+) -> Pending {
+    let responder = request.responder;
+    Pending::beginning(async move {
+        let content = permits.run(compute);
+        Pending::Ready(responder.respond(&response(content.await.unwrap_or(Err(ErrorCode::UnknownServerError)))))
+    })
+}
+
+fn response(result: Result<Bytes, ErrorCode>) -> NodeMessageResponse {
+    match result {
+        Ok(content) => NodeMessageResponse { content, ..NodeMessageResponse::default() },
+        Err(error) => NodeMessageResponse { error_code: error.code(), ..NodeMessageResponse::default() },
+    }
+}

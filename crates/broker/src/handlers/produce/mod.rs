@@ -1,0 +1,590 @@
+//! Produce (key 0), versions 3–13.
+//!
+//! - Stage 1, in request order: batches are checked and handed to their partitions' workers; then the connection may begin its
+//!   next Produce. Every record is looked at. That happens on the connection's thread; what opens to much, or has to be put in
+//!   another codec, is checked by threads of which there are a few, while what came before it is written and synced.
+//! - Stage 2: the answer leaves when every partition is appended (acks=1) or committed (acks=all), or when other in-sync replicas took longer
+//!   than `timeout_ms`.
+//! - Needs Write on each topic, and on the transactional id of transactional records.
+//! - The first batch of a transaction in a partition waits for its coordinator, which verifies the partition, or from v12 adds it
+//!   (KIP-890). Transactional batches are acknowledged once committed, also with acks=1.
+//! - Where the topic asks for it, records have to fit their schema (`validation`). A transaction with a rejected batch cannot commit.
+//! - Every rejection is reported to the partition, so that no later batch of the producer overtakes one that will be retried.
+//! - acks=0: no answer; an error closes the connection.
+//! - Who is above `producer_byte_rate` is told so, and nothing is read from it for that time (KIP-219).
+//! - v3+: exactly one batch of magic 2 a partition. v7: zstd. v8: record errors (KIP-467).
+//!   v10: leader hints (KIP-951). v13: topics by id.
+//! - Versions 0–2 are advertised for old librdkafka (KAFKA-18659) and refused.
+
+mod peek;
+mod rejected;
+mod verify;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use stream_codec::batch::{BatchBuilder, BatchHeader};
+use stream_codec::{Records, Str};
+use stream_log::CheckedBatch;
+use stream_partition::TopicRef;
+use stream_security::acl::{Operation, ResourceType};
+use stream_security::quota::QuotaType;
+use stream_types::panics::{isolated, isolated_fn};
+use stream_types::{ErrorCode, Monotonic, PartitionIndex, Uuid, limits};
+use stream_wire::api::ApiKey;
+use stream_wire::produce::{
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, ProduceRequest,
+    ProduceResponse, TopicProduceResponse,
+};
+use tokio::sync::oneshot;
+use tokio::task::JoinError;
+
+use self::peek::{idempotent_header, is_intact, is_transactional, is_zstd};
+use self::rejected::TransactionalBatches;
+use self::verify::Unverified;
+use super::leaders::{LeaderEndpoint, Leaders};
+use super::request::{Request, Responder};
+use crate::broker::Broker;
+use crate::coordinators::internal_topics::{InternalTopic, Writers};
+use crate::features::registry::Freshness;
+use crate::features::validation::{Sender, Validated, Verdict};
+use crate::monitoring::clients::Visit;
+use crate::net::{Answer, ListenerInfo, Muter, Pending};
+use crate::storage::partitions::{
+    Acks, AppendOutcome, AppendReply, AppendRequest, OtherReplicas, Partition, ProduceJob, error_map,
+};
+
+/// The first version that may carry zstd.
+const ZSTD_VERSION: i16 = 7;
+/// The first version that says who leads, to clients that looked elsewhere.
+const HINTS_VERSION: i16 = 10;
+
+/// Where each partition of the request stands in the answer.
+#[derive(Debug)]
+struct Place {
+    name: Str,
+    topic_id: Uuid,
+    partitions: Vec<i32>,
+}
+
+/// What the answer means for its client: its errors are counted, and it has to pause if it produced too much.
+#[derive(Debug)]
+struct Asker {
+    visit: Visit,
+    pause: Option<(Muter, Duration)>,
+}
+
+impl Asker {
+    fn of(broker: &Broker, request: &Request) -> Asker {
+        let (session, client_id) = (&request.session, request.client_id.as_deref());
+        let usage = broker.quotas.record(QuotaType::Produce, session, client_id, request.body.len() as f64);
+        let pause = (!usage.throttle.is_zero()).then(|| (session.muter.clone(), usage.throttle));
+        Asker { visit: session.visit.clone(), pause }
+    }
+
+    /// Lets the pause begin; what the answer says of it.
+    fn pause(&self, broker: &Broker) -> i32 {
+        self.pause.as_ref().map_or(0, |(muter, throttle)| broker.quotas.pause(muter, *throttle))
+    }
+}
+
+/// Appends batches to partitions.
+pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
+    let body: ProduceRequest = match request.decode() {
+        Ok(body) => body,
+        Err(pending) => return pending,
+    };
+    if !may_be_transactional(broker, request, &body) {
+        return refuse_all(broker, request, &body, ErrorCode::TransactionalIdAuthorizationFailed);
+    }
+    let acks = match body.acks {
+        0 => Acks::None(request.session.closer.clone()),
+        1 => Acks::Leader,
+        -1 => Acks::All,
+        _ => return refuse_all(broker, request, &body, ErrorCode::InvalidRequiredAcks),
+    };
+    let asker = Asker::of(broker, request);
+    let slot_count = body.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
+    let (job, done) = ProduceJob::new(slot_count);
+    let mut submission = Submission {
+        broker: Arc::clone(broker),
+        version: request.version(),
+        buffer_bytes: request.buffer_bytes,
+        acks,
+        timeout_ms: body.timeout_ms,
+        transactional_id: body.transactional_id.clone(),
+        job: Arc::new(job),
+        appends: Vec::new(),
+        large: Vec::new(),
+        invalid: Vec::new(),
+        letters: Vec::new(),
+        unverified: Vec::new(),
+        refused: Vec::new(),
+        transactional: Vec::new(),
+    };
+    let places = submission.fill(request, body);
+    let listener = Arc::clone(&request.session.listener);
+    let transactional = submission.take_transactional();
+    let answering = Answering {
+        broker: Arc::clone(broker),
+        responder: request.responder,
+        listener,
+        asker,
+        places,
+        done,
+        transactional,
+    };
+    if submission.large.is_empty() && submission.unverified.is_empty() {
+        let is_silent = submission.is_silent();
+        let others = submission.append();
+        return answering.answer(slot_count, is_silent, others);
+    }
+    let (session, client_id) = (request.session.clone(), request.client_id.clone());
+    let sender = sender(request);
+    // A task of its own: who leaves does not take back what was sent.
+    let checking = tokio::spawn(isolated(submission.complete(sender)));
+    Pending::beginning(async move {
+        let Ok(Ok((is_silent, others, spent))) = checking.await else {
+            return Pending::Ready(Answer::Close("the check of a batch ended early".to_owned()));
+        };
+        let Answering { broker, responder, .. } = &answering;
+        let (broker, api) = (Arc::clone(broker), (responder.api, responder.version));
+        let pending = answering.answer(slot_count, is_silent, others);
+        if !broker.quotas.limits_any(QuotaType::Request) {
+            return pending;
+        }
+        broker.quotas.charge_time(api, &session, client_id.as_deref(), spent, pending)
+    })
+}
+
+/// Who is named where records do not fit their schema.
+fn sender(request: &Request) -> Sender {
+    Sender {
+        user: request.session.principal.to_string(),
+        client_id: request.client_id.as_deref().unwrap_or_default().to_owned(),
+        from: request.session.peer.ip().to_string(),
+    }
+}
+
+/// What the answer needs, beside the outcomes.
+struct Answering {
+    broker: Arc<Broker>,
+    responder: Responder,
+    listener: Arc<ListenerInfo>,
+    asker: Asker,
+    places: Vec<Place>,
+    done: oneshot::Receiver<Vec<AppendOutcome>>,
+    transactional: Option<Box<TransactionalBatches>>,
+}
+
+impl Answering {
+    /// The answer to batches that have been given to their logs.
+    fn answer(self, slot_count: usize, is_silent: bool, others: OtherReplicas) -> Pending {
+        let Answering { broker, responder, listener, asker, places, done, transactional } = self;
+        if is_silent {
+            asker.pause(&broker);
+        } else if slot_count == 0 {
+            return Pending::Ready(answer(&broker, responder, &listener, &asker, places, Vec::new()));
+        }
+        Pending::later(async move {
+            // A log's writer that ends leaves its batches unanswered.
+            let unknown = || vec![AppendOutcome::refused(ErrorCode::RequestTimedOut, None); slot_count];
+            // Also with acks=0: a later request of another API must find the batches appended.
+            let mut outcomes = others.outcomes(done).await.unwrap_or_else(unknown);
+            if let Some(transactional) = transactional {
+                Box::pin(transactional.report_sequence_errors(&broker, &mut outcomes)).await;
+            }
+            if is_silent { Answer::Silence } else { answer(&broker, responder, &listener, &asker, places, outcomes) }
+        })
+    }
+}
+
+/// Whether the client may use the transactional id of what it sends, if any of that is transactional.
+fn may_be_transactional(broker: &Broker, request: &Request, body: &ProduceRequest) -> bool {
+    if !broker.authorization.is_on() {
+        return true;
+    }
+    let mut records =
+        body.topic_data.iter().flat_map(|topic| &topic.partition_data).filter_map(|data| data.records.as_ref());
+    if !records.any(is_transactional) {
+        return true;
+    }
+    body.transactional_id
+        .as_deref()
+        .is_some_and(|id| broker.may(&request.session, Operation::Write, ResourceType::TransactionalId, id))
+}
+
+/// A request's batches on their way to the logs.
+struct Submission {
+    broker: Arc<Broker>,
+    version: i16,
+    buffer_bytes: usize,
+    acks: Acks,
+    timeout_ms: i32,
+    transactional_id: Option<Str>,
+    job: Arc<ProduceJob>,
+    /// What may be appended.
+    appends: Vec<AppendRequest>,
+    /// What takes too long to check on the connection's thread.
+    large: Vec<Large>,
+    /// What failed validation, perhaps only because this broker lags behind `_schemas`.
+    invalid: Vec<(usize, Arc<Partition>, Validated)>,
+    /// Records that were taken out of a batch, to be stored before it.
+    letters: Vec<(usize, Arc<Partition>, Vec<BatchBuilder>)>,
+    /// Transactional batches that wait for their coordinator.
+    unverified: Vec<Unverified>,
+    /// What validation has refused.
+    refused: Vec<(usize, Arc<Partition>, BatchHeader, AppendOutcome)>,
+    /// The slots and headers of all transactional batches.
+    transactional: Vec<(usize, BatchHeader)>,
+}
+
+/// A batch that has not been checked, and its place among the request's.
+struct Large {
+    slot: usize,
+    partition: Arc<Partition>,
+    records: Bytes,
+}
+
+/// How many bytes of a request's batches may still be opened, and validated, on the connection's thread.
+struct Budget {
+    opened: usize,
+    validated: usize,
+}
+
+/// What came of the first look at a batch.
+enum Look {
+    Checked(CheckedBatch),
+    Large(Bytes),
+}
+
+impl Submission {
+    fn is_silent(&self) -> bool {
+        matches!(self.acks, Acks::None(_))
+    }
+
+    /// Sorts the request's batches; the slots follow its order.
+    fn fill(&mut self, request: &Request, body: ProduceRequest) -> Vec<Place> {
+        let broker = Arc::clone(&self.broker);
+        let (image, now) = (broker.image(), broker.clock.monotonic());
+        let mut places = Vec::with_capacity(body.topic_data.len());
+        let mut slot = 0;
+        let mut budget =
+            Budget { opened: limits::OPENED_AT_ONCE_BYTES_MAX, validated: limits::VALIDATED_AT_ONCE_BYTES_MAX };
+        for topic in body.topic_data {
+            let known =
+                if self.version >= 13 { image.topics().by_id(topic.topic_id) } else { image.topic(&topic.name) };
+            let name = known.map_or(&*topic.name, |known| &known.name);
+            // What is not known by its id has no name to be denied by.
+            let is_denied = (known.is_some() || self.version < 13)
+                && !broker.may(&request.session, Operation::Write, ResourceType::Topic, name);
+            let mut place = Place {
+                name: topic.name,
+                topic_id: topic.topic_id,
+                partitions: Vec::with_capacity(topic.partition_data.len()),
+            };
+            for data in topic.partition_data {
+                place.partitions.push(data.index);
+                let partition = match known {
+                    _ if is_denied => Err(ErrorCode::TopicAuthorizationFailed),
+                    None if self.version >= 13 => Err(ErrorCode::UnknownTopicId),
+                    None => Err(ErrorCode::UnknownTopicOrPartition),
+                    Some(known) => broker.partition(known, data.index),
+                };
+                match partition {
+                    Ok(partition) => self.add(now, slot, partition, data.records, &mut budget),
+                    Err(error) => {
+                        if let Some(header) = data.records.as_ref().and_then(idempotent_header).filter(|_| !is_denied) {
+                            let topic = if self.version >= 13 {
+                                TopicRef::Id(place.topic_id)
+                            } else {
+                                TopicRef::Name(Box::from(&*place.name))
+                            };
+                            broker.partitions.early_rejections.record(now, topic, PartitionIndex(data.index), &header);
+                        }
+                        let outcome = AppendOutcome::refused(error, None);
+                        self.fail_slot(slot, format_args!("{}-{}", place.name, data.index), outcome);
+                    }
+                }
+                slot += 1;
+            }
+            places.push(place);
+        }
+        places
+    }
+
+    /// Adds a batch for a partition that this broker holds.
+    fn add(
+        &mut self,
+        now: Monotonic,
+        slot: usize,
+        partition: Arc<Partition>,
+        records: Option<Records>,
+        budget: &mut Budget,
+    ) {
+        let header = records.as_ref().and_then(idempotent_header);
+        if let Some(header) = &header {
+            self.broker.partitions.early_rejections.transfer(now, &partition, header);
+            if header.attributes.is_transactional() {
+                self.transactional.push((slot, *header));
+            }
+        }
+        if let Err(refusal) = partition.admit(now, header.as_ref()) {
+            return self.fail_slot(slot, format_args!("{}", partition.id), partition.outcome_of(&refusal));
+        }
+        match self.look_at(&partition, records, budget) {
+            Ok(Look::Checked(batch)) => self.push(slot, partition, batch),
+            Ok(Look::Large(records)) => self.large.push(Large { slot, partition, records }),
+            Err(outcome) => self.reject(slot, &partition, header, outcome),
+        }
+    }
+
+    /// Whether records may go to a partition, and as much of a check as the `budget` of bytes to open allows.
+    fn look_at(
+        &self,
+        partition: &Partition,
+        records: Option<Records>,
+        budget: &mut Budget,
+    ) -> Result<Look, AppendOutcome> {
+        may_append(&self.broker, partition, records.as_ref())?;
+        if self.version < ZSTD_VERSION && records.as_ref().is_some_and(|records| is_zstd(records) && is_intact(records))
+        {
+            let message = format!("zstd needs Produce version {ZSTD_VERSION} or above");
+            return Err(AppendOutcome::refused(ErrorCode::UnsupportedCompressionType, message));
+        }
+        let records = records.and_then(|records| records.to_bytes()).unwrap_or_default();
+        let (now, opened_before) = (self.broker.clock.wall(), budget.opened);
+        let checked = CheckedBatch::check_quickly(&records, &partition.rules(), now, &mut budget.opened);
+        let Some(mut batch) = checked.map_err(|error| error_map::check_error(&error))? else {
+            return Ok(Look::Large(records));
+        };
+        let is_fine = partition.validation().is_none_or(|rules| {
+            let bytes = batch.size().max(opened_before - budget.opened);
+            let Some(left) = budget.validated.checked_sub(bytes) else { return false };
+            budget.validated = left;
+            self.broker.validation.fits_at_once(partition, &rules, &mut batch)
+        });
+        Ok(if is_fine { Look::Checked(batch) } else { Look::Large(records) })
+    }
+
+    /// Does what has to wait, and appends. Returns whether there is no response, whom it waits for, and the time spent on checks.
+    async fn complete(mut self, sender: Sender) -> Result<(bool, OtherReplicas, Duration), JoinError> {
+        let mut spent = Duration::ZERO;
+        if !self.large.is_empty() {
+            (self, spent) = self.off_thread(Submission::check_large).await?;
+        }
+        if !self.invalid.is_empty() {
+            let lacks_schema = self.invalid.iter().any(|(.., validated)| validated.lacks_schema());
+            let freshness = self.broker.schemas.catch_up(lacks_schema).await;
+            let (concluded, more) =
+                self.off_thread(move |submission| submission.conclude_invalid(freshness, &sender)).await?;
+            (self, spent) = (concluded, spent + more);
+            self.reject_refused().await;
+        }
+        self.deliver_letters().await;
+        self.verify().await;
+        // One partition may be named twice: its batches keep their order.
+        self.appends.sort_by_key(|append| append.reply.slot());
+        Ok((self.is_silent(), self.append(), spent))
+    }
+
+    /// Runs a step that takes its time; returns how long it took.
+    async fn off_thread(
+        mut self,
+        step: impl FnOnce(&mut Submission) + Send + 'static,
+    ) -> Result<(Submission, Duration), JoinError> {
+        let turn = self.broker.permits.batch_validations.acquire().await;
+        let room = self.broker.memory.room_to_open().await;
+        tokio::task::spawn_blocking(isolated_fn(move || {
+            let began = self.broker.clock.monotonic();
+            step(&mut self);
+            let spent = self.broker.clock.monotonic().since(began);
+            drop((turn, room));
+            (self, spent)
+        }))
+        .await
+    }
+
+    /// Checks what was left over, and whether records fit their schema.
+    fn check_large(&mut self) {
+        for Large { slot, partition, records } in std::mem::take(&mut self.large) {
+            let header = BatchHeader::parse(&records).ok();
+            let checked = CheckedBatch::check(records, &partition.rules(), self.broker.clock.wall());
+            match (checked, partition.validation()) {
+                (Err(error), _) => self.reject(slot, &partition, header, error_map::check_error(&error)),
+                (Ok(batch), None) => self.push(slot, Arc::clone(&partition), partition.with_ids(batch)),
+                (Ok(batch), Some(rules)) => match self.broker.validation.check(&partition, rules, batch) {
+                    validated if validated.is_valid() => self.push(slot, partition, validated.batch),
+                    validated => self.invalid.push((slot, partition, validated)),
+                },
+            }
+        }
+    }
+
+    fn conclude_invalid(&mut self, freshness: Freshness, sender: &Sender) {
+        for (slot, partition, validated) in std::mem::take(&mut self.invalid) {
+            let header = *validated.batch.header();
+            match self.broker.validation.conclude(&partition, validated, freshness, sender) {
+                Verdict::Append(batch, letters) => {
+                    if !letters.is_empty() {
+                        self.letters.push((slot, Arc::clone(&partition), letters));
+                    }
+                    self.push(slot, partition, batch);
+                }
+                Verdict::Refuse(outcome) => self.refused.push((slot, partition, header, outcome)),
+            }
+        }
+    }
+
+    fn push(&mut self, slot: usize, partition: Arc<Partition>, batch: CheckedBatch) {
+        if batch.header().attributes.is_transactional() {
+            self.begin_verification(slot, partition, batch);
+        } else {
+            self.queue(slot, partition, batch);
+        }
+    }
+
+    fn queue(&mut self, slot: usize, partition: Arc<Partition>, batch: CheckedBatch) {
+        let reply = AppendReply::Produce { job: Arc::clone(&self.job), slot };
+        let batch = batch.in_buffer_of(self.buffer_bytes);
+        self.appends.push(AppendRequest { partition, batch, acks: self.acks.clone(), reply });
+    }
+
+    fn reject(&self, slot: usize, partition: &Partition, header: Option<BatchHeader>, outcome: AppendOutcome) {
+        if let Some(header) = header {
+            partition.rejected(self.broker.clock.monotonic(), &header, outcome.error);
+        }
+        self.fail_slot(slot, format_args!("{}", partition.id), outcome);
+    }
+
+    fn fail_slot(&self, slot: usize, partition: std::fmt::Arguments<'_>, outcome: AppendOutcome) {
+        if let Acks::None(closer) = &self.acks {
+            closer.close(format!("produce with acks=0 to {partition} failed: {}", outcome.error));
+        }
+        self.job.complete(slot, outcome);
+    }
+
+    /// Stores the records that were taken out; what cannot be is to be sent again whole.
+    async fn deliver_letters(&mut self) {
+        for (slot, partition, letters) in std::mem::take(&mut self.letters) {
+            let Some(rules) = partition.validation() else { continue };
+            if let Err(outcome) = self.broker.validation.store_dead_letters(&partition, &rules, letters).await {
+                let index = self.appends.iter().position(|append| append.reply.slot() == slot);
+                let header = index.map(|index| *self.appends.remove(index).batch.header());
+                self.reject(slot, &partition, header, outcome);
+            }
+        }
+    }
+
+    /// Gives the batches to their partitions' workers; whom the answer then waits for.
+    fn append(self) -> OtherReplicas {
+        let others = OtherReplicas::of(&self.appends, &self.job, self.timeout_ms);
+        self.broker.workers.append(self.appends);
+        others
+    }
+}
+
+/// Whether clients may write to a partition now, and records like these.
+fn may_append(broker: &Broker, partition: &Partition, records: Option<&Records>) -> Result<(), AppendOutcome> {
+    let topic = &partition.id.topic;
+    match InternalTopic::named(broker, topic).map(InternalTopic::writers) {
+        Some(Writers::Coordinator) => {
+            let message = format!("Cannot append to internal topic {topic}");
+            return Err(AppendOutcome::refused(ErrorCode::InvalidTopicException, message));
+        }
+        Some(Writers::Brokers) => {
+            let message = format!("{topic} is the audit log, which only the broker writes");
+            return Err(AppendOutcome::refused(ErrorCode::TopicAuthorizationFailed, message));
+        }
+        Some(Writers::BrokersAndClients) | None => {}
+    }
+    // The reserve is for Kafka's own topics and the metadata log.
+    let bytes = records.map_or(0, Records::len);
+    if partition.reader().is_some_and(|reader| !broker.disk_space.admits(&reader.dir(), bytes)) {
+        let message = "the log directory is full; records are accepted again when space is free".to_owned();
+        return Err(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
+    }
+    Ok(())
+}
+
+fn answer(
+    broker: &Broker,
+    responder: Responder,
+    listener: &ListenerInfo,
+    asker: &Asker,
+    places: Vec<Place>,
+    outcomes: Vec<AppendOutcome>,
+) -> Answer {
+    for outcome in outcomes.iter().filter(|outcome| !outcome.error.is_none()) {
+        broker.metrics.error(ApiKey::Produce, outcome.error);
+        asker.visit.client().inspect(|client| client.failed(ApiKey::Produce));
+    }
+    let mut leaders: Option<Leaders> = None;
+    let mut outcomes = outcomes.into_iter();
+    let mut response = ProduceResponse { throttle_time_ms: asker.pause(broker), ..Default::default() };
+    for place in places {
+        let mut leader_of = |index, error: ErrorCode| {
+            if error.is_none() || responder.version < HINTS_VERSION {
+                return LeaderIdAndEpoch::default();
+            }
+            let leaders = leaders.get_or_insert_with(|| Leaders::new(broker));
+            let leader = leaders.of(error, (place.topic_id, &place.name), index);
+            leader.map_or_else(LeaderIdAndEpoch::default, |(leader_id, leader_epoch)| LeaderIdAndEpoch {
+                leader_id,
+                leader_epoch,
+            })
+        };
+        let partition_responses = place
+            .partitions
+            .into_iter()
+            .zip(outcomes.by_ref())
+            .map(|(index, outcome)| PartitionProduceResponse {
+                current_leader: leader_of(index, outcome.error),
+                index,
+                error_code: outcome.error.code(),
+                base_offset: outcome.base_offset.get(),
+                log_append_time_ms: outcome.log_append_time.0,
+                log_start_offset: outcome.log_start_offset.get(),
+                record_errors: outcome
+                    .record_errors
+                    .into_iter()
+                    .map(|(batch_index, message)| BatchIndexAndErrorMessage {
+                        batch_index,
+                        batch_index_error_message: Some(message.into()),
+                    })
+                    .collect(),
+                error_message: outcome.message.map(Into::into),
+            })
+            .collect();
+        response.responses.push(TopicProduceResponse {
+            name: place.name,
+            topic_id: place.topic_id,
+            partition_responses,
+        });
+    }
+    if let Some(leaders) = leaders {
+        let endpoints = leaders.endpoints(&listener.name).into_iter();
+        let node = |LeaderEndpoint { node_id, host, port, rack }| NodeEndpoint { node_id, host, port, rack };
+        response.node_endpoints = endpoints.map(node).collect();
+    }
+    responder.respond(&response)
+}
+
+fn refuse_all(broker: &Broker, request: &Request, body: &ProduceRequest, error: ErrorCode) -> Pending {
+    let mut outcomes = Vec::new();
+    let mut places = Vec::new();
+    for topic in &body.topic_data {
+        let partitions: Vec<i32> = topic.partition_data.iter().map(|data| data.index).collect();
+        outcomes.extend(partitions.iter().map(|_| AppendOutcome::refused(error, None)));
+        places.push(Place { name: topic.name.clone(), topic_id: topic.topic_id, partitions });
+    }
+    Pending::Ready(answer(
+        broker,
+        request.responder,
+        &request.session.listener,
+        &Asker::of(broker, request),
+        places,
+        outcomes,
+    ))
+}

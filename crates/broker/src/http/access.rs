@@ -1,0 +1,235 @@
+//! Who may ask the HTTP listener for what is not open: the users of the first listener that clients log in on, with the same
+//! passwords (Basic) and tokens (Bearer), and the ACLs that Kafka's requests go by.
+//!
+//! - Passwords and tokens are taken over TLS and from this machine alone.
+//! - Who shows something wrong waits `connection.failed.authentication.delay.ms`, and is in the audit trail and in
+//!   `kafka_authentications_total`; a password counts as PLAIN there, whatever it was checked by.
+//! - A password takes milliseconds to check: so many at a time that clients of the broker do not feel it.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use stream_http::{Access, Caller, Credentials, Resource};
+use stream_metadata::SecurityProtocol;
+use stream_security::acl::Operation;
+use stream_security::sasl::Mechanism;
+use stream_security::sasl::scram::ScramMechanism;
+use stream_security::sasl::server::{Users, check_password};
+use stream_security::{Principal, Secret};
+use stream_types::WallMillis;
+use stream_types::panics::isolated_fn;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+
+use crate::broker::Broker;
+use crate::monitoring::clients::Visit;
+use crate::net::{Closer, ListenerInfo, ListenerTls, Muter, Session};
+
+/// Passwords that are checked at the same time, for metrics and for health each: a probe waits for no scrape.
+const CHECKS_MAX: usize = 1;
+
+const NEEDS_TLS: &str = "passwords and tokens from other machines require TLS: hanzo.http.listener=https://HOST:PORT, or \
+     hanzo.http.metrics.auth=open";
+
+/// What requests are decided by.
+#[derive(Debug)]
+pub(crate) struct HttpAccess {
+    /// The HTTP listener in the words of Kafka's: with the users of the first listener that clients log in on.
+    listener: Arc<ListenerInfo>,
+    metrics_checks: Semaphore,
+    health_checks: Semaphore,
+}
+
+/// Why somebody does not come in.
+pub(crate) enum Refusal {
+    /// They did not prove who they are.
+    Unknown {
+        /// Whether a token would do.
+        bearer: bool,
+    },
+    /// What they showed could be read on its way.
+    NeedsTls(String),
+}
+
+/// Somebody who did.
+struct Known {
+    principal: Principal,
+    /// When what they showed ends.
+    ends: Option<WallMillis>,
+}
+
+/// Somebody who did not prove who they are.
+struct Failure {
+    mechanism: Option<Mechanism>,
+    /// `Basic`, `Bearer` or `TLS`.
+    scheme: &'static str,
+    reason: String,
+}
+
+/// Whether the configuration names this user as one who reads metrics.
+fn reads_metrics(broker: &Broker, principal: &Principal) -> bool {
+    let named = broker.config.http_listener.iter().flat_map(|http| &http.metrics_users);
+    named.into_iter().any(|user| Principal::user(user) == *principal)
+}
+
+impl HttpAccess {
+    /// For the listener of this name.
+    pub(crate) fn new(broker: &Broker, name: &str, tls: Option<Arc<ListenerTls>>) -> HttpAccess {
+        let config = &broker.config;
+        let sasl = config.listeners.iter().find_map(|listener| config.sasl.listeners.get(&listener.name)).cloned();
+        let listener = Arc::new(ListenerInfo {
+            name: name.to_owned(),
+            protocol: if tls.is_some() { SecurityProtocol::Ssl } else { SecurityProtocol::Plaintext },
+            sasl,
+            tls,
+            frame_bytes_max: 0,
+            is_controller: false,
+            is_inter_broker: false,
+        });
+        let checks = || Semaphore::new(CHECKS_MAX);
+        HttpAccess { listener, metrics_checks: checks(), health_checks: checks() }
+    }
+
+    /// Whether the caller may ask for this, which is not open.
+    pub(crate) async fn decide(&self, broker: &Arc<Broker>, resource: Resource, caller: Caller) -> Access {
+        if !caller.encrypted && !caller.peer.ip().is_loopback() {
+            return Access::Refused(NEEDS_TLS.to_owned());
+        }
+        let checks = match resource {
+            Resource::Metrics | Resource::Schemas | Resource::Console => &self.metrics_checks,
+            Resource::Health => &self.health_checks,
+        };
+        let Some((session, _)) = self.log_in(broker, caller, checks).await else {
+            return Access::Unknown { bearer: self.takes_tokens() };
+        };
+        match resource {
+            Resource::Metrics if reads_metrics(broker, &session.principal) => Access::Granted,
+            Resource::Metrics if !broker.may_on_cluster(&session, Operation::Describe) => {
+                Access::Refused(format!("{} may not Describe the cluster", session.principal))
+            }
+            Resource::Metrics | Resource::Health | Resource::Schemas | Resource::Console => Access::Granted,
+        }
+    }
+
+    /// Authenticates a caller that has to be a user; the second value is when its credentials expire.
+    pub(crate) async fn user(
+        &self,
+        broker: &Arc<Broker>,
+        caller: Caller,
+    ) -> Result<(Session, Option<WallMillis>), Refusal> {
+        if !caller.encrypted && !caller.peer.ip().is_loopback() {
+            let key = self.listener.name.to_ascii_lowercase();
+            let line =
+                format!("passwords and tokens from other machines require TLS: hanzo.{key}.listener=https://HOST:PORT");
+            return Err(Refusal::NeedsTls(line));
+        }
+        let known = self.log_in(broker, caller, &self.metrics_checks).await;
+        known.ok_or_else(|| Refusal::Unknown { bearer: self.takes_tokens() })
+    }
+
+    /// A user's current credentials, which must be equal on every broker. The SCRAM credentials that a broker derives from a declared
+    /// password are left out, because each broker salts them differently.
+    pub(crate) fn secrets(&self, broker: &Broker, user: &str) -> Vec<Option<Secret>> {
+        let Some(sasl) = &self.listener.sasl else { return Vec::new() };
+        let image = broker.image();
+        let users = broker.credentials.users(sasl, &image);
+        let scram = ScramMechanism::ALL.iter().map(|mechanism| {
+            let stored = image.security().scram.get(&(user.to_owned(), mechanism.code()))?;
+            Some(Secret::new(stored.stored_key.to_vec()))
+        });
+        scram.chain([users.password(user)]).collect()
+    }
+
+    /// Whether anybody has a name and a password, or a token.
+    pub(crate) fn has_users(&self) -> bool {
+        self.listener.sasl.is_some()
+    }
+
+    /// Somebody who shows nothing.
+    pub(crate) fn anybody(&self, peer: SocketAddr) -> Session {
+        self.session_of(peer, Principal::anonymous())
+    }
+
+    /// None for who shows nothing or something wrong; the latter wait for it.
+    async fn log_in(
+        &self,
+        broker: &Arc<Broker>,
+        caller: Caller,
+        checks: &Semaphore,
+    ) -> Option<(Session, Option<WallMillis>)> {
+        let peer = caller.peer;
+        match self.identify(broker, caller, checks).await {
+            Ok(known) => known.map(|Known { principal, ends }| (self.session_of(peer, principal), ends)),
+            Err(failure) => {
+                broker.audit.authentication_failed(&self.listener.name, peer, failure.scheme, &failure.reason);
+                broker.metrics.authenticated(failure.mechanism, false);
+                tokio::time::sleep_until(broker.clock.deadline(broker.config.sasl.failure_delay)).await;
+                None
+            }
+        }
+    }
+
+    pub(crate) fn session_of(&self, peer: SocketAddr, principal: Principal) -> Session {
+        Session {
+            listener: Arc::clone(&self.listener),
+            peer,
+            number: 0,
+            opened: stream_types::Monotonic::default(),
+            principal,
+            by_token: false,
+            closer: Closer::default(),
+            muter: Muter::default(),
+            visit: Visit::default(),
+        }
+    }
+
+    pub(crate) fn takes_tokens(&self) -> bool {
+        self.listener.sasl.as_ref().is_some_and(|sasl| sasl.bearer.is_some())
+    }
+
+    /// Who it is; none for who shows nothing.
+    async fn identify(
+        &self,
+        broker: &Arc<Broker>,
+        caller: Caller,
+        checks: &Semaphore,
+    ) -> Result<Option<Known>, Failure> {
+        match caller.credentials {
+            Some(Credentials::Basic { user, password }) => {
+                let (broker, listener) = (Arc::clone(broker), Arc::clone(&self.listener));
+                let failure = |reason| Failure { mechanism: Some(Mechanism::Plain), scheme: "Basic", reason };
+                let _turn = checks.acquire().await;
+                let checked = spawn_blocking(isolated_fn(move || {
+                    let Some(sasl) = &listener.sasl else { return Err("no listener has users".to_owned()) };
+                    let image = broker.image();
+                    let users = broker.credentials.users(sasl, &image);
+                    check_password(&user, &password, &users, broker.credentials.salt_key())
+                        .map_err(|refusal| format!("user {user}: {}", refusal.reason))
+                        .inspect(|_| broker.metrics.authenticated(Some(Mechanism::Plain), true))
+                }));
+                let login = checked.await.unwrap_or_else(|error| Err(error.to_string())).map_err(failure)?;
+                Ok(Some(Known { principal: Principal::user(&login.user), ends: login.expires }))
+            }
+            Some(Credentials::Bearer(token)) => {
+                let failure = |reason| Failure { mechanism: Some(Mechanism::OAuthBearer), scheme: "Bearer", reason };
+                let sasl = self.listener.sasl.as_ref().ok_or_else(|| failure("no listener has users".to_owned()))?;
+                let image = broker.image();
+                let users = broker.credentials.users(sasl, &image);
+                let login = users.bearer(&token, broker.clock.wall()).map_err(failure)?;
+                broker.metrics.authenticated(Some(Mechanism::OAuthBearer), true);
+                Ok(Some(Known { principal: Principal::user(&login.user), ends: Some(login.expires) }))
+            }
+            Some(Credentials::Malformed) => {
+                let reason = "the Authorization header cannot be read".to_owned();
+                Err(Failure { mechanism: None, scheme: "unknown", reason })
+            }
+            None => match (&self.listener.tls, &caller.certificate) {
+                (Some(tls), Some(certificate)) => match tls.principal_of(certificate) {
+                    Ok(principal) => Ok(Some(Known { principal, ends: None })),
+                    Err(reason) => Err(Failure { mechanism: None, scheme: "TLS", reason }),
+                },
+                _ => Ok(None),
+            },
+        }
+    }
+}

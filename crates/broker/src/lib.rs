@@ -1,0 +1,34 @@
+//! The broker as a library: listeners, handlers, and the drivers that give the state machines threads, clocks and sockets. It does I/O,
+//! and decides nothing that a state machine can decide. [`Node::start`] is the way in.
+
+mod node;
+
+mod fetch_sessions;
+mod handlers;
+mod net;
+
+mod controller;
+mod coordinators;
+mod replication;
+mod storage;
+
+mod console;
+mod features;
+mod http;
+mod monitoring;
+mod security;
+
+mod broker;
+mod context;
+mod tasks;
+
+pub mod offline;
+#[cfg(test)]
+mod released_messages;
+
+use stream_client::clock;
+use stream_rpc::stopping;
+
+pub use monitoring::telemetry::logging;
+pub use net::doubts_about_clients;
+pub use node::{Node, NodeError, check_data, linux_host, load_config, missing_log_dirs, serve_capture};

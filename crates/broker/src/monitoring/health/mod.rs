@@ -1,0 +1,72 @@
+//! What this broker reports to `cluster status`: one finding for each cause, one file for each source. And its readiness.
+
+mod archive;
+mod backup;
+pub(crate) mod capture;
+mod clock;
+pub(crate) mod coordinators;
+mod credentials;
+mod damage;
+mod dedup;
+pub(crate) mod duplicate_broker;
+mod feature_level;
+mod growth;
+mod hung_disk;
+pub(crate) mod inter_broker;
+mod journal;
+pub mod known_nodes;
+pub(crate) mod min_isr;
+mod mirror;
+pub(crate) mod open_transactions;
+pub(crate) mod readiness;
+mod reassigned;
+mod recovery;
+mod restored_empty;
+mod retention;
+mod retention_groups;
+mod set_aside;
+mod store;
+mod strays;
+mod tiering;
+
+use stream_client::Finding;
+use stream_metadata::MetadataImage;
+
+use crate::broker::Broker;
+
+/// A source reads memory only: a hung disk must not delay the report.
+type Source = fn(&Broker, &MetadataImage) -> Vec<Finding>;
+
+const SOURCES: &[Source] = &[
+    // In the order in which they are shown.
+    recovery::findings,
+    hung_disk::findings,
+    min_isr::findings,
+    damage::findings,
+    set_aside::findings,
+    reassigned::findings,
+    strays::findings,
+    journal::findings,
+    clock::findings,
+    retention::findings,
+    retention_groups::findings,
+    dedup::findings,
+    store::findings,
+    backup::findings,
+    restored_empty::findings,
+    coordinators::findings,
+    tiering::findings,
+    open_transactions::findings,
+    |broker, _| broker.queues.findings(),
+    archive::findings,
+    mirror::findings,
+    capture::findings,
+    credentials::findings,
+    feature_level::findings,
+];
+
+/// The findings that need no request to another node.
+pub(crate) fn findings(broker: &Broker) -> Vec<Finding> {
+    let image = broker.image();
+    SOURCES.iter().flat_map(|source| source(broker, &image)).collect()
+}

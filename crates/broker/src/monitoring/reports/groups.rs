@@ -1,0 +1,169 @@
+//! The groups that this broker coordinates, with their committed offsets. The console gets their lag from the partition leaders.
+
+use std::collections::{BTreeMap, HashMap};
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use stream_codec::stored::consumer_protocol::ConsumerProtocolAssignment;
+use stream_coordinator::{AssignedTopic, DescribeGroup, DescribedMember, GroupCommand, GroupReply, ListGroups};
+use stream_http::console::Member;
+use stream_security::acl::ResourceType;
+use stream_types::{Offset, PartitionIndex, Uuid};
+
+use super::{GroupScope, Report, Reporter};
+use crate::coordinators::shards::Committed;
+
+/// The topic id is zero where the offset's record has none.
+type Offsets = Box<[(Uuid, PartitionIndex, Offset)]>;
+
+/// A group as its coordinator sees it.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct GroupReport {
+    pub(crate) group_type: String,
+    pub(crate) state: String,
+    /// Only for [`GroupScope::One`], like `members`.
+    pub(crate) assignor: String,
+    pub(crate) statuses: Vec<String>,
+    pub(crate) members: Vec<Member>,
+    /// By topic. A map in JSON, but a map in memory would be larger than the offsets of most groups.
+    #[serde(serialize_with = "as_map", deserialize_with = "from_map")]
+    pub(crate) committed: Vec<(Box<str>, Offsets)>,
+    /// Records per second by which its lag grows.
+    pub(crate) growth: Option<f64>,
+    /// In the last five minutes, if it rebalances too often.
+    pub(crate) rebalances: Option<u32>,
+}
+
+impl Reporter<'_> {
+    pub(super) fn add_groups(self, scope: &GroupScope, report: &mut Report) {
+        match scope {
+            GroupScope::One(id) => self.describe(id, report),
+            _ => self.list(report),
+        }
+        report.groups.retain(|id, _| self.sees(ResourceType::Group, id));
+        if report.groups.is_empty() || matches!(scope, GroupScope::Names) {
+            return;
+        }
+        match scope {
+            GroupScope::One(id) => add_offsets(report, &self.broker.groups.offsets_of(id)),
+            _ => self.broker.groups.offset_pages().for_each(|mut page| {
+                page.retain(|offset| !matches!(scope, GroupScope::Reading(topic) if *topic != *offset.topic));
+                add_offsets(report, &page);
+            }),
+        }
+        let mut trends: HashMap<Box<str>, f64> = self.broker.history.group_trends().into_iter().collect();
+        for (id, group) in &mut report.groups {
+            let topics = group.committed.len();
+            // As in OffsetFetch.
+            group.committed.retain(|(topic, _)| self.sees(ResourceType::Topic, topic));
+            // The trend is that of all its topics together.
+            let is_whole = group.committed.len() == topics && !matches!(scope, GroupScope::Reading(_));
+            group.growth = trends.remove(id.as_str()).filter(|_| is_whole);
+        }
+        if matches!(scope, GroupScope::Reading(_)) {
+            report.groups.retain(|_, group| !group.committed.is_empty());
+        }
+        for (id, count) in self.broker.history.restless_groups() {
+            report.groups.entry(id.into()).and_modify(|group| group.rebalances = Some(count));
+        }
+    }
+
+    /// Whether the user may describe every topic in which the group has committed.
+    pub(super) fn sees_topics_of(self, group: &str) -> bool {
+        self.broker.groups.offsets_of(group).iter().all(|offset| self.sees(ResourceType::Topic, &offset.topic))
+    }
+
+    fn list(self, report: &mut Report) {
+        for (shard, reply) in self.broker.groups.submit_to_each(&GroupCommand::List(ListGroups::default())) {
+            let Some(GroupReply::List(listed)) = self.wait(reply) else { continue };
+            report.group_shards.push(shard);
+            for group in listed {
+                let (group_type, state) = (group.group_type.into(), group.state.into());
+                report
+                    .groups
+                    .insert(group.group_id.to_string(), GroupReport { group_type, state, ..GroupReport::default() });
+            }
+        }
+    }
+
+    fn describe(self, id: &str, report: &mut Report) {
+        let groups = &self.broker.groups;
+        let group = match self.wait(groups.submit(id, GroupCommand::DescribeConsumer(id.into()))) {
+            None => return,
+            Some(GroupReply::DescribeConsumer(Ok(described))) => {
+                let topics = |topics: Vec<AssignedTopic>| {
+                    // ConsumerGroupDescribe needs Describe on each. DescribeGroups, for a classic group, does not.
+                    let visible = topics.into_iter().filter(|topic| self.sees(ResourceType::Topic, &topic.name));
+                    visible.map(|topic| (topic.name.into(), topic.partitions)).collect()
+                };
+                let members = described.members.into_iter().map(|member| Member {
+                    id: member.member_id.into(),
+                    client_id: member.client_id.into(),
+                    host: member.client_host.trim_start_matches('/').to_owned(),
+                    instance_id: member.instance_id.map(String::from),
+                    assignment: topics(member.assignment),
+                    target_assignment: Some(topics(member.target)),
+                    tasks: None,
+                });
+                Some(GroupReport {
+                    group_type: "consumer".to_owned(),
+                    state: described.state.to_owned(),
+                    assignor: described.assignor.to_owned(),
+                    members: members.collect(),
+                    ..GroupReport::default()
+                })
+            }
+            Some(_) => {
+                let command = GroupCommand::Describe(DescribeGroup { group_id: id.into(), unknown_is_error: true });
+                let Some(GroupReply::Describe(described)) = self.wait(groups.submit(id, command)) else { return };
+                described.error.is_none().then(|| GroupReport {
+                    group_type: "classic".to_owned(),
+                    state: described.state.to_string(),
+                    assignor: described.protocol.to_string(),
+                    members: described.members.into_iter().map(classic_member).collect(),
+                    ..GroupReport::default()
+                })
+            }
+        };
+        report.group_shards.extend(groups.partition_of(id).map(PartitionIndex::get));
+        let group = group.or_else(|| self.share_group(id)).or_else(|| self.streams_group(id));
+        report.groups.extend(group.map(|group| (id.to_owned(), group)));
+    }
+}
+
+/// `page` has whole groups, sorted by topic.
+fn add_offsets(report: &mut Report, page: &[Committed]) {
+    for offsets in page.chunk_by(|one, next| one.group == next.group) {
+        let Some(group) = report.groups.get_mut(&*offsets[0].group) else { continue };
+        let topics = offsets.chunk_by(|one, next| one.topic == next.topic).map(|offsets| {
+            ((*offsets[0].topic).into(), offsets.iter().map(|it| (it.topic_id, it.partition, it.offset)).collect())
+        });
+        group.committed = topics.collect();
+        group.committed.shrink_to_fit();
+    }
+}
+
+fn as_map<S: Serializer>(topics: &[(Box<str>, Offsets)], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(topics.iter().map(|(topic, offsets)| (topic, offsets)))
+}
+
+fn from_map<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(Box<str>, Offsets)>, D::Error> {
+    let mut topics = Vec::from_iter(BTreeMap::deserialize(deserializer)?);
+    topics.shrink_to_fit();
+    Ok(topics)
+}
+
+fn classic_member(member: DescribedMember) -> Member {
+    // Other protocols, such as Connect's, have assignments in formats of their own.
+    let assigned = ConsumerProtocolAssignment::from_member(member.assignment).unwrap_or_default();
+    let assignment = assigned.assigned_partitions.into_iter().map(|topic| (topic.topic.to_string(), topic.partitions));
+    Member {
+        id: member.member_id.to_string(),
+        client_id: member.client_id.to_string(),
+        host: member.client_host.trim_start_matches('/').to_owned(),
+        instance_id: member.group_instance_id.map(|id| id.to_string()),
+        assignment: assignment.collect(),
+        target_assignment: None,
+        tasks: None,
+    }
+}

@@ -1,0 +1,137 @@
+//! This broker's disks, certificates, rejected clients and health findings, for users with Describe on the cluster.
+
+use std::collections::HashMap;
+
+use serde::{Deserialize, Serialize};
+use stream_admin::problems::{Certificate, RefusalKind};
+use stream_client::Finding;
+use stream_config::{CAPTURE_LISTENER, HTTP_LISTENER, REGISTRY_LISTENER, REST_LISTENER};
+use stream_http::console::{DirState, LogDir, TurnedAway};
+
+use crate::broker::Broker;
+use crate::monitoring::health;
+use crate::security::audit::{Refused, Why};
+
+/// A rejected client is reported for this long (milliseconds).
+const REFUSALS_MILLIS: i64 = 600_000;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Status {
+    pub(crate) log_dirs: Vec<LogDir>,
+    /// `hanzo.disk.reserve.bytes`
+    pub(crate) reserve_bytes: u64,
+    /// Paths of log directories, with the seconds until they are full.
+    pub(crate) filling: Vec<(String, f64)>,
+    pub(crate) certificates: Vec<Certificate>,
+    pub(crate) refusals: Vec<TurnedAway>,
+}
+
+pub(super) fn status(broker: &Broker) -> Status {
+    let now = broker.clock.wall().0;
+    Status {
+        log_dirs: log_dirs(broker),
+        reserve_bytes: broker.config.disk_reserve_bytes,
+        filling: filling(broker),
+        certificates: certificates(broker),
+        refusals: refusals(broker).into_iter().filter(|refusal| now - refusal.at < REFUSALS_MILLIS).collect(),
+    }
+}
+
+pub(super) fn findings(broker: &Broker) -> String {
+    String::from_utf8_lossy(&Finding::encode_all(&health::findings(broker))).into_owned()
+}
+
+/// The connections, logins and operations that this broker rejected last, the newest first.
+pub(super) fn refusals(broker: &Broker) -> Vec<TurnedAway> {
+    broker.audit.refusals().into_iter().map(refusal).collect()
+}
+
+fn refusal(refused: Refused) -> TurnedAway {
+    let Refused { at, count, from, listener, why } = refused;
+    let (kind, why) = match why {
+        Why::Connection { reason } => (RefusalKind::Connection, reason),
+        Why::Login { mechanism, reason } => (RefusalKind::Login, format!("{mechanism}: {reason}")),
+        Why::Right { principal, operation, resource_type, name } => {
+            let (operation, resource) = (operation.name().to_owned(), resource_type.name().to_owned());
+            let what = resource.to_lowercase().replace('_', " ");
+            let why = format!("{principal} may not {} the {what} {name}", operation.to_lowercase().replace('_', " "));
+            (RefusalKind::Right { principal, operation, resource, name }, why)
+        }
+    };
+    let address = from.map(|from| from.to_string()).unwrap_or_default();
+    TurnedAway { at, count, address, listener, kind, why }
+}
+
+/// Reads free space from the file systems, which may block.
+fn log_dirs(broker: &Broker) -> Vec<LogDir> {
+    let (failed, missing) = (broker.log_dirs.offline(), broker.log_dirs.missing());
+    let mut dirs: Vec<LogDir> = Vec::new();
+    for path in &broker.config.log_dirs {
+        let absolute = std::path::absolute(path).unwrap_or_else(|_| path.clone());
+        let is_offline = missing.contains(&absolute) || failed.iter().any(|failed| failed.path == *path);
+        let is_full = broker.disk_space.known().any(|(known, _, is_full)| known == path && is_full);
+        let space = if is_offline { None } else { broker.host.space(path).ok().flatten() };
+        let mut dir = LogDir {
+            broker: broker.node_id().get(),
+            path: absolute.to_string_lossy().into_owned(),
+            ..LogDir::default()
+        };
+        dir.state = match (is_offline, is_full) {
+            (true, _) => DirState::Offline,
+            (false, true) => DirState::Full,
+            (false, false) => DirState::Online,
+        };
+        if let Some(space) = space {
+            (dir.total_bytes, dir.free_bytes) = (space.total_bytes, space.free_bytes);
+        }
+        for partition in broker.partitions.all() {
+            let Some(reader) = partition.reader() else { continue };
+            if reader.dir().parent() == Some(path.as_path()) {
+                dir.partitions += 1;
+                dir.used_bytes += reader.size().bytes;
+            }
+        }
+        dirs.push(dir);
+    }
+    dirs
+}
+
+/// Log directories whose free space shrinks, with the seconds until they are full.
+fn filling(broker: &Broker) -> Vec<(String, f64)> {
+    let trends: HashMap<Box<str>, f64> = broker.history.disk_trends().into_iter().collect();
+    let disks = broker.disk_space.known().filter_map(|(path, space, is_full)| {
+        let path = path.to_string_lossy();
+        let shrink_rate = -trends.get(&*path)?;
+        let left = space.free_bytes.saturating_sub(broker.config.disk_reserve_bytes) as f64;
+        (shrink_rate > 0.0 && !is_full).then(|| (path.into_owned(), left / shrink_rate))
+    });
+    disks.collect()
+}
+
+fn certificates(broker: &Broker) -> Vec<Certificate> {
+    let address = |listener: &str| {
+        if listener == HTTP_LISTENER {
+            return broker.config.http_listener.as_ref().map(|http| http.endpoint.to_string());
+        }
+        if listener == REGISTRY_LISTENER {
+            return broker.config.registry_listener.as_ref().map(|registry| registry.endpoint.to_string());
+        }
+        if let Some(endpoint) = broker.config.rest_listener.as_ref().filter(|_| listener == REST_LISTENER) {
+            return Some(endpoint.to_string());
+        }
+        if listener == CAPTURE_LISTENER {
+            return broker.config.capture.as_ref().map(|capture| capture.endpoint.to_string());
+        }
+        let config = &broker.config;
+        let mut known = config.advertised_listeners.iter().chain(&config.listeners).chain(&config.controller_listeners);
+        known.find(|known| known.name == listener).map(|known| known.endpoint.to_string())
+    };
+    let certificates = broker.certificates.iter().map(|tls| Certificate {
+        broker: broker.node_id().get(),
+        listener: tls.listener().to_owned(),
+        address: address(tls.listener()).unwrap_or_default(),
+        ends: tls.not_after_seconds().saturating_mul(1000),
+    });
+    certificates.collect()
+}

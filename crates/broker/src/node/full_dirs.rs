@@ -1,0 +1,64 @@
+//! A full log directory: others lead and acknowledge what this broker has no room for, as long as there are any.
+//!
+//! Replicas there fetch nothing before there is room again (`replication`), and then catch up and are in sync by themselves.
+//! Meanwhile they ask for their leaders' log starts, so that retention makes room.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stream_types::{PartitionIndex, Uuid};
+
+use super::membership::step_aside;
+use crate::broker::Broker;
+use crate::replication::leader_logs::{self, Query};
+use crate::storage::partitions::Partition;
+
+/// The file systems are asked as often.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// Has others take over, until the broker stops.
+pub(super) async fn watch(broker: Arc<Broker>) {
+    while broker.stopping.sleep(LOOK).await {
+        if !broker.disk_space.is_any_full() {
+            continue;
+        }
+        let partitions = full(&broker);
+        if !partitions.is_empty() {
+            step_aside(&broker, true, partitions).await;
+        }
+        follow_log_starts(&broker).await;
+    }
+}
+
+async fn follow_log_starts(broker: &Broker) {
+    let (image, mut followers) = (broker.image(), broker.partitions.all());
+    followers.retain(|partition| {
+        partition.is_following() && partition.reader().is_some_and(|reader| broker.disk_space.is_full_at(&reader.dir()))
+    });
+    let query = |partition: Arc<Partition>| {
+        Query::new(&image, partition.topic_id, partition.id.partition, None).map(|query| (partition, query))
+    };
+    for (partition, query, leader) in
+        leader_logs::request(broker, followers.into_iter().filter_map(query).collect()).await
+    {
+        partition.with_log(move |partition, log| {
+            // It fails only for a log that is offline.
+            let _ = log.map(|log| partition.follow_log_start(log, query.leader_epoch, leader.log_start));
+        });
+    }
+}
+
+/// The partitions that have no room here and could have it elsewhere.
+fn full(broker: &Broker) -> Vec<(Uuid, PartitionIndex)> {
+    let image = broker.image();
+    let mut partitions = broker.partitions.all();
+    partitions.retain(|partition| {
+        let assigned =
+            image.topics().by_id(partition.topic_id).and_then(|topic| topic.partition(partition.id.partition));
+        let has_others =
+            assigned.is_some_and(|assigned| assigned.isr.len() > 1 && assigned.isr.contains(&broker.node_id()));
+        // A log that could not be opened may lack the same room.
+        has_others && partition.reader().is_none_or(|reader| broker.disk_space.is_full_at(&reader.dir()))
+    });
+    partitions.iter().map(|partition| (partition.topic_id, partition.id.partition)).collect()
+}

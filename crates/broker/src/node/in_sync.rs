@@ -1,0 +1,69 @@
+//! Runs the [`IsrProposer`]: gives it a clock, and sends its AlterPartition requests to the controller.
+
+use std::sync::Arc;
+
+use stream_metadata::controller::{AlterPartition, InSyncReplicas};
+use stream_metadata::{Command, Reply};
+use stream_replica::{IsrDecision, IsrEffects, IsrProposal, IsrProposer, PartitionKey};
+use tokio::sync::mpsc;
+
+use crate::broker::Broker;
+use crate::storage::partitions::Partition;
+
+/// Maintains the ISRs of the partitions that this broker leads, until it stops.
+pub(super) async fn keep(broker: Arc<Broker>, mut to_review: mpsc::Receiver<Arc<Partition>>) {
+    let mut proposer = IsrProposer::new(broker.config.cluster.replica_lag_max);
+    while !broker.stopping.is_requested() {
+        while let Ok(partition) = to_review.try_recv() {
+            proposer.review(key(&partition));
+        }
+        let IsrEffects { sync, request } = poll(&broker, &mut proposer);
+        for partition in sync.into_iter().filter_map(|(topic_id, index)| broker.partitions.get(topic_id, index)) {
+            partition.sync_at_once();
+        }
+        if !request.is_empty() {
+            send(&broker, &mut proposer, request).await;
+            continue;
+        }
+        let wait = proposer.next_deadline().expect("no request is in flight").since(broker.clock.monotonic());
+        tokio::select! {
+            Some(partition) = to_review.recv() => proposer.review(key(&partition)),
+            () = broker.replication.has_joined.notified() => proposer.review_all(),
+            () = tokio::time::sleep(wait) => {}
+            () = broker.stopping.requested() => {}
+        }
+    }
+}
+
+fn poll(broker: &Broker, proposer: &mut IsrProposer) -> IsrEffects {
+    let (image, now, lag_max) = (broker.image(), broker.clock.monotonic(), broker.config.cluster.replica_lag_max);
+    let registered = |node| image.broker(node).filter(|known| known.is_active()).map(|known| known.epoch);
+    let all = || broker.partitions.all().iter().map(|partition| key(partition)).collect();
+    proposer.poll(now, all, |(topic_id, index)| {
+        let partition = broker.partitions.get(topic_id, index);
+        partition.map_or(IsrDecision::Keep, |partition| partition.review_isr(now, lag_max, registered))
+    })
+}
+
+async fn send(broker: &Broker, proposer: &mut IsrProposer, request: Vec<(PartitionKey, IsrProposal)>) {
+    let mut partitions = Vec::with_capacity(request.len());
+    for ((topic_id, index), IsrProposal { isr, joining, incomplete, leader_epoch, partition_epoch }) in request {
+        if let Some((follower, partition)) = incomplete.zip(broker.partitions.get(topic_id, index)) {
+            tracing::warn!(partition = %partition.id,
+                "broker {follower} fetches below the high watermark, so it lacks committed records; removing it from the ISR");
+        }
+        partitions.push(InSyncReplicas { topic_id, index, leader_epoch, partition_epoch, isr, joining, incomplete });
+    }
+    let command = AlterPartition { broker_id: broker.node_id(), broker_epoch: broker.broker_epoch(), partitions };
+    let Ok(Reply::AlterPartition(reply)) = broker.controller.submit(Command::AlterPartition(command)).await else {
+        return proposer.request_failed(broker.clock.monotonic());
+    };
+    for error in reply.results.into_iter().filter_map(Result::err) {
+        tracing::debug!("the controller rejected an ISR change: {error}");
+    }
+    proposer.responded();
+}
+
+fn key(partition: &Partition) -> PartitionKey {
+    (partition.topic_id, partition.id.partition)
+}

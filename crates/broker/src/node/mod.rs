@@ -1,0 +1,83 @@
+//! One node: how it starts and stops, and what it does with committed metadata. It alone knows all other modules.
+
+mod capture_process;
+mod check;
+mod dir_failures;
+mod environment;
+mod error;
+mod expired_tokens;
+mod founding;
+mod full_dirs;
+mod hung_disk;
+mod in_sync;
+mod internal_topics;
+mod isolation;
+mod membership;
+mod open_logs;
+mod others;
+mod owned_store;
+mod patience;
+mod publish;
+mod reassigned;
+mod redundant_credentials;
+mod refill;
+mod register;
+mod relocate;
+mod remote_ranges;
+mod repair;
+mod report_logs;
+mod serve;
+mod start;
+mod stop;
+mod voter_clocks;
+
+use std::fmt;
+use std::sync::Arc;
+
+use stream_config::ServerConfig;
+use stream_metadata::controller::RegisterBroker;
+use tokio::task::JoinHandle;
+
+use crate::broker::Broker;
+use crate::monitoring::exporter::http::Health;
+use crate::storage::data_dir::DataDir;
+use crate::storage::maintenance::Maintenance;
+
+pub use capture_process::serve_capture;
+pub use check::{check_data, missing_log_dirs};
+pub use environment::{linux_host, load_config};
+pub use error::NodeError;
+
+/// A broker, a controller, or both. Its life is [`Node::start`], [`Node::register`], [`Node::serve`] and [`Node::stop`].
+///
+/// Its tasks run on the caller's runtime, which must be multi-threaded. A process can have several nodes, each with its own runtime.
+pub struct Node {
+    broker: Arc<Broker>,
+    /// Holds the locks of the log directories.
+    data_dir: DataDir,
+    health: Arc<Health>,
+    publishing: Option<JoinHandle<publish::Publisher>>,
+    /// `None` for a node that is only a controller.
+    registration: Option<RegisterBroker>,
+    unserved: Option<serve::Unserved>,
+    /// Runs while the node serves.
+    maintenance: Option<Maintenance>,
+}
+
+impl Node {
+    /// Its configuration, with the ports that its listeners got.
+    pub fn config(&self) -> &ServerConfig {
+        &self.broker.config
+    }
+
+    /// Whether it is the whole cluster, so that its registration waits for no other node.
+    pub fn started_alone(&self) -> bool {
+        self.broker.controller.started_alone()
+    }
+}
+
+impl fmt::Debug for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Node").field("id", &self.broker.node_id()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,212 @@
+//! Registers the broker with the controller, and looks at what the metadata then say of its disks.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use stream_config::FlushPolicy;
+use stream_metadata::controller::{DeclareAcls, DeclareAclsReply, FenceBroker, RegisterBroker};
+use stream_metadata::{Command, Endpoint, Reply, features};
+use stream_partition::RunFacts;
+use stream_types::ErrorCode;
+
+use super::error::NodeError;
+use crate::broker::Broker;
+use crate::monitoring::health::duplicate_broker;
+use crate::storage::data_dir::{DataDir, LOCK, boot_id};
+
+/// How long there may be no controller before somebody wants to know why.
+const SAID_AFTER: Duration = Duration::from_secs(5);
+/// How long the client listeners wait for the controller to unfence this broker.
+const UNFENCE_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Tells the controller where this broker is to be reached; then all that was in the metadata log is known. What was told, if this node is
+/// a broker.
+pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result<Option<RegisterBroker>, NodeError> {
+    let config = &broker.config;
+    if !config.roles.broker {
+        return Ok(None);
+    }
+    let endpoints = config
+        .advertised_listeners
+        .iter()
+        .map(|listener| Endpoint {
+            name: listener.name.clone(),
+            host: listener.endpoint.host.clone(),
+            port: listener.endpoint.port,
+            security_protocol: listener.protocol,
+        })
+        .collect();
+    let identities: Vec<_> =
+        data_dir.paths().iter().map(|dir| broker.host.dir_identity(dir, &dir.join(LOCK))).collect();
+    let run = RunFacts {
+        syncs_every_write: config.flush_policy == FlushPolicy::Always,
+        file_ids: identities.iter().map(|dir| dir.file_id).collect(),
+        mount_ids: identities.iter().map(|dir| dir.mount_id).collect(),
+    };
+    let claim = broker.log_dirs.claim(&run, boot_id::is_known(&*broker.host, &data_dir.metadata_dir()));
+    let command = RegisterBroker {
+        broker_id: config.node_id,
+        cluster_id: data_dir.cluster_id.clone(),
+        incarnation_id: broker.incarnation_id,
+        endpoints,
+        rack: config.rack.clone(),
+        features: features::supported(),
+        log_dirs: data_dir.directory_ids(),
+        // Among others it leads nothing before it serves.
+        fenced: !broker.controller.started_alone(),
+        is_whole: claim.is_whole,
+        disks: Some(claim),
+        authenticates_clients: config.authenticates_clients(),
+    };
+    match submit_registration(broker, &command).await {
+        Ok(Reply::RegisterBroker(Err(refusal))) => {
+            Err(NodeError::configuration(format!("the controller refused to register this broker: {refusal}")))
+        }
+        Ok(Reply::RegisterBroker(Ok(epoch))) => {
+            broker.current_epoch.store(epoch, Ordering::Relaxed);
+            // Not before: what a power loss took is told until the controller has heard it.
+            if command.fenced {
+                let log_dirs = Arc::clone(&broker.log_dirs);
+                tokio::task::spawn_blocking(move || log_dirs.registered(&run, epoch))
+                    .await
+                    .map_err(NodeError::storage)?;
+            }
+            boot_id::note(&*broker.host, &data_dir.metadata_dir());
+            broker.replication.set_registered(epoch);
+            set_unknown_aside(broker).await?;
+            report_missing_dirs(broker);
+            // Whatever happens while it runs, its logs are as it left them.
+            Ok(Some(RegisterBroker { is_whole: true, disks: None, ..command }))
+        }
+        Ok(_) => Err(NodeError::storage("unexpected response from the controller to the registration")),
+        Err(ErrorCode::ClusterAuthorizationFailed) => Err(NodeError::configuration(
+            "the controller denied this broker's registration: grant its principal ClusterAction on the cluster, or \
+             list it in super.users of every node",
+        )),
+        Err(ErrorCode::InvalidRequest) => Err(NodeError::configuration(
+            "the controller did not understand this broker: does controller.quorum.voters name the CONTROLLER listener of every node, and \
+             not the one for clients?",
+        )),
+        Err(error) => Err(NodeError::storage(format!("the controller did not register this broker: {error}"))),
+    }
+}
+
+/// Delays the client listeners, as Kafka does. After a restart of the whole cluster, Metadata would otherwise list no broker at all, and
+/// librdkafka then drops every address that it knows. A broker that stays fenced opens them all the same, so that it can be diagnosed.
+pub(super) async fn wait_until_unfenced(broker: &Broker) {
+    let mut applied = broker.controller.follow_applied();
+    let unfenced = applied.wait_for(|_| !super::membership::is_fenced(broker));
+    let _ = tokio::time::timeout(UNFENCE_WAIT_MAX, unfenced).await;
+}
+
+/// Asks for as long as there is no controller: the others may not have started yet.
+async fn submit_registration(broker: &Broker, command: &RegisterBroker) -> Result<Reply, ErrorCode> {
+    let mut is_said = false;
+    loop {
+        match broker.controller.submit_within(Command::RegisterBroker(command.clone()), SAID_AFTER).await {
+            Err(ErrorCode::RequestTimedOut) if !broker.controller.started_alone() => {
+                if !std::mem::replace(&mut is_said, true) {
+                    tracing::warn!("{}", awaited(broker));
+                }
+            }
+            Ok(Reply::RegisterBroker(Err(mut refusal))) if refusal.code == ErrorCode::DuplicateBrokerRegistration => {
+                if let Some(address) = duplicate_broker::find(broker).await {
+                    refusal.message =
+                        format!("broker {} is running at {address}; give this node its own node.id", command.broker_id);
+                    return Ok(Reply::RegisterBroker(Err(refusal)));
+                }
+                let broker_epoch = broker.image().broker(command.broker_id).map_or(-1, |previous| previous.epoch);
+                // The next registration is refused again if this fails.
+                let _ = broker
+                    .controller
+                    .submit(Command::FenceBroker(FenceBroker { broker_id: command.broker_id, broker_epoch }))
+                    .await;
+            }
+            answer => return answer,
+        }
+    }
+}
+
+/// For whom this broker waits.
+fn awaited(broker: &Broker) -> String {
+    let listed = &broker.config.quorum_voters;
+    let missing = &broker.controller.status().awaited;
+    let missing: Vec<String> =
+        listed.iter().filter(|voter| missing.contains(&voter.node_id)).map(ToString::to_string).collect();
+    if missing.is_empty() {
+        let voters: Vec<String> = listed.iter().map(ToString::to_string).collect();
+        return format!(
+            "waiting for a majority of the voters {}; if they are running, check their logs",
+            voters.join(", ")
+        );
+    }
+    format!(
+        "waiting for {}: a new cluster forms once all voters of controller.quorum.voters are connected; if they are \
+         running, check their logs; if most voters have lost their disks, run `hanzo-stream recover-quorum` on the \
+         one that has not",
+        missing.join(", ")
+    )
+}
+
+/// Looks after directories that belong to no topic. The registration was the last record of the metadata log, and so the image holds
+/// every topic that there is.
+async fn set_unknown_aside(broker: &Arc<Broker>) -> Result<(), NodeError> {
+    const NAMES_MAX: usize = 5;
+    let of_task = Arc::clone(broker);
+    let set_aside = move || of_task.log_dirs.set_unknown_aside(&of_task.image());
+    let stray =
+        tokio::task::spawn_blocking(set_aside).await.map_err(NodeError::storage)?.map_err(NodeError::storage)?;
+    if !stray.is_empty() {
+        let names: Vec<_> = stray.iter().take(NAMES_MAX).map(|dir| dir.display().to_string()).collect();
+        let more = if stray.len() > NAMES_MAX { ", ..." } else { "" };
+        tracing::warn!(
+            "{} directories belong to no topic that the cluster knows, or are old copies of partitions; they are kept \
+             as {}{more}: remove them if they are not needed",
+            stray.len(),
+            names.join(", ")
+        );
+    }
+    Ok(())
+}
+
+/// Says which partitions are offline because their log directory is missing. One that was taken off `log.dirs` and is missed by no
+/// partition was retired.
+fn report_missing_dirs(broker: &Broker) {
+    let offline = broker.partitions.all().iter().filter(|partition| partition.misses_log_dir()).count();
+    for dir in broker.log_dirs.missing() {
+        let is_listed =
+            broker.config.log_dirs.iter().any(|listed| std::path::absolute(listed).is_ok_and(|listed| listed == dir));
+        if offline == 0 && !is_listed && broker.log_dirs.give_up(&dir, false).is_ok() {
+            continue;
+        }
+        let dir = dir.display();
+        tracing::error!(
+            "log directory {dir} is missing, and {offline} partitions that are in no other directory are offline: \
+             mount its disk, or put it back into log.dirs, and restart; to continue without it: hanzo-stream cluster \
+             log-dirs --forget {dir}"
+        );
+    }
+}
+
+/// Makes the metadata log hold the ACLs that the configuration declares, and no others of those that it declared before.
+pub(super) async fn declare_acls(broker: &Arc<Broker>) -> Result<(), NodeError> {
+    let acls = broker.config.declared.acls.clone();
+    // Controllers alone may wait for each other, and the brokers have the same file.
+    if !broker.config.roles.broker || acls.is_empty() && broker.image().security().declared_acls.is_empty() {
+        return Ok(());
+    }
+    match broker.controller.submit(Command::DeclareAcls(DeclareAcls { acls })).await {
+        Ok(Reply::DeclareAcls(DeclareAclsReply { added, removed })) => {
+            for (action, acls) in [("CreateAcls", &added), ("DeleteAcls", &removed)] {
+                acls.iter().for_each(|acl| broker.audit.changed_by_broker(action, stream_config::acl_text(acl)));
+            }
+            if added.len() + removed.len() > 0 {
+                tracing::info!("the catalog file added {} ACLs and removed {}", added.len(), removed.len());
+            }
+            Ok(())
+        }
+        Ok(_) => Err(NodeError::storage("unexpected response from the controller to the ACLs of the catalog file")),
+        Err(error) => Err(NodeError::storage(format!("the controller did not accept the declared ACLs: {error}"))),
+    }
+}

@@ -1,0 +1,101 @@
+//! Controlled shutdown: nothing new is read, what was read is answered, logs are closed cleanly.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use stream_log::LogError;
+use tokio::task::JoinHandle;
+
+use super::publish::Publisher;
+use super::{Node, NodeError, membership};
+use crate::broker::Broker;
+use crate::storage::maintenance::Maintenance;
+
+/// How long connections may take to get their last answers.
+const DRAIN_MAX: Duration = Duration::from_secs(10);
+/// How long the last backup may delay the stop.
+const LAST_BACKUP_MAX: Duration = Duration::from_secs(5);
+
+impl Node {
+    /// The controlled shutdown: leadership moves, requests in flight get their responses, and the logs are closed.
+    ///
+    /// # Errors
+    /// When a log or a checkpoint could not be written; the next start then recovers.
+    pub async fn stop(&mut self) -> Result<(), NodeError> {
+        let Some((maintenance, publishing)) = self.maintenance.take().zip(self.publishing.take()) else {
+            before_joining(&self.broker).await;
+            return Ok(());
+        };
+        stop(&self.broker, publishing, maintenance).await.map_err(NodeError::storage)
+    }
+
+    /// Ends the node's own threads, for a process that outlives it. Unless the node was stopped, this is a crash: no log is closed.
+    /// Blocks. The caller shuts down the node's runtime first, so that nothing responds any more.
+    pub fn abort(self) {
+        let broker = &self.broker;
+        broker.stopping.request();
+        broker.store.backups_end.request();
+        broker.long_requests.shut_down();
+        // Maintenance waits for the workers, so they end after it.
+        if let Some(maintenance) = self.maintenance {
+            maintenance.stop();
+        }
+        broker.controller.stop();
+        broker.workers.stop();
+    }
+}
+
+/// Ends a node that still waits for the others. Its registration must be abandoned first, or it would fail with the controller.
+async fn before_joining(broker: &Broker) {
+    let controller = broker.controller.clone();
+    // A panic in the controller has aborted the process already.
+    let _ = tokio::task::spawn_blocking(move || controller.stop()).await;
+    tracing::info!("stopped before joining the cluster");
+}
+
+async fn stop(
+    broker: &Arc<Broker>,
+    publishing: JoinHandle<Publisher>,
+    maintenance: Maintenance,
+) -> Result<(), LogError> {
+    tokio::join!(crate::http::capture::stop(broker), crate::http::rest::stop(broker));
+    // While this broker still leads, and can renew the claim.
+    let backup_wait = broker.store.back_up_last(LAST_BACKUP_MAX).await.filter(|_| broker.controller.is_alone());
+    if backup_wait.is_none() {
+        broker.store.backups_end.request();
+    }
+    membership::hand_over(broker).await;
+    broker.stopping.request();
+    broker.replication.stop();
+    broker.groups.stop();
+    broker.transactions.coordinator.stop();
+    broker.share_state.coordinator.stop();
+    let deadline = broker.clock.deadline(DRAIN_MAX);
+    while broker.metrics.connections.load(Ordering::Relaxed) > 0 && !broker.clock.has_passed(deadline) {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    broker.audit.finish().await;
+    if let Some(wait) = backup_wait {
+        // No other broker backs up what a single node has acknowledged meanwhile.
+        broker.store.back_up_last(wait).await;
+        broker.store.backups_end.request();
+    }
+    let broker = Arc::clone(broker);
+    let publisher = publishing.await;
+    let stopped = tokio::task::spawn_blocking(move || {
+        maintenance.stop();
+        broker.controller.stop();
+        broker.workers.stop();
+        match publisher {
+            Ok(publisher) => publisher.close_logs(),
+            Err(_) => Ok(()),
+        }
+    });
+    let result = stopped.await.unwrap_or(Ok(()));
+    crate::monitoring::telemetry::logging::say_what_was_left_out();
+    if result.is_ok() {
+        tracing::info!("stopped");
+    }
+    result
+}

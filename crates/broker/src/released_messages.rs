@@ -1,0 +1,145 @@
+//! What nodes exchange stays compatible with every release in both directions. The JSON is derived from Rust names, so a rename
+//! fails here: keep the old name with `#[serde(rename)]`, and give a new field `#[serde(default)]`.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use stream_client::Finding;
+use stream_codec::{Message, decode_body, to_bytes};
+use stream_metadata::Command;
+use stream_quorum::{MemberChange, QuorumStatus};
+use stream_rpc::{NodeRequest, quorum};
+use stream_types::NodeId;
+use stream_wire::node_message::{MessageKind, NodeMessageRequest, NodeMessageResponse};
+
+use crate::features::registry::ForwardedRequest;
+use crate::features::store::ArchiveGroupRequest;
+use crate::monitoring::lag;
+use crate::monitoring::reports;
+use crate::security::audit;
+use crate::security::forwarding;
+
+type RegistryResponse = <ForwardedRequest as NodeRequest>::Response;
+
+/// Every variant of the JSON that 2ddb31d sends.
+const MESSAGES: &str = include_str!("../../../tests/released/2ddb31d/node-messages.txt");
+/// Requests and their responses, as tests/released/record_messages.py captured them between nodes.
+const EXCHANGES: &str = include_str!("../../../tests/released/7c5f953/node-messages.txt");
+
+#[test]
+fn every_released_message_is_decoded_and_encoded_as_before() {
+    for line in MESSAGES.lines() {
+        let (kind, json) = line.split_once(' ').expect("a line is a kind and a message");
+        match kind {
+            "command" => check::<Command>(json),
+            "reply" => check::<crate::controller::Decided>(json),
+            "quorum-status" => check::<QuorumStatus>(json),
+            "member-change" => check::<MemberChange>(json),
+            "registry-request" => check::<stream_schema::registry::Request>(json),
+            "registry-reply" => check::<RegistryResponse>(json),
+            _ => panic!("unknown kind of message: {kind}"),
+        }
+    }
+}
+
+#[test]
+fn a_request_and_a_response_of_every_kind_are_as_in_7c5f953() {
+    let lines: Vec<&str> = EXCHANGES.lines().collect();
+    let mut kinds = BTreeSet::new();
+    for exchange in lines.chunks(2) {
+        let (request, response) = (body::<NodeMessageRequest>(exchange[0]), body::<NodeMessageResponse>(exchange[1]));
+        if response.error_code != 0 {
+            continue;
+        }
+        kinds.insert(request.kind);
+        let kind = MessageKind::from_code(request.kind).unwrap_or_else(|| panic!("7c5f953 sends {}", request.kind));
+        check_exchange(kind, &request.content, &response.content);
+    }
+    assert_eq!(kinds.len(), 15, "{kinds:?}");
+}
+
+fn check_exchange(kind: MessageKind, request: &Bytes, response: &Bytes) {
+    let open_envelope = || {
+        let (caller, enclosed) = request.split_at(request.iter().position(|byte| *byte == b'\n').unwrap());
+        check::<forwarding::Caller>(caller);
+        &enclosed[1..]
+    };
+    match kind {
+        // The crate `quorum` checks its own encoding.
+        MessageKind::Quorum => assert!(!request.is_empty() && response.is_empty()),
+        MessageKind::Command => {
+            check::<Command>(request);
+            check::<crate::controller::Decided>(response);
+        }
+        MessageKind::QuorumStatus => check::<QuorumStatus>(response),
+        MessageKind::ChangeVoters => check::<MemberChange>(request),
+        MessageKind::PollQuorum => assert_eq!(quorum::pack(quorum::unpack(response.clone())), response),
+        MessageKind::Registry => {
+            check::<ForwardedRequest>(request);
+            check::<RegistryResponse>(response);
+        }
+        MessageKind::Voters => {
+            assert_eq!(request, "released-cluster");
+            check::<Vec<(NodeId, String)>>(response);
+        }
+        MessageKind::Findings => {
+            check::<u64>(request);
+            assert_extends(&Finding::encode_all(&Finding::decode_all(response).unwrap()), response);
+        }
+        MessageKind::KnownNode => assert!(request.is_empty() && matches!(response[..], [0 | 1])),
+        MessageKind::AuditEvents => check::<audit::AuditBatch>(request),
+        MessageKind::Backlogs => {
+            check::<lag::BacklogsRequest>(request);
+            check::<<lag::BacklogsRequest as NodeRequest>::Response>(response);
+        }
+        MessageKind::LostRecords => check::<Vec<stream_client::LostRecords>>(response),
+        // It encloses Kafka's own protocol.
+        MessageKind::ForwardedRequest => assert_eq!(open_envelope().is_empty(), response.is_empty()),
+        MessageKind::ForwardedQuery => {
+            check::<reports::Query>(open_envelope());
+            check::<reports::Report>(response);
+        }
+        MessageKind::ArchiveGroup => check::<ArchiveGroupRequest>(request),
+        _ => panic!("no release sends {kind:?}"),
+    }
+}
+
+/// Decodes a line of [`EXCHANGES`], which must encode to the same bytes again.
+fn body<M: Message>(line: &str) -> M {
+    let mut pieces = line.splitn(3, ' ').nth(2).unwrap().split('%');
+    let mut bytes = Vec::from(pieces.next().unwrap());
+    for piece in pieces {
+        bytes.push(u8::from_str_radix(&piece[..2], 16).unwrap());
+        bytes.extend_from_slice(&piece.as_bytes()[2..]);
+    }
+    let message = decode_body::<M>(bytes.clone().into(), 0).unwrap_or_else(|error| panic!("{line}: {error}"));
+    assert_eq!(to_bytes(&message, 0).unwrap(), bytes, "{line}");
+    message
+}
+
+fn check<T: Serialize + DeserializeOwned>(json: &(impl AsRef<[u8]> + ?Sized)) {
+    let json = std::str::from_utf8(json.as_ref()).unwrap();
+    let message: T = serde_json::from_str(json).unwrap_or_else(|error| panic!("cannot decode {json}: {error}"));
+    assert_extends(&serde_json::to_vec(&message).unwrap(), json.as_bytes());
+}
+
+fn assert_extends(sent: &[u8], released: &[u8]) {
+    let [sent, released] = [sent, released].map(|json| serde_json::from_slice::<Value>(json).unwrap());
+    assert!(extends(&sent, &released), "the release expects {released}\nbut gets {sent}");
+}
+
+/// Whether `sent` is `released` with at most more fields, which the release ignores.
+fn extends(sent: &Value, released: &Value) -> bool {
+    match (sent, released) {
+        (Value::Object(sent), Value::Object(released)) => {
+            released.iter().all(|(name, value)| sent.get(name).is_some_and(|sent| extends(sent, value)))
+        }
+        (Value::Array(sent), Value::Array(released)) => {
+            sent.len() == released.len() && sent.iter().zip(released).all(|(sent, value)| extends(sent, value))
+        }
+        _ => sent == released,
+    }
+}

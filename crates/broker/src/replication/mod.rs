@@ -1,0 +1,210 @@
+//! Following the partitions that other brokers lead: one task for each of those brokers fetches from all that it leads.
+//!
+//! What an answer means is decided in `stream_partition`; each partition takes it in on its log's own thread.
+
+mod fetcher;
+pub(crate) mod leader_logs;
+mod remote_starts;
+mod request;
+mod throttle;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use stream_client::Security;
+use stream_metadata::config_def::StaticConfig;
+use stream_metadata::{MetadataImage, TopicChanges};
+use stream_rpc::address_of;
+use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid};
+use tokio::sync::{Notify, mpsc};
+
+use crate::clock::Clock;
+use crate::storage::partitions::{DiskSpace, LogDirs, Partition, PartitionTable};
+use crate::tasks;
+use fetcher::Fetcher;
+pub(crate) use remote_starts::{RemoteStarts, StartRequest};
+pub(crate) use throttle::Throttle;
+
+/// Partitions whose in-sync replicas may wait to be looked at.
+const REVIEWS_MAX: usize = 1024;
+
+/// When a partition is looked at again that is damaged, or for which there is no room on its disk.
+const UNTIL_ROOM: Duration = Duration::from_millis(500);
+
+/// A partition wherever its topic is renamed or made anew.
+type Key = (Uuid, PartitionIndex);
+
+/// A leader, and what follows it.
+type Following = (NodeId, Arc<Partition>);
+
+/// What every fetch goes by.
+#[derive(Debug, Clone)]
+pub(crate) struct FetchSettings {
+    /// This broker.
+    pub(crate) node_id: NodeId,
+    /// Its cluster.
+    pub(crate) cluster_id: Arc<str>,
+    /// `inter.broker.listener.name`
+    pub(crate) listener: String,
+    /// The epoch of this broker's registration; -1 before.
+    pub(crate) broker_epoch: Arc<AtomicI64>,
+    /// How to log in there.
+    pub(crate) security: Security,
+    /// `replica.fetch.wait.max.ms`
+    pub(crate) wait: Duration,
+    /// `replica.fetch.max.bytes`
+    pub(crate) partition_bytes_max: i32,
+    /// `replica.fetch.response.max.bytes`
+    pub(crate) response_bytes_max: i32,
+    /// What is full follows nobody.
+    pub(crate) disk_space: Arc<DiskSpace>,
+    /// `follower.replication.throttled.rate`
+    pub(crate) throttle: Arc<Throttle>,
+    /// For partitions that are below their leader's local start; `None` on a broker without an object store.
+    pub(crate) remote_starts: Option<Arc<RemoteStarts>>,
+}
+
+impl FetchSettings {
+    /// How long nothing is to be copied to this partition, if so.
+    fn must_wait(&self, partition: &Partition, now: Monotonic) -> Option<Duration> {
+        let is_full = self.disk_space.is_any_full()
+            && partition.reader().is_some_and(|reader| self.disk_space.is_full_at(&reader.dir()));
+        // What is damaged begins anew first: in sync, it would be taken for sound.
+        if partition.is_damaged() || is_full {
+            return Some(UNTIL_ROOM);
+        }
+        let is_held_back = self.is_slowed(partition) && !self.throttle.has_room(now);
+        // No less than a moment, as a fetch is asked to wait in milliseconds.
+        is_held_back.then(|| self.throttle.room_after(now).max(Duration::from_millis(1)))
+    }
+
+    /// Whether what is copied to this partition counts for the rate.
+    fn is_slowed(&self, partition: &Partition) -> bool {
+        partition.is_slow_follower() && !partition.is_in_sync(self.node_id)
+    }
+}
+
+/// Whom this broker follows, and whose in-sync replicas are to be looked at.
+#[derive(Debug)]
+pub(crate) struct Replication {
+    settings: Arc<FetchSettings>,
+    clock: Clock,
+    log_dirs: Arc<LogDirs>,
+    state: Mutex<State>,
+    reviews: mpsc::Sender<Arc<Partition>>,
+    /// A broker serves again: what it holds counts in every partition from now on.
+    pub(crate) has_joined: Notify,
+    /// `leader.replication.throttled.rate`
+    pub(crate) leader_throttle: Throttle,
+    /// `replica.alter.log.dirs.io.max.bytes.per.second`
+    pub(crate) relocation_throttle: Throttle,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    fetchers: BTreeMap<NodeId, Arc<Fetcher>>,
+    /// Whom each partition follows.
+    leaders: HashMap<Key, NodeId>,
+}
+
+impl Replication {
+    /// Follows nobody yet. With the partitions whose in-sync replicas are to be looked at.
+    pub(crate) fn new(
+        clock: Clock,
+        settings: FetchSettings,
+        log_dirs: Arc<LogDirs>,
+    ) -> (Replication, mpsc::Receiver<Arc<Partition>>) {
+        let (reviews, to_review) = mpsc::channel(REVIEWS_MAX);
+        let replication = Replication {
+            settings: Arc::new(settings),
+            clock,
+            log_dirs,
+            state: Mutex::default(),
+            reviews,
+            has_joined: Notify::new(),
+            leader_throttle: Throttle::default(),
+            relocation_throttle: Throttle::default(),
+        };
+        (replication, to_review)
+    }
+
+    /// The followers that need their state from the object store.
+    pub(crate) fn remote_starts(&self) -> Option<&RemoteStarts> {
+        self.settings.remote_starts.as_deref()
+    }
+
+    /// Has somebody look at who is in sync. What is lost here is looked at with all others.
+    pub(crate) fn review(&self, partition: &Arc<Partition>) {
+        let _ = self.reviews.try_send(Arc::clone(partition));
+    }
+
+    /// Takes over what has changed with this image. Its partitions are in the table, and know their leaders. Called by the metadata
+    /// publisher only.
+    pub(crate) fn follow(&self, partitions: &PartitionTable, image: &MetadataImage, changes: &TopicChanges<'_>) {
+        let mut state = self.state.lock();
+        let state = &mut *state;
+        let mut moves: Vec<(Key, Option<Following>)> = Vec::new();
+        for topic in &changes.gone {
+            moves.extend(topic.partitions.keys().map(|index| ((topic.id, *index), None)));
+        }
+        for topic in &changes.changed {
+            for (index, assigned) in &topic.partitions {
+                let leader = assigned.leader.filter(|leader| *leader != self.settings.node_id);
+                let follows = leader.and_then(|leader| Some((leader, partitions.get(topic.id, *index)?)));
+                moves.push(((topic.id, *index), follows));
+            }
+        }
+        for (key, follows) in moves {
+            let before = state.leaders.get(&key).copied();
+            if let Some(before) = before.filter(|before| follows.as_ref().is_none_or(|(leader, _)| leader != before)) {
+                state.leaders.remove(&key);
+                if let Some(fetcher) = state.fetchers.get(&before) {
+                    fetcher.leave(key);
+                }
+            }
+            if let Some((leader, partition)) = follows {
+                state.leaders.insert(key, leader);
+                let fetcher = state.fetchers.entry(leader).or_insert_with(|| self.start(leader));
+                fetcher.take(key, partition);
+            }
+        }
+        for (leader, fetcher) in &state.fetchers {
+            fetcher.set_address(address_of(image, *leader, &self.settings.listener).ok());
+            fetcher.tell();
+        }
+    }
+
+    /// Takes over how fast replicas are copied that are throttled.
+    pub(crate) fn throttle(&self, config: &StaticConfig, image: &MetadataImage) {
+        let rate = |key| config.effective_number(image, key).unwrap_or(i64::MAX);
+        self.leader_throttle.set_rate(rate("leader.replication.throttled.rate"));
+        self.relocation_throttle.set_rate(rate("replica.alter.log.dirs.io.max.bytes.per.second"));
+        self.settings.throttle.set_rate(rate("follower.replication.throttled.rate"));
+    }
+
+    /// Asks every leader again for everything: logs have begun anew.
+    pub(crate) fn begin_anew(&self) {
+        self.state.lock().fetchers.values().for_each(|fetcher| fetcher.begin_anew());
+    }
+
+    /// This broker is registered: leaders believe what it says.
+    pub(crate) fn set_registered(&self, epoch: i64) {
+        self.settings.broker_epoch.store(epoch, Ordering::Release);
+        self.begin_anew();
+    }
+
+    fn start(&self, leader: NodeId) -> Arc<Fetcher> {
+        let (settings, log_dirs) = (Arc::clone(&self.settings), Arc::clone(&self.log_dirs));
+        let fetcher = Arc::new(Fetcher::new(leader, self.clock, settings, log_dirs));
+        tasks::spawn_draining("replica fetcher", Arc::clone(&fetcher).run());
+        fetcher
+    }
+
+    /// Ends all fetching: the broker stops.
+    pub(crate) fn stop(&self) {
+        self.state.lock().fetchers.values().for_each(|fetcher| fetcher.stop());
+    }
+}

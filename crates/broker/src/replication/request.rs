@@ -1,0 +1,175 @@
+//! What a follower has asked its leader for, and what is to be asked next: the leader remembers it too (KIP-227), so that each request
+//! names only what has changed.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use stream_replica::FetchPosition;
+use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid};
+use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState};
+
+use super::{FetchSettings, Key};
+use crate::storage::partitions::Partition;
+
+/// How soon a partition is looked at again that is to be synced first, or to learn whom it follows.
+const SOON: Duration = Duration::from_millis(2);
+/// When a partition is looked at again whose log is not open.
+const UNTIL_OPEN: Duration = Duration::from_millis(500);
+
+/// What is known on both sides of one connection.
+#[derive(Debug, Default)]
+pub(super) struct Asked {
+    session_id: i32,
+    epoch: i32,
+    positions: HashMap<Key, FetchPosition>,
+    /// To be looked at before the next request.
+    due: BTreeSet<Key>,
+    /// Not to be asked for before this moment.
+    resting: BTreeMap<Key, Monotonic>,
+}
+
+impl Asked {
+    /// Nothing is known: all is asked for.
+    pub(super) fn begin(partitions: &BTreeMap<Key, Arc<Partition>>) -> Asked {
+        Asked { due: partitions.keys().copied().collect(), ..Asked::default() }
+    }
+
+    /// The set of partitions, or what they know of their leader, has changed.
+    pub(super) fn look_at_all(&mut self, partitions: &BTreeMap<Key, Arc<Partition>>) {
+        self.due.extend(partitions.keys().copied().chain(self.positions.keys().copied()));
+    }
+
+    /// Where the last request stood with a partition.
+    pub(super) fn position(&self, key: Key) -> Option<FetchPosition> {
+        self.positions.get(&key).copied()
+    }
+
+    /// The partition is to be asked for again: at once, or after a rest.
+    pub(super) fn again(&mut self, key: Key, after: Option<Monotonic>) {
+        match after {
+            None => drop(self.due.insert(key)),
+            Some(moment) => {
+                self.resting.insert(key, moment);
+                self.due.insert(key);
+            }
+        }
+    }
+
+    /// The leader answered, and has this session for what comes next.
+    pub(super) fn answered(&mut self, session_id: i32, partitions: &BTreeMap<Key, Arc<Partition>>) {
+        if session_id == 0 {
+            // It remembers nothing: all is said again.
+            let resting = std::mem::take(&mut self.resting);
+            *self = Asked { resting, ..Asked::begin(partitions) };
+            return;
+        }
+        self.session_id = session_id;
+        self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
+    }
+
+    /// A request was not sent. If the session was to forget partitions, the next request replaces it.
+    pub(super) fn not_sent(&mut self, request: &FetchRequest, partitions: &BTreeMap<Key, Arc<Partition>>) {
+        if !request.forgotten_topics_data.is_empty() {
+            *self = Asked {
+                session_id: self.session_id,
+                resting: std::mem::take(&mut self.resting),
+                ..Asked::begin(partitions)
+            };
+        }
+    }
+
+    /// The next request.
+    pub(super) fn next(
+        &mut self,
+        now: Monotonic,
+        leader: NodeId,
+        settings: &FetchSettings,
+        partitions: &BTreeMap<Key, Arc<Partition>>,
+    ) -> FetchRequest {
+        let mut wait = settings.wait;
+        let mut topics: BTreeMap<Uuid, Vec<FetchPartition>> = BTreeMap::new();
+        let mut forgotten: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
+        for key in std::mem::take(&mut self.due) {
+            let (topic_id, PartitionIndex(index)) = key;
+            let partition = partitions.get(&key);
+            let rest = match partition.and_then(|partition| settings.must_wait(partition, now)) {
+                Some(pause) => Some(now.plus(pause)),
+                // The session must forget a partition whose response was dropped, or the leader would not repeat its high watermark.
+                None => {
+                    self.resting.get(&key).copied().filter(|moment| *moment > now || self.positions.contains_key(&key))
+                }
+            };
+            let position = partition.filter(|_| rest.is_none()).and_then(|partition| partition.next_fetch());
+            let position = position.filter(|position| position.leader == leader);
+            if position.is_some() && self.positions.get(&key) == position.as_ref() {
+                continue;
+            }
+            match position {
+                Some(position) => {
+                    self.resting.remove(&key);
+                    self.positions.insert(key, position);
+                    topics.entry(topic_id).or_default().push(FetchPartition {
+                        partition: index,
+                        current_leader_epoch: position.current_leader_epoch.get(),
+                        fetch_offset: position.fetch_offset.get(),
+                        last_fetched_epoch: position.last_fetched_epoch.get(),
+                        log_start_offset: position.log_start.get(),
+                        partition_max_bytes: settings.partition_bytes_max,
+                        ..FetchPartition::default()
+                    });
+                }
+                None => {
+                    if self.positions.remove(&key).is_some() && self.session_id != 0 {
+                        forgotten.entry(topic_id).or_default().push(index);
+                    }
+                    let Some(partition) = partition else {
+                        self.resting.remove(&key);
+                        continue;
+                    };
+                    // Its log may open late, or its thread be about to learn whom it follows.
+                    let pause = if partition.reader().is_some() { SOON } else { UNTIL_OPEN };
+                    wait = wait.min(rest.map_or(pause, |moment| moment.since(now)));
+                    self.due.insert(key);
+                }
+            }
+        }
+        let topic = |(topic_id, partitions)| FetchTopic { topic_id, partitions, ..FetchTopic::default() };
+        let forget = |(topic_id, partitions)| ForgottenTopic { topic_id, partitions, ..ForgottenTopic::default() };
+        let replica_epoch = settings.broker_epoch.load(Ordering::Acquire);
+        FetchRequest {
+            max_wait_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
+            min_bytes: 1,
+            max_bytes: settings.response_bytes_max,
+            session_id: self.session_id,
+            session_epoch: self.epoch,
+            topics: topics.into_iter().map(topic).collect(),
+            forgotten_topics_data: forgotten.into_iter().map(forget).collect(),
+            replica_state: ReplicaState { replica_id: settings.node_id.get(), replica_epoch },
+            ..FetchRequest::default()
+        }
+    }
+
+    /// Whether the leader is asked for anything at all.
+    pub(super) fn is_empty(&self) -> bool {
+        self.positions.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_session_that_was_not_told_to_forget_is_replaced() {
+        let mut asked = Asked::default();
+        asked.answered(7, &BTreeMap::new());
+        asked.not_sent(&FetchRequest::default(), &BTreeMap::new());
+        assert_eq!((asked.session_id, asked.epoch), (7, 1));
+        let forgetting =
+            FetchRequest { forgotten_topics_data: vec![ForgottenTopic::default()], ..FetchRequest::default() };
+        asked.not_sent(&forgetting, &BTreeMap::new());
+        assert_eq!((asked.session_id, asked.epoch), (7, 0));
+    }
+}

@@ -1,0 +1,10 @@
+//! Authentication, authorization, quotas and the audit trail.
+
+pub(crate) mod audit;
+pub(crate) mod authorization;
+pub(crate) mod bearer_keys;
+pub(crate) mod credentials;
+pub(crate) mod delegation_tokens;
+pub(crate) mod forwarding;
+pub(crate) mod quotas;
+pub mod unsecured;

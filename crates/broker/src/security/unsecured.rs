@@ -1,0 +1,75 @@
+//! A cluster whose metadata says who may do what is not opened to everybody by a configuration that forgets to ask. What is open besides
+//! is said at every start.
+
+use stream_config::{Listener, ServerConfig};
+use stream_metadata::MetadataImage;
+use stream_metadata::controller::are_users_staged;
+
+/// The key that accepts it.
+const ALLOW: &str = "hanzo.allow.unsecured";
+
+/// Why this configuration may not open the cluster of this image; None when it may.
+pub fn refusal(config: &ServerConfig, image: &MetadataImage) -> Option<String> {
+    if config.allow_unsecured {
+        return None;
+    }
+    let security = image.security();
+    if !security.acls.is_empty() && config.authorizer.is_none() {
+        return Some(format!(
+            "the cluster has {} ACLs, and without an authorizer all requests are allowed; set \
+             authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer, or {ALLOW}=true to start \
+             it unsecured",
+            security.acls.len(),
+        ));
+    }
+    if ignores_users(config, image) && !are_users_staged(image) {
+        return Some(format!(
+            "the cluster has SCRAM users, and no listener has SASL enabled; map one to SASL_SSL or SASL_PLAINTEXT in \
+             listener.security.protocol.map, or set {ALLOW}=true to start it unsecured",
+        ));
+    }
+    None
+}
+
+/// What this configuration leaves open though it looks closed, and what to set: a line for each.
+pub(crate) fn warnings(config: &ServerConfig) -> Vec<String> {
+    let names = |listeners: Vec<&Listener>| listeners.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let mut lines = Vec::new();
+    let passwords: Vec<_> = config.listeners.iter().filter(|listener| listener.protocol.speaks_sasl()).collect();
+    if !passwords.is_empty() && config.authorizer.is_none() && !config.allow_unsecured {
+        lines.push(format!(
+            "every user who authenticates on {} has full access, because there is no authorizer; set \
+             authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer and super.users, or \
+             {ALLOW}=true if that is intended",
+            names(passwords)
+        ));
+    }
+    let is_open = |listener: &&Listener| !listener.endpoint.is_loopback() && !config.authenticates(listener);
+    let controllers: Vec<_> = config.controller_listeners.iter().filter(is_open).collect();
+    if !controllers.is_empty() {
+        lines.push(format!(
+            "other machines can reach the controller on {} without authentication; a single node needs that listener \
+             only for itself: set its host to localhost in listeners, or its protocol to SASL_SSL in \
+             listener.security.protocol.map",
+            names(controllers)
+        ));
+    }
+    lines
+}
+
+/// Whether the metadata has any bearing on [`refusal`] and [`staged_users_warning`].
+pub(crate) fn depends_on_metadata(config: &ServerConfig) -> bool {
+    !config.allow_unsecured && (config.authorizer.is_none() || !config.authenticates_clients())
+}
+
+/// The warning for users that were created ahead of a move to SASL.
+pub(crate) fn staged_users_warning(config: &ServerConfig, image: &MetadataImage) -> Option<&'static str> {
+    (!config.allow_unsecured && ignores_users(config, image) && are_users_staged(image)).then_some(
+        "the cluster has SCRAM users, but no listener has SASL enabled yet, so clients connect without a login; add a SASL_SSL or \
+         SASL_PLAINTEXT listener (docs/security.md, \"Move a running cluster to SASL\")",
+    )
+}
+
+fn ignores_users(config: &ServerConfig, image: &MetadataImage) -> bool {
+    !image.security().scram.is_empty() && config.roles.broker && !config.authenticates_clients()
+}

@@ -1,0 +1,239 @@
+//! The maintenance thread.
+
+use std::collections::HashMap;
+use std::io;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
+use stream_config::FlushPolicy;
+use stream_host::spawn_thread;
+use stream_log::{Log, LogError};
+use stream_types::{Monotonic, Now, PartitionIndex, Uuid};
+
+use super::cleaner::Cleaner;
+use super::retention::{expire, has_jumped};
+use super::rounds::on_each_log;
+use super::schedule::{Schedule, Task};
+use super::set_aside::SetAsidePruner;
+use crate::broker::Broker;
+use crate::storage::partitions::Partition;
+
+/// While a disk is full, old segments are looked for this often.
+const RETENTION_WHILE_FULL: Duration = Duration::from_secs(10);
+/// Logs that are tried again each second.
+const OPENED_AT_ONCE: usize = 256;
+
+/// Tells a background thread to stop, and wakes it.
+#[derive(Debug, Default)]
+pub(super) struct StopSignal {
+    stopping: Mutex<bool>,
+    told: Condvar,
+}
+
+impl StopSignal {
+    /// Waits for `wait` or until told to stop; whether it is to go on.
+    pub(super) fn goes_on_after(&self, wait: Duration) -> bool {
+        let mut stopping = self.stopping.lock();
+        if !*stopping {
+            self.told.wait_for(&mut stopping, wait);
+        }
+        !*stopping
+    }
+
+    fn stop(&self) {
+        *self.stopping.lock() = true;
+        self.told.notify_all();
+    }
+}
+
+/// The running maintenance thread.
+#[derive(Debug)]
+pub(crate) struct Maintenance {
+    signal: Arc<StopSignal>,
+    thread: JoinHandle<()>,
+}
+
+impl Maintenance {
+    /// Starts it.
+    ///
+    /// # Errors
+    /// When the operating system gives no thread.
+    pub(crate) fn start(broker: &Arc<Broker>) -> io::Result<Maintenance> {
+        let signal = Arc::new(StopSignal::default());
+        let mut maintainer = Maintainer {
+            broker: Arc::clone(broker),
+            signal: Arc::clone(&signal),
+            cleaner: None,
+            last: None,
+            synced: HashMap::new(),
+        };
+        let thread =
+            spawn_thread(&broker.host, thread::Builder::new().name("maintenance".into()), move || maintainer.run())?;
+        Ok(Maintenance { signal, thread })
+    }
+
+    /// Ends the thread after what it is doing. A compaction that is under way is left behind: the next start finishes
+    /// or forgets it.
+    pub(crate) fn stop(self) {
+        self.signal.stop();
+        // A panic in it has aborted the process already.
+        let _ = self.thread.join();
+    }
+}
+
+struct Maintainer {
+    broker: Arc<Broker>,
+    signal: Arc<StopSignal>,
+    cleaner: Option<Cleaner>,
+    /// When retention was looked at last.
+    last: Option<Now>,
+    /// When logs were synced last that ask for it by `flush.ms`.
+    synced: HashMap<(Uuid, PartitionIndex), Monotonic>,
+}
+
+impl Maintainer {
+    fn run(&mut self) {
+        let clock = self.broker.clock;
+        let start = clock.now();
+        let log = &self.broker.config.log;
+        let mut schedule = Schedule::new(start.monotonic, log.retention_check_interval, log.checkpoint_interval);
+        let mut pruner = SetAsidePruner::default();
+        loop {
+            if let Some(task) = schedule.take_due(clock.monotonic()) {
+                match task {
+                    Task::Space => {
+                        self.open_again();
+                        pruner.run(&self.broker);
+                        if self.broker.disk_space.look() {
+                            schedule.hasten(Task::Retention, clock.monotonic(), RETENTION_WHILE_FULL);
+                        }
+                        if self.broker.retention_groups.is_check_urgent() {
+                            schedule.hasten(Task::Retention, clock.monotonic(), Duration::ZERO);
+                        }
+                        self.expire_ids();
+                    }
+                    Task::Idle => {
+                        self.rest();
+                        self.broker.transactions.abort_abandoned();
+                    }
+                    Task::Syncs => self.sync_due(),
+                    Task::AllSyncs => self.sync_all(),
+                    Task::Checkpoints => self.write_checkpoints(),
+                    Task::Retention => self.expire(start),
+                }
+            }
+            if !self.signal.goes_on_after(schedule.idle_for(clock.monotonic())) {
+                return;
+            }
+        }
+    }
+
+    /// Tries to open logs that could not be opened; a few at a time, because their threads write others' records too.
+    fn open_again(&self) {
+        if self.broker.workers.unopened().count() == 0 {
+            return;
+        }
+        let now = self.broker.clock.monotonic();
+        let mut left = OPENED_AT_ONCE;
+        for partition in self.broker.partitions.all() {
+            left -= usize::from(partition.open_again(now));
+            if left == 0 {
+                return;
+            }
+        }
+    }
+
+    /// Has deduplicating logs return the memory of expired ids, and load those that they lack.
+    fn expire_ids(&self) {
+        if self.broker.memory.budget().indexed() > 0 {
+            self.broker
+                .partitions
+                .all()
+                .iter()
+                .filter(|partition| partition.deduplicates())
+                .for_each(Partition::schedule_id_load);
+        }
+    }
+
+    /// Gives back what idle partitions hold, and sees to it that compacted ones are compacted.
+    fn rest(&mut self) {
+        let mut wants_cleaner = false;
+        let work = |_: &Arc<Partition>, log: &mut Log| {
+            log.close_idle();
+            log.config().compact
+        };
+        on_each_log(&self.broker.partitions.all(), work, |_, compact| wants_cleaner |= compact);
+        if wants_cleaner && self.broker.config.log.cleaner_enable && self.cleaner.is_none() {
+            match Cleaner::start(&self.broker, &self.signal) {
+                Ok(cleaner) => self.cleaner = Some(cleaner),
+                Err(error) => tracing::error!("cannot start the compaction thread: {error}"),
+            }
+        }
+    }
+
+    /// Bounds what the next start has to read after a crash, where no acknowledgement does it.
+    fn sync_all(&self) {
+        if self.broker.config.flush_policy == FlushPolicy::Never {
+            self.sync(&self.broker.partitions.all());
+        }
+    }
+
+    fn write_checkpoints(&self) {
+        match self.broker.log_dirs.write_checkpoints(&self.broker.partitions) {
+            // It was said when it happened.
+            Ok(()) | Err(LogError::Offline { .. }) => {}
+            Err(error) => tracing::error!("cannot write the checkpoint files: {error}"),
+        }
+    }
+
+    /// Syncs logs whose `flush.ms` has passed, where no acknowledgement does it.
+    fn sync_due(&mut self) {
+        if self.broker.config.flush_policy != FlushPolicy::Never {
+            return;
+        }
+        let now = self.broker.clock.monotonic();
+        let mut due = self.broker.partitions.all();
+        due.retain(|partition| partition.flush_ms() < i64::MAX);
+        let mut synced = HashMap::new();
+        due.retain(|partition| {
+            let key = (partition.topic_id, partition.id.partition);
+            let last = self.synced.get(&key).copied();
+            let is_due = last.is_none_or(|last| now.since(last).as_millis() as i64 >= partition.flush_ms());
+            synced.insert(key, last.filter(|_| !is_due).unwrap_or(now));
+            is_due
+        });
+        self.synced = synced;
+        self.sync(&due);
+    }
+
+    /// Syncs what was written to these logs.
+    fn sync(&self, partitions: &[Arc<Partition>]) {
+        let take = |_: &Arc<Partition>, log: &mut Log| log.take_sync();
+        on_each_log(partitions, take, |partition, mut next| {
+            while let Some(work) = next.take() {
+                let start = self.broker.clock.monotonic();
+                let result = work.run();
+                self.broker.metrics.flushes.observe(self.broker.clock.monotonic().since(start));
+                // More only if somebody waits for it (`flush.messages`).
+                next = partition.next_sync(&work, result);
+            }
+        });
+    }
+
+    fn expire(&mut self, start: Now) {
+        let now = self.broker.clock.now();
+        let jumped = has_jumped(self.last.unwrap_or(start), now);
+        if jumped {
+            tracing::warn!("the wall clock has jumped: time-based retention is skipped until the next retention check");
+        }
+        // Each log compares the clocks too, but from its second look on only.
+        let is_first = self.last.replace(now).is_none();
+        if !(jumped && is_first) && expire(&self.broker, &self.broker.partitions.all()) {
+            self.write_checkpoints();
+            self.broker.disk_space.look();
+        }
+        self.broker.retention_groups.release_for_disks();
+    }
+}

@@ -1,0 +1,6 @@
+//! The log directories, the partitions in them, and their background work.
+
+pub mod data_dir;
+pub(crate) mod disk_watch;
+pub(crate) mod maintenance;
+pub(crate) mod partitions;

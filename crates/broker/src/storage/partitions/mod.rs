@@ -1,0 +1,47 @@
+//! The partitions this broker holds: who writes their logs, who syncs them, and who waits for them.
+//!
+//! What a partition does is decided in `stream_partition::Replica`. Here it gets its threads: one writes at a time, its worker,
+//! its journal's thread or, without fsyncs, the thread of a connection that produces. Everybody else reads through the `LogReader` and
+//! learns of progress through the high watermark, so that a write(2) or a sync that takes half a second is felt by nobody but its
+//! own producer.
+
+mod append;
+mod append_route;
+mod catch_up;
+mod damage;
+mod dedup;
+mod direct;
+mod disk_space;
+pub(crate) mod error_map;
+mod fetch_waiter;
+mod flusher;
+mod journal_writer;
+mod log_dirs;
+mod mirror;
+mod other_replicas;
+mod partition;
+mod produce_job;
+mod relocations;
+mod remover;
+mod round_pacing;
+mod sync_round;
+mod table;
+mod topic_settings;
+mod unopened;
+mod worker;
+
+pub(crate) use catch_up::SYNC_WAIT_MAX;
+pub(crate) use disk_space::DiskSpace;
+pub(crate) use fetch_waiter::{ChangedPartitions, FetchWaiter, FetchWaiters};
+pub(crate) use flusher::Flusher;
+pub(crate) use log_dirs::LogDirs;
+pub(crate) use other_replicas::OtherReplicas;
+pub(crate) use partition::Partition;
+pub(crate) use produce_job::{AppendListener, AppendOutcome, AppendReply, ProduceJob};
+pub(crate) use relocations::Moving;
+pub(crate) use table::{PartitionTable, TopicPartitions};
+pub use topic_settings::TopicSettings;
+pub(crate) use topic_settings::TopicValidation;
+#[cfg(test)]
+pub(crate) use topic_settings::{FlushSettings, SlowReplicas};
+pub(crate) use worker::{Acks, AppendRequest, Opened, WorkerContext, WorkerEvent, Workers};

@@ -1,0 +1,397 @@
+//! One partition replica on this broker: the machine, and who works for it and waits for it here.
+
+use std::io;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering as Memory};
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use parking_lot::Mutex;
+use stream_log::{CheckRules, Cut, Log, LogError, LogReader, SyncWork};
+use stream_partition::{
+    Answered, Assignment, Effects, FollowError, OpenPlan, Pace, Relocation, RemoteStart, Replica, Unsynced,
+};
+use stream_replica::{EpochEnd, FetchAnswer, FetchOrigin, FetchPosition};
+use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, TopicPartition, Uuid};
+
+use super::append::Producing;
+use super::append_route::AppendRoute;
+use super::damage::Doubts;
+use super::dedup::DedupDriver;
+use super::fetch_waiter::{FetchWaiters, Progress};
+use super::log_dirs::LogDirs;
+use super::topic_settings::{FlushSettings, TopicSettings, TopicValidation};
+use super::unopened::Unopened;
+use super::worker::{LogWork, WorkerContext, WorkerEvent, WorkerHandle};
+use crate::monitoring::telemetry::metrics::TopicTraffic;
+
+/// A partition: its replica, the thread that writes, and the Fetches that wait.
+#[derive(Debug)]
+pub(crate) struct Partition {
+    replica: Replica<Producing>,
+    /// The worker that owns the log.
+    pub(crate) worker: WorkerHandle,
+    rules: ArcSwap<CheckRules>,
+    validation: ArcSwapOption<TopicValidation>,
+    pub(super) dedup: DedupDriver,
+    flush_ms: AtomicI64,
+    segment_bytes_max: AtomicU64,
+    /// The counters of the topic.
+    pub(crate) traffic: Arc<TopicTraffic>,
+    /// Fetches to wake when the high watermark moves.
+    pub(crate) fetch_waiters: FetchWaiters,
+    /// Fetches of followers, to wake when the log grows.
+    pub(crate) follower_waiters: FetchWaiters,
+    /// Why the log is not open, since that was tried.
+    pub(super) unopened: Mutex<Option<Unopened>>,
+    pub(super) doubts: Doubts,
+    /// Why retention was overdue at its last check.
+    pub(crate) overdue_retention: Mutex<Option<Box<str>>>,
+    is_held: AtomicBool,
+    /// Whether other brokers copy it no faster than they may, and this one.
+    is_slow_leader: AtomicBool,
+    is_slow_follower: AtomicBool,
+    pub(super) route: AppendRoute,
+    /// Whether the worker knows that there is something to be synced soon.
+    syncs_soon: AtomicBool,
+    /// From the leader's last Fetch response.
+    leader_high_watermark: AtomicI64,
+}
+
+impl Deref for Partition {
+    type Target = Replica<Producing>;
+
+    fn deref(&self) -> &Replica<Producing> {
+        &self.replica
+    }
+}
+
+impl Partition {
+    /// A partition that is not open yet.
+    pub(crate) fn new(
+        id: TopicPartition,
+        topic_id: Uuid,
+        worker: WorkerHandle,
+        settings: &TopicSettings,
+        traffic: Arc<TopicTraffic>,
+        assignment: Assignment,
+    ) -> Partition {
+        let (is_slow_leader, is_slow_follower) =
+            (settings.slow_leaders.has(id.partition), settings.slow_followers.has(id.partition));
+        let replica = Replica::new(id, topic_id, assignment);
+        replica.set_replicas_min(settings.replicas_min);
+        Partition {
+            replica,
+            worker,
+            rules: ArcSwap::from_pointee(settings.rules.clone()),
+            validation: ArcSwapOption::new(settings.validation.clone()),
+            dedup: DedupDriver::default(),
+            flush_ms: AtomicI64::new(settings.flush.ms),
+            segment_bytes_max: AtomicU64::new(settings.log.segment_bytes_max),
+            traffic,
+            fetch_waiters: FetchWaiters::default(),
+            follower_waiters: FetchWaiters::default(),
+            unopened: Mutex::new(None),
+            doubts: Doubts::default(),
+            overdue_retention: Mutex::new(None),
+            is_held: AtomicBool::new(settings.is_held),
+            is_slow_leader: AtomicBool::new(is_slow_leader),
+            is_slow_follower: AtomicBool::new(is_slow_follower),
+            route: AppendRoute::default(),
+            syncs_soon: AtomicBool::new(false),
+            leader_high_watermark: AtomicI64::new(0),
+        }
+    }
+
+    /// The reading half of a log that can be trusted.
+    ///
+    /// # Errors
+    /// NOT_LEADER_OR_FOLLOWER before it is opened, KAFKA_STORAGE_ERROR when it cannot be or when its directory has failed.
+    pub(crate) fn online_reader(&self) -> Result<&Arc<LogReader>, ErrorCode> {
+        let reader = self.reader().ok_or_else(|| self.not_open())?;
+        if reader.offline().is_some() { Err(ErrorCode::KafkaStorageError) } else { Ok(reader) }
+    }
+
+    /// How far this replica has committed, if it is the leader.
+    pub(crate) fn progress(&self) -> Progress {
+        let leader_epoch = self.leader_epoch();
+        let position = self.reader().filter(|_| leader_epoch != LeaderEpoch::NONE)?.commit_position()?;
+        Some((leader_epoch, position))
+    }
+
+    /// Answers whoever is to be answered, and wakes whoever waits; what is to be synced.
+    pub(super) fn carry_out(self: &Arc<Self>, effects: Effects<Producing>) -> Option<SyncWork> {
+        for (producing, outcome) in effects.replies {
+            producing.complete(outcome);
+        }
+        if effects.has_news {
+            self.fetch_waiters.advance(|| self.progress());
+        }
+        if effects.has_appended {
+            self.follower_waiters.wake_all();
+        }
+        if let Some(up_to) = effects.synced_meanwhile {
+            // A stopped worker takes no more appends; closing the log syncs what is left.
+            let _ = self.worker.send(WorkerEvent::Synced { partition: Arc::clone(self), up_to });
+        }
+        if effects.loads_ids {
+            self.schedule_id_load();
+        }
+        if effects.syncs_soon {
+            self.sync_soon();
+        }
+        effects.sync
+    }
+
+    /// What is written is synced within a fraction of a second.
+    pub(super) fn sync_soon(self: &Arc<Self>) {
+        if !self.syncs_soon.swap(true, Memory::AcqRel) {
+            // Closing the log syncs what a stopped worker leaves.
+            let _ = self.worker.send(WorkerEvent::SyncSoon { partition: Arc::clone(self) });
+        }
+    }
+
+    /// Has everything that is written synced now, because somebody waits for it after all.
+    pub(crate) fn sync_at_once(self: &Arc<Self>) {
+        self.with_log(|_, _| {});
+    }
+
+    /// What was to be synced soon is to be synced now.
+    pub(super) fn sync_now(&self) -> Option<SyncWork> {
+        self.syncs_soon.store(false, Memory::Release);
+        self.writer().sync_now()
+    }
+
+    /// What producers' batches have to satisfy.
+    pub(crate) fn rules(&self) -> Arc<CheckRules> {
+        self.rules.load_full()
+    }
+
+    /// How producers' records are judged, if they are.
+    pub(crate) fn validation(&self) -> Option<Arc<TopicValidation>> {
+        self.validation.load_full()
+    }
+
+    /// Whether `hanzo.validation` is `dead_letter`.
+    pub(crate) fn diverts_invalid_records(&self) -> bool {
+        self.validation.load().as_ref().is_some_and(|rules| rules.moves_away)
+    }
+
+    /// The largest batch that the log takes (bytes).
+    pub(crate) fn segment_bytes_max(&self) -> usize {
+        usize::try_from(self.segment_bytes_max.load(Memory::Relaxed)).unwrap_or(usize::MAX)
+    }
+
+    /// Takes over changed settings.
+    pub(super) fn set_settings(&self, settings: &TopicSettings) {
+        self.segment_bytes_max.store(settings.log.segment_bytes_max, Memory::Relaxed);
+        self.rules.store(Arc::new(settings.rules.clone()));
+        self.is_held.store(settings.is_held, Memory::Relaxed);
+        self.set_replicas_min(settings.replicas_min);
+        self.validation.store(settings.validation.clone());
+        self.is_slow_leader.store(settings.slow_leaders.has(self.id.partition), Memory::Relaxed);
+        self.is_slow_follower.store(settings.slow_followers.has(self.id.partition), Memory::Relaxed);
+    }
+
+    /// Whether brokers that are not in sync copy from here no faster than `leader.replication.throttled.rate`.
+    pub(crate) fn is_slow_leader(&self) -> bool {
+        self.is_slow_leader.load(Memory::Relaxed)
+    }
+
+    /// Whether this broker copies no faster than `follower.replication.throttled.rate` while it is not in sync.
+    pub(crate) fn is_slow_follower(&self) -> bool {
+        self.is_slow_follower.load(Memory::Relaxed)
+    }
+
+    /// Whether the retention settings that the log has came with named groups. For the log's thread: the image may be older or newer.
+    pub(crate) fn is_held(&self) -> bool {
+        self.is_held.load(Memory::Relaxed)
+    }
+
+    /// `flush.ms`: how long a record may wait for its sync (milliseconds).
+    pub(crate) fn flush_ms(&self) -> i64 {
+        self.flush_ms.load(Memory::Relaxed)
+    }
+
+    /// Takes over when the log is to be synced.
+    pub(super) fn set_flush(self: &Arc<Self>, flush: FlushSettings) {
+        self.flush_ms.store(flush.ms, Memory::Relaxed);
+        self.carry_out(self.set_flush_messages(flush.messages));
+    }
+
+    /// Opens the log and takes part with it, or gives back what has to be synced before that.
+    ///
+    /// # Errors
+    /// When the log cannot be opened.
+    pub(super) fn open(&self, context: &WorkerContext, plan: OpenPlan) -> Result<Option<Unsynced>, LogError> {
+        let opened = self.replica.open(&context.shared, plan, context.clock.now())?;
+        if let Some(Cut { offset, bytes, reason }) = opened.cut {
+            tracing::info!(
+                partition = %self.id,
+                "recovery after a crash truncated {bytes} bytes from offset {offset} on: {reason}"
+            );
+        }
+        for path in opened.rebuilt {
+            tracing::warn!(partition = %self.id, "{} contradicted the log's batches, and was rebuilt from them", path.display());
+        }
+        self.report_missing(self.writer().log());
+        self.report_set_aside(self.writer().log());
+        // Somebody may wait for the log to open.
+        self.fetch_waiters.wake_all();
+        Ok(opened.unsynced)
+    }
+
+    /// Takes over what a newer image assigns: here, or on the log's own thread while somebody writes.
+    pub(crate) fn assign(self: &Arc<Self>, now: Monotonic, assignment: Assignment) {
+        let Some(mut writer) = self.try_writer() else {
+            // A stopping worker takes no part any more.
+            let _ =
+                self.worker.send(WorkerEvent::Assign { partition: Arc::clone(self), assignment: Box::new(assignment) });
+            return;
+        };
+        let effects = writer.assign(now, assignment);
+        drop(writer);
+        self.after_assignment(effects);
+    }
+
+    /// The leader may have forgotten how far its followers are, so their fetch sessions must not leave the partition idle.
+    pub(super) fn after_assignment(self: &Arc<Self>, effects: Effects<Producing>) {
+        self.carry_out(effects);
+        self.follower_waiters.wake_all();
+    }
+
+    /// Takes in what the leader answered; what is to be synced then.
+    ///
+    /// # Errors
+    /// When the log or the disk refuses.
+    pub(super) fn follow(
+        self: &Arc<Self>,
+        context: &WorkerContext,
+        answered: &Answered,
+        log_dirs: &LogDirs,
+    ) -> Result<(Pace, Option<SyncWork>), FollowError> {
+        let mut writer = self.writer();
+        let followed = writer.follow(context.clock.now(), answered, |end| log_dirs.write_end(self, end));
+        self.report_set_aside(writer.log());
+        drop(writer);
+        if let FetchAnswer::Records { high_watermark, .. } = answered.answer {
+            self.leader_high_watermark.store(high_watermark.get(), Memory::Relaxed);
+        }
+        let (pace, effects) = followed.inspect_err(|error| self.report_failed_reset(error))?;
+        Ok((pace, self.carry_out(effects)))
+    }
+
+    /// The committed offsets that this replica lacks, if it is a follower.
+    pub(crate) fn follower_lag(&self) -> Option<u64> {
+        let committed = self.leader_high_watermark.load(Memory::Relaxed);
+        let log_end = self.reader().filter(|_| self.is_following())?.log_end();
+        Some(u64::try_from(committed.saturating_sub(log_end.get())).unwrap_or(0))
+    }
+
+    /// Restarts a follower's log with the state from the object store; whether it could be done now. Waits for the disk, and holds up
+    /// the partition's worker only if that needs this log meanwhile.
+    ///
+    /// # Errors
+    /// When the state is invalid, or the disk refuses.
+    pub(crate) fn restart_tiered(
+        self: &Arc<Self>,
+        now: Now,
+        start: &RemoteStart,
+        log_dirs: &LogDirs,
+    ) -> Result<bool, LogError> {
+        let restarted = self.writer().restart_tiered(now, start, |end| log_dirs.write_end(self, end));
+        let is_done = restarted.inspect_err(|error| self.report_failed_reset(error))?;
+        if is_done {
+            // Under `always`, and while it is being added, a follower fetches only once its log is synced.
+            self.sync_at_once();
+            self.sync_soon();
+        }
+        Ok(is_done)
+    }
+
+    /// Gives up a log that is damaged, to copy its leader's from the start; whether it could be done now.
+    pub(super) fn begin_anew(&self, now: Now, log_dirs: &LogDirs) -> bool {
+        let emptied = self.writer().begin_anew(now, |end| log_dirs.write_end(self, end));
+        self.report_set_aside(self.writer().log());
+        match emptied {
+            Ok(true) => {
+                self.is_repaired();
+                true
+            }
+            Ok(false) => false,
+            Err(error) => {
+                tracing::error!(partition = %self.id, "the damaged log cannot be emptied: {error}");
+                self.report_failed_reset(&error);
+                false
+            }
+        }
+    }
+
+    fn report_set_aside(&self, log: Option<&mut Log>) {
+        for set_aside in log.map(Log::take_set_aside).unwrap_or_default() {
+            tracing::error!(partition = %self.id, "{set_aside}");
+        }
+    }
+
+    /// Lets the log go on in another log directory, where its copy is complete but for the last records. Whoever writes waits meanwhile.
+    /// `false` if it cannot now.
+    ///
+    /// # Errors
+    /// When a disk refuses: the log goes on where it is.
+    pub(crate) fn finish_relocation(
+        self: &Arc<Self>,
+        log_dirs: &LogDirs,
+        relocation: &mut Relocation,
+    ) -> Result<bool, LogError> {
+        let Some(effects) = log_dirs.finish_relocation(self, relocation)? else { return Ok(false) };
+        self.carry_out(effects);
+        Ok(true)
+    }
+
+    /// A follower asks for records (see [`stream_partition::Replica::asked_by`]).
+    ///
+    /// # Errors
+    /// Why it is not answered.
+    pub(crate) fn hear(
+        self: &Arc<Self>,
+        now: Monotonic,
+        origin: FetchOrigin,
+        registered: i64,
+        asked: FetchPosition,
+    ) -> Result<Option<EpochEnd>, ErrorCode> {
+        let (diverging, effects) = self.asked_by(now, origin, registered, asked)?;
+        self.carry_out(effects);
+        Ok(diverging)
+    }
+    /// Takes the log away from a deleted topic and refuses everything that waits.
+    pub(super) fn retire(self: &Arc<Self>) -> Option<Log> {
+        let (log, effects) = self.replica.retire();
+        self.carry_out(effects);
+        log
+    }
+
+    /// Has `work` done with the log on the thread that owns it; `None` where the log is not open. `false`: the worker has
+    /// stopped and `work` is dropped.
+    pub(crate) fn with_log(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Arc<Partition>, Option<&mut Log>) + Send + 'static,
+    ) -> bool {
+        let event = WorkerEvent::WithLog { partition: Arc::clone(self), work: LogWork(Box::new(work)) };
+        self.worker.send(event).is_ok()
+    }
+
+    /// The log directory cannot be trusted any more, for this reason.
+    pub(crate) fn storage_failed(self: &Arc<Self>, reason: &str) {
+        self.carry_out(self.fail(reason));
+    }
+
+    /// The directory is offline: nothing that waits for a sync can be promised any more.
+    pub(crate) fn refuse_waiting(self: &Arc<Self>) {
+        self.carry_out(self.give_up_waiting());
+    }
+
+    /// The sync of `work` has ended; what is to be synced next.
+    pub(crate) fn next_sync(self: &Arc<Self>, work: &SyncWork, result: io::Result<()>) -> Option<SyncWork> {
+        self.carry_out(self.sync_ended(work, result))
+    }
+}
