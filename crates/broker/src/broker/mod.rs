@@ -112,6 +112,15 @@ impl Broker {
             .map(|meant| format!("this is cluster {id}, not {meant}"))
     }
 
+    /// For a resource that only its own node knows. The error is for the operator.
+    pub(crate) fn check_own_id(&self, name: &str) -> Result<(), String> {
+        match name.parse::<i32>() {
+            Ok(id) if id == self.node_id().get() => Ok(()),
+            Ok(id) => Err(format!("the request is for broker {id}, but this is broker {}", self.node_id())),
+            Err(_) => Err(format!("'{name}' is not a broker id")),
+        }
+    }
+
     /// The active controller as clients should know it: where that one does not serve them, this broker, which passes changes on.
     pub(crate) fn controller_id(&self) -> NodeId {
         let Some(leader) = self.controller.status().leader else { return NodeId(-1) };

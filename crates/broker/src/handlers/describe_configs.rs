@@ -2,6 +2,7 @@
 //!
 //! - Topics (2), brokers (4; the empty name is the cluster-wide default), groups (32) and client
 //!   metrics (16): every key with value, source and synonyms; sensitive values are null.
+//! - Broker loggers (8): the log levels of this node (KIP-412).
 //! - Needs DescribeConfigs on the topic or group, on the cluster for everything else.
 //! - v3: types and documentation.
 //! - Only asked-for keys where keys are named; a broker answers for itself only.
@@ -10,7 +11,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use stream_codec::Str;
-use stream_metadata::config_def::{self, ConfigEntry};
+use stream_metadata::config_def::{self, ConfigEntry, ConfigSource};
 use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage};
 use stream_security::acl::Operation;
 use stream_types::ErrorCode;
@@ -22,6 +23,7 @@ use stream_wire::describe_configs::{
 use super::list_answer::{EncodedList, ListAnswer};
 use super::request::Request;
 use crate::broker::Broker;
+use crate::monitoring::telemetry::levels;
 use crate::net::Pending;
 
 /// Describes configuration.
@@ -91,18 +93,12 @@ fn find<'a>(
             stream_metadata::controller::check_topic_name(name).map_err(|error| (error.code, error.message))?;
             return Err((ErrorCode::UnknownTopicOrPartition, format!("topic {name} does not exist")));
         }
-        ConfigResourceType::Broker if !name.is_empty() => match name.parse::<i32>() {
-            Ok(id) if id == broker.node_id().get() => {}
-            Ok(id) => {
-                return invalid(format!("the request is for broker {id}, but this is broker {}", broker.node_id()));
-            }
-            Err(_) => return invalid(format!("'{name}' is not a broker id")),
-        },
+        ConfigResourceType::Broker if name.is_empty() => {}
+        ConfigResourceType::Broker | ConfigResourceType::BrokerLogger => {
+            broker.check_own_id(name).map_err(|text| (ErrorCode::InvalidRequest, text))?
+        }
         ConfigResourceType::Group | ConfigResourceType::ClientMetrics if name.is_empty() => {
             return invalid("the resource has no name".to_owned());
-        }
-        ConfigResourceType::BrokerLogger => {
-            return invalid("log levels are set by hanzo.log.level, not per logger".to_owned());
         }
         _ => {}
     }
@@ -119,16 +115,30 @@ fn configs(
     body: &DescribeConfigsRequest,
 ) -> Vec<DescribeConfigsResourceResult> {
     let config = &broker.static_config;
+    let keys: HashSet<&str> = keys.iter().map(|key| &**key).collect();
+    let is_wanted = |key: &str| keys.is_empty() || keys.contains(key);
     let entries = match kind {
         ConfigResourceType::Topic => config_def::describe_topic(image, config, name),
         ConfigResourceType::Broker if name.is_empty() => config_def::describe_default_broker(image),
-        ConfigResourceType::Broker | ConfigResourceType::BrokerLogger => config_def::describe_broker(image, config),
+        ConfigResourceType::BrokerLogger => {
+            return levels::describe().into_iter().filter(|(logger, _)| is_wanted(logger)).map(encode_level).collect();
+        }
+        ConfigResourceType::Broker => config_def::describe_broker(image, config),
         ConfigResourceType::Group => config_def::describe_group(image, config, name),
         ConfigResourceType::ClientMetrics => config_def::describe_client_metrics(image, name),
     };
-    let keys: HashSet<&str> = keys.iter().map(|key| &**key).collect();
-    let wanted = entries.into_iter().filter(|entry| keys.is_empty() || keys.contains(&*entry.name));
+    let wanted = entries.into_iter().filter(|entry| is_wanted(&entry.name));
     wanted.map(|entry| encode(entry, body)).collect()
+}
+
+fn encode_level((logger, level): (String, String)) -> DescribeConfigsResourceResult {
+    DescribeConfigsResourceResult {
+        name: logger.into(),
+        value: Some(level.into()),
+        config_source: ConfigSource::DynamicBrokerLogger.code(),
+        documentation: None,
+        ..Default::default()
+    }
 }
 
 fn encode(entry: ConfigEntry, body: &DescribeConfigsRequest) -> DescribeConfigsResourceResult {

@@ -10,8 +10,10 @@
 //! - Keys that this broker cannot change while it runs are refused, as Kafka refuses its read-only ones; DescribeConfigs
 //!   calls the same keys read-only.
 //! - Setting `hanzo.log.dirs.forget` on a broker is no change of its configuration: it gives a missing log directory up, once.
+//! - Broker loggers (8) are changed on this node alone, until it restarts (KIP-412).
 //! - The answer leaves when this broker works with the change.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -27,6 +29,7 @@ use stream_wire::incremental_alter_configs::{
 
 use super::request::Request;
 use crate::broker::{Broker, OtherKeys};
+use crate::monitoring::telemetry::levels;
 use crate::net::{Pending, Session};
 
 /// Set on a broker, it gives up the missing log directory that is its value.
@@ -42,6 +45,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let mut responses = Vec::new();
     let mut resources = Vec::new();
     let mut given_up = Vec::new();
+    let is_local = !body.resources.is_empty() && body.resources.iter().all(is_logger);
     for resource in body.resources {
         let (kind, name) = (resource.resource_type, resource.resource_name.clone());
         let allowed = ConfigResourceType::from_code(kind).map_or(Ok(()), |resource_type| {
@@ -49,6 +53,12 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         });
         if let Err(error) = allowed {
             responses.push(outcome(kind, name, error, None));
+            continue;
+        }
+        if is_logger(&resource) {
+            let (error, message) =
+                alter_log_levels(broker, &request.session, &resource, body.validate_only).err().unzip();
+            responses.push(outcome(kind, name, error.unwrap_or(ErrorCode::None), message));
             continue;
         }
         if resource.configs.iter().any(|config| &*config.name == FORGET_LOG_DIR) {
@@ -67,6 +77,10 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             Err(message) => responses.push(outcome(kind, name, ErrorCode::InvalidRequest, Some(message))),
         }
     }
+    // More log lines are needed most when there is no controller.
+    if is_local {
+        return request.ready(&IncrementalAlterConfigsResponse { throttle_time_ms: 0, responses });
+    }
     let command = IncrementalAlterConfigs { resources, validate_only: body.validate_only };
     let broker = Arc::clone(broker);
     let responder = request.responder;
@@ -83,11 +97,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         match broker.change(&session, Command::IncrementalAlterConfigs(command)).await {
             Ok(Reply::IncrementalAlterConfigs(reply)) => {
                 responses.extend(reply.resources.into_iter().map(|(resource, result)| {
-                    let (error, message) = match result {
-                        Ok(()) => (ErrorCode::None, None),
-                        Err(error) => (error.code, Some(error.message)),
-                    };
-                    outcome(resource.kind.code(), resource.name.into(), error, message)
+                    let (error, message) = result.err().map(|error| (error.code, error.message)).unzip();
+                    outcome(resource.kind.code(), resource.name.into(), error.unwrap_or(ErrorCode::None), message)
                 }));
             }
             Ok(_) => responses.extend(refused(ErrorCode::UnknownServerError)),
@@ -95,6 +106,37 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         }
         responder.respond(&IncrementalAlterConfigsResponse { throttle_time_ms: 0, responses })
     })
+}
+
+fn is_logger(resource: &AlterConfigsResource) -> bool {
+    resource.resource_type == ConfigResourceType::BrokerLogger.code()
+}
+
+fn alter_log_levels(
+    broker: &Broker,
+    session: &Session,
+    resource: &AlterConfigsResource,
+    validate_only: bool,
+) -> Result<(), (ErrorCode, String)> {
+    broker.check_own_id(&resource.resource_name).map_err(|message| (ErrorCode::InvalidRequest, message))?;
+    let mut changes = BTreeMap::new();
+    for config in &resource.configs {
+        let level = match ConfigOperation::from_code(config.config_operation) {
+            Some(ConfigOperation::Set) => Some(config.value.as_deref().unwrap_or_default()),
+            Some(ConfigOperation::Delete) => None,
+            _ => return Err((ErrorCode::InvalidRequest, "a log level can only be set or deleted".to_owned())),
+        };
+        if changes.insert(&*config.name, level).is_some() {
+            return Err((ErrorCode::InvalidRequest, format!("the logger '{}' is named twice", config.name)));
+        }
+    }
+    let changes = Vec::from_iter(changes);
+    levels::alter(&changes, validate_only).map_err(|message| (ErrorCode::InvalidConfig, message))?;
+    for (logger, level) in changes.into_iter().filter(|_| !validate_only) {
+        let change = level.map_or_else(|| "reset".to_owned(), |level| format!("set to {}", level.to_lowercase()));
+        broker.audit.changed(session, "IncrementalAlterConfigs", format!("log level of {logger} {change}"));
+    }
+    Ok(())
 }
 
 /// The directory that is to be given up; the error is for people.

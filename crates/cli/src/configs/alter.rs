@@ -21,6 +21,7 @@ Examples:
   hanzo-stream configs alter --topic orders --set retention.ms=1d \\
       --set cleanup.policy=compact,delete
   hanzo-stream configs alter --broker 1 --delete log.cleaner.threads
+  hanzo-stream configs alter --broker-logger 1 --set root=debug
   hanzo-stream configs alter --user alice --client etl \\
       --set producer_byte_rate=10MB
   hanzo-stream configs alter --ip-default --set connection_creation_rate=20";

@@ -31,9 +31,9 @@ pub(crate) async fn run(command: ConfigsCommand) -> Result<(), CliError> {
 /// Whose configuration.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("resource").required(true).multiple(true).args([
-    "topic", "broker", "all_brokers", "group", "user", "user_default", "client", "client_default", "ip", "ip_default", "quotas",
+    "topic", "broker", "broker_logger", "all_brokers", "group", "user", "user_default", "client", "client_default", "ip", "ip_default", "quotas",
 ])))]
-#[command(group(ArgGroup::new("whole").args(["topic", "broker", "all_brokers", "group", "ip", "ip_default", "quotas"])
+#[command(group(ArgGroup::new("whole").args(["topic", "broker", "broker_logger", "all_brokers", "group", "ip", "ip_default", "quotas"])
     .conflicts_with_all(["user", "user_default", "client", "client_default"])))]
 pub(crate) struct ResourceArguments {
     /// The configuration of a topic
@@ -42,6 +42,9 @@ pub(crate) struct ResourceArguments {
     /// The configuration of a broker, by its node id
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
+    /// The log levels of a broker, until it restarts
+    #[arg(long, value_name = "ID")]
+    broker_logger: Option<i32>,
     /// The cluster-wide default configuration of brokers
     #[arg(long)]
     all_brokers: bool,
@@ -98,6 +101,9 @@ impl ResourceArguments {
     }
 
     fn resource(&self) -> ConfigResource {
+        if let Some(broker) = self.broker_logger {
+            return ConfigResource { resource_type: ResourceType::BrokerLogger, name: broker.to_string() };
+        }
         let (resource_type, name) = match (&self.topic, self.broker, &self.group) {
             (Some(topic), _, _) => (ResourceType::Topic, topic.clone()),
             (_, Some(broker), _) => (ResourceType::Broker, broker.to_string()),

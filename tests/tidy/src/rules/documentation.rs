@@ -71,7 +71,9 @@ fn metrics(repository: &Repository) -> Vec<Offence> {
         let exports = file.path.starts_with("crates/http/src/") || file.path.starts_with("crates/broker/src/");
         // docs/moving-from-kafka.md has these, and tests/observe/test_exporter_names.py compares them.
         let is_alias = file.path.contains("/exporter_names/");
-        if exports && !is_alias && file.path.ends_with(".rs") {
+        // Loggers are named after crates.
+        let has_loggers = file.path.ends_with("/telemetry/levels.rs");
+        if exports && !has_loggers && !is_alias && file.path.ends_with(".rs") {
             in_code.extend(literals(file).into_iter().filter(|name| is_metric(name)));
         }
     }

@@ -9,13 +9,13 @@ use std::sync::OnceLock;
 use stream_config::LogFormat;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Subscriber};
-use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 
+use super::levels::{LevelLayer, released_name};
 use super::line_limit::LineLimit;
 use super::standard_error;
 use crate::clock::Clock;
@@ -29,14 +29,9 @@ static LIMIT: OnceLock<LineLimit> = OnceLock::new();
 ///
 /// A second call has no effect: tests of one process share the first.
 pub fn start(format: LogFormat, level: &str) {
-    let mut targets = level.parse::<Targets>().unwrap_or_else(|_| Targets::new().with_default(tracing::Level::INFO));
-    // A trail is no chatter: it is left out only by whoever names it.
-    if !level.contains("audit=") {
-        targets = targets.with_target("audit", tracing::Level::INFO);
-    }
     let layer = tracing_subscriber::fmt::layer().event_format(Lines { format }).with_writer(standard_error::writer());
     let limit = LIMIT.get_or_init(|| LineLimit::new(Clock::start())).clone();
-    let subscriber = tracing_subscriber::registry().with(targets).with(limit).with(layer);
+    let subscriber = tracing_subscriber::registry().with(LevelLayer::new(level)).with(limit).with(layer);
     let _ = tracing::subscriber::set_global_default(subscriber);
 }
 
@@ -78,7 +73,8 @@ where
             LogFormat::Json => {
                 let mut fields = JsonFields::default();
                 event.record(&mut fields);
-                let (level, target) = (metadata.level(), metadata.target());
+                let level = metadata.level();
+                let target = released_name(metadata.target());
                 writeln!(writer, r#"{{"timestamp":"{time}","level":"{level}","target":"{target}"{}}}"#, fields.text)
             }
         }
@@ -260,10 +256,7 @@ mod tests {
             LogFormat::Json,
             log,
             concat!(
-                r#":"INFO","target":"#,
-                "\"",
-                module_path!(),
-                "\"",
+                r#":"INFO","target":"stream_server::telemetry::logging::tests""#,
                 r#","message":"hello","client":"a\"\\\u001b","partition":3,"ok":true}"#,
                 "\n"
             ),

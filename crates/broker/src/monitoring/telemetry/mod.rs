@@ -1,5 +1,6 @@
 //! What everybody tells: log lines, and counters that somebody may read.
 
+pub(crate) mod levels;
 mod line_limit;
 pub mod logging;
 pub(crate) mod metrics;
