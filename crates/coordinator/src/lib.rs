@@ -12,6 +12,7 @@ pub mod transaction;
 mod assignor;
 mod config;
 mod error;
+mod event;
 mod load;
 mod machine;
 mod marker;
@@ -26,6 +27,7 @@ mod timers;
 pub use assignor::{Assignor, TopicPartition as AssignedPartition};
 pub use config::GroupConfig;
 pub use error::CoordinatorError;
+pub use event::{CoordinatorEvent, MemberTimeout, RebalanceCause};
 pub use group::Groups;
 pub use group::command::{
     CommitOffsets, CommitPartition, CommitTopic, DeleteGroup, DeleteOffsets, DescribeGroup, FetchOffsets, FetchTopic,

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use stream_codec::batch::BatchBuilder;
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, Offset, Sequence, planted};
 
-use crate::{CoordinatorRecord, Machine, Replies, Step, StepKind};
+use crate::{CoordinatorEvent, CoordinatorRecord, Machine, Replies, Step, StepKind};
 
 /// Records of one append, about (bytes); what is above goes with the next one.
 const APPEND_BYTES_MAX: usize = 512 * 1024;
@@ -67,6 +67,7 @@ pub(crate) struct Shard<M: Machine> {
     requests: VecDeque<(Offset, M::Request)>,
     /// May leave now.
     ready: Replies<M>,
+    pub(crate) events: Vec<CoordinatorEvent>,
     batch_bytes_max: usize,
     /// A step was rejected after the machine had changed its soft state for it: the shard must be loaded again.
     is_poisoned: bool,
@@ -87,6 +88,7 @@ impl<M: Machine> Shard<M> {
             parked: VecDeque::new(),
             requests: VecDeque::new(),
             ready: Vec::new(),
+            events: Vec::new(),
             is_poisoned: false,
             batch_bytes_max: usize::MAX,
         };
@@ -156,6 +158,7 @@ impl<M: Machine> Shard<M> {
             self.ready.extend(step.replies.into_iter().map(|(token, _)| (token, Err(ErrorCode::UnknownServerError))));
             return;
         }
+        self.events.extend(step.events);
         let (was_empty, first_offset) = (self.queue.is_empty(), self.next_offset);
         self.enqueue(step.kind, step.records, step.is_atomic);
         let has_records = self.next_offset > first_offset;

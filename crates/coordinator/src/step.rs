@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::group::reply::GroupReply;
 use crate::share::StateJob;
-use crate::{TxnMarker, TxnProducer};
+use crate::{CoordinatorEvent, TxnMarker, TxnProducer};
 
 /// A record for a coordinator's topic in Kafka's format, ready to append.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -43,6 +43,8 @@ pub struct Step<Token, Reply = GroupReply, Request = StateJob> {
     /// Whether the records and replies may wait briefly for a later step, to share its sync. A request ends the wait, and so does a
     /// step that cannot linger.
     pub can_linger: bool,
+    /// To log.
+    pub events: Vec<CoordinatorEvent>,
 }
 
 /// What kind of batch a step appends.
@@ -66,6 +68,7 @@ impl<Token, Reply, Request> Step<Token, Reply, Request> {
             kind: StepKind::Plain,
             requests: Vec::new(),
             can_linger: false,
+            events: Vec::new(),
         }
     }
 

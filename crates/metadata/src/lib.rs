@@ -10,6 +10,7 @@ pub mod adoption;
 pub mod config_def;
 pub mod controller;
 pub mod image;
+pub mod partition_events;
 pub mod recovery;
 
 pub mod deletion_protection;

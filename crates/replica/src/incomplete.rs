@@ -55,6 +55,7 @@ impl<Token> Leader<Token> {
         Some(IsrProposal {
             isr,
             joining: Vec::new(),
+            lagging: Vec::new(),
             incomplete: Some(follower),
             leader_epoch: self.epoch,
             partition_epoch: self.partition_epoch,

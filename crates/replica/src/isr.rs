@@ -18,6 +18,8 @@ pub struct IsrProposal {
     pub isr: Vec<NodeId>,
     /// Those of them that join, each with the registration in which it has caught up (KIP-903).
     pub joining: Vec<(NodeId, i64)>,
+    /// Followers that leave because they have not caught up in time.
+    pub lagging: Vec<NodeId>,
     /// A follower that leaves because it lacks committed records.
     pub incomplete: Option<NodeId>,
     /// The epoch of the leader that proposes.
@@ -120,8 +122,8 @@ impl<Token> Leader<Token> {
         if self.proposed.is_some() {
             return IsrDecision::Keep;
         }
-        let mut isr: Vec<NodeId> =
-            self.isr.iter().copied().filter(|node| !self.lags(*node, now, replica_lag_max)).collect();
+        let (lagging, mut isr): (Vec<NodeId>, Vec<NodeId>) =
+            self.isr.iter().partition(|node| self.lags(**node, now, replica_lag_max));
         let joins = |(node, progress): (&NodeId, &Progress)| {
             let epoch = registered(*node).filter(|epoch| *epoch == progress.broker_epoch)?;
             self.may_join(*node).then_some((*node, epoch))
@@ -143,6 +145,7 @@ impl<Token> Leader<Token> {
         IsrDecision::Propose(IsrProposal {
             isr,
             joining,
+            lagging,
             incomplete: None,
             leader_epoch: self.epoch,
             partition_epoch: self.partition_epoch,

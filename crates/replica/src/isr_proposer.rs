@@ -137,6 +137,7 @@ mod tests {
         let proposal = IsrProposal {
             isr: Vec::new(),
             joining: Vec::new(),
+            lagging: Vec::new(),
             incomplete: None,
             leader_epoch: LeaderEpoch(0),
             partition_epoch: PartitionEpoch(0),

@@ -56,6 +56,7 @@ pub(super) fn one(pages: &Pages, id: &str) -> Result<Option<Group>, String> {
         members: group.members.clone(),
         missing: missing_lags(&reports, unknown),
         positions,
+        last_rebalances: group.last_rebalances.clone(),
         in_flight: in_flight(&reports),
         retention_holds: HoldScope::Group(id.to_owned()).collect(pages),
         may_reset: pages.allows(Action::ResetOffsets(id)),

@@ -1,5 +1,6 @@
 //! Runs the [`IsrProposer`]: gives it a clock, and sends its AlterPartition requests to the controller.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_metadata::controller::{AlterPartition, InSyncReplicas};
@@ -8,6 +9,7 @@ use stream_replica::{IsrDecision, IsrEffects, IsrProposal, IsrProposer, Partitio
 use tokio::sync::mpsc;
 
 use crate::broker::Broker;
+use crate::monitoring::telemetry::partition_log::PartitionNames;
 use crate::storage::partitions::Partition;
 
 /// Maintains the ISRs of the partitions that this broker leads, until it stops.
@@ -46,12 +48,9 @@ fn poll(broker: &Broker, proposer: &mut IsrProposer) -> IsrEffects {
 }
 
 async fn send(broker: &Broker, proposer: &mut IsrProposer, request: Vec<(PartitionKey, IsrProposal)>) {
+    log_removals(broker, &request);
     let mut partitions = Vec::with_capacity(request.len());
-    for ((topic_id, index), IsrProposal { isr, joining, incomplete, leader_epoch, partition_epoch }) in request {
-        if let Some((follower, partition)) = incomplete.zip(broker.partitions.get(topic_id, index)) {
-            tracing::warn!(partition = %partition.id,
-                "broker {follower} fetches below the high watermark, so it lacks committed records; removing it from the ISR");
-        }
+    for ((topic_id, index), IsrProposal { isr, joining, incomplete, leader_epoch, partition_epoch, .. }) in request {
         partitions.push(InSyncReplicas { topic_id, index, leader_epoch, partition_epoch, isr, joining, incomplete });
     }
     let command = AlterPartition { broker_id: broker.node_id(), broker_epoch: broker.broker_epoch(), partitions };
@@ -62,6 +61,24 @@ async fn send(broker: &Broker, proposer: &mut IsrProposer, request: Vec<(Partiti
         tracing::debug!("the controller rejected an ISR change: {error}");
     }
     proposer.responded();
+}
+
+/// Only the leader knows why a follower has to leave. It says so before the request, which fails while there is no controller.
+fn log_removals(broker: &Broker, request: &[(PartitionKey, IsrProposal)]) {
+    let mut lagging = BTreeMap::<_, PartitionNames>::new();
+    for ((topic_id, index), proposal) in request {
+        let Some(partition) = broker.partitions.get(*topic_id, *index) else { continue };
+        proposal.lagging.iter().for_each(|follower| lagging.entry(follower).or_default().add(&partition.id));
+        if let Some(follower) = proposal.incomplete {
+            tracing::warn!(target: "partitions", partition = %partition.id,
+                "broker {follower} fetches below the high watermark, so it lacks committed records; removing it from the ISR");
+        }
+    }
+    let lag_max_ms = broker.config.cluster.replica_lag_max.as_millis();
+    for (follower, partitions) in lagging {
+        tracing::info!(target: "partitions",
+            "broker {follower} has not caught up for {lag_max_ms} ms (replica.lag.time.max.ms); removing it from the ISR of {partitions}");
+    }
 }
 
 fn key(partition: &Partition) -> PartitionKey {

@@ -22,6 +22,7 @@ use super::remote_ranges;
 use crate::broker::Broker;
 use crate::controller::Published;
 use crate::monitoring::telemetry::partition_changes::Roles;
+use crate::monitoring::telemetry::partition_log;
 use crate::storage::partitions::{Partition, TopicPartitions, TopicSettings, WorkerEvent};
 
 /// The task that applies committed images.
@@ -81,6 +82,7 @@ impl Publisher {
         remote_ranges::follow(&self.broker, &before, image);
         if !before.shares_topics_with(image) {
             self.broker.metrics.partition_changes.count(&before, &changes, roles(&self.broker));
+            partition_log::log_changes(&before, image, &changes, roles(&self.broker));
             self.remove_gone(image, &changes).await;
             let opening = self.change_partitions(image, &changes);
             let strays = self.opened(opening, true).await;

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use stream_codec::Str;
 use stream_types::{Monotonic, Now, Offset};
 
+use super::rebalances::{trigger_of_command, trigger_of_timer};
 use super::timers::{TimerKey, Timers};
 use super::*;
 use crate::{CoordinatorError, GroupCommand, GroupConfig, GroupReply, Machine, Step, TxnMarker, TxnProducer};
@@ -28,6 +29,7 @@ impl<Token> Groups<Token> {
             share: share::ShareProtocol::default(),
             streams: streams::StreamsProtocol::default(),
             timers: Timers::default(),
+            rebalances: Default::default(),
             retention: Retention::default(),
             record_bytes_max: usize::MAX,
             loaded: false,
@@ -137,38 +139,9 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
         ) {
             self.activate_groups(now, &mut step);
         }
-        match command {
-            GroupCommand::ConsumerHeartbeat(heartbeat) => self.consumer_heartbeat(now, *heartbeat, token, &mut step),
-            GroupCommand::StoreAssignment(computed) => self.store_assignment(now, computed, token, &mut step),
-            GroupCommand::DescribeConsumer(group_id) => self.describe_consumer_group(&group_id, token, &mut step),
-            GroupCommand::Share(group_id, command) => self.handle_share(now, &group_id, *command, token, &mut step),
-            GroupCommand::Streams(command) => self.handle_streams(now, command, token, &mut step),
-            GroupCommand::TypeOf(group_id) => step.replies.push((token, GroupReply::TypeOf(self.type_of(&group_id)))),
-            GroupCommand::Join(join) => self.join(now, join, token, &mut step),
-            GroupCommand::Sync(sync) => self.sync(now, sync, token, &mut step),
-            GroupCommand::Heartbeat(heartbeat) => self.heartbeat(now, heartbeat, token, &mut step),
-            GroupCommand::Leave(leave) => self.leave(now, leave, token, &mut step),
-            GroupCommand::CommitOffsets(commit) => self.commit_offsets(now, commit, token, &mut step),
-            GroupCommand::GuardTransaction(producer) => {
-                step.replies.push((token, GroupReply::GuardTransaction(self.producers.guard(producer))));
-            }
-            GroupCommand::WriteMarker(marker) => self.write_marker(marker, token, &mut step),
-            GroupCommand::FetchOffsets(fetch) => self.fetch_offsets(fetch, token, &mut step),
-            GroupCommand::DeleteOffsets(delete) => self.delete_offsets(delete, token, &mut step),
-            GroupCommand::Describe(describe) => self.describe_group(describe, token, &mut step),
-            GroupCommand::List(list) => self.list_groups(&list, token, &mut step),
-            GroupCommand::Delete(delete) => self.delete_group(now, delete, token, &mut step),
-            GroupCommand::TopicsDeleted(deleted) => self.topics_deleted(&deleted, token, &mut step),
-            GroupCommand::ListMirrored(scope) => {
-                step.replies.push((token, GroupReply::ListMirrored(self.mirrored_groups(&scope))))
-            }
-            GroupCommand::CopyOffsets(scope, copy) => {
-                let is_stored = self.copy_offsets(now, &scope, &copy, &mut step);
-                step.replies.push((token, GroupReply::CopyOffsets(is_stored)));
-            }
-            GroupCommand::LogsTruncated(logs) => self.logs_truncated(now, &logs, token, &mut step),
-            GroupCommand::PartitionsEmptied(emptied) => self.partitions_emptied(now, &emptied, token, &mut step),
-        }
+        self.observe(now, trigger_of_command(&command), &mut step, |groups, step| {
+            groups.dispatch(now, command, token, step)
+        });
         step
     }
 
@@ -176,32 +149,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
         // Any number of timers can be due, and every prefix of their records can be loaded.
         let mut step = Step { is_atomic: false, ..Step::new() };
         while let Some(key) = self.timers.take_due(now.monotonic) {
-            match key {
-                TimerKey::Session { group_id, member_id } => {
-                    self.with_group(&group_id, now, &mut step, |group, context| {
-                        group.session_expired(context, &member_id);
-                    });
-                }
-                TimerKey::Rebalance { group_id } => {
-                    self.with_group(&group_id, now, &mut step, |group, context| group.rebalance_due(context));
-                }
-                TimerKey::Sync { group_id } => {
-                    self.with_group(&group_id, now, &mut step, |group, context| group.sync_expired(context));
-                }
-                TimerKey::ConsumerSession { group_id, member_id }
-                | TimerKey::ConsumerRebalance { group_id, member_id } => {
-                    self.remove_consumers(now, &group_id, &[member_id], &mut step);
-                }
-                TimerKey::ShareSession { group_id, member_id } => {
-                    self.expire_share_member(now, &group_id, &member_id, &mut step);
-                }
-                TimerKey::ShareState { group_id } => self.retry_state_job(now, &group_id, &mut step),
-                TimerKey::StreamsSession { group_id, member_id }
-                | TimerKey::StreamsRebalance { group_id, member_id } => {
-                    self.expire_streams_member(now, &group_id, &member_id, &mut step);
-                }
-                TimerKey::Retention => self.expire_offsets(now, &mut step),
-            }
+            self.observe(now, trigger_of_timer(&key), &mut step, |groups, step| groups.fire(now, key, step));
         }
         step
     }
@@ -214,5 +162,69 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
     /// A guard holds only in the load that issued it.
     fn can_reply_before_commit(reply: &GroupReply) -> bool {
         matches!(reply, GroupReply::Heartbeat(_) | GroupReply::GuardTransaction(_))
+    }
+}
+
+impl<Token> Groups<Token> {
+    fn dispatch(&mut self, now: Now, command: GroupCommand, token: Token, step: &mut Step<Token>) {
+        match command {
+            GroupCommand::ConsumerHeartbeat(heartbeat) => self.consumer_heartbeat(now, *heartbeat, token, step),
+            GroupCommand::StoreAssignment(computed) => self.store_assignment(now, computed, token, step),
+            GroupCommand::DescribeConsumer(group_id) => self.describe_consumer_group(&group_id, token, step),
+            GroupCommand::Share(group_id, command) => self.handle_share(now, &group_id, *command, token, step),
+            GroupCommand::Streams(command) => self.handle_streams(now, command, token, step),
+            GroupCommand::TypeOf(group_id) => step.replies.push((token, GroupReply::TypeOf(self.type_of(&group_id)))),
+            GroupCommand::Join(join) => self.join(now, join, token, step),
+            GroupCommand::Sync(sync) => self.sync(now, sync, token, step),
+            GroupCommand::Heartbeat(heartbeat) => self.heartbeat(now, heartbeat, token, step),
+            GroupCommand::Leave(leave) => self.leave(now, leave, token, step),
+            GroupCommand::CommitOffsets(commit) => self.commit_offsets(now, commit, token, step),
+            GroupCommand::GuardTransaction(producer) => {
+                step.replies.push((token, GroupReply::GuardTransaction(self.producers.guard(producer))));
+            }
+            GroupCommand::WriteMarker(marker) => self.write_marker(marker, token, step),
+            GroupCommand::FetchOffsets(fetch) => self.fetch_offsets(fetch, token, step),
+            GroupCommand::DeleteOffsets(delete) => self.delete_offsets(delete, token, step),
+            GroupCommand::Describe(describe) => self.describe_group(describe, token, step),
+            GroupCommand::List(list) => self.list_groups(&list, token, step),
+            GroupCommand::Delete(delete) => self.delete_group(now, delete, token, step),
+            GroupCommand::TopicsDeleted(deleted) => self.topics_deleted(&deleted, token, step),
+            GroupCommand::ListMirrored(scope) => {
+                step.replies.push((token, GroupReply::ListMirrored(self.mirrored_groups(&scope))))
+            }
+            GroupCommand::CopyOffsets(scope, copy) => {
+                let is_stored = self.copy_offsets(now, &scope, &copy, step);
+                step.replies.push((token, GroupReply::CopyOffsets(is_stored)));
+            }
+            GroupCommand::LogsTruncated(logs) => self.logs_truncated(now, &logs, token, step),
+            GroupCommand::PartitionsEmptied(emptied) => self.partitions_emptied(now, &emptied, token, step),
+        }
+    }
+
+    fn fire(&mut self, now: Now, key: TimerKey, step: &mut Step<Token>) {
+        match key {
+            TimerKey::Session { group_id, member_id } => {
+                self.with_group(&group_id, now, step, |group, context| {
+                    group.session_expired(context, &member_id);
+                });
+            }
+            TimerKey::Rebalance { group_id } => {
+                self.with_group(&group_id, now, step, |group, context| group.rebalance_due(context));
+            }
+            TimerKey::Sync { group_id } => {
+                self.with_group(&group_id, now, step, |group, context| group.sync_expired(context));
+            }
+            TimerKey::ConsumerSession { group_id, member_id } | TimerKey::ConsumerRebalance { group_id, member_id } => {
+                self.remove_consumers(now, &group_id, &[member_id], step);
+            }
+            TimerKey::ShareSession { group_id, member_id } => {
+                self.expire_share_member(now, &group_id, &member_id, step);
+            }
+            TimerKey::ShareState { group_id } => self.retry_state_job(now, &group_id, step),
+            TimerKey::StreamsSession { group_id, member_id } | TimerKey::StreamsRebalance { group_id, member_id } => {
+                self.expire_streams_member(now, &group_id, &member_id, step);
+            }
+            TimerKey::Retention => self.expire_offsets(now, step),
+        }
     }
 }

@@ -29,6 +29,7 @@ mod list;
 mod mirror;
 mod offsets;
 mod partitions_emptied;
+mod rebalances;
 mod replay;
 mod rewind;
 mod timers;
@@ -38,7 +39,7 @@ mod write_marker;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,6 +79,8 @@ pub struct Groups<Token> {
     streams: streams::StreamsProtocol,
     timers: Timers,
     retention: Retention,
+    /// Oldest first.
+    rebalances: VecDeque<rebalances::PastRebalance>,
     /// What key and value of a record may take together; more does not fit into the log.
     record_bytes_max: usize,
     loaded: bool,

@@ -20,6 +20,7 @@ use std::fmt;
 
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, Offset, Uuid};
 
+use crate::event::CoordinatorEvent;
 use crate::shard::{Append, Shard};
 use crate::{Load, LoadError, LoadId, Machine};
 
@@ -76,6 +77,8 @@ pub struct Effects<M: Machine> {
     pub replies: Replies<M>,
     /// Log these events, each of one shard.
     pub notices: Vec<(i32, Notice)>,
+    /// Log these decisions of the machines.
+    pub events: Vec<CoordinatorEvent>,
 }
 
 /// An event that an operator should see.
@@ -159,9 +162,11 @@ impl<M: Machine> Shards<M> {
     pub fn poll(&mut self, now: Now, mut log_state: impl FnMut(i32) -> LogState) -> Effects<M> {
         let reads = self.advance_loads(now, &mut log_state);
         let (mut appends, mut requests, mut poisoned) = (Vec::new(), Vec::new(), Vec::new());
+        let mut events = Vec::new();
         for led in self.led.values_mut() {
             let State::Active(shard) = &mut led.state else { continue };
             self.replies.extend(shard.take_replies());
+            events.append(&mut shard.events);
             if shard.is_poisoned() {
                 poisoned.push(led.id);
             } else {
@@ -176,7 +181,7 @@ impl<M: Machine> Shards<M> {
             self.append_failed(now, id);
         }
         let (replies, notices) = (std::mem::take(&mut self.replies), std::mem::take(&mut self.notices));
-        Effects { reads, appends, requests, replies, notices }
+        Effects { reads, appends, requests, replies, notices, events }
     }
 
     /// The machines that serve.

@@ -6,6 +6,7 @@ use stream_codec::Str;
 use stream_types::{Now, WallMillis};
 
 use super::{TimerKey, Transaction, Transactions, TxnState, TxnStep, record};
+use crate::event::{CoordinatorEvent, bounded};
 use crate::timers::wall_clock_jumped;
 
 /// Tombstones of one step. More follow after [`RESUME_AFTER`].
@@ -18,6 +19,12 @@ impl<Token> Transactions<Token> {
         let timeout = Duration::from_millis(u64::try_from(open.timeout_ms).unwrap_or(0));
         let remaining = timeout.saturating_sub(elapsed(open.started, now));
         self.timers.set(TimerKey::Timeout(self.stored_id(id)), now.monotonic.plus(remaining));
+    }
+
+    pub(super) fn time_out(&mut self, now: Now, id: &Str, step: &mut TxnStep<Token>) {
+        let Transaction { producer, timeout_ms, .. } = self.ids[id].transaction;
+        step.events.push(CoordinatorEvent::TransactionTimedOut { transactional_id: bounded(id), producer, timeout_ms });
+        self.abort(now, id, true, step);
     }
 
     pub(super) fn schedule_expiry(&mut self, now: Now, after: Duration) {

@@ -103,7 +103,7 @@ impl<Token: fmt::Debug> Machine for Transactions<Token> {
     fn tick(&mut self, now: Now) -> TxnStep<Token> {
         let mut step = Step::new();
         match self.timers.take_due(now.monotonic) {
-            Some(TimerKey::Timeout(id)) => self.abort(now, &id, true, &mut step),
+            Some(TimerKey::Timeout(id)) => self.time_out(now, &id, &mut step),
             Some(TimerKey::Markers(id)) => self.resend_markers(&id, &mut step),
             Some(TimerKey::Waiter(id)) => self.decide_waiter(now, id, &mut step),
             Some(TimerKey::Expiry) => self.expire_ids(now, &mut step),

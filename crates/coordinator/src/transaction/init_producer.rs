@@ -8,6 +8,7 @@ use super::{
     EndGuard, InitProducer, LAST_CLIENT_EPOCH, Rejection, Transaction, Transactions, TxnState, TxnStep, first_epoch,
 };
 use crate::TxnProducer;
+use crate::event::{CoordinatorEvent, bounded};
 
 impl<Token> Transactions<Token> {
     pub(super) fn init_producer(
@@ -38,7 +39,14 @@ impl<Token> Transactions<Token> {
         if !is_retry && init.producer.is_some_and(|producer| producer != entry.transaction.successor()) {
             return Err(ErrorCode::ProducerFenced);
         }
+        // A producer that names itself only raises its own epoch.
+        let fenced = init.producer.is_none().then(|| CoordinatorEvent::ProducerFenced {
+            transactional_id: bounded(id),
+            producer: current,
+            had_open_transaction: state == TxnState::Ongoing,
+        });
         if state == TxnState::Ongoing {
+            step.events.extend(fenced);
             self.abort(now, id, init.producer.is_some(), step);
             return Err(ErrorCode::ConcurrentTransactions);
         }
@@ -53,6 +61,7 @@ impl<Token> Transactions<Token> {
             spare?
         };
         let previous_id = if producer.id == current.id { previous_id } else { Some(current.id) };
+        step.events.extend(fenced);
         entry.bumped_from = init.producer;
         if !is_retry {
             entry.end_guard = EndGuard::default();

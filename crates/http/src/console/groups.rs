@@ -374,6 +374,7 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
             (table(address, "Topics", columns, &offsets))
             p.actions { (actions.button(Action::DeleteOffsets(id), "Delete the offsets of a topic")) }
         }
+        (super::rebalances::section(&group.last_rebalances))
     };
     let still = html! {
         @if may_reset {

@@ -1,7 +1,5 @@
 //! The section of a share group's page with its locked and waiting records.
 
-use std::cmp::Ordering;
-
 use maud::{Markup, html};
 
 use super::model::InFlightRow;
@@ -13,17 +11,17 @@ use super::parts::text::foreign;
 const ROWS_MAX: usize = 100;
 
 const COLUMNS: &[Column<InFlightRow>] = &[
-    column("Topic", false, |row| foreign(&row.topic)),
-    column("Partition", true, |row| html! { (row.partition) }),
-    column("Locked", true, |row| html! { (count(row.locked)) }),
-    column("In backoff", true, |row| html! { (count(row.waiting)) }),
-    column("Pending dead letters", true, |row| html! { (count(row.archiving)) }),
-    column(
+    Column::unsorted("Topic", false, |row| foreign(&row.topic)),
+    Column::unsorted("Partition", true, |row| html! { (row.partition) }),
+    Column::unsorted("Locked", true, |row| html! { (count(row.locked)) }),
+    Column::unsorted("In backoff", true, |row| html! { (count(row.waiting)) }),
+    Column::unsorted("Pending dead letters", true, |row| html! { (count(row.archiving)) }),
+    Column::unsorted(
         "Oldest lock",
         true,
         |row| html! { @if let Some(offset) = row.oldest_locked_offset { (offset) } @else { "–" } },
     ),
-    column("Held by", false, |row| foreign(row.holder.as_deref().unwrap_or("–"))),
+    Column::unsorted("Held by", false, |row| foreign(row.holder.as_deref().unwrap_or("–"))),
 ];
 
 pub(super) fn section(rows: &[InFlightRow]) -> Markup {
@@ -37,8 +35,4 @@ pub(super) fn section(rows: &[InFlightRow]) -> Markup {
             @if rows.len() > ROWS_MAX { p { "And " (rows.len() - ROWS_MAX) " more partitions." } }
         }
     }
-}
-
-const fn column(title: &'static str, is_number: bool, cell: fn(&InFlightRow) -> Markup) -> Column<InFlightRow> {
-    Column { key: title, title, is_number, order: |_, _| Ordering::Equal, cell }
 }

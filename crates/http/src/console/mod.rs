@@ -39,6 +39,7 @@ mod prefix;
 mod preview;
 mod problems;
 mod reassignments;
+mod rebalances;
 mod record;
 mod schemas;
 mod sign_on;
@@ -81,7 +82,7 @@ pub use history::{History, Past, PastOf, Track};
 pub use messages::{Cursor, CursorPosition};
 pub use model::{
     Address as ClientAddress, BrokerRow, Cluster, DirState, Group, GroupRow, InFlightRow, InvalidRecord, Log, LogDir,
-    Member, OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember, Reader, Setting,
+    Member, OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember, Reader, Rebalance, Setting,
     StreamsTasks, TieredLog, Topic, TopicRow, Transaction,
 };
 pub use new_record::{Content, NewRecord, StoredPayload, StoredRecord};

@@ -354,6 +354,8 @@ pub struct Group {
     pub positions: Vec<Position>,
     /// A share group's partitions that have locked or waiting records.
     pub in_flight: Vec<InFlightRow>,
+    /// Its last rebalances under the current coordinator, newest first.
+    pub last_rebalances: Vec<Rebalance>,
     /// The topics whose retention waits for it.
     pub retention_holds: Vec<stream_admin::holds::GroupHold>,
     /// Whether the user may reset its offsets.
@@ -362,6 +364,15 @@ pub struct Group {
     pub may_delete: bool,
     /// What this result lacks; empty if it is complete.
     pub missing: Vec<Missing>,
+}
+
+/// A rebalance of a group.
+#[derive(Clone, PartialEq, Eq, Debug, JsonSchema, Serialize, Deserialize)]
+pub struct Rebalance {
+    /// When it began, in milliseconds since 1970.
+    pub timestamp: i64,
+    /// Why, with the reason that the client gave.
+    pub cause: String,
 }
 
 /// A member of a group.

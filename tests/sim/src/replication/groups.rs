@@ -156,8 +156,9 @@ impl Replication<'_> {
                 process.shards.limit_batches(shard, partition.log_config().segment_bytes_max as usize);
             }
         }
-        let Effects { reads, appends, replies, notices, .. } =
+        let Effects { reads, appends, replies, notices, events, .. } =
             process.shards.poll(now, |shard| log_state(process.replicas.get(&Partition::OFFSETS[shard as usize])));
+        events.iter().for_each(|event| self.note(format_args!("{event}")));
         for (shard, notice) in notices {
             if has_met_damage(process, Partition::OFFSETS[shard as usize], &notice) {
                 continue;

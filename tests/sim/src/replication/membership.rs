@@ -176,7 +176,8 @@ impl Replication<'_> {
         let sync: Vec<Partition> = sync.into_iter().filter_map(find).map(|(partition, _)| *partition).collect();
         sync.into_iter().for_each(|partition| self.begin_sync(process, partition));
         let mut partitions = Vec::new();
-        for ((topic_id, index), IsrProposal { isr, joining, incomplete, leader_epoch, partition_epoch }) in request {
+        for ((topic_id, index), IsrProposal { isr, joining, incomplete, leader_epoch, partition_epoch, .. }) in request
+        {
             partitions.push(InSyncReplicas {
                 topic_id,
                 index,

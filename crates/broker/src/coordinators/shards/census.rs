@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use stream_coordinator::RebalanceCause;
+use stream_types::WallMillis;
+
 use super::GroupCoordinator;
 
 #[derive(Debug, Default)]
@@ -45,6 +48,13 @@ impl GroupCoordinator {
             counts.map(|(group, count)| ((&**group).into(), count)).collect::<Vec<_>>()
         });
         parts.into_iter().flatten().collect()
+    }
+
+    /// Newest first. Blocks: not for tasks.
+    pub(crate) fn last_rebalances(&self, group: &str) -> Vec<(WallMillis, RebalanceCause)> {
+        let Some(shard) = self.partition_of(group) else { return Vec::new() };
+        let group = group.to_owned();
+        self.inspect_shard(shard.get(), move |machine| machine.last_rebalances(&group)).unwrap_or_default()
     }
 
     /// Each group with its generation, which every rebalance increases. Blocks: not for tasks.

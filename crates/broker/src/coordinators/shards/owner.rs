@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use stream_coordinator::{Append, Effects, Leadership, Load, LoadId, LogState, Notice, OpenLog, Shards};
+use stream_coordinator::{
+    Append, CoordinatorEvent, Effects, Leadership, Load, LoadId, LogState, Notice, OpenLog, Shards,
+};
 use stream_log::{CheckedBatch, ReadBound, ReadError};
 use stream_types::{ErrorCode, LeaderEpoch, Now, Offset, limits};
 use tokio::sync::oneshot;
@@ -188,12 +190,13 @@ impl<K: Kind> Owner<K> {
 
     /// Does what the shards want done.
     fn carry_out(&mut self, now: Now) {
-        let Effects { reads, appends, requests, replies, notices } = self.shards.poll(now, |shard| {
+        let Effects { reads, appends, requests, replies, notices, events } = self.shards.poll(now, |shard| {
             self.partitions.get(&shard).map_or(LogState::Offline, |partition| watch_log(partition, &self.log_changed))
         });
         for (shard, notice) in notices {
             self.report(shard, &notice);
         }
+        events.iter().for_each(log_event);
         for (to, reply) in replies {
             // The client may be gone; what is stored stays stored.
             let _ = to.send(reply);
@@ -281,6 +284,16 @@ impl<K: Kind> Owner<K> {
 impl<K: Kind> Drop for Owner<K> {
     fn drop(&mut self) {
         self.mailbox.close();
+    }
+}
+
+/// Lines are rate-limited and summarised by their place in the source. With one for each kind, a storm of rebalances hides no timeout.
+fn log_event(event: &CoordinatorEvent) {
+    match event {
+        CoordinatorEvent::Rebalance { .. } => tracing::info!(target: "groups", "{event}"),
+        CoordinatorEvent::MemberEvicted { .. } => tracing::info!(target: "groups", "{event}"),
+        CoordinatorEvent::TransactionTimedOut { .. } => tracing::info!(target: "transactions", "{event}"),
+        CoordinatorEvent::ProducerFenced { .. } => tracing::info!(target: "transactions", "{event}"),
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use stream_codec::stored::consumer_protocol::ConsumerProtocolAssignment;
 use stream_coordinator::{AssignedTopic, DescribeGroup, DescribedMember, GroupCommand, GroupReply, ListGroups};
-use stream_http::console::Member;
+use stream_http::console::{Member, Rebalance};
 use stream_security::acl::ResourceType;
 use stream_types::{Offset, PartitionIndex, Uuid};
 
@@ -25,6 +25,8 @@ pub(crate) struct GroupReport {
     pub(crate) assignor: String,
     pub(crate) statuses: Vec<String>,
     pub(crate) members: Vec<Member>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) last_rebalances: Vec<Rebalance>,
     /// By topic. A map in JSON, but a map in memory would be larger than the offsets of most groups.
     #[serde(serialize_with = "as_map", deserialize_with = "from_map")]
     pub(crate) committed: Vec<(Box<str>, Offsets)>,
@@ -127,7 +129,12 @@ impl Reporter<'_> {
         };
         report.group_shards.extend(groups.partition_of(id).map(PartitionIndex::get));
         let group = group.or_else(|| self.share_group(id)).or_else(|| self.streams_group(id));
-        report.groups.extend(group.map(|group| (id.to_owned(), group)));
+        let Some(group) = group else { return };
+        let last_rebalances = groups
+            .last_rebalances(id)
+            .into_iter()
+            .map(|(at, cause)| Rebalance { timestamp: at.0, cause: cause.to_string() });
+        report.groups.insert(id.to_owned(), GroupReport { last_rebalances: last_rebalances.collect(), ..group });
     }
 }
 

@@ -8,6 +8,7 @@ use stream_codec::Str;
 use stream_types::ErrorCode;
 
 use super::{ClassicGroup, GroupState, InitialRebalance};
+use crate::event::{CoordinatorEvent, MemberTimeout};
 use crate::group::Context;
 use crate::group::reply::{GroupReply, SyncReply};
 
@@ -102,6 +103,7 @@ impl<Token> ClassicGroup<Token> {
         let evicted: Vec<Str> = dynamic.map(|member| member.id.clone()).collect();
         for member_id in &evicted {
             self.remove_member(context, member_id);
+            context.step.events.push(CoordinatorEvent::evicted(&self.id, member_id, MemberTimeout::Rebalance));
         }
     }
 

@@ -13,6 +13,7 @@ use stream_codec::Str;
 use stream_types::{ErrorCode, Now};
 
 use super::{ClassicGroup, GroupState};
+use crate::event::{CoordinatorEvent, MemberTimeout};
 use crate::group::reply::{GroupReply, SyncReply};
 use crate::group::{Context, Group, Groups};
 use crate::{Step, SyncGroup};
@@ -108,6 +109,7 @@ impl<Token> ClassicGroup<Token> {
         assert!(!self.pending_sync.is_empty());
         for member_id in std::mem::take(&mut self.pending_sync) {
             self.remove_member(context, &member_id);
+            context.step.events.push(CoordinatorEvent::evicted(&self.id, &member_id, MemberTimeout::Rebalance));
         }
         self.prepare_rebalance(context);
     }

@@ -184,6 +184,10 @@ impl ConsumerGroup {
         self.durable.members.len()
     }
 
+    pub(super) fn group_epoch(&self) -> i32 {
+        self.durable.epoch()
+    }
+
     pub(super) fn has_members(&self) -> bool {
         !self.durable.members.is_empty()
     }

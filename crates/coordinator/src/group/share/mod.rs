@@ -123,6 +123,10 @@ impl<Token> ShareGroup<Token> {
         self.durable.members.len()
     }
 
+    pub(super) fn group_epoch(&self) -> i32 {
+        self.durable.epoch()
+    }
+
     /// When its members last changed.
     pub(super) fn last_assigned(&self) -> Option<WallMillis> {
         self.durable.target_epoch.as_ref().map(|target| WallMillis(target.assignment_timestamp))

@@ -25,6 +25,13 @@ pub(crate) struct Column<T> {
     pub(crate) cell: fn(&T) -> Markup,
 }
 
+impl<T> Column<T> {
+    /// For a [`plain`] table.
+    pub(crate) const fn unsorted(title: &'static str, is_number: bool, cell: fn(&T) -> Markup) -> Column<T> {
+        Column { key: title, title, is_number, order: |_, _| Ordering::Equal, cell }
+    }
+}
+
 /// One page of rows.
 #[derive(Debug, JsonSchema, Serialize)]
 pub(crate) struct Rows<T> {

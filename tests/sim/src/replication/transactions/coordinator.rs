@@ -94,8 +94,9 @@ impl Replication<'_> {
     pub(in crate::replication) fn poll_transactions(&mut self, process: &mut Process) -> Checked {
         let (now, address) = (self.now(process), (process.node, process.life));
         process.coordinator.shards.tick(now);
-        let Effects { reads, appends, requests, replies, notices } =
+        let Effects { reads, appends, requests, replies, notices, events } =
             process.coordinator.shards.poll(now, |_| log_state(process.replicas.get(&Partition::Transactions)));
+        events.iter().for_each(|event| self.note(format_args!("{event}")));
         for (_, notice) in notices {
             if has_met_damage(process, Partition::Transactions, &notice) {
                 continue;
