@@ -5,6 +5,7 @@ import itertools
 import re
 import ssl
 import threading
+from contextlib import suppress
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -34,6 +35,11 @@ class Proxy:
         proxy = self
 
         class Handler(BaseHTTPRequestHandler):
+            def handle(self) -> None:
+                # A browser aborts its first handshake with an untrusted certificate, and drops connections that it opened ahead of need.
+                with suppress(ssl.SSLError, ConnectionError):
+                    super().handle()
+
             def do_GET(self) -> None:
                 proxy._forward(self)
 
