@@ -31,6 +31,7 @@ ALLOWED_SKIPS = (
 
 def pytest_addoption(parser):
     parser.addoption("--timing", choices=("only", "exclude"), help="select or leave out the tests that measure time")
+    parser.addoption("--counts", metavar="FILE", help="write the numbers of passed and failed tests there, for tests/run")
 
 
 def pytest_configure(config):
@@ -69,6 +70,19 @@ def pytest_terminal_summary(terminalreporter):
     for report in terminalreporter.stats.get("rerun", []):
         terminalreporter.write_sep("-", f"RETRIED {report.nodeid}")
         terminalreporter.write_line("\n".join(report.longreprtext.splitlines()[-12:]))
+    if path := terminalreporter.config.getoption("--counts"):
+        _write_counts(terminalreporter, path)
+
+
+def _write_counts(terminalreporter, path):
+    # The controller has the reports of all lanes.
+    if hasattr(terminalreporter.config, "workerinput"):
+        return
+    stats = terminalreporter.stats
+    failed = {report.nodeid for outcome in ("failed", "error") for report in stats.get(outcome, [])}
+    passed = {report.nodeid for report in stats.get("passed", [])} - failed
+    with open(path, "w") as counts:
+        print(len(passed), len(failed), file=counts)
 
 
 def _fail_unlisted_skip(config, report):

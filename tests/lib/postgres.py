@@ -14,7 +14,7 @@ def _binaries() -> Path:
     """Debian has a directory for each version; conda and others have them in the path."""
     versions = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"), key=lambda path: int(path.parts[4]))
     found = versions[-1] if versions else shutil.which("initdb")
-    assert found, "PostgreSQL is missing: tests/setup/debian installs it"
+    assert found, "PostgreSQL is missing: `tests/setup/debian postgresql` installs it"
     return Path(found).parent
 
 

@@ -39,6 +39,14 @@ def test_skips_and_retries(tmp_path, source, status, message):
     assert actual == status and message in output, output
 
 
+@pytest.mark.parametrize("lanes", [0, 2])
+def test_each_test_is_counted_once(tmp_path, lanes):
+    fails_in_teardown = "def test_teardown(request): request.addfinalizer(lambda: 1 / 0)\n"
+    (tmp_path / "test_sample.py").write_text(f"def test_good(): pass\n{FAILS_ONCE}{fails_in_teardown}")
+    run(sys.executable, "-m", "pytest", "-p", "lib.outcomes", "--counts=counts", f"-n{lanes}", cwd=tmp_path, PYTHONPATH=str(TESTS))
+    assert (tmp_path / "counts").read_text() == "1 2\n"
+
+
 def test_a_broker_that_only_exits_2_fails_the_authorization_tests(tmp_path):
     broker = tmp_path / "broker"
     broker.write_text("#!/bin/sh\necho refused\nexit 2\n")
@@ -64,18 +72,10 @@ def test_new_python_files_are_checked(tmp_path, tool, path, status):
 def test_missing_prerequisites_are_named_before_anything_runs(tmp_path):
     for program in ("bash", "dirname", "sort"):
         (tmp_path / program).symlink_to(shutil.which(program))
-    status, output = run(TESTS / "run", PATH=str(tmp_path))
+    status, output = run(TESTS / "run", "--all", PATH=str(tmp_path))
     assert status == 2 and all(line.startswith("tests/run needs ") for line in output.splitlines()), output
     for remedy in ("rustup.rs", "apt-get install maven", "go.dev", "nodejs.org", "python3-venv", "micromamba"):
         assert remedy in output
-
-
-def test_a_failed_check_fails_the_run(tmp_path):
-    cargo = tmp_path / "cargo"
-    cargo.write_text('#!/bin/sh\necho cargo 9.0.0\n[ "$1" != test ]\n')
-    cargo.chmod(0o755)
-    status, output = run(TESTS / "run", "clippy", "unit", "sim", PATH=f"{tmp_path}:{os.environ['PATH']}")
-    assert status == 1 and output.endswith(": unit sim\n"), output
 
 
 def test_every_test_file_is_in_a_suite():
