@@ -28,5 +28,7 @@ fn every_row_has_its_request_and_response() {
     check::<stream_wire::node_message::NodeMessageRequest>();
     check::<stream_wire::topic_problems::TopicProblemsRequest>();
     checked.extend([ApiKey::NodeMessage, ApiKey::TopicProblems]);
-    assert_eq!(checked, API_TABLE.iter().map(|api| api.key).collect::<Vec<_>>());
+    // The APIs between KRaft's nodes have only their rows, which name them in errors and in the documentation.
+    let declared = API_TABLE.iter().filter(|api| api.listeners.broker || api.served.is_some());
+    assert_eq!(checked, declared.map(|api| api.key).collect::<Vec<_>>());
 }

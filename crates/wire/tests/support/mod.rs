@@ -58,28 +58,17 @@ macro_rules! for_each_api {
             AlterClientQuotas alter_client_quotas AlterClientQuotasRequest AlterClientQuotasResponse
             DescribeUserScramCredentials describe_user_scram_credentials DescribeUserScramCredentialsRequest DescribeUserScramCredentialsResponse
             AlterUserScramCredentials alter_user_scram_credentials AlterUserScramCredentialsRequest AlterUserScramCredentialsResponse
-            Vote vote VoteRequest VoteResponse
-            BeginQuorumEpoch begin_quorum_epoch BeginQuorumEpochRequest BeginQuorumEpochResponse
-            EndQuorumEpoch end_quorum_epoch EndQuorumEpochRequest EndQuorumEpochResponse
             DescribeQuorum describe_quorum DescribeQuorumRequest DescribeQuorumResponse
-            AlterPartition alter_partition AlterPartitionRequest AlterPartitionResponse
             UpdateFeatures update_features UpdateFeaturesRequest UpdateFeaturesResponse
-            Envelope envelope EnvelopeRequest EnvelopeResponse
-            FetchSnapshot fetch_snapshot FetchSnapshotRequest FetchSnapshotResponse
             DescribeCluster describe_cluster DescribeClusterRequest DescribeClusterResponse
             DescribeProducers describe_producers DescribeProducersRequest DescribeProducersResponse
-            BrokerRegistration broker_registration BrokerRegistrationRequest BrokerRegistrationResponse
-            BrokerHeartbeat broker_heartbeat BrokerHeartbeatRequest BrokerHeartbeatResponse
             UnregisterBroker unregister_broker UnregisterBrokerRequest UnregisterBrokerResponse
             DescribeTransactions describe_transactions DescribeTransactionsRequest DescribeTransactionsResponse
             ListTransactions list_transactions ListTransactionsRequest ListTransactionsResponse
-            AllocateProducerIds allocate_producer_ids AllocateProducerIdsRequest AllocateProducerIdsResponse
             ConsumerGroupHeartbeat consumer_group_heartbeat ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse
             ConsumerGroupDescribe consumer_group_describe ConsumerGroupDescribeRequest ConsumerGroupDescribeResponse
-            ControllerRegistration controller_registration ControllerRegistrationRequest ControllerRegistrationResponse
             GetTelemetrySubscriptions get_telemetry_subscriptions GetTelemetrySubscriptionsRequest GetTelemetrySubscriptionsResponse
             PushTelemetry push_telemetry PushTelemetryRequest PushTelemetryResponse
-            AssignReplicasToDirs assign_replicas_to_dirs AssignReplicasToDirsRequest AssignReplicasToDirsResponse
             ListConfigResources list_config_resources ListConfigResourcesRequest ListConfigResourcesResponse
             DescribeTopicPartitions describe_topic_partitions DescribeTopicPartitionsRequest DescribeTopicPartitionsResponse
             ShareGroupHeartbeat share_group_heartbeat ShareGroupHeartbeatRequest ShareGroupHeartbeatResponse
@@ -88,7 +77,6 @@ macro_rules! for_each_api {
             ShareAcknowledge share_acknowledge ShareAcknowledgeRequest ShareAcknowledgeResponse
             AddRaftVoter add_raft_voter AddRaftVoterRequest AddRaftVoterResponse
             RemoveRaftVoter remove_raft_voter RemoveRaftVoterRequest RemoveRaftVoterResponse
-            UpdateRaftVoter update_raft_voter UpdateRaftVoterRequest UpdateRaftVoterResponse
             InitializeShareGroupState initialize_share_group_state InitializeShareGroupStateRequest InitializeShareGroupStateResponse
             ReadShareGroupState read_share_group_state ReadShareGroupStateRequest ReadShareGroupStateResponse
             WriteShareGroupState write_share_group_state WriteShareGroupStateRequest WriteShareGroupStateResponse
