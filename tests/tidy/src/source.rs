@@ -32,7 +32,7 @@ impl Rust {
 
     /// How many lines are left without tests at the end of the file.
     pub fn production_lines(&self) -> usize {
-        self.production.trim_end().lines().count()
+        code_lines(&self.production)
     }
 
     /// The functions outside tests, nested ones too.
@@ -51,11 +51,16 @@ impl Rust {
             let Some(end) = body_end(bytes, start) else {
                 continue;
             };
-            let lines = newlines(&bytes[start..end]) + 1;
+            let lines = code_lines(&self.production[start..end]);
             functions.push(Function { name, line: line_of(&self.production, start), lines });
         }
         functions
     }
+}
+
+/// Comments are blanked by then, so an explanation never makes code too long.
+fn code_lines(code: &str) -> usize {
+    code.lines().filter(|line| !line.trim().is_empty()).count()
 }
 
 /// Line of a byte position, from 1.
@@ -285,7 +290,7 @@ mod tests {
         assert!(!rust.production.contains("unwrap"), "{}", rust.production);
         assert!(rust.code.contains("x.unwrap()"));
         assert!(rust.comments.contains("nested"));
-        assert_eq!(rust.functions(), [Function { name: "short".into(), line: 3, lines: 7 }]);
+        assert_eq!(rust.functions(), [Function { name: "short".into(), line: 3, lines: 6 }]);
     }
 
     #[test]

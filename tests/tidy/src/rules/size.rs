@@ -1,4 +1,4 @@
-//! Files of at most 600 lines and functions of at most 70, tests not counted. What is longer already is listed here and
+//! Files of at most 600 lines and functions of at most 70, without tests, comments and blank lines. What is longer already is listed here and
 //! may only shrink: nothing new is added to the lists.
 
 use crate::repository::{Offence, Repository};
@@ -87,6 +87,14 @@ mod tests {
         let offences = check_with(&Repository::of(&[("crates/a/src/b.rs", &long_function(71))]), &[], &[]);
         assert_eq!(offences.len(), 1);
         assert!(offences[0].message.contains("f has 71 lines"), "{offences:?}");
+    }
+
+    #[test]
+    fn comments_and_blank_lines_do_not_count() {
+        for code in [long_file(600), long_function(70)] {
+            let explained = code.replace(";\n", ";\n\n// Why.\n");
+            assert_eq!(check_with(&Repository::of(&[("crates/a/src/b.rs", &explained)]), &[], &[]), []);
+        }
     }
 
     #[test]
