@@ -7,10 +7,10 @@ use stream_codec::batch::{BatchHeader, BatchIter, RecordView};
 use stream_log::disk::file::without_waiting;
 use stream_log::{AbortedTransaction, LogReader, LogSlice, ReadBound, ReadError, SlicePart};
 use stream_partition::share::LogBatch;
-use stream_store::read::{ReadRequest, RemoteRead};
 use stream_types::{ErrorCode, Offset, limits};
 
 use super::Queues;
+use crate::features::store::read_partition::{PartitionRead, PartitionReadError, ReadRecords, is_trusted_range};
 use crate::storage::partitions::{Partition, error_map};
 
 /// Of one partition in one response, unless its first batch is larger.
@@ -77,9 +77,7 @@ impl Batches {
     fn is_trusted(&self) -> bool {
         let [SlicePart::File { file, position, .. }] = &self.slice.parts[..] else { return true };
         let len: usize = self.headers.iter().map(BatchHeader::size).sum();
-        len > 0
-            && file.is_resident(*position, len)
-            && file.trusted().is_some_and(|trusted| trusted.contains(*position..position + len as u64))
+        len > 0 && is_trusted_range(&**file, *position, len)
     }
 }
 
@@ -128,10 +126,16 @@ impl Queues {
 
     fn read_unverified(&self, partition: &Partition, plan: ReadPlan) -> Result<Batches, ReadFailure> {
         let log = partition.online_reader().map_err(ReadFailure::Error)?;
-        let (slice, aborted) = match read_local(log, plan) {
-            Err(ReadError::Tiered { .. }) => self.read_remote(partition, plan)?,
-            local => local.map_err(|error| failure(partition, &error))?,
-        };
+        let bound = if plan.is_read_committed { ReadBound::LastStable } else { ReadBound::HighWatermark };
+        let read = PartitionRead { offset: plan.offset, bound, bytes_max: plan.bytes_max, min_one: plan.min_one };
+        let ReadRecords { slice, aborted, .. } =
+            self.store.read_partition(partition, log, read).map_err(|error| match error {
+                PartitionReadError::Local(error) => failure(partition, &error),
+                PartitionReadError::Remote(missing) => {
+                    ReadFailure::Remote { generation: missing.generation, has_failed: missing.error.is_some() }
+                }
+                PartitionReadError::Refused(error) => ReadFailure::Error(error),
+            })?;
         let headers = slice.headers(plan.offset, plan.records).map_err(|error| match error.kind() {
             std::io::ErrorKind::WouldBlock => ReadFailure::WouldWait,
             _ => {
@@ -139,31 +143,7 @@ impl Queues {
                 STORAGE_ERROR
             }
         })?;
-        Ok(Batches { slice, headers, aborted })
-    }
-
-    fn read_remote(
-        &self,
-        partition: &Partition,
-        plan: ReadPlan,
-    ) -> Result<(LogSlice, Vec<AbortedTransaction>), ReadFailure> {
-        let (reader, source) = self.store.remote_reads.source(&self.context.image(), partition).ok_or(STORAGE_ERROR)?;
-        let ReadPlan { offset, bytes_max, min_one, is_read_committed, .. } = plan;
-        let bound = readable_end(&source.log, is_read_committed);
-        match reader.read(&source, ReadRequest { offset, bound, bytes_max, min_one }) {
-            Ok(RemoteRead::Records(records)) => {
-                let mut slice = LogSlice::default();
-                slice.parts = records.parts.into_iter().map(SlicePart::Bytes).collect();
-                (slice.len, slice.has_more) = (records.len, true);
-                Ok((slice, if is_read_committed { records.aborted } else { Vec::new() }))
-            }
-            Ok(RemoteRead::Local(offset)) => {
-                read_local(&source.log, ReadPlan { offset, ..plan }).map_err(|error| failure(partition, &error))
-            }
-            Err(missing) => {
-                Err(ReadFailure::Remote { generation: missing.generation, has_failed: missing.error.is_some() })
-            }
-        }
+        Ok(Batches { slice, headers, aborted: aborted.unwrap_or_default() })
     }
 
     pub(super) async fn on_disk_thread<T: Send + 'static>(
@@ -220,13 +200,6 @@ pub(super) fn record_bytes(record: &RecordView) -> usize {
 
 pub(super) fn readable_end(log: &LogReader, is_read_committed: bool) -> Offset {
     if is_read_committed { log.last_stable_offset() } else { log.high_watermark() }
-}
-
-fn read_local(log: &LogReader, plan: ReadPlan) -> Result<(LogSlice, Vec<AbortedTransaction>), ReadError> {
-    if plan.is_read_committed {
-        return log.read_committed(plan.offset, plan.bytes_max, plan.min_one);
-    }
-    Ok((log.read(plan.offset, plan.bytes_max, ReadBound::HighWatermark, plan.min_one)?, Vec::new()))
 }
 
 fn failure(partition: &Partition, error: &ReadError) -> ReadFailure {

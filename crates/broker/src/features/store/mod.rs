@@ -11,6 +11,7 @@ pub(crate) mod backup_commands;
 mod claims;
 mod followers;
 mod oldest_backup;
+pub(crate) mod read_partition;
 mod remote_reads;
 pub mod restore_log;
 mod tier;

@@ -12,8 +12,9 @@ use stream_codec::batch::{Batch, BatchIter, check_checksum};
 use stream_log::{LogReader, LogSlice, ReadError, SlicePart};
 use stream_types::{ErrorCode, Offset};
 
-use super::{Plan, Read, ReadFailure};
+use super::{Plan, Read, ReadFailure, RemoteWait};
 use crate::broker::Broker;
+use crate::features::store::read_partition::{PartitionRead, PartitionReadError};
 use crate::storage::partitions::Partition;
 
 const VERSION_WITH_LAST_EMPTY_BATCH: i16 = 11;
@@ -53,14 +54,22 @@ impl Plan {
         offset: Offset,
         limits: (usize, bool),
     ) -> Result<Read, ReadFailure> {
-        self.read_local(reader, offset, limits.0, limits.1).or_else(|error| match error {
+        let read = PartitionRead { offset, bound: self.bound, bytes_max: limits.0, min_one: limits.1 };
+        let error = match broker.store.read_partition(partition, reader, read) {
+            Ok(records) => return Ok(records.into()),
+            Err(PartitionReadError::Remote(unavailable)) => {
+                return Err(ReadFailure::Remote(RemoteWait::of(&unavailable)));
+            }
+            Err(PartitionReadError::Refused(error)) => return Err(ReadFailure::Answer(error)),
+            Err(PartitionReadError::Local(error)) => error,
+        };
+        match error {
             // The mirror has yet to copy that offset. OFFSET_OUT_OF_RANGE would reset the consumer.
             ReadError::OffsetOutOfRange { log_end, .. }
                 if offset > log_end && self.follower.is_none() && partition.is_mirror() =>
             {
                 Err(ReadFailure::Answer(ErrorCode::OffsetNotAvailable))
             }
-            ReadError::Tiered { .. } => self.read_remote(broker, partition, offset, limits),
             ReadError::OffsetOutOfRange { log_start, .. }
                 if (Offset::ZERO..log_start).contains(&offset)
                     && self.follower.is_none()
@@ -70,7 +79,7 @@ impl Plan {
                 self.read_at(broker, partition, reader, log_start, limits)
             }
             error => Err(ReadFailure::of(partition, &error)),
-        })
+        }
     }
 }
 

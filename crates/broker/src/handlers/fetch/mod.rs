@@ -33,7 +33,7 @@ use std::time::Duration;
 
 use stream_codec::{RecordPart, Records, Str};
 use stream_log::disk::file::without_waiting;
-use stream_log::{LogReader, LogSlice, ReadBound, ReadError, SlicePart};
+use stream_log::{LogSlice, ReadBound, ReadError, SlicePart};
 use stream_replica::EpochEnd;
 use stream_security::quota::QuotaType;
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset, limits};
@@ -47,11 +47,12 @@ use self::closest::{CLOSEST_VERSION, closest};
 use self::following::Follower;
 use self::readable::Readable;
 use self::remote::RemoteWait;
-use self::verify::is_trusted;
+use self::verify::{is_trusted, with_placeholders};
 use super::leaders::{LeaderEndpoint, Leaders};
 use super::request::{FileRange, Request, Responder};
 use crate::broker::Broker;
 use crate::clock;
+use crate::features::store::read_partition::ReadRecords;
 use crate::fetch_sessions::{Asked, SessionContext};
 use crate::monitoring::clients::Visit;
 use crate::net::{Answer, ListenerInfo, Pending, Session};
@@ -130,6 +131,18 @@ struct Read {
     aborted: Option<Vec<AbortedTransaction>>,
     /// An empty batch that does not count towards `min_bytes`: a client that cannot pass it would ask again without a pause.
     is_padding: bool,
+}
+
+impl From<ReadRecords> for Read {
+    fn from(ReadRecords { mut slice, aborted, is_remote }: ReadRecords) -> Read {
+        // Local batches get their placeholders when their file range is verified.
+        for part in slice.parts.iter_mut().filter(|_| is_remote) {
+            if let SlicePart::Bytes(batches) = part {
+                *batches = with_placeholders(std::mem::take(batches));
+            }
+        }
+        Read { slice, aborted: aborted.map(|aborted| aborted.into_iter().map(to_wire).collect()), is_padding: false }
+    }
 }
 
 /// Why a partition was not read.
@@ -380,21 +393,6 @@ impl Plan {
         let offset = Offset(asked.fetch_offset);
         let read = self.read_records(broker, partition, reader, offset, (bytes_max, first));
         read.map(|read| (read, &**partition)).map_err(|failure| (failure, Some(&**partition)))
-    }
-
-    fn read_local(&self, reader: &LogReader, offset: Offset, bytes_max: usize, first: bool) -> Result<Read, ReadError> {
-        match self.bound {
-            ReadBound::LastStable => reader.read_committed(offset, bytes_max, first).map(|(slice, aborted)| Read {
-                slice,
-                aborted: Some(aborted.into_iter().map(to_wire).collect()),
-                is_padding: false,
-            }),
-            bound => reader.read(offset, bytes_max, bound, first).map(|slice| Read {
-                slice,
-                aborted: None,
-                is_padding: false,
-            }),
-        }
     }
 
     /// Counts the bytes of an answer. `Err`: they are not given now, and the client is told how long to pause (KIP-219).

@@ -3,15 +3,11 @@
 //! A partition whose records are still being downloaded is empty in the response, so it delays no other partition. The download goes
 //! on, and a later Fetch finds its result. A Fetch with nothing else to return waits for at least `remote.fetch.max.wait.ms`.
 
-use stream_log::{LogSlice, ReadBound, SlicePart};
-use stream_store::read::{ReadRequest, RemoteRead, RemoteRecords, Unavailable};
-use stream_types::{ErrorCode, Offset};
+use stream_store::read::Unavailable;
 use tokio::time::Instant;
 
-use super::verify::with_placeholders;
-use super::{Pass, Plan, Read, ReadFailure, to_wire};
+use super::Pass;
 use crate::broker::Broker;
-use crate::storage::partitions::Partition;
 
 /// The partitions of a pass whose remote records were not available.
 #[derive(Clone, Copy, Debug)]
@@ -60,41 +56,6 @@ impl Pass {
             (true, false) => requested.min(remote),
             (false, true) => requested.max(remote),
             (false, false) => requested,
-        }
-    }
-}
-
-impl Plan {
-    /// Reads from an offset that the local log has reported as tiered.
-    pub(super) fn read_remote(
-        &self,
-        broker: &Broker,
-        partition: &Partition,
-        offset: Offset,
-        (bytes_max, min_one): (usize, bool),
-    ) -> Result<Read, ReadFailure> {
-        if self.follower.is_some() {
-            return Err(ReadFailure::Answer(ErrorCode::OffsetMovedToTieredStorage));
-        }
-        let source = broker.store.remote_reads.source(&broker.image(), partition);
-        let (reader, source) = source.ok_or(ReadFailure::Answer(ErrorCode::KafkaStorageError))?;
-        let is_committed = self.bound == ReadBound::LastStable;
-        let bound = if is_committed { source.log.last_stable_offset() } else { source.log.high_watermark() };
-        match reader.read(&source, ReadRequest { offset, bound, bytes_max, min_one }) {
-            Ok(RemoteRead::Records(RemoteRecords { parts, len, aborted })) => {
-                let mut slice = LogSlice::default();
-                slice.parts = parts.into_iter().map(with_placeholders).map(SlicePart::Bytes).collect();
-                (slice.len, slice.has_more) = (len, offset < bound);
-                Ok(Read {
-                    slice,
-                    aborted: is_committed.then(|| aborted.into_iter().map(to_wire).collect()),
-                    is_padding: false,
-                })
-            }
-            Ok(RemoteRead::Local(offset)) => self
-                .read_local(&source.log, offset, bytes_max, min_one)
-                .map_err(|error| ReadFailure::of(partition, &error)),
-            Err(unavailable) => Err(ReadFailure::Remote(RemoteWait::of(&unavailable))),
         }
     }
 }

@@ -9,6 +9,7 @@ use stream_log::EmptyControlBatches;
 use stream_types::{ErrorCode, Offset};
 
 use super::{Pass, Plan, failed_data, file_part};
+use crate::features::store::read_partition::is_trusted_range;
 use crate::handlers::request::FileRange;
 use crate::storage::partitions::Partition;
 
@@ -53,8 +54,7 @@ impl Plan {
 
 /// Whether a range can be sent without reading it first.
 pub(super) fn is_trusted(FileRange { file, position, len }: &FileRange) -> bool {
-    file.is_resident(*position, *len)
-        && file.trusted().is_some_and(|trusted| trusted.contains(*position..position + *len as u64))
+    is_trusted_range(&**file, *position, *len)
 }
 
 /// Verified batches in memory, with placeholders for the empty control batches.
