@@ -1,5 +1,6 @@
 """Data directories that releases left, and what a broker needs to open one."""
 
+import gzip
 import json
 import os
 import subprocess
@@ -48,6 +49,9 @@ def select_for_recording() -> Path:
 
 def save(recording: Path, directory: Path, members: list[str], facts: dict) -> None:
     """A recording is an archive of `members`, and a JSON file with what the release's own binary showed to clients."""
+    for path in (path for member in members for path in (directory / member).rglob("*") if path.is_file()):
+        content = gzip.decompress(path.read_bytes()) if path.suffix == ".gz" else path.read_bytes()
+        assert bytes(directory) not in content, f"{path} has a path of this machine"
     recording.with_suffix(".json").write_text(json.dumps(facts, indent=1, sort_keys=True) + "\n")
     # Without boot-id the directories look the same on every machine: as after a reboot.
     tar = ["tar", "--create", "--xz", "--sparse", "--exclude=boot-id", "--file", recording.with_suffix(".tar.xz")]

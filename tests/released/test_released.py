@@ -98,6 +98,11 @@ def test_transactions_and_consumer_groups_wait_for_the_upgrade_command(release, 
         assert streams.join("m").error_code == 0
 
 
+def test_every_section_of_its_interface_has_a_test(release):
+    tested = {"flags", "metrics", "metrics_once_there_is_something_to_count", "routes"}
+    assert set(json.loads((release / "interface.json").read_text())) <= tested
+
+
 def test_its_flags_are_taken(release):
     for command, flags in json.loads((release / "interface.json").read_text())["flags"].items():
         done = subprocess.run([release_binary(), *command.split(), "--help"], capture_output=True, text=True, timeout=10)

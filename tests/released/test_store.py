@@ -8,13 +8,16 @@ import pytest
 from lib import archive, backups, released
 from lib.broker import wait_for
 from lib.committed import read_committed
+from lib.health import wait_for_problems
 from lib.object_store import Directory
 from lib.production import OneNode, deployed
+from lib.quorum import digests
 from lib.router import SECONDS, Partition
 from lib.tiered import first_local_offset
 from released.record_node import store_settings, store_view
 
 AUDIT_LOG = Partition("audit_log", 0)
+WITH_CLAIMS = [recording for recording in released.having("store") if recording.parent.name != "7c5f953"]
 
 
 @pytest.fixture(params=released.having("store"), ids=lambda recording: recording.parent.name)
@@ -77,3 +80,22 @@ def test_restore_needs_only_the_store(node, store, recorded):
         del expected[section]["clicks-0"]
     assert restored == expected
     check_that_it_goes_on(node, store, recorded)
+
+
+@pytest.mark.parametrize("recorded", WITH_CLAIMS, indirect=True, ids=lambda recording: recording.parent.name)
+def test_its_claim_is_renewed_only_while_the_store_has_the_same_token(node, store):
+    newest = max(store.keys("claims/0/"))
+    token = store.read(newest)
+    # As if a copy of the cluster had made this claim.
+    store.write(newest, token[::-1])
+    before = digests(store.path)
+    node.expect_complaint("nothing is written")
+    node.start()
+    wait_for_problems(node, [("store-owner", store.url)])
+    node.stop()
+    assert digests(store.path) == before
+
+    store.write(newest, token)
+    node.start()
+    backups.wait_for_backup(node)
+    assert max(store.keys("claims/0/")) > newest
