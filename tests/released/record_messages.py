@@ -7,7 +7,6 @@ unprintable bytes escaped as in a URL. `quorum-messages.txt` gets the content of
 """
 
 import io
-import json
 import re
 import socket
 import string
@@ -19,7 +18,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from urllib.parse import quote
 
-from lib import archive, backups, released
+from lib import archive, backups, mirror, queues, released, streams_group
 from lib.broker import WithVariables, wait_for
 from lib.delaying_proxy import read_frame
 from lib.group_members import BareGroup
@@ -29,15 +28,21 @@ from lib.production import Deployment, deployed
 from lib.proxy import Visitor
 from lib.router import SECONDS, Router
 from lib.transactional import TransactionalProducer
+from released import node_traffic
 
 NODE_MESSAGE = 10_000
-QUORUM, COMMAND, COLLECT, FORWARDED = 0, 1, 4, 72
-KINDS = {*range(7), 64, 65, 66, 70, 71, 72, 73, 80}
+QUORUM, COMMAND, COLLECT, QUEUE_ACKNOWLEDGE, READ_SCHEMAS, FORWARDED = 0, 1, 4, 47, 68, 72
+KINDS = {*range(8), *range(40, 44), *range(45, 49), *range(64, 76), 80, *range(84, 88), 90, 91, *range(94, 98), 100, 101, *range(110, 115)}
 # Commands that 2ddb31d did not have. Its own file has the others.
-COMMANDS = {"ReportLogs", "CommitManifest", "CommitArchive", "AlterConsoleSession"}
+COMMANDS = {"ReportLogs", "CommitManifest", "CommitArchive", "AlterConsoleSession", "ClaimStore", "AlterMirrors"}
 SETTINGS = {
+    **released.SETTINGS,
+    **queues.SETTINGS,
+    **streams_group.SETTINGS,
     **backups.SETTINGS,
     "hanzo.cluster.id": "released-cluster",
+    "super.users": "User:ANONYMOUS;User:ada",
+    "log.retention.check.interval.ms": "200",
     "default.replication.factor": "3",
     "hanzo.audit.topic": "trail",
     "hanzo.http.metrics.auth": "required",
@@ -46,6 +51,8 @@ SETTINGS = {
 }
 PAGES = ["overview", "cluster", "clients", "topics", "topics/orders", "topics/orders/messages", "groups", "groups/readers", "transactions"]
 PAGES += ["history?topic=orders", "history?group=readers"]
+PAGES += ["cluster/brokers/2", "cluster/reassignments", "topics/usage", "topics/numbers", "topics/tasks", "dead-letters"]
+PAGES += ["groups/workers", "groups/counter", "groups/billing", "groups/books"]
 
 
 class Recorder:
@@ -92,14 +99,28 @@ class Recorder:
         key = kind, shape(kind, content), response[:2], shape(kind, read_bytes(io.BytesIO(response[2:])), is_response=True)
         self.exchanges[key] = min(self.exchanges.get(key, (request, response)), (request, response), key=lambda pair: len(b"".join(pair)))
 
-    def lacks(self) -> set:
-        succeeded = [parse_request(request) for request, response in list(self.exchanges.values()) if response[:2] == b"\0\0"]
-        commands = {name for kind, content in succeeded if kind == COMMAND for name in json.loads(content)}
-        return (KINDS - {kind for kind, _ in succeeded}) | (COMMANDS - commands)
+    def recorded(self) -> set:
+        """The kinds that have succeeded, and the names in the commands."""
+        succeeded = [(kind, request) for kind, request, error, _ in list(self.exchanges) if error == b"\0\0"]
+        return {kind for kind, _ in succeeded} | {name for kind, request in succeeded if kind == COMMAND for name in request.split()}
+
+    def expect(self, *wanted: int | str) -> None:
+        wait_for(lambda: set(wanted) <= self.recorded(), SECONDS, lambda: f"{set(wanted) - self.recorded()} are recorded")
+
+    def distinct(self) -> Iterator[tuple]:
+        """The keys, without those whose shapes only combine the parts of others of their kind."""
+        covered = set()
+        for key in sorted(self.exchanges, key=lambda key: -len(key[1] + key[3])):
+            kind, request, error, response = key
+            parts = {(kind, error, side, part) for side, text in enumerate((request, response)) for part in text.split(" ")}
+            if kind == COMMAND or not parts <= covered:
+                covered |= parts
+                yield key
 
     def write(self, release: Path) -> None:
         lines, quorum = [], {}
-        for key, exchange in sorted(self.exchanges.items()):
+        for key in sorted(self.distinct()):
+            exchange = self.exchanges[key]
             for side, body in zip(("request", "response"), exchange, strict=True):
                 lines.append(f"{key[0]} {side} {quote(body, string.punctuation.replace('%', '') + ' ')}\n")
             if key[0] == QUORUM:
@@ -135,20 +156,41 @@ def shape(kind: int, content: bytes, is_response: bool = False) -> str:
         return ""
     if kind == QUORUM:
         # After the version, the cluster id, the sender and the receiver: hello or Raft, and its first field.
-        body = 45 + int.from_bytes(content[1:5])
-        return content[body : body + 2].hex()
+        # Version 2 has the founding id before the cluster id.
+        start = 1 if content[0] == 1 else 17
+        body = start + 44 + int.from_bytes(content[start : start + 4])
+        return (content[:1] + content[body : body + 2]).hex()
     if kind in (COLLECT, FORWARDED):
         return "some"
-    return " ".join(sorted(set(re.findall(r'"(\w+)":', content.decode(errors="replace")))))
+    if kind == READ_SCHEMAS and is_response:
+        return "batches" if len(content) > 8 else "none"
+    if content in (b"\0", b"\1", b"[]", b"[null]"):
+        return content.hex()
+    if kind == QUEUE_ACKNOWLEDGE:
+        # Its enums are in lower case.
+        return " ".join(sorted(set(re.findall(r'"([a-z_]+)"', content.decode()))))
+    # Fields, with their values if those are empty and so show no type, and the variants of enums.
+    found = re.findall(r'"(\w+)":(null|\[\]|\{\})?|"((?:[A-Z][a-z]+)+)"', content.decode(errors="replace"))
+    return " ".join(sorted(set(map("".join, found))))
+
+
+class ProxiedCluster(Deployment):
+    def flags(self, user: str = "", broker: int | None = None) -> list[str]:
+        """The command line sends some kinds to its bootstrap server."""
+        advertised = self.brokers[broker or self.running()[-1]].settings["advertised.listeners"]
+        return ["--bootstrap-server", advertised.split(",")[0].removeprefix("PLAINTEXT://")]
 
 
 def cluster_behind_proxies(stack: ExitStack, directory: Path, recorder: Recorder) -> Deployment:
     """Three voters, and node 4, which is only a broker."""
-    settings = SETTINGS | Directory(directory / "store").settings()
-    cluster = stack.enter_context(deployed(Deployment(directory, 4, settings, WithVariables, {"CLIENTS": "SASL_PLAINTEXT"})))
+    settings = mirror.mirror_settings(directory / "source.properties") | SETTINGS | Directory(directory / "store").settings()
+    settings["hanzo.archive.url"] = Directory(directory / "archive").url
+    cluster = stack.enter_context(deployed(ProxiedCluster(directory, 4, settings, WithVariables, {"CLIENTS": "SASL_PLAINTEXT"})))
     cluster.replication_factor = 3
+    queues.serve_http_queues(cluster)
     voters = ",".join(f"{number}@{recorder.listen(stack, cluster.brokers[number].controller_port)}" for number in (1, 2, 3))
     for number, broker in cluster.brokers.items():
+        broker.variables = {"KAFKA_CLIENT_USERS": "ada", "KAFKA_CLIENT_PASSWORDS": "only-for-tests"}
         if number == 4:
             broker.settings |= {"process.roles": "broker", "listeners": broker.listener_settings()["advertised.listeners"]}
         broker.settings["controller.quorum.voters"] = voters
@@ -193,7 +235,7 @@ def change_the_quorum(cluster: Deployment, recorder: Recorder) -> None:
         (broker.data / "hanzo-metadata" / "boot-id").unlink()
     cluster.brokers[1].launch()
     cluster.brokers[4].launch()
-    wait_for(lambda: 6 not in recorder.lacks(), SECONDS, "a node without a controller requests the voters")
+    wait_for(lambda: 6 in recorder.recorded(), SECONDS, "a node without a controller requests the voters")
     cluster.start(2, 3)
     cluster.command("cluster", "status", "--wait")
     backups.lose_volume(cluster.brokers[3])
@@ -207,9 +249,10 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
         cluster = cluster_behind_proxies(stack, Path(directory), recorder)
         cluster.start()
+        node_traffic.send_all(cluster, recorder.expect)
         use_every_feature(cluster)
         change_the_quorum(cluster, recorder)
-        wait_for(lambda: not recorder.lacks(), SECONDS, lambda: f"every kind is recorded; missing are {recorder.lacks()}")
+        recorder.expect(*KINDS, *COMMANDS)
     # Reports name the log directories.
     recorder.exchanges = {key: tuple(hide(directory, body) for body in pair) for key, pair in recorder.exchanges.items()}
     recorder.write(release)

@@ -1,0 +1,196 @@
+"""Makes four brokers send the kinds of NodeMessage that came with 0.4.0, for record_messages.py.
+
+A broker sends nothing to itself. So most topics have a leader on every broker, and broker 1, the mirror coordinator, is not the controller.
+"""
+
+import shutil
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+
+from confluent_kafka.admin import ScramCredentialInfo, ScramMechanism, UserScramCredentialUpsertion
+
+from lib import mirror, queues, released
+from lib.broker import WithVariables, wait_for
+from lib.console_cluster import append, commit, place
+from lib.object_store import Directory
+from lib.production import Deployment, OneNode, deployed
+from lib.router import SECONDS, Partition, Router
+from lib.streams_group import StreamsGroup
+from lib.transactional import TransactionalProducer
+from released.record_features import create_held_segments, held_for, work_queue
+
+ON_EVERY_BROKER = [[1, 2, 4], [2, 4, 1], [3, 1, 2], [4, 1, 2]]
+# Waits until these kinds and commands are recorded.
+Expect = Callable[..., None]
+
+
+def use_mirrors(cluster: Deployment, expect: Expect) -> None:
+    """A migration to `cluster`, a switch back, and a failover."""
+    file = cluster.directory / "cluster.properties"
+    file.touch(0o600)
+    file.write_text(f"bootstrap.servers={cluster.flags()[1]}\n")
+    settings = released.SETTINGS | mirror.mirror_settings(file) | {"hanzo.cluster.id": "released-source"}
+    with deployed(OneNode(cluster.directory / "source", settings)) as source:
+        source.start()
+        mirror.write_source_file(cluster.directory / "source.properties", source)
+        for topic in ("events", "deleted"):
+            source.create_topic(topic, 4)
+            for partition in range(4):
+                append(source, topic, partition, [b"a", b"b"])
+        for group in ("moves", "stays", "third"):
+            commit(source, group, "events", {0: 1})
+        source.command("acls", "add", "--principal", "User:billing", "--topic", "events", "--operation", "Read")
+        quota = {"entity": [{"entity_type": "user", "entity_name": "billing"}], "ops": [{"key": "producer_byte_rate", "value": 1e6}]}
+        with source.connect() as connection:
+            connection.ask("AlterClientQuotas", 1, entries=[quota], validate_only=False)
+        mirror.mirror(cluster, "start", "--all", "--except", "private.*")
+        mirror.catch_up(cluster)
+        mirror.mirror(cluster, "verify")
+        commit(cluster, "moves", "events", {0: 2})
+        expect("Start", "CopySecurity", "MarkGroups")
+        source.command("topics", "delete", "deleted", "--yes")
+        wait_for(lambda: mirror.states(cluster)["deleted"] == "failed", SECONDS, "the mirror of the deleted topic fails")
+        cluster.command("topics", "delete", "deleted", "--yes")
+        mirror.mirror(cluster, "promote", "--all")
+        mirror.status(cluster)
+
+        mirror.mirror(source, "start", "events", "--rejoin")
+        mirror.catch_up(source)
+        for flags in ((), ("--undo",), ()):
+            mirror.mirror(cluster, "demote", "events", *flags)
+        mirror.mirror(source, "promote", "events", "--force")
+        mirror.mirror(cluster, "start", "events", "--rejoin")
+        mirror.catch_up(cluster)
+        mirror.mirror(cluster, "promote", "events", "--force")
+
+        cluster.command("topics", "delete", "events", "--yes")
+        mirror.mirror(cluster, "start", "--all", "--except", ".*")
+        mirror.mirror(cluster, "promote", "--all")
+        (cluster.directory / "source.properties").unlink()
+    expect(*range(110, 115), "Transitions", "Reports", "EndAll")
+
+
+def use_queues(cluster: Deployment, expect: Expect) -> None:
+    place(cluster, "tasks", ON_EVERY_BROKER)
+    with work_queue(cluster) as queue, ThreadPoolExecutor() as threads:
+        queue.configure({"share.auto.offset.reset": "earliest"} | queues.dead_letters_to("failed"))
+        worker = queues.Worker(cluster, queue, brokers=[min(set(cluster.brokers) - {cluster.coordinator(queue.name)})])
+        long_poll = threads.submit(worker.acquire)
+        expect(41, 45)
+        for partition in range(4):
+            queue.produce(3, partition=partition)
+        records = long_poll.result()
+        while len(records) < 12:
+            records += worker.acquire(12)
+        assert worker.acquire(wait_ms=1000) == []
+        cluster.command("groups", "describe", queue.name)
+        assert worker.act("renew", *records)[0] == 200
+        for offset, action in enumerate(("release", "accept", "reject")):
+            assert worker.act(action, *(record for record in records if record["offset"] == offset))[0] == 200
+        assert worker.act("accept", *records)[0] == 409
+        expect(43)
+        cluster.command("cluster", "status")
+        # A new leader reads the unfinished records from the share coordinator.
+        restart(cluster, 4)
+        cluster.create_topic("failed", config=queues.TAKES_DEAD_LETTERS)
+        wait_for(lambda: len(queue.read_topic("failed")) >= 4, SECONDS, "the dead letters are written")
+        assert queue.reset(dict.fromkeys(range(4), 1)).error_code == queue.delete_offsets().error_code == 0
+        queue.assignment("member", 4)
+        worker.acquire(12)
+    expect(40, 42, 46, 47, 48, 67)
+
+
+def use_groups_and_transactions(cluster: Deployment, expect: Expect) -> None:
+    place(cluster, "numbers", ON_EVERY_BROKER, {"hanzo.validation": "dead_letter", "hanzo.dedup.id": "key"})
+    cluster.rest().register("numbers-value", {"type": "integer"})
+    with Router(cluster.connect, list(cluster.brokers)) as router:
+        router.create_internal_topics()
+        streams = StreamsGroup(router, "counter", "numbers")
+        streams.join("member")
+        streams.settle()
+        commit(cluster, "books", "numbers", {0: 0})
+        producer = TransactionalProducer(router, "rejected")
+        producer.must(producer.init)
+        producer.must(producer.commit_offset, "books", Partition("numbers", 0), 0)
+        cluster.command("groups", "describe", "books")
+        for number in range(4):
+            append(cluster, "numbers", number, [b"1"])
+            router.retry(lambda number=number: producer.produce(Partition("numbers", number), b"text"))
+    expect(90, 91)
+
+
+def use_retention_holds(cluster: Deployment, expect: Expect) -> None:
+    leader = min({1, 2} - {cluster.coordinator("billing")})
+    create_held_segments(cluster, place(cluster, "usage", [[leader, 3, 4]], held_for("billing")), range(3))
+    commit(cluster, "billing", "usage", {0: 5})
+    wait_for(lambda: "(25 records)" in cluster.command("topics", "describe", "usage"), SECONDS, "the records are held")
+    cluster.command("groups", "describe", "billing")
+    # With this reserve, the follower's disk is nearly full.
+    settings = cluster.brokers[4].settings
+    settings["hanzo.disk.reserve.bytes"] = str(shutil.disk_usage(cluster.directory).free - 2**30)
+    restart(cluster, 4)
+    expect(94, 95, 96, 97)
+    del settings["hanzo.disk.reserve.bytes"]
+    restart(cluster, 4)
+    create_held_segments(cluster, "usage", range(3, 5))
+
+
+def administer(cluster: Deployment, expect: Expect) -> None:
+    # A broker deletes a replica that was moved away in its absence once the leader confirms its last batch.
+    append(cluster, place(cluster, "moved", [[1, 4]]), 0, [b"record"])
+    cluster.brokers[4].stop()
+    with cluster.connect() as connection:
+        topics = [{"name": "moved", "partitions": [{"partition_index": 0, "replicas": [1, 2]}]}]
+        connection.ask("AlterPartitionReassignments", 0, timeout_ms=30_000, topics=topics)
+    wait_for(lambda: cluster.partitions("moved")[0].replicas == [1, 2], SECONDS, "the reassignment ends")
+    restart(cluster, 4)
+
+    admin = cluster.admin()
+    for name in ("ada", "former"):
+        user = UserScramCredentialUpsertion(name, ScramCredentialInfo(ScramMechanism.SCRAM_SHA_512, 4096), b"only-for-tests")
+        admin.alter_user_scram_credentials([user])[name].result(SECONDS)
+    cluster.command("users", "delete", "former")
+    expect(74, 100, 101)
+
+    # A copy of a running broker sends a request to the original before it gives up.
+    listeners = ("listeners", "advertised.listeners", "hanzo.rest.listener", "hanzo.rest.queues")
+    settings = {key: value for key, value in cluster.brokers[4].settings.items() if key not in listeners}
+    duplicate = WithVariables(cluster.directory / "duplicate", settings, listeners={"CLIENTS": "SASL_PLAINTEXT"})
+    duplicate.settings["listeners"] = duplicate.listener_settings()["advertised.listeners"]
+    with cluster.frozen(4):
+        shutil.copytree(cluster.brokers[4].data, duplicate.data)
+    try:
+        duplicate.launch()
+        expect(75)
+    finally:
+        duplicate.kill()
+
+    cluster.command("backup", "now")
+    cluster.command("backup", "list")
+    Directory(cluster.directory / "store").write("claims/0/" + "1" * 20, b"of another copy")
+    cluster.command("backup", "takeover", broker=4)
+    cluster.command("backup", "takeover", "--archive")
+    cluster.command("backup", "now")
+    expect(84, 85, 86, 87, "Renew", "TakeOver")
+
+
+def restart(cluster: Deployment, number: int) -> None:
+    """The broker leads its partitions again afterwards."""
+    cluster.brokers[number].stop()
+    cluster.start(number)
+
+    def is_in_sync() -> bool:
+        topics = cluster.admin().list_topics(timeout=SECONDS).topics.values()
+        return all(len(partition.isrs) == len(partition.replicas) for topic in topics for partition in topic.partitions.values())
+
+    wait_for(is_in_sync, SECONDS, "every replica is in sync")
+    cluster.command("cluster", "elect-leaders")
+
+
+def send_all(cluster: Deployment, expect: Expect) -> None:
+    while cluster.controller() == 1:
+        restart(cluster, 1)
+    # Broker 4 has no replica, and so reads the schemas from their leader.
+    place(cluster, "_schemas", [[1, 2, 3]], {"cleanup.policy": "compact"})
+    for step in (use_mirrors, use_retention_holds, use_queues, use_groups_and_transactions, administer):
+        step(cluster, expect)
