@@ -1,28 +1,71 @@
-"""Three nodes of 0.3.0 are upgraded one by one, rolled back and upgraded for good, beside transactions, tiering, archive and backups."""
+"""Three nodes of a release are upgraded one by one, rolled back and upgraded for good, beside transactions, tiering, archive and backups.
+
+From 0.4.0 on, a share group also consumes a topic that deduplicates.
+"""
 
 import re
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
-from lib import archive, backups, released
+from lib import archive, backups, queues, released
 from lib import transaction_workload as transactions
 from lib import workload as plain
+from lib.batch import Batch
 from lib.broker import WithVariables, wait_for
 from lib.committed import read_committed
 from lib.object_store import Directory
 from lib.production import Deployment, deployed
+from lib.queues import ACCEPT, RELEASE, Queue
 from lib.rest import Rest
 from lib.router import SECONDS, Partition, Router
 from lib.tiered import first_local_offset, last_tiered, wait_until_tiered
 from lib.transactional import TransactionalProducer
+from released.record_features import work_queue
 
-OLD, NEW = released.binary("7c5f953"), None
+RELEASES = {"0.3.0": "7c5f953", "0.4.0": "c134d22"}
+NEW = None
 SETTINGS = {**plain.SETTINGS, **backups.SETTINGS, **transactions.SETTINGS, "log.retention.check.interval.ms": "200"}
 SETTINGS["hanzo.backup.interval.ms"] = "1000"
 # A node that is rolled back must read the snapshots that this release has written.
 SETTINGS["metadata.log.max.snapshot.interval.ms"] = "500"
 AUDIT_LOG = Partition("audit_log", 0)
+
+
+class Tasks:
+    """Each round sends all earlier events again and two new ones. It accepts one of those, and leaves the other to the next round."""
+
+    def __init__(self, cluster: Deployment, queue: Queue):
+        self.cluster = cluster
+        self.queue = queue
+        self.ids: list[bytes] = []
+        self.unfinished: list[int] = []
+        queue.configure({"share.auto.offset.reset": "earliest"})
+        queue.subscribe()
+
+    def run_round(self, leader: int) -> None:
+        self.cluster.wait_until_in_sync(self.queue.topic)
+        self.cluster.lead(self.queue.topic, leader)
+        self.ids += [b"%d" % (len(self.ids) + index) for index in range(2)]
+        self.queue.produce(Batch(self.ids, keys=self.ids))
+        stored = self.queue.read_topic(self.queue.topic)
+        assert [record.key for record in stored] == self.ids
+
+        offsets = [record.offset for record in stored]
+        member = self.queue.member(broker=leader)
+        delivery_counts = {}
+        while offsets[-1] not in delivery_counts:
+            for first, last, count in member.take():
+                # The offsets of dropped repeats hold no records.
+                for offset in range(first, last + 1):
+                    if offset in offsets:
+                        delivery_counts[offset] = count
+                    else:
+                        member.settle((offset, offset, queues.GAP))
+        assert delivery_counts == dict.fromkeys(self.unfinished, 2) | dict.fromkeys(offsets[-2:], 1)
+        self.unfinished = [offsets[-2]]
+        member.settle(*((offset, offset, RELEASE if offset in self.unfinished else ACCEPT) for offset in sorted(delivery_counts)))
 
 
 class Upgrade:
@@ -32,6 +75,7 @@ class Upgrade:
         self.cluster, self.store, self.workloads = cluster, store, workloads
         self.producer = TransactionalProducer(router, "auditor")
         self.committed: list[bytes] = []
+        self.tasks: Tasks | None = None
         tiered = {"remote.storage.enable": "true", "segment.bytes": "1048576", "local.retention.bytes": "1"}
         cluster.create_topic(AUDIT_LOG.topic, 1, 3, tiered | archive.ARCHIVED)
         self.producer.must(self.producer.init)
@@ -63,6 +107,7 @@ class Upgrade:
         self.wait_for_progress()
         wait_until_tiered(self.cluster, self.workloads[0].topic, tiered + 1)
         self.check_audit_log(number)
+        self.check_tasks(number)
         for other, node in self.cluster.brokers.items():
             self.cluster.command("configs", "alter", "--topic", AUDIT_LOG.topic, "--set", f"retention.ms={number}{other}d", broker=other)
             Rest(node.registry).register(f"subject-{broker.pid}-{other}", {"type": "object"})
@@ -70,6 +115,10 @@ class Upgrade:
     def wait_for_progress(self) -> None:
         for workload in self.workloads:
             workload.wait_for_progress()
+
+    def check_tasks(self, number: int) -> None:
+        if self.tasks:
+            self.tasks.run_round(number)
 
     def check_audit_log(self, number: int) -> None:
         broker, last_segment = self.cluster.brokers[number], self.producer.router.end_offset(AUDIT_LOG) - 2
@@ -82,29 +131,38 @@ def errors(cluster: Deployment) -> list[str]:
 
 
 @pytest.mark.timeout(900)
-def test_upgrade_and_rollback_with_transactions_and_tiering(tmp_path, topic_name, seed):
+@pytest.mark.parametrize("version", RELEASES)
+def test_upgrade_and_rollback_with_transactions_and_tiering(tmp_path, topic_name, seed, version):
+    old = released.binary(RELEASES[version])
+    has_queues = version != "0.3.0"
+    settings = queues.SETTINGS | SETTINGS if has_queues else SETTINGS
     store = Directory(tmp_path / "store")
     with (
-        deployed(Deployment(tmp_path, 3, SETTINGS | store.settings(), WithVariables)) as cluster,
+        deployed(Deployment(tmp_path, 3, settings | store.settings(), WithVariables)) as cluster,
         transactions.TransactionWorkload(cluster, "ledger", seed) as ledger,
         plain.Workload(cluster, topic_name, seed) as workload,
         Router(cluster.connect, list(cluster.brokers)) as router,
+        ExitStack() as stack,
     ):
         for broker in cluster.brokers.values():
-            broker.binary = OLD
+            broker.binary = old
         cluster.start()
         ledger.start()
         # Its segments stay on the disks too, where the checker compares the replicas.
         cluster.command("configs", "alter", "--topic", "ledger", "--set", "remote.storage.enable=true", "--set", "segment.ms=1000", "--yes")
         workload.start()
         upgrade = Upgrade(cluster, store, router, (ledger, workload))
+        if has_queues:
+            cluster.create_topic("tasks", 1, 3, {"hanzo.dedup.id": "key", "hanzo.dedup.window.ms": "3600000"})
+            upgrade.tasks = Tasks(cluster, stack.enter_context(work_queue(cluster)))
+            upgrade.check_tasks(1)
 
         for number in (1, 2, 3):
             upgrade.replace_binary(number, NEW)
         backups.wait_for_backup(cluster)
-        # 0.3.0 replays the journal of a node that was killed.
+        # The release replays the journal of a node that was killed.
         for number in (1, 2, 3):
-            upgrade.replace_binary(number, OLD, kill=number == 2)
+            upgrade.replace_binary(number, old, kill=number == 2)
         backups.wait_for_backup(cluster)
         for number in (3, 2, 1):
             upgrade.replace_binary(number, NEW, kill=number == 2)
@@ -117,6 +175,7 @@ def test_upgrade_and_rollback_with_transactions_and_tiering(tmp_path, topic_name
         cluster.start()
         upgrade.wait_for_progress()
         upgrade.check_audit_log(1)
+        upgrade.check_tasks(1)
         lines = archive.wait_for_archived(store, AUDIT_LOG.topic, len(upgrade.committed))
         assert [value.encode() for value in archive.values(lines)] == upgrade.committed
         backups.wait_for_backup(cluster)
