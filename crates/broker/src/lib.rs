@@ -30,5 +30,5 @@ use stream_client::clock;
 use stream_rpc::stopping;
 
 pub use monitoring::telemetry::logging;
-pub use net::doubts_about_clients;
+pub use net::client_warnings;
 pub use node::{Node, NodeError, check_data, linux_host, load_config, missing_log_dirs, serve_capture};

@@ -6,7 +6,7 @@ use stream_types::{ErrorCode, LeaderEpoch, Now, planted};
 
 use crate::gap::Gaps;
 use crate::replica::{Effects, Writer};
-use crate::role::answers;
+use crate::role::acknowledgements;
 use crate::sync::next_sync;
 
 /// One batch.
@@ -56,9 +56,9 @@ pub enum Refusal {
     /// Another broker leads the partition, since before the batch was committed.
     NotLeader,
     /// Fewer replicas are in sync than `min.insync.replicas` asks for: nothing was appended.
-    TooFewReplicas,
+    NotEnoughReplicas,
     /// The same, since the batch was appended.
-    TooFewReplicasLeft,
+    NotEnoughReplicasAfterAppend,
     /// The log directory failed before the batch was committed.
     Offline,
     /// The topic was deleted before the batch was committed.
@@ -71,7 +71,7 @@ pub enum Refusal {
 
 /// An append that waits for the high watermark.
 #[derive(Debug)]
-pub(crate) struct Waiting<Token> {
+pub(crate) struct PendingAppend<Token> {
     pub(crate) token: Token,
     pub(crate) header: BatchHeader,
     pub(crate) appended: Appended,
@@ -101,7 +101,7 @@ impl<Token> Append<Token> {
         let refusal = if expected_epoch.is_some_and(|expected| expected != epoch) {
             Refusal::NotLeader
         } else if self.effective_acks() == Acks::All && !has_enough_replicas {
-            Refusal::TooFewReplicas
+            Refusal::NotEnoughReplicas
         } else if self.origin == AppendOrigin::Coordinator {
             return Ok(());
         } else {
@@ -124,8 +124,7 @@ impl<Token: Appender> Writer<'_, Token> {
 
     fn append_now(&mut self, now: Now, appends: Vec<Append<Token>>) -> Effects<Token> {
         let mut effects = Effects::default();
-        let leading =
-            self.replica.standing.lock().leader().map(|leader| (leader.epoch(), leader.has_enough_replicas()));
+        let leading = self.replica.state.lock().leader().map(|leader| (leader.epoch(), leader.has_enough_replicas()));
         let (Some(log), Some((epoch, has_enough_replicas))) = (self.log.as_mut(), leading) else {
             let refusal = if self.log.is_some() { self.replica.not_leading() } else { Refusal::NotOpen };
             return self.reject_all(now, appends, &refusal);
@@ -152,8 +151,8 @@ impl<Token: Appender> Writer<'_, Token> {
         let results = log.append_each(now, epoch, batches.into_iter());
         let log_end = reader.log_end();
         assert!(results.len() == waiting.len(), "every batch has its own result");
-        let mut standing = self.replica.standing.lock();
-        let leader = standing.leader().expect("roles change while nobody writes");
+        let mut state = self.replica.state.lock();
+        let leader = state.leader().expect("roles change while nobody writes");
         let mut committed = leader.appended(log_end);
         if planted::is("what-is-written-counts-as-synced") {
             committed.extend(leader.synced(log_end));
@@ -173,7 +172,7 @@ impl<Token: Appender> Writer<'_, Token> {
                 && matches!(reader.first_record(appended.first_offset..end), Ok(None));
             // Who wants a sync every so many records (`flush.messages`) gets no answer before it, whatever the acks.
             if (acks == Acks::All && !is_early) || (acks == Acks::Leader && leader.owes_sync(end)) {
-                committed.extend(leader.wait(end, Waiting { token, header, appended }));
+                committed.extend(leader.wait(end, PendingAppend { token, header, appended }));
             } else {
                 self.replica.acknowledge_early(end);
                 effects.replies.push((token, Ok(appended)));
@@ -185,9 +184,9 @@ impl<Token: Appender> Writer<'_, Token> {
             effects.replies.extend(given_up.map(|waiting| (waiting.token, Err(Refusal::Offline))));
         }
         effects.has_appended = leader.has_followers();
-        effects.has_news = self.replica.publish_high_watermark(&mut standing);
-        effects.replies.extend(answers(committed));
-        (effects.sync, effects.syncs_soon) = next_sync(log, standing.sync_need());
+        effects.has_news = self.replica.publish_high_watermark(&mut state);
+        effects.replies.extend(acknowledgements(committed));
+        (effects.sync, effects.syncs_soon) = next_sync(log, state.sync_need());
         effects
     }
 

@@ -35,8 +35,8 @@ impl<Token> Replica<Token> {
         if self.is_deleted() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        let mut standing = self.standing.lock();
-        let leader = standing.leader().ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let mut state = self.state.lock();
+        let leader = state.leader().ok_or(ErrorCode::NotLeaderOrFollower)?;
         leader.set_log_start(start);
         Ok(leader.is_log_start_replicated(start))
     }
@@ -48,7 +48,7 @@ impl<Token> Replica<Token> {
 
     /// Compaction keeps the tombstones from this offset on, because a follower is about to copy them.
     pub fn tombstone_removal_limit(&self, now: Monotonic) -> Offset {
-        let slowest = self.standing.lock().leader().and_then(|leader| leader.slowest_fetch_offset(now));
+        let slowest = self.state.lock().leader().and_then(|leader| leader.slowest_fetch_offset(now));
         slowest.unwrap_or(Offset(i64::MAX))
     }
 

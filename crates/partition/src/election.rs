@@ -4,9 +4,9 @@ use stream_log::Log;
 use stream_replica::FetchPosition;
 use stream_types::{LeaderEpoch, NodeId, Offset};
 
-use crate::role::Standing;
+use crate::role::ReplicaState;
 
-impl<Token> Standing<Token> {
+impl<Token> ReplicaState<Token> {
     /// Before `node` leads, it deletes the records that were deleted while it was away. The metadata keeps the offset over a crash.
     pub(crate) fn apply_missed_deletion(&self, node: NodeId, log: &mut Log) {
         let Some(election) = self.assignment.election.filter(|_| self.assignment.leader == Some(node)) else { return };

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use stream_codec::batch::{BatchHeader, HEADER_BYTES};
 use stream_log::{AppendError, Log, LogError, LogReader, RetentionRole, SampleAge, SetAsideReason};
 use stream_replica::{
-    ClockCheck, EpochEnd, FetchAnswer, FetchOrigin, FetchPosition, FollowerAction, IsrDecision, NotAReplica, diverging,
+    ClockCheck, EpochEnd, FetchOrigin, FetchPosition, FetchResult, FollowerAction, IsrDecision, NotAReplica, diverging,
 };
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Now, Offset, planted};
 
@@ -16,11 +16,11 @@ use crate::sync::next_sync;
 
 /// What a leader answered for one partition.
 #[derive(Debug, Clone)]
-pub struct Answered {
+pub struct FetchedPartition {
     /// The request that was answered.
     pub position: FetchPosition,
     /// What was said.
-    pub answer: FetchAnswer,
+    pub answer: FetchResult,
     /// Batches, the last one perhaps cut off.
     pub records: Bytes,
     /// Their ages, if the leader deduplicates.
@@ -62,9 +62,9 @@ impl<Token> Replica<Token> {
     /// What to ask the leader for; `None` where this replica does not follow, has to sync first, or is being reset.
     pub fn next_fetch(&self) -> Option<FetchPosition> {
         let log_start = self.saved_log_start();
-        let standing = self.standing.lock();
-        match &standing.role {
-            Role::Following(_) if standing.is_resetting => None,
+        let state = self.state.lock();
+        match &state.role {
+            Role::Following(_) if state.is_resetting => None,
             Role::Following(follower) => Some(FetchPosition { log_start, ..follower.next_fetch()? }),
             Role::Idle | Role::Leading(_) => None,
         }
@@ -75,13 +75,13 @@ impl<Token> Replica<Token> {
     /// # Errors
     /// When the log is offline.
     pub fn follow_log_start(&self, log: &mut Log, epoch: LeaderEpoch, log_start: Offset) -> Result<(), LogError> {
-        let is_following = matches!(&self.standing.lock().role, Role::Following(follower) if follower.epoch() == epoch);
+        let is_following = matches!(&self.state.lock().role, Role::Following(follower) if follower.epoch() == epoch);
         if is_following { follow_log_start(log, log_start.min(log.reader().high_watermark())) } else { Ok(()) }
     }
 
     /// What retention may delete here. A damaged log may start too late, and has to keep its start while another replica may be intact.
     pub fn retention_role(&self, is_damaged: bool, clock: ClockCheck) -> RetentionRole {
-        let is_replicated = self.standing.lock().assignment.replicas.len() > 1;
+        let is_replicated = self.state.lock().assignment.replicas.len() > 1;
         match clock {
             _ if !self.is_leading() || (is_damaged && is_replicated) => RetentionRole::Follower,
             // A mirror deletes only below its source's log start.
@@ -93,12 +93,12 @@ impl<Token> Replica<Token> {
 
     /// Whether this broker leads, and has in-sync followers of which none has fetched for so long.
     pub fn has_lost_followers(&self, now: Monotonic, silence: std::time::Duration) -> bool {
-        self.standing.lock().leader().is_some_and(|leader| leader.has_lost_followers(now, silence))
+        self.state.lock().leader().is_some_and(|leader| leader.has_lost_followers(now, silence))
     }
 
     /// Whether this replica follows a leader.
     pub fn is_following(&self) -> bool {
-        matches!(self.standing.lock().role, Role::Following(_))
+        matches!(self.state.lock().role, Role::Following(_))
     }
 
     /// A follower fetches at `position`: it holds everything below. This log begins at `log_start`.
@@ -111,8 +111,8 @@ impl<Token> Replica<Token> {
     ) -> Result<Effects<Token>, NotAReplica> {
         let mut has_new_start = false;
         let mut fetched = Err(NotAReplica);
-        let mut effects = self.with_standing(|standing| {
-            let committed = standing.leader().map(|leader| {
+        let mut effects = self.with_state(|state| {
+            let committed = state.leader().map(|leader| {
                 leader.set_log_start(log_start);
                 has_new_start = leader.record_follower_log_start(origin.node, position.log_start);
                 leader.check_completeness(origin, position);
@@ -139,14 +139,14 @@ impl<Token> Replica<Token> {
     ///
     /// # Errors
     /// As [`Replica::check_leader_epoch`]; KAFKA_STORAGE_ERROR when the directory has failed; STALE_BROKER_EPOCH, and NOT_LEADER_OR_FOLLOWER to a broker that is no replica.
-    pub fn asked_by(
+    pub fn record_follower_fetch(
         &self,
         now: Monotonic,
         origin: FetchOrigin,
         registered: i64,
-        asked: FetchPosition,
+        position: FetchPosition,
     ) -> Result<(Option<EpochEnd>, Effects<Token>), ErrorCode> {
-        self.check_leader_epoch(asked.current_leader_epoch)?;
+        self.check_leader_epoch(position.current_leader_epoch)?;
         if self.is_offline() {
             return Err(ErrorCode::KafkaStorageError);
         }
@@ -154,9 +154,9 @@ impl<Token> Replica<Token> {
             return Err(ErrorCode::StaleBrokerEpoch);
         }
         let reader = self.reader().ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let last_epoch = asked.last_fetched_epoch;
+        let last_epoch = position.last_fetched_epoch;
         let log_start = reader.log_start();
-        if self.standing.lock().must_restart(origin.node, asked, log_start) {
+        if self.state.lock().must_restart(origin.node, position, log_start) {
             return Ok((Some(EpochEnd { epoch: last_epoch, end_offset: log_start }), Effects::default()));
         }
         // An epoch that is newer than all of this log ends where this leader began.
@@ -164,14 +164,14 @@ impl<Token> Replica<Token> {
             .epoch_end_offset(last_epoch)
             .unwrap_or_else(|| (reader.latest_epoch().unwrap_or(last_epoch), reader.log_end()));
         let known = EpochEnd { epoch: known.0, end_offset: known.1 };
-        if let Some(diverging) = diverging(last_epoch, asked.fetch_offset, Some(known)) {
+        if let Some(diverging) = diverging(last_epoch, position.fetch_offset, Some(known)) {
             return Ok((Some(diverging), Effects::default()));
         }
         // A fetch beyond the end gets OFFSET_OUT_OF_RANGE. It does not show that the follower has this log's records.
-        if origin.broker_epoch > registered || asked.fetch_offset > reader.log_end() {
+        if origin.broker_epoch > registered || position.fetch_offset > reader.log_end() {
             return Ok((None, Effects::default()));
         }
-        let effects = self.fetched(now, origin, asked, log_start);
+        let effects = self.fetched(now, origin, position, log_start);
         Ok((None, effects.map_err(|_| ErrorCode::NotLeaderOrFollower)?))
     }
 
@@ -200,23 +200,23 @@ impl<Token> Replica<Token> {
         lag_max: std::time::Duration,
         registered: impl Fn(NodeId) -> Option<i64>,
     ) -> IsrDecision {
-        let mut standing = self.standing.lock();
-        standing.leader().map_or(IsrDecision::Keep, |leader| leader.review_isr(now, lag_max, registered))
+        let mut state = self.state.lock();
+        state.leader().map_or(IsrDecision::Keep, |leader| leader.review_isr(now, lag_max, registered))
     }
 
     /// Whether a follower's Fetch may have given [`Replica::review_isr`] something to do.
     pub fn needs_isr_review(&self) -> bool {
-        self.standing.lock().leader().is_some_and(|leader| leader.needs_isr_review())
+        self.state.lock().leader().is_some_and(|leader| leader.needs_isr_review())
     }
 
     /// Where the logs of in-sync followers end, if this broker leads.
     pub fn in_sync_followers(&self) -> Vec<(NodeId, Offset)> {
-        self.standing.lock().leader().map(|leader| leader.in_sync_followers().collect()).unwrap_or_default()
+        self.state.lock().leader().map(|leader| leader.in_sync_followers().collect()).unwrap_or_default()
     }
 
     /// Whether a broker is one of the in-sync replicas, as far as this one knows.
     pub fn is_in_sync(&self, node: NodeId) -> bool {
-        self.standing.lock().is_in_sync(node)
+        self.state.lock().is_in_sync(node)
     }
 
     /// Compares the epoch that a consumer believes in with that of the leader, whether this broker leads or follows.
@@ -224,12 +224,12 @@ impl<Token> Replica<Token> {
     /// # Errors
     /// As [`Replica::check_leader_epoch`].
     pub fn check_epoch(&self, epoch: LeaderEpoch) -> Result<(), ErrorCode> {
-        let standing = self.standing.lock();
-        let following = match &standing.role {
-            Role::Following(follower) if !standing.may_be_stale() => follower.epoch(),
+        let state = self.state.lock();
+        let following = match &state.role {
+            Role::Following(follower) if !state.may_be_stale() => follower.epoch(),
             _ => LeaderEpoch::NONE,
         };
-        drop(standing);
+        drop(state);
         match following {
             LeaderEpoch::NONE => self.check_leader_epoch(epoch),
             _ if epoch == LeaderEpoch::NONE || epoch == following => Ok(()),
@@ -240,35 +240,36 @@ impl<Token> Replica<Token> {
 
     /// Whether this broker leads, and another has everything that is committed.
     pub fn has_others_in_sync(&self) -> bool {
-        self.standing.lock().leader().is_some_and(|leader| leader.has_others_in_sync())
+        self.state.lock().leader().is_some_and(|leader| leader.has_others_in_sync())
     }
 
     /// Whether this broker leads, and no other replica is in sync.
     pub fn leads_alone(&self) -> bool {
-        self.standing.lock().leader().is_some_and(|leader| !leader.has_others_in_sync())
+        self.state.lock().leader().is_some_and(|leader| !leader.has_others_in_sync())
     }
 
     /// Whether the high watermark is at least what it was when this leader was elected: until then clients would see it go back
     /// (KIP-207).
     pub fn is_settled(&self) -> bool {
-        self.standing.lock().leader().is_some_and(|leader| leader.is_settled())
+        self.state.lock().leader().is_some_and(|leader| leader.is_settled())
     }
 }
 
 impl<Token> Replica<Token> {
     /// Has an empty log begin where these records do, if that is before its start; whether it could be done now.
-    fn begin_earlier(
+    fn reset_to_first_batch(
         &self,
         log: &mut Log,
         records: &Bytes,
         now: Now,
         note_end: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<bool, LogError> {
-        begins_earlier(&log.reader(), records).map_or(Ok(true), |first| self.empty(log, first, None, now, note_end))
+        first_batch_before_start(&log.reader(), records)
+            .map_or(Ok(true), |first| self.reset_when_idle(log, first, None, now, note_end))
     }
 
     /// Removes all that the log has, which goes on at `offset`; whether it could be done now.
-    fn empty(
+    fn reset_when_idle(
         &self,
         log: &mut Log,
         offset: Offset,
@@ -290,14 +291,14 @@ impl<Token> Writer<'_, Token> {
     ///
     /// # Errors
     /// When the disk refuses.
-    pub fn begin_anew(
+    pub fn discard_damaged(
         &mut self,
         now: Now,
         note_end: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<bool, LogError> {
         match self.log.as_mut() {
             Some(log) if self.replica.is_following() => {
-                self.replica.empty(log, Offset::ZERO, Some(SetAsideReason::Damaged), now, note_end)
+                self.replica.reset_when_idle(log, Offset::ZERO, Some(SetAsideReason::Damaged), now, note_end)
             }
             _ => Ok(false),
         }
@@ -310,37 +311,37 @@ impl<Token> Writer<'_, Token> {
     pub fn follow(
         &mut self,
         now: Now,
-        answered: &Answered,
+        answered: &FetchedPartition,
         note_end: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<(Pace, Effects<Token>), FollowError> {
         let idle = || Ok((Pace::Wait, Effects::default()));
         let Some(log) = self.log.as_mut() else { return idle() };
         let reader = log.reader();
         let local = match answered.answer {
-            FetchAnswer::Diverging { end, .. } => {
+            FetchResult::Diverging { end, .. } => {
                 let local = reader.epoch_end_offset(end.epoch);
                 local.map(|(epoch, end_offset)| EpochEnd { epoch, end_offset })
             }
             _ => None,
         };
         let action = {
-            let mut standing = self.replica.standing.lock();
-            let Role::Following(follower) = &mut standing.role else { return idle() };
+            let mut state = self.replica.state.lock();
+            let Role::Following(follower) = &mut state.role else { return idle() };
             follower.answered(answered.position, answered.answer, local)
         };
         let (leader_start, horizon) = match answered.answer {
-            FetchAnswer::Records { log_start, tombstone_horizon, .. } => (log_start, tombstone_horizon),
-            FetchAnswer::Diverging { log_start, .. } | FetchAnswer::OutOfRange { log_start, .. } => {
+            FetchResult::Records { log_start, tombstone_horizon, .. } => (log_start, tombstone_horizon),
+            FetchResult::Diverging { log_start, .. } | FetchResult::OutOfRange { log_start, .. } => {
                 (log_start, Offset::ZERO)
             }
-            FetchAnswer::NotLeader => return idle(),
+            FetchResult::NotLeader => return idle(),
         };
         let is_stale = action == FollowerAction::Append
             && log.has_missed_tombstones(horizon, leader_start)
             && !planted::is("missed-tombstones-go-unnoticed");
         // An empty log may have no epoch by which to find the leader's start.
         let starts_too_late = matches!(action, FollowerAction::TruncateTo(_))
-            && matches!(answered.answer, FetchAnswer::Diverging { end, .. } if end.end_offset <= leader_start)
+            && matches!(answered.answer, FetchResult::Diverging { end, .. } if end.end_offset <= leader_start)
             && reader.log_start() == reader.log_end()
             && leader_start < reader.log_start();
         let action = if is_stale || starts_too_late {
@@ -351,7 +352,7 @@ impl<Token> Writer<'_, Token> {
         match action {
             FollowerAction::Append => {
                 let records = whole_batches(&answered.records);
-                if !self.replica.begin_earlier(log, &records, now, note_end)? {
+                if !self.replica.reset_to_first_batch(log, &records, now, note_end)? {
                     return idle();
                 }
                 self.replica.dedup.configure(now, log);
@@ -363,7 +364,7 @@ impl<Token> Writer<'_, Token> {
             FollowerAction::TruncateTo(_) if planted::is("a-follower-keeps-what-its-leader-lacks") => return idle(),
             FollowerAction::TruncateTo(offset) => {
                 let before = end_of(&reader);
-                let election_epoch = self.replica.standing.lock().election_epoch();
+                let election_epoch = self.replica.state.lock().election_epoch();
                 log.truncate_after_election(offset, leader_start, election_epoch, now.wall, note_end)?;
                 if end_of(&reader) == before {
                     return idle();
@@ -374,19 +375,24 @@ impl<Token> Writer<'_, Token> {
                 self.replica.reset_log(log, |log| log.reset(offset, set_aside, now.wall, note_end))?;
             }
         }
-        Ok((Pace::On, self.replica.followed(log, action, answered.answer)?))
+        Ok((Pace::On, self.replica.update_follower(log, action, answered.answer)?))
     }
 }
 
 impl<Token> Replica<Token> {
     /// Tells the follower what `action` has made of the log.
-    fn followed(&self, log: &mut Log, action: FollowerAction, answer: FetchAnswer) -> Result<Effects<Token>, LogError> {
+    fn update_follower(
+        &self,
+        log: &mut Log,
+        action: FollowerAction,
+        answer: FetchResult,
+    ) -> Result<Effects<Token>, LogError> {
         let reader = log.reader();
         let mut effects = Effects::default();
-        let mut standing = self.standing.lock();
-        let Role::Following(follower) = &mut standing.role else { unreachable!("roles change while nobody writes") };
+        let mut state = self.state.lock();
+        let Role::Following(follower) = &mut state.role else { unreachable!("roles change while nobody writes") };
         match (action, answer) {
-            (FollowerAction::Append, FetchAnswer::Records { high_watermark, log_start, .. }) => {
+            (FollowerAction::Append, FetchResult::Records { high_watermark, log_start, .. }) => {
                 follower.appended(end_of(&reader), high_watermark);
                 effects.has_news = follower.high_watermark() > reader.high_watermark();
                 reader.set_high_watermark(follower.high_watermark());
@@ -394,7 +400,7 @@ impl<Token> Replica<Token> {
             }
             _ => follower.truncated(end_of(&reader)),
         }
-        (effects.sync, effects.syncs_soon) = next_sync(log, standing.sync_need());
+        (effects.sync, effects.syncs_soon) = next_sync(log, state.sync_need());
         Ok(effects)
     }
 }
@@ -416,7 +422,7 @@ fn follow_log_start(log: &mut Log, log_start: Offset) -> Result<(), LogError> {
 
 /// Where an empty log has to begin to take these records, if that is before its start: DeleteRecords may have left the leader's log
 /// beginning inside a batch.
-fn begins_earlier(reader: &LogReader, records: &Bytes) -> Option<Offset> {
+fn first_batch_before_start(reader: &LogReader, records: &Bytes) -> Option<Offset> {
     let first = BatchHeader::parse(records.get(..HEADER_BYTES)?).ok()?.base_offset;
     (reader.log_start() == reader.log_end() && first < reader.log_end()).then_some(first)
 }

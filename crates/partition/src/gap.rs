@@ -61,8 +61,8 @@ impl Gaps {
     pub(crate) fn note(&mut self, now: Monotonic, header: &BatchHeader, refusal: &Refusal) {
         let error = match refusal {
             Refusal::EarlierBatchRejected(error) => *error,
-            Refusal::TooFewReplicas
-            | Refusal::TooFewReplicasLeft
+            Refusal::NotEnoughReplicas
+            | Refusal::NotEnoughReplicasAfterAppend
             | Refusal::Switching
             | Refusal::Log(AppendError::TransactionEnded { .. }) => ErrorCode::NotEnoughReplicas,
             Refusal::Offline

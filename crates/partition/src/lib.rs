@@ -1,12 +1,12 @@
 //! One replica of a partition: its log, its role, and the appends that wait to be committed. And the log
 //! directories that hold replicas ([`dirs`]).
 //!
-//! [`Replica`] runs unchanged in the broker and in the simulator. Its caller lends it threads and a clock, and carries out the
-//! [`Effects`] of what it does: it answers, wakes whoever waits for records, and syncs files.
+//! [`Replica`] runs unchanged in the broker and in the simulator. Its caller gives it threads and a clock, and carries out the
+//! [`Effects`] of what it does: it responds, wakes waiting fetches, and syncs files.
 //!
-//! Two locks, always taken in this order, keep a slow disk away from everybody else:
-//! - the *log* is held while records are written, and while the replica's role changes. Whoever may write holds a [`Writer`];
-//! - the *standing*, the role and what it knows, is held for moments only: a sync that ends while the log is busy moves the high
+//! Two locks, always taken in this order, keep a slow disk from delaying anything else:
+//! - the *log* is held while records are written, and while the replica's role changes. A [`Writer`] holds it;
+//! - the *state*, the role and what it knows, is held for moments only: a sync that ends while the log is busy moves the high
 //!   watermark all the same.
 
 pub mod dirs;
@@ -30,10 +30,10 @@ mod transaction;
 
 pub use append::{Acks, Append, Appender, Outcome, Refusal};
 pub use dirs::{
-    Caretaker, Confirmation, FailedDir, GiveUpError, HeldDir, KnownDir, LogDirs, Place, ReassignedLog, ReassignedState,
-    Relocation, RunFacts,
+    Confirmation, FailedDir, GiveUpError, HeldDir, KnownDir, LogDirListener, LogDirs, Place, ReassignedLog,
+    ReassignedState, Relocation, RunFacts,
 };
-pub use follow::{Answered, FollowError, Pace};
+pub use follow::{FetchedPartition, FollowError, Pace};
 pub use mirror::MirrorAppend;
 pub use open::{OpenPlan, Opened, Shared, Unsynced};
 pub use reject::{EarlyRejections, TopicRef};

@@ -9,7 +9,7 @@ use stream_log::{Log, LogError, LogReader, SetAsideReason};
 use stream_types::mirror::{MirrorState, Truncation};
 use stream_types::{LeaderEpoch, Now, Offset};
 
-use crate::role::Standing;
+use crate::role::ReplicaState;
 use crate::sync::next_sync;
 use crate::{Assignment, Effects, Refusal, Replica, Writer};
 
@@ -30,7 +30,7 @@ impl Assignment {
     }
 }
 
-impl<Token> Standing<Token> {
+impl<Token> ReplicaState<Token> {
     pub(crate) fn due_truncation(&self, reader: &LogReader) -> Option<Truncation> {
         let mirror = self.assignment.mirror?;
         let truncation = mirror.truncation.filter(|truncation| reader.log_end() > truncation.offset)?;
@@ -51,13 +51,13 @@ impl<Token> Replica<Token> {
 
     /// Whether a second copy has yet to reach offsets that consumers have seen.
     pub fn is_copied_again(&self, reader: &LogReader) -> bool {
-        let truncation = || self.standing.lock().assignment.mirror?.truncation;
+        let truncation = || self.state.lock().assignment.mirror?.truncation;
         self.is_mirror() && truncation().is_some_and(|it| reader.high_watermark() < it.valid_end)
     }
 
     /// Whether [`Writer::truncate_mirror`] is due.
     pub fn must_truncate_mirror(&self) -> bool {
-        self.standing.lock().awaits_truncation
+        self.state.lock().awaits_truncation
     }
 
     fn mirror_state(&self) -> Option<MirrorState> {
@@ -76,7 +76,7 @@ impl<Token> Replica<Token> {
 
     /// Where an epoch from before a promotion or a truncation ends for clients, which may bring the epochs of the source.
     pub(crate) fn end_of_mirrored_epoch(&self, epoch: LeaderEpoch, reader: &LogReader) -> Option<Offset> {
-        let mirror = self.standing.lock().assignment.mirror?;
+        let mirror = self.state.lock().assignment.mirror?;
         let Some(promotion) = mirror.promotion else {
             return mirror.truncation.filter(|it| epoch < it.leader_epoch).map(|truncation| truncation.valid_end);
         };
@@ -96,15 +96,14 @@ impl<Token> Writer<'_, Token> {
         if !is_open || replica.leader_epoch() != append.leader_epoch || reader.log_end() != append.log_end {
             return refuse(Refusal::NotLeader);
         }
-        if !replica.standing.lock().leader().is_some_and(|leader| leader.has_enough_replicas()) {
-            return refuse(Refusal::TooFewReplicas);
+        if !replica.state.lock().leader().is_some_and(|leader| leader.has_enough_replicas()) {
+            return refuse(Refusal::NotEnoughReplicas);
         }
         let result = log.append_mirrored(now, append.leader_epoch, &append.batches);
-        let mut effects = replica.with_standing(|standing| {
-            standing.leader().expect("roles change while nobody writes").appended(reader.log_end())
-        });
+        let mut effects = replica
+            .with_state(|state| state.leader().expect("roles change while nobody writes").appended(reader.log_end()));
         effects.has_appended = true;
-        let need = replica.standing.lock().sync_need();
+        let need = replica.state.lock().sync_need();
         (effects.sync, effects.syncs_soon) = next_sync(log, need);
         (result.map(drop).map_err(Refusal::Log), effects)
     }
@@ -124,16 +123,16 @@ impl<Token> Writer<'_, Token> {
         let Some(log) = self.log.as_mut().filter(|log| is_due && !log.is_syncing()) else {
             return Ok(Effects::default());
         };
-        let truncation = self.replica.standing.lock().due_truncation(&log.reader());
+        let truncation = self.replica.state.lock().due_truncation(&log.reader());
         if let Some(truncation) = truncation {
             truncate(log, truncation, now, note_end)?;
         }
         save_start()?;
         log.sync_now()?;
         let assignment = {
-            let mut standing = self.replica.standing.lock();
-            standing.awaits_truncation = false;
-            standing.assignment.clone()
+            let mut state = self.replica.state.lock();
+            state.awaits_truncation = false;
+            state.assignment.clone()
         };
         Ok(self.assign(now.monotonic, assignment))
     }

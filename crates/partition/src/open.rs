@@ -11,7 +11,7 @@ use stream_replica::FlushPolicy;
 use stream_types::{Monotonic, NodeId, Now, Offset, planted};
 
 use crate::replica::Replica;
-use crate::role::Terms;
+use crate::role::ReplicaConfig;
 
 /// What every replica of a broker shares.
 #[derive(Debug, Clone)]
@@ -54,7 +54,7 @@ pub struct OpenPlan {
 pub struct Unsynced {
     /// What is left to sync, with others of its log directory.
     pub work: SyncWork,
-    terms: Terms,
+    replica_config: ReplicaConfig,
 }
 
 /// What came of opening a log.
@@ -82,7 +82,7 @@ impl<Token> Replica<Token> {
         plan.journal.release(self.topic_id, self.id.partition)?;
         let disk = Arc::clone(&shared.disk);
         let opened = if plan.exists {
-            let promotion_offset = self.standing.lock().assignment.promotion_offset();
+            let promotion_offset = self.state.lock().assignment.promotion_offset();
             Log::open(
                 disk,
                 &plan.dir,
@@ -112,7 +112,7 @@ impl<Token> Replica<Token> {
         let mut work = None;
         // Without syncs, files that a recovery has left to be synced would stay open.
         let syncs = shared.flush_policy != FlushPolicy::Never || plan.flush_messages < i64::MAX;
-        if syncs || log.holds_files() || self.standing.lock().assignment.adding.contains(&shared.node_id) {
+        if syncs || log.holds_files() || self.state.lock().assignment.adding.contains(&shared.node_id) {
             match plan.with_many {
                 true => work = log.take_unsynced(),
                 false => log.sync_now()?,
@@ -121,22 +121,22 @@ impl<Token> Replica<Token> {
         // At most where the log ends: what was lost with the power or a disk has to be copied again, committed or not.
         log.reader().set_high_watermark(plan.high_watermark);
         let Shared { node_id: node, flush_policy, .. } = *shared;
-        let terms = Terms { node, flush_policy, flush_messages: plan.flush_messages };
+        let replica_config = ReplicaConfig { node, flush_policy, flush_messages: plan.flush_messages };
         let Some(work) = work else {
             let log_end = log.reader().log_end();
-            self.take_part(now.monotonic, log, terms, log_end);
+            self.activate(now.monotonic, log, replica_config, log_end);
             return Ok(Opened { cut, rebuilt, unsynced: None });
         };
         *self.writer().log = Some(log);
-        Ok(Opened { cut, rebuilt, unsynced: Some(Unsynced { work, terms }) })
+        Ok(Opened { cut, rebuilt, unsynced: Some(Unsynced { work, replica_config }) })
     }
 
     /// Takes part with a log that was opened with others and is synced now. Whoever waits for the log is to be woken.
-    pub fn take_part_synced(&self, now: Monotonic, unsynced: Unsynced) {
+    pub fn activate_synced(&self, now: Monotonic, unsynced: Unsynced) {
         let Some(mut log) = self.take_log() else { return };
         log.synced(unsynced.work.up_to);
         let log_end = log.reader().log_end();
-        self.take_part(now, log, unsynced.terms, log_end);
+        self.activate(now, log, unsynced.replica_config, log_end);
     }
 }
 

@@ -8,12 +8,12 @@ use parking_lot::{Mutex, MutexGuard};
 use stream_log::{Log, LogReader, SyncWork};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Offset, TopicPartition, Uuid};
 
-use crate::append::{Outcome, Refusal, Waiting};
+use crate::append::{Outcome, PendingAppend, Refusal};
 use crate::dedup::DedupState;
 use crate::gap::Gaps;
-use crate::role::{Assignment, Standing, Terms, answers};
+use crate::role::{Assignment, ReplicaConfig, ReplicaState, acknowledgements};
 
-/// One replica of a partition. `Token` is whoever appends, until he is answered.
+/// One replica of a partition. `Token` stands for the sender of an append, until its response.
 #[derive(Debug)]
 pub struct Replica<Token> {
     /// Topic name and number.
@@ -22,13 +22,13 @@ pub struct Replica<Token> {
     pub topic_id: Uuid,
     log: Mutex<Option<Log>>,
     reader: OnceLock<Arc<LogReader>>,
-    pub(crate) standing: Mutex<Standing<Token>>,
+    pub(crate) state: Mutex<ReplicaState<Token>>,
     /// The epoch in which this broker leads; -1 while it does not.
     pub(crate) leading_epoch: AtomicI32,
     /// The code of the assigned mirror state; -1 for an ordinary topic.
     pub(crate) mirror_state: AtomicI8,
     is_deleted: AtomicBool,
-    /// For whoever writes.
+    /// Batches that were rejected and will be retried.
     pub(crate) gaps: Mutex<Gaps>,
     pub(crate) dedup: DedupState<Token>,
     /// Everything below was acknowledged, perhaps before it was committed.
@@ -41,9 +41,9 @@ pub struct Replica<Token> {
 #[derive(Debug)]
 #[must_use]
 pub struct Effects<Token> {
-    /// Answer.
+    /// Send these responses.
     pub replies: Vec<(Token, Outcome)>,
-    /// Wake whoever waits for records, or for the log.
+    /// Wake the requests that wait for records, or for the log.
     pub has_news: bool,
     /// Wake the followers that wait for records.
     pub has_appended: bool,
@@ -93,7 +93,7 @@ impl<Token> Replica<Token> {
             topic_id,
             log: Mutex::new(None),
             reader: OnceLock::new(),
-            standing: Mutex::new(Standing::new(assignment)),
+            state: Mutex::new(ReplicaState::new(assignment)),
             leading_epoch: AtomicI32::new(LeaderEpoch::NONE.get()),
             mirror_state: AtomicI8::new(-1),
             is_deleted: AtomicBool::new(false),
@@ -149,8 +149,8 @@ impl<Token> Replica<Token> {
 
     /// Whether this broker's own disk is all that a record waits for. Others may be away, nobody knows how long.
     fn commits_alone(&self) -> bool {
-        let mut standing = self.standing.lock();
-        standing.leader().is_some_and(|leader| leader.has_enough_replicas() && !leader.has_others_in_sync())
+        let mut state = self.state.lock();
+        state.leader().is_some_and(|leader| leader.has_enough_replicas() && !leader.has_others_in_sync())
     }
 
     /// Whether the record at `offset` was acknowledged, and nobody may read it yet.
@@ -163,19 +163,19 @@ impl<Token> Replica<Token> {
     }
 
     /// Puts an opened log to work, which is durable up to `synced`, in the role that the replica is assigned.
-    pub(crate) fn take_part(&self, now: Monotonic, log: Log, terms: Terms, synced: Offset) {
+    pub(crate) fn activate(&self, now: Monotonic, log: Log, replica_config: ReplicaConfig, synced: Offset) {
         let reader = log.reader();
         let mut place = self.log.lock();
-        let mut standing = self.standing.lock();
+        let mut state = self.state.lock();
         let log = place.insert(log);
-        if let Some(range) = standing.remote {
+        if let Some(range) = state.remote {
             reader.set_remote(range);
         }
-        standing.resume_after_remote(terms.node, log);
-        standing.apply_missed_deletion(terms.node, log);
-        log.set_promotion_offset(standing.assignment.promotion_offset());
-        standing.open(now, terms, &reader, synced);
-        self.note_role(&standing);
+        state.resume_after_remote(replica_config.node, log);
+        state.apply_missed_deletion(replica_config.node, log);
+        log.set_promotion_offset(state.assignment.promotion_offset());
+        state.open(now, replica_config, &reader, synced);
+        self.note_role(&state);
         assert!(self.reader.set(reader).is_ok(), "a replica is opened once");
     }
 
@@ -211,33 +211,33 @@ impl<Token> Replica<Token> {
 
     /// Appends that wait for the high watermark.
     pub fn waiting_appends(&self) -> usize {
-        self.standing.lock().leader().map_or(0, |leader| leader.waiting())
+        self.state.lock().leader().map_or(0, |leader| leader.waiting())
     }
 
     /// Takes over `flush.messages`: before so many records are acknowledged, the log is synced.
     pub fn set_flush_messages(&self, flush_messages: i64) -> Effects<Token> {
-        self.with_standing(|standing| standing.set_flush_messages(flush_messages))
+        self.with_state(|state| state.set_flush_messages(flush_messages))
     }
 
     /// Takes over `min.insync.replicas`.
-    pub fn set_replicas_min(&self, replicas_min: usize) {
-        self.standing.lock().set_replicas_min(replicas_min);
+    pub fn set_min_insync_replicas(&self, min_insync_replicas: usize) {
+        self.state.lock().set_min_insync_replicas(min_insync_replicas);
     }
 
     /// Lets the replica do something in its role, and answers appends that are committed by that.
-    pub(crate) fn with_standing(
+    pub(crate) fn with_state(
         &self,
-        work: impl FnOnce(&mut Standing<Token>) -> Vec<Waiting<Token>>,
+        work: impl FnOnce(&mut ReplicaState<Token>) -> Vec<PendingAppend<Token>>,
     ) -> Effects<Token> {
-        let mut standing = self.standing.lock();
-        let committed = work(&mut standing);
-        let replies = answers(committed);
-        Effects { replies, has_news: self.publish_high_watermark(&mut standing), ..Effects::default() }
+        let mut state = self.state.lock();
+        let committed = work(&mut state);
+        let replies = acknowledgements(committed);
+        Effects { replies, has_news: self.publish_high_watermark(&mut state), ..Effects::default() }
     }
 
     /// Makes a leader's high watermark visible to readers; whether it has moved.
-    pub(crate) fn publish_high_watermark(&self, standing: &mut Standing<Token>) -> bool {
-        let Some(high_watermark) = standing.leader().map(|leader| leader.high_watermark()) else { return false };
+    pub(crate) fn publish_high_watermark(&self, state: &mut ReplicaState<Token>) -> bool {
+        let Some(high_watermark) = state.leader().map(|leader| leader.high_watermark()) else { return false };
         let Some(reader) = self.reader.get().filter(|reader| high_watermark > reader.high_watermark()) else {
             return false;
         };
@@ -249,7 +249,7 @@ impl<Token> Replica<Token> {
     pub fn retire(&self) -> (Option<Log>, Effects<Token>) {
         self.is_deleted.store(true, Memory::Release);
         let log = self.log.lock().take();
-        let waiting = self.standing.lock().leader().map(|leader| leader.drain_waiting()).unwrap_or_default();
+        let waiting = self.state.lock().leader().map(|leader| leader.drain_waiting()).unwrap_or_default();
         let mut effects = refuse(waiting, &Refusal::Deleted);
         effects
             .replies
@@ -267,20 +267,20 @@ impl<Token> Replica<Token> {
         if let Some(reader) = self.reader() {
             reader.fail_dir(reason);
         }
-        self.give_up_waiting()
+        self.fail_pending_appends()
     }
 
-    /// The directory is offline: nothing that waits for a sync can be promised any more. Whoever comes after this finds it out by
-    /// himself.
-    pub fn give_up_waiting(&self) -> Effects<Token> {
-        match self.standing.lock().leader() {
+    /// The directory is offline: nothing that waits for a sync can be promised any more. Later appends find the log
+    /// offline.
+    pub fn fail_pending_appends(&self) -> Effects<Token> {
+        match self.state.lock().leader() {
             Some(leader) => refuse(leader.drain_waiting(), &Refusal::Offline),
             None => Effects::default(),
         }
     }
 }
 
-pub(crate) fn refuse<Token>(waiting: Vec<Waiting<Token>>, refusal: &Refusal) -> Effects<Token> {
+pub(crate) fn refuse<Token>(waiting: Vec<PendingAppend<Token>>, refusal: &Refusal) -> Effects<Token> {
     let replies = waiting.into_iter().map(|waiting| (waiting.token, Err(refusal.clone()))).collect();
     Effects { replies, has_news: true, ..Effects::default() }
 }

@@ -17,13 +17,13 @@ impl<Token> Replica<Token> {
         reset: impl FnOnce(&mut Log) -> Result<(), LogError>,
     ) -> Result<(), LogError> {
         // First, because the reset clears the damage that has kept the fetcher away, and then still waits for the disk.
-        self.standing.lock().is_resetting = !planted::is("a-follower-fetches-during-a-reset");
+        self.state.lock().is_resetting = !planted::is("a-follower-fetches-during-a-reset");
         reset(log)?;
         // One lock for both, so that the next Fetch has the new log end.
-        let mut standing = self.standing.lock();
-        let Role::Following(follower) = &mut standing.role else { unreachable!("roles change under the log's lock") };
+        let mut state = self.state.lock();
+        let Role::Following(follower) = &mut state.role else { unreachable!("roles change under the log's lock") };
         follower.truncated(end_of(&log.reader()));
-        standing.is_resetting = false;
+        state.is_resetting = false;
         Ok(())
     }
 }
@@ -31,7 +31,7 @@ impl<Token> Replica<Token> {
 impl<Token> Writer<'_, Token> {
     /// Whether the last reset has failed. No response will lead to another, so the caller has to treat the log as damaged.
     pub fn has_failed_reset(&self) -> bool {
-        self.replica.standing.lock().is_resetting
+        self.replica.state.lock().is_resetting
     }
 }
 
@@ -43,13 +43,13 @@ mod tests {
     use stream_codec::batch::BatchBuilder;
     use stream_log::LogState;
     use stream_log::disk::memory::MemoryDisk;
-    use stream_replica::{FetchAnswer, FlushPolicy};
+    use stream_replica::{FetchResult, FlushPolicy};
     use stream_types::{LeaderEpoch, NodeId, Now, Offset, PartitionIndex, TopicPartition, Uuid, WallMillis};
 
     use super::*;
     use crate::dirs::tests::config;
-    use crate::role::Terms;
-    use crate::{Answered, Assignment, RemoteStart};
+    use crate::role::ReplicaConfig;
+    use crate::{Assignment, FetchedPartition, RemoteStart};
 
     /// Resets the log, and calls the hook in the middle of that; whether it succeeded.
     type Reset = fn(&Replica<()>, &dyn Fn(Offset) -> Result<(), LogError>) -> bool;
@@ -58,13 +58,13 @@ mod tests {
     const RESETS: [(Reset, Offset); 3] = [(repair, Offset(0)), (out_of_range, Offset(7)), (tiered, Offset(9))];
 
     fn repair(replica: &Replica<()>, hook: &dyn Fn(Offset) -> Result<(), LogError>) -> bool {
-        replica.writer().begin_anew(Now::default(), hook).is_ok()
+        replica.writer().discard_damaged(Now::default(), hook).is_ok()
     }
 
     fn out_of_range(replica: &Replica<()>, hook: &dyn Fn(Offset) -> Result<(), LogError>) -> bool {
-        let answer = FetchAnswer::OutOfRange { log_start: Offset(7), log_end: Offset(20) };
+        let answer = FetchResult::OutOfRange { log_start: Offset(7), log_end: Offset(20) };
         let position = replica.next_fetch().expect("it fetches");
-        let response = Answered { position, answer, records: Bytes::new(), samples: Vec::new() };
+        let response = FetchedPartition { position, answer, records: Bytes::new(), samples: Vec::new() };
         replica.writer().follow(Now::default(), &response, hook).is_ok()
     }
 
@@ -87,8 +87,9 @@ mod tests {
         let mut batch = BatchBuilder::new();
         batch.push(0, None, Some(b"v"), &[]);
         log.append_replicated(Now::default(), &batch.build().expect("builds"), &[]).expect("appends");
-        let terms = Terms { node: NodeId(2), flush_policy: FlushPolicy::Auto, flush_messages: i64::MAX };
-        replica.take_part(Now::default().monotonic, log, terms, Offset::ZERO);
+        let replica_config =
+            ReplicaConfig { node: NodeId(2), flush_policy: FlushPolicy::Auto, flush_messages: i64::MAX };
+        replica.activate(Now::default().monotonic, log, replica_config, Offset::ZERO);
         assert_eq!(fetch_offset(&replica), Some(Offset(1)));
         replica
     }

@@ -1,7 +1,7 @@
 //! What a replica is to its partition: the newest metadata image assigns it, and an open log takes it up.
 //!
-//! A log that has been opened takes part only in a role. Roles change while the *log* is held, so that whoever writes knows in which
-//! role he does.
+//! A log that has been opened takes part only in a role. Roles change while the *log* is held, so a write
+//! never spans two roles.
 
 use std::sync::atomic::Ordering as Memory;
 
@@ -11,7 +11,7 @@ use stream_types::mirror::MirrorRole;
 use stream_types::recovery::Election;
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch, planted};
 
-use crate::append::{Refusal, Waiting};
+use crate::append::{PendingAppend, Refusal};
 use crate::gap::Gaps;
 use crate::replica::{Effects, Replica, Writer, refuse};
 
@@ -64,13 +64,13 @@ impl Assignment {
 pub(crate) enum Role<Token> {
     /// Nothing: its log is not open, or the partition has no leader.
     Idle,
-    Leading(Leader<Waiting<Token>>),
+    Leading(Leader<PendingAppend<Token>>),
     Following(Follower),
 }
 
 /// What every role of a replica needs to know, since its log is open.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Terms {
+pub(crate) struct ReplicaConfig {
     pub(crate) node: NodeId,
     pub(crate) flush_policy: FlushPolicy,
     /// `flush.messages`.
@@ -79,11 +79,11 @@ pub(crate) struct Terms {
 
 /// What a replica is assigned, and what it makes of it.
 #[derive(Debug)]
-pub(crate) struct Standing<Token> {
+pub(crate) struct ReplicaState<Token> {
     pub(crate) assignment: Assignment,
     /// `min.insync.replicas`.
-    replicas_min: usize,
-    terms: Option<Terms>,
+    min_insync_replicas: usize,
+    replica_config: Option<ReplicaConfig>,
     pub(crate) role: Role<Token>,
     /// The committed remote range, once it is known.
     pub(crate) remote: Option<Option<RemoteRange>>,
@@ -93,12 +93,12 @@ pub(crate) struct Standing<Token> {
     pub(crate) is_resetting: bool,
 }
 
-impl<Token> Standing<Token> {
-    pub(crate) fn new(assignment: Assignment) -> Standing<Token> {
-        Standing {
+impl<Token> ReplicaState<Token> {
+    pub(crate) fn new(assignment: Assignment) -> ReplicaState<Token> {
+        ReplicaState {
             assignment,
-            replicas_min: 1,
-            terms: None,
+            min_insync_replicas: 1,
+            replica_config: None,
             role: Role::Idle,
             remote: None,
             awaits_truncation: false,
@@ -112,16 +112,18 @@ impl<Token> Standing<Token> {
 
     /// Whether the controller counts on this replica's log.
     pub(crate) fn is_electable(&self) -> bool {
-        self.terms.is_some_and(|terms| self.is_in_sync(terms.node) || self.assignment.eligible.contains(&terms.node))
+        self.replica_config.is_some_and(|replica_config| {
+            self.is_in_sync(replica_config.node) || self.assignment.eligible.contains(&replica_config.node)
+        })
     }
 
     /// Whether this replica is outside the ISR and may hold records that the leader has deleted.
     pub(crate) fn may_be_stale(&self) -> bool {
         matches!(&self.role, Role::Following(follower) if !follower.has_matched_leader())
-            && self.terms.is_some_and(|terms| !self.is_in_sync(terms.node))
+            && self.replica_config.is_some_and(|replica_config| !self.is_in_sync(replica_config.node))
     }
 
-    pub(crate) fn leader(&mut self) -> Option<&mut Leader<Waiting<Token>>> {
+    pub(crate) fn leader(&mut self) -> Option<&mut Leader<PendingAppend<Token>>> {
         match &mut self.role {
             Role::Leading(leader) => Some(leader),
             Role::Idle | Role::Following(_) => None,
@@ -130,7 +132,7 @@ impl<Token> Standing<Token> {
 
     /// When what is written is to be synced.
     pub(crate) fn sync_need(&self) -> SyncNeed {
-        match (&self.role, self.terms.map(|terms| terms.flush_policy)) {
+        match (&self.role, self.replica_config.map(|replica_config| replica_config.flush_policy)) {
             (Role::Leading(leader), _) => leader.sync_need(),
             (Role::Following(follower), _) if follower.syncs_before_fetch() => SyncNeed::Now,
             (Role::Idle | Role::Following(_), Some(FlushPolicy::Always)) => SyncNeed::Now,
@@ -140,7 +142,7 @@ impl<Token> Standing<Token> {
     }
 
     /// Everything below `offset` is durable here; those whose append is committed by that.
-    pub(crate) fn synced(&mut self, offset: Offset) -> Vec<Waiting<Token>> {
+    pub(crate) fn synced(&mut self, offset: Offset) -> Vec<PendingAppend<Token>> {
         match &mut self.role {
             Role::Leading(leader) => leader.synced(offset),
             Role::Following(follower) => {
@@ -151,37 +153,39 @@ impl<Token> Standing<Token> {
         }
     }
 
-    pub(crate) fn set_flush_messages(&mut self, flush_messages: i64) -> Vec<Waiting<Token>> {
-        if let Some(terms) = &mut self.terms {
-            terms.flush_messages = flush_messages;
+    pub(crate) fn set_flush_messages(&mut self, flush_messages: i64) -> Vec<PendingAppend<Token>> {
+        if let Some(replica_config) = &mut self.replica_config {
+            replica_config.flush_messages = flush_messages;
         }
         self.leader().map(|leader| leader.set_flush_messages(flush_messages)).unwrap_or_default()
     }
 
-    pub(crate) fn set_replicas_min(&mut self, replicas_min: usize) {
-        self.replicas_min = replicas_min;
+    pub(crate) fn set_min_insync_replicas(&mut self, min_insync_replicas: usize) {
+        self.min_insync_replicas = min_insync_replicas;
         if let Some(leader) = self.leader() {
-            leader.set_replicas_min(replicas_min);
+            leader.set_min_insync_replicas(min_insync_replicas);
         }
     }
 
     /// Takes part with an open log that is durable up to `synced`.
-    pub(crate) fn open(&mut self, now: Monotonic, terms: Terms, reader: &LogReader, synced: Offset) {
-        self.terms = Some(terms);
+    pub(crate) fn open(&mut self, now: Monotonic, replica_config: ReplicaConfig, reader: &LogReader, synced: Offset) {
+        self.replica_config = Some(replica_config);
         // Nobody waits yet.
-        let effects = self.play(now, reader, synced, &mut Gaps::default());
+        let effects = self.apply_role(now, reader, synced, &mut Gaps::default());
         assert!(effects.replies.is_empty(), "nobody waits for a log that is not open");
     }
 
     /// Takes up the role that is assigned. `gaps` learns what may be cut off now.
-    fn play(&mut self, now: Monotonic, reader: &LogReader, synced: Offset, gaps: &mut Gaps) -> Effects<Token> {
-        let Some(Terms { node, flush_policy, flush_messages }) = self.terms else { return Effects::default() };
+    fn apply_role(&mut self, now: Monotonic, reader: &LogReader, synced: Offset, gaps: &mut Gaps) -> Effects<Token> {
+        let Some(ReplicaConfig { node, flush_policy, flush_messages }) = self.replica_config else {
+            return Effects::default();
+        };
         self.awaits_truncation |= self.due_truncation(reader).is_some();
         let Assignment { leader, leader_epoch, partition_epoch, replicas, isr, eligible, .. } = &self.assignment;
         let (epoch, partition_epoch) = (*leader_epoch, *partition_epoch);
         let mut committed = Vec::new();
-        let mut sent_away = Vec::new();
-        let mut too_few = Vec::new();
+        let mut not_leader = Vec::new();
+        let mut under_min_isr = Vec::new();
         match (&leader.filter(|_| !self.awaits_truncation), &mut self.role) {
             (Some(leader), Role::Leading(leading)) if *leader == node => {
                 if epoch > leading.epoch() {
@@ -191,8 +195,8 @@ impl<Token> Standing<Token> {
                 leading.set_unproven(self.assignment.unproven);
                 committed = leading.assigned(now, replicas, isr, partition_epoch);
                 if !leading.has_enough_replicas() {
-                    // It may take long until there are. Whoever sends it again then is told of the first time.
-                    too_few = leading.drain_waiting();
+                    // The ISR may stay too small for long. An idempotent producer retries, and then gets the offset of this append.
+                    under_min_isr = leading.drain_waiting();
                 }
             }
             (Some(leader), role) if *leader == node => {
@@ -201,7 +205,7 @@ impl<Token> Standing<Token> {
                 let leading = Leader::new(node, epoch, isr.clone(), log_end, synced, flush_policy);
                 let leading = leading.with_high_watermark(reader.high_watermark());
                 let mut leading = leading.with_flush_messages(flush_messages);
-                leading.set_replicas_min(self.replicas_min);
+                leading.set_min_insync_replicas(self.min_insync_replicas);
                 leading.set_eligible(!eligible.is_empty());
                 leading.set_unproven(self.assignment.unproven);
                 // Nobody waits yet.
@@ -217,15 +221,17 @@ impl<Token> Standing<Token> {
                 });
                 let before = std::mem::replace(role, following.map_or(Role::Idle, Role::Following));
                 if let Role::Leading(leading) = before {
-                    sent_away = leading.into_waiting();
+                    not_leader = leading.into_waiting();
                 }
             }
         }
-        sent_away.iter().for_each(|waiting| gaps.note(now, &waiting.header, &Refusal::NotLeader));
-        too_few.iter().for_each(|waiting| gaps.note(now, &waiting.header, &Refusal::TooFewReplicasLeft));
-        let mut effects = refuse(sent_away, &Refusal::NotLeader);
-        effects.replies.extend(refuse(too_few, &Refusal::TooFewReplicasLeft).replies);
-        effects.replies.extend(answers(committed));
+        not_leader.iter().for_each(|waiting| gaps.note(now, &waiting.header, &Refusal::NotLeader));
+        under_min_isr
+            .iter()
+            .for_each(|waiting| gaps.note(now, &waiting.header, &Refusal::NotEnoughReplicasAfterAppend));
+        let mut effects = refuse(not_leader, &Refusal::NotLeader);
+        effects.replies.extend(refuse(under_min_isr, &Refusal::NotEnoughReplicasAfterAppend).replies);
+        effects.replies.extend(acknowledgements(committed));
         match &mut self.role {
             Role::Leading(leader) => {
                 reader.set_high_watermark(leader.high_watermark());
@@ -249,8 +255,8 @@ impl<Token> Standing<Token> {
     }
 }
 
-/// What those are told whose append is committed.
-pub(crate) fn answers<Token>(committed: Vec<Waiting<Token>>) -> Vec<(Token, crate::Outcome)> {
+/// The responses to committed appends.
+pub(crate) fn acknowledgements<Token>(committed: Vec<PendingAppend<Token>>) -> Vec<(Token, crate::Outcome)> {
     committed.into_iter().map(|waiting| (waiting.token, Ok(waiting.appended))).collect()
 }
 
@@ -262,22 +268,22 @@ pub(crate) fn end_of(reader: &LogReader) -> EpochEnd {
 impl<Token> Writer<'_, Token> {
     /// Takes over what a newer metadata image assigns. While the log is not open it is only noted, and the log will take it up.
     pub fn assign(&mut self, now: Monotonic, assignment: Assignment) -> Effects<Token> {
-        let mut standing = self.replica.standing.lock();
+        let mut state = self.replica.state.lock();
         // Of two that were on their way, the newer one may have been faster.
-        if assignment.partition_epoch < standing.assignment.partition_epoch {
+        if assignment.partition_epoch < state.assignment.partition_epoch {
             return Effects::default();
         }
-        standing.assignment = assignment;
+        state.assignment = assignment;
         let Some(log) = self.log.as_mut() else { return Effects::default() };
-        if let Some(terms) = standing.terms {
-            standing.resume_after_remote(terms.node, log);
-            standing.apply_missed_deletion(terms.node, log);
+        if let Some(replica_config) = state.replica_config {
+            state.resume_after_remote(replica_config.node, log);
+            state.apply_missed_deletion(replica_config.node, log);
         }
-        log.set_promotion_offset(standing.assignment.promotion_offset());
+        log.set_promotion_offset(state.assignment.promotion_offset());
         let reader = log.reader();
         let synced = reader.synced_offset();
-        let effects = standing.play(now, &reader, synced, &mut self.replica.gaps.lock());
-        self.replica.note_role(&standing);
+        let effects = state.apply_role(now, &reader, synced, &mut self.replica.gaps.lock());
+        self.replica.note_role(&state);
         effects
     }
 }
@@ -285,12 +291,12 @@ impl<Token> Writer<'_, Token> {
 impl<Token> Replica<Token> {
     /// Whether `assignment` is what this replica knows already.
     pub fn is_assigned(&self, assignment: &Assignment) -> bool {
-        self.standing.lock().assignment == *assignment
+        self.state.lock().assignment == *assignment
     }
 
-    pub(crate) fn note_role(&self, standing: &Standing<Token>) {
-        self.mirror_state.store(standing.assignment.mirror.map_or(-1, |mirror| mirror.state as i8), Memory::Release);
-        let epoch = standing.leading_epoch();
+    pub(crate) fn note_role(&self, state: &ReplicaState<Token>) {
+        self.mirror_state.store(state.assignment.mirror.map_or(-1, |mirror| mirror.state as i8), Memory::Release);
+        let epoch = state.leading_epoch();
         self.leading_epoch.store(epoch.get(), Memory::Release);
         if epoch == LeaderEpoch::NONE {
             // What was acknowledged is for the next leader to show.

@@ -30,7 +30,7 @@ impl<Token> Replica<Token> {
         }
         let written_meanwhile = self.reader().filter(|_| planted::is("written-during-a-sync"));
         let up_to = written_meanwhile.map_or(work.up_to, |reader| reader.log_end());
-        let mut effects = self.with_standing(|standing| standing.synced(up_to));
+        let mut effects = self.with_state(|state| state.synced(up_to));
         match self.try_writer() {
             Some(mut writer) => (effects.sync, effects.syncs_soon) = writer.synced(up_to),
             None => effects.synced_meanwhile = Some(up_to),
@@ -44,7 +44,7 @@ impl<Token> Writer<'_, Token> {
     pub fn synced(&mut self, up_to: Offset) -> (Option<SyncWork>, bool) {
         let Some(log) = self.log.as_mut() else { return (None, false) };
         log.synced(up_to);
-        let need = self.replica.standing.lock().sync_need();
+        let need = self.replica.state.lock().sync_need();
         next_sync(log, need)
     }
 

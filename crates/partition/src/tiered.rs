@@ -8,7 +8,7 @@ use stream_replica::FetchPosition;
 use stream_types::{NodeId, Now, Offset};
 
 use crate::replica::{Replica, Writer};
-use crate::role::{Role, Standing};
+use crate::role::{ReplicaState, Role};
 
 /// Where a follower can continue.
 #[derive(Debug, Clone)]
@@ -24,8 +24,8 @@ pub struct RemoteStart {
 impl<Token> Replica<Token> {
     /// As [`stream_log::LogReader::set_remote`], also before the log is open. Comes before the assignment of the same image.
     pub fn set_remote(&self, range: Option<RemoteRange>) {
-        let mut standing = self.standing.lock();
-        if standing.remote.replace(range) != Some(range)
+        let mut state = self.state.lock();
+        if state.remote.replace(range) != Some(range)
             && let Some(reader) = self.reader()
         {
             reader.set_remote(range);
@@ -33,7 +33,7 @@ impl<Token> Replica<Token> {
     }
 }
 
-impl<Token> Standing<Token> {
+impl<Token> ReplicaState<Token> {
     /// Before `node` leads with an empty log, as after the loss of the only replica's disk, the log takes over the remote records.
     pub(crate) fn resume_after_remote(&self, node: NodeId, log: &mut Log) {
         let is_elected = self.assignment.leader == Some(node) && !matches!(self.role, Role::Leading(_));
@@ -58,7 +58,7 @@ impl<Token> Writer<'_, Token> {
     ) -> Result<bool, LogError> {
         let Some(log) = self.log.as_mut() else { return Ok(false) };
         let is_current =
-            matches!(&self.replica.standing.lock().role, Role::Following(follower) if follower.is_at(start.position));
+            matches!(&self.replica.state.lock().role, Role::Following(follower) if follower.is_at(start.position));
         if !is_current || start.state.offset <= start.position.fetch_offset.max(start.log_start) || log.is_syncing() {
             return Ok(false);
         }

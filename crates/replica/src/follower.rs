@@ -26,7 +26,7 @@ pub struct FetchPosition {
 
 /// What a leader answered for this partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum FetchAnswer {
+pub enum FetchResult {
     /// Records from the fetch offset on, perhaps none.
     Records {
         /// The leader's high watermark.
@@ -165,7 +165,7 @@ impl Follower {
     pub fn answered(
         &mut self,
         position: FetchPosition,
-        answer: FetchAnswer,
+        answer: FetchResult,
         local: Option<EpochEnd>,
     ) -> FollowerAction {
         if !self.is_at(position) {
@@ -173,19 +173,19 @@ impl Follower {
             return FollowerAction::BackOff;
         }
         match answer {
-            FetchAnswer::Records { log_start, .. } if log_start > self.log_end => FollowerAction::RestartAt(log_start),
-            FetchAnswer::Records { high_watermark, .. } => {
+            FetchResult::Records { log_start, .. } if log_start > self.log_end => FollowerAction::RestartAt(log_start),
+            FetchResult::Records { high_watermark, .. } => {
                 self.leader_committed(high_watermark);
                 FollowerAction::Append
             }
-            FetchAnswer::Diverging { end: leader, .. } => {
+            FetchResult::Diverging { end: leader, .. } => {
                 FollowerAction::TruncateTo(truncation_offset(leader, local, self.log_end, self.high_watermark))
             }
-            FetchAnswer::OutOfRange { log_start, .. } if log_start > self.log_end => {
+            FetchResult::OutOfRange { log_start, .. } if log_start > self.log_end => {
                 FollowerAction::RestartAt(log_start)
             }
-            FetchAnswer::OutOfRange { log_end, .. } if log_end < self.log_end => FollowerAction::TruncateTo(log_end),
-            FetchAnswer::OutOfRange { .. } | FetchAnswer::NotLeader => FollowerAction::BackOff,
+            FetchResult::OutOfRange { log_end, .. } if log_end < self.log_end => FollowerAction::TruncateTo(log_end),
+            FetchResult::OutOfRange { .. } | FetchResult::NotLeader => FollowerAction::BackOff,
         }
     }
 
@@ -227,8 +227,8 @@ mod tests {
         EpochEnd { epoch: LeaderEpoch(epoch), end_offset: Offset(offset) }
     }
 
-    fn records(high_watermark: i64) -> FetchAnswer {
-        FetchAnswer::Records {
+    fn records(high_watermark: i64) -> FetchResult {
+        FetchResult::Records {
             high_watermark: Offset(high_watermark),
             log_start: Offset(0),
             tombstone_horizon: Offset(0),
@@ -278,7 +278,7 @@ mod tests {
         let position = follower.next_fetch().unwrap();
         let action = follower.answered(
             position,
-            FetchAnswer::Diverging { end: end(1, 7), log_start: Offset(0) },
+            FetchResult::Diverging { end: end(1, 7), log_start: Offset(0) },
             Some(end(1, 8)),
         );
         assert_eq!(action, FollowerAction::TruncateTo(Offset(7)));
@@ -291,9 +291,9 @@ mod tests {
     fn outside_the_leaders_log_it_starts_over_or_cuts() {
         let mut follower = follower(FlushPolicy::Auto);
         let position = follower.next_fetch().unwrap();
-        let ahead = FetchAnswer::OutOfRange { log_start: Offset(0), log_end: Offset(4) };
+        let ahead = FetchResult::OutOfRange { log_start: Offset(0), log_end: Offset(4) };
         assert_eq!(follower.answered(position, ahead, None), FollowerAction::TruncateTo(Offset(4)));
-        let behind = FetchAnswer::OutOfRange { log_start: Offset(40), log_end: Offset(90) };
+        let behind = FetchResult::OutOfRange { log_start: Offset(40), log_end: Offset(90) };
         assert_eq!(follower.answered(position, behind, None), FollowerAction::RestartAt(Offset(40)));
     }
 

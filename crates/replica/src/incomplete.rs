@@ -80,7 +80,7 @@ mod tests {
     fn leader(isr: &[NodeId]) -> Leader<()> {
         let mut leader = Leader::new(LEADER, EPOCH, isr.to_vec(), Offset(10), Offset(10), FlushPolicy::Auto)
             .with_high_watermark(Offset(10));
-        leader.set_replicas_min(2);
+        leader.set_min_insync_replicas(2);
         leader.assigned(Monotonic::default(), &[LEADER, FOLLOWER], isr, PartitionEpoch(0));
         fetch(&mut leader, EPOCH, 5, Offset(10));
         leader

@@ -157,7 +157,7 @@ impl<Token> Leader<Token> {
     pub fn has_enough_replicas(&self) -> bool {
         // Where this broker is configured otherwise than the controller, the stricter of both counts.
         let counted = self.followers.len().saturating_sub(self.unproven) + 1;
-        self.isr.len() >= self.replicas_min.min(counted) && !self.has_eligible
+        self.isr.len() >= self.min_insync_replicas.min(counted) && !self.has_eligible
     }
 
     /// Whether other brokers hold the partition too.
@@ -455,7 +455,7 @@ mod tests {
         leader.fetched(start, NodeId(2), 0, Offset(15)).unwrap();
         assert_eq!(leader.high_watermark(), Offset(15));
         assert!(!leader.is_under_replicated());
-        leader.set_replicas_min(3);
+        leader.set_min_insync_replicas(3);
         assert!(leader.has_enough_replicas(), "no more than there are");
         leader.assigned(start, &nodes("1,2,3"), &nodes("1,2"), PartitionEpoch(4));
         assert!(!leader.has_enough_replicas());
@@ -498,7 +498,7 @@ mod tests {
             Leader::new(ME, LeaderEpoch(4), nodes("1"), Offset(20), Offset(20), FlushPolicy::Auto)
                 .with_high_watermark(Offset(12));
         let start = Monotonic::from_millis(0);
-        leader.set_replicas_min(2);
+        leader.set_min_insync_replicas(2);
         leader.set_eligible(true);
         leader.assigned(start, &nodes("1,2,3"), &nodes("1"), PartitionEpoch(3));
         assert_eq!((leader.high_watermark(), leader.wait(Offset(20), "a")), (Offset(12), None));

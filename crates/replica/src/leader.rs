@@ -56,7 +56,7 @@ pub struct Leader<Token> {
     /// `flush.messages`: so many records are never acknowledged before a sync.
     pub(crate) flush_messages: i64,
     /// `min.insync.replicas`.
-    pub(crate) replicas_min: usize,
+    pub(crate) min_insync_replicas: usize,
     /// Followers that do not count for it yet.
     pub(crate) unproven: usize,
     /// Whether the controller counts on replicas outside `isr` to have everything that is committed.
@@ -95,7 +95,7 @@ impl<Token> Leader<Token> {
             followers: BTreeMap::new(),
             flush_policy,
             flush_messages: i64::MAX,
-            replicas_min: 1,
+            min_insync_replicas: 1,
             unproven: 0,
             has_eligible: false,
             log_start: Offset::ZERO,
@@ -128,8 +128,8 @@ impl<Token> Leader<Token> {
     }
 
     /// Changes `min.insync.replicas`.
-    pub fn set_replicas_min(&mut self, replicas_min: usize) {
-        self.replicas_min = replicas_min;
+    pub fn set_min_insync_replicas(&mut self, min_insync_replicas: usize) {
+        self.min_insync_replicas = min_insync_replicas;
     }
 
     /// So many followers do not count for `min.insync.replicas` before they have been in sync.

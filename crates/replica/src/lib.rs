@@ -18,7 +18,7 @@ mod repair;
 mod voter_clocks;
 
 pub use epoch::{EpochEnd, EpochMismatch, check_epoch, diverging, truncation_offset};
-pub use follower::{FetchAnswer, FetchPosition, Follower, FollowerAction};
+pub use follower::{FetchPosition, FetchResult, Follower, FollowerAction};
 pub use incomplete::FetchOrigin;
 pub use isr::{FollowerStatus, IsrDecision, IsrProposal, NotAReplica};
 pub use isr_proposer::{IsrEffects, IsrProposer, PartitionKey};

@@ -418,7 +418,7 @@ fn server(arguments: ServerArguments) -> ExitCode {
 
 fn describe(config: &ServerConfig) -> ExitCode {
     print!("{}", config.describe());
-    for doubt in stream_broker::doubts_about_clients(config)
+    for doubt in stream_broker::client_warnings(config)
         .into_iter()
         .chain(stream_broker::missing_log_dirs(&*linux_host(), config))
     {

@@ -11,11 +11,11 @@ const AGAIN: Duration = Duration::from_secs(60);
 const NODES_MAX: usize = 1_000;
 
 #[derive(Debug, Default)]
-pub(super) struct Complaints {
+pub(super) struct PeerWarnings {
     said: BTreeMap<NodeId, (String, Monotonic)>,
 }
 
-impl Complaints {
+impl PeerWarnings {
     /// Whether this is news of the node.
     pub(super) fn is_new(&mut self, now: Monotonic, node: NodeId, complaint: &str) -> bool {
         if self.said.get(&node).is_some_and(|(said, at)| said == complaint && now.since(*at) < AGAIN) {
@@ -35,7 +35,7 @@ mod tests {
 
     #[test]
     fn the_same_is_said_once_in_a_while() {
-        let mut complaints = Complaints::default();
+        let mut complaints = PeerWarnings::default();
         let at = |seconds: u64| Monotonic::from_millis(seconds * 1000);
         assert!(complaints.is_new(at(0), NodeId(1), "a"));
         assert!(!complaints.is_new(at(1), NodeId(1), "a"));

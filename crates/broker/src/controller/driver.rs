@@ -21,7 +21,7 @@ use stream_rpc::quorum::{PeerListener, PeerSettings, Peers};
 use stream_types::{ErrorCode, Monotonic, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::complaints::Complaints;
+use super::complaints::PeerWarnings;
 use super::fatal;
 use super::members::refusal;
 use super::publisher::Published;
@@ -29,8 +29,8 @@ use crate::clock::{self, Clock};
 
 /// Commands that may wait for the controller.
 const MAILBOX_EVENTS_MAX: usize = 1024;
-/// When nobody has led the quorum for so long, it is no election any more.
-const MISSED_AFTER: Duration = Duration::from_secs(5);
+/// Longer than an election takes.
+const LEADERLESS_WARNING_AFTER: Duration = Duration::from_secs(5);
 /// Entries applied since the last snapshot that make the next one worth writing.
 const SNAPSHOT_ENTRIES: u64 = 10_000;
 
@@ -51,12 +51,12 @@ enum Event {
         command: Box<Command>,
         reply: ReplyTo,
     },
-    /// Somebody else is to decide.
+    /// A change of the voters.
     Members {
         change: MemberChange,
         reply: oneshot::Sender<Result<(), ErrorCode>>,
     },
-    /// Another node says something.
+    /// A Raft message of another node.
     Message {
         from: NodeId,
         message: Bytes,
@@ -88,7 +88,7 @@ impl PeerListener for Mailbox {
     }
 }
 
-/// What the quorum last said of itself.
+/// The latest status of the quorum.
 pub(crate) type QuorumView = Arc<ArcSwap<QuorumStatus>>;
 
 /// How to reach the controller; cheap to clone.
@@ -121,7 +121,7 @@ impl ControllerHandle {
         answer.await.unwrap_or(Err(ErrorCode::NotController))
     }
 
-    /// Begins a change of who decides, as the leader of the quorum.
+    /// Begins a change of the voters, as the leader of the quorum.
     ///
     /// # Errors
     /// NOT_CONTROLLER where it may be tried again, here or at another node.
@@ -131,7 +131,7 @@ impl ControllerHandle {
         answer.await.unwrap_or(Err(ErrorCode::NotController))
     }
 
-    /// What the quorum last said of itself.
+    /// The latest status of the quorum.
     pub(crate) fn status(&self) -> Arc<QuorumStatus> {
         self.status.load_full()
     }
@@ -147,7 +147,7 @@ impl ControllerHandle {
         status.voters.iter().map(|voter| (voter.replica.node, self.peers.address_of(voter.replica.node))).collect()
     }
 
-    /// How long nobody has led the quorum.
+    /// How long the quorum has had no leader.
     pub(crate) fn leaderless_for(&self) -> Duration {
         let since = *self.leaderless_since.lock();
         since.map(|since| self.clock.monotonic().since(since)).unwrap_or_default()
@@ -168,12 +168,12 @@ impl ControllerHandle {
         self.is_stopped.load(Ordering::Acquire)
     }
 
-    /// Asks the voters for what the quorum has to say, where nobody can connect to this node.
+    /// Polls the voters for Raft messages, on a node without a controller listener.
     pub(crate) fn start_polling(&self) {
         self.peers.start_polling();
     }
 
-    /// What the quorum has to say to a node that nobody can connect to.
+    /// The Raft messages for a node without a controller listener.
     pub(crate) async fn poll_messages(&self, node: NodeId) -> Bytes {
         self.peers.poll(node).await
     }
@@ -188,10 +188,10 @@ impl ControllerHandle {
         self.mailbox.peer_is_gone(node);
     }
 
-    /// Takes in what another node says, and where that is.
+    /// Passes on a Raft message, and records its sender's address.
     pub(crate) fn receive(&self, from: NodeId, address: &str, message: Bytes) {
         self.peers.learn(from, address);
-        // What is lost is said again.
+        // Raft retransmits what a full mailbox drops.
         let _ = self.send(Event::Message { from, message });
     }
 
@@ -262,7 +262,7 @@ impl RandomSource for SystemRandom {
     }
 }
 
-/// Lends the controller a thread, a clock and a source of random numbers.
+/// Gives the controller a thread, a clock and a source of random numbers.
 struct Driver {
     host: Arc<dyn Host>,
     controller: QuorumController<ReplyTo>,
@@ -271,10 +271,10 @@ struct Driver {
     published_index: Arc<AtomicI64>,
     status: QuorumView,
     leaderless_since: Arc<Mutex<Option<Monotonic>>>,
-    /// Whether it is worth a line when nobody leads the quorum.
-    will_miss_leader: bool,
+    /// Set while there is a leader, so that its loss is logged once.
+    warns_without_leader: bool,
     peers: Arc<Peers>,
-    complaints: Complaints,
+    complaints: PeerWarnings,
     /// Images were not published, because the metadata log was being copied again.
     has_withheld_image: bool,
 }
@@ -308,9 +308,9 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
         published_index: Arc::clone(&published_index),
         status: Arc::clone(&status),
         leaderless_since: Arc::clone(&leaderless_since),
-        will_miss_leader: false,
+        warns_without_leader: false,
         peers: Arc::clone(&peers),
-        complaints: Complaints::default(),
+        complaints: PeerWarnings::default(),
         has_withheld_image: false,
     };
     let in_thread = Arc::clone(&mailbox);
@@ -351,7 +351,7 @@ impl Driver {
                         self.controller.decide(self.clock.now(), &mut SystemRandom, *command, reply);
                     }
                     Event::Members { change, reply } => {
-                        // Who asked may be gone.
+                        // The caller may have timed out.
                         let _ = reply.send(self.change_members(change));
                     }
                     Event::Message { from, message } => self.step(from, message),
@@ -408,20 +408,20 @@ impl Driver {
             }
         }
         let status = self.controller.status();
-        self.look_for_leader(&status);
+        self.warn_without_leader(&status);
         self.status.store(Arc::new(status));
     }
 
     /// Says once that the cluster has lost its controller. Before there was one, the broker's start says for whom it waits.
-    fn look_for_leader(&mut self, status: &QuorumStatus) {
+    fn warn_without_leader(&mut self, status: &QuorumStatus) {
         let now = self.clock.monotonic();
         let mut since = self.leaderless_since.lock();
         if status.leader.is_some() {
-            (*since, self.will_miss_leader) = (None, true);
+            (*since, self.warns_without_leader) = (None, true);
             return;
         }
-        let is_missed = now.since(*since.get_or_insert(now)) >= MISSED_AFTER;
-        if is_missed && std::mem::take(&mut self.will_miss_leader) {
+        let is_missed = now.since(*since.get_or_insert(now)) >= LEADERLESS_WARNING_AFTER;
+        if is_missed && std::mem::take(&mut self.warns_without_leader) {
             let voters: Vec<String> = status.voters.iter().map(|voter| voter.replica.node.to_string()).collect();
             tracing::warn!(
                 "the cluster has no active controller, so topics, users and configurations cannot be changed: a \

@@ -147,7 +147,7 @@ impl ControllerHandle {
             Some(leader) if leader != self.peers.node_id() => {
                 let content = serde_json::to_vec(&change)
                     .map_err(|error| ApiError::new(ErrorCode::UnknownServerError, error.to_string()))?;
-                self.ask_leader(leader, MessageKind::ChangeVoters, Bytes::from(content), WAIT_MAX).await.map(drop)
+                self.call_leader(leader, MessageKind::ChangeVoters, Bytes::from(content), WAIT_MAX).await.map(drop)
             }
             _ => self.propose_members(change).await,
         };

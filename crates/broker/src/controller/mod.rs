@@ -4,7 +4,6 @@
 //! A reply leaves when the newest entry that its answer depends on is committed and this broker
 //! works with the image that holds it.
 
-mod ask;
 mod catch_up;
 mod complaints;
 mod discovery;
@@ -13,10 +12,11 @@ mod every_voter;
 mod fatal;
 mod members;
 mod publisher;
+mod submit;
 
-pub(crate) use ask::LEADERLESS_MAX;
 pub(crate) use driver::{ControllerHandle, ControllerStart, start};
 pub(crate) use publisher::Published;
+pub(crate) use submit::LEADERLESS_MAX;
 
 #[cfg(test)]
 pub(crate) use driver::Decided;

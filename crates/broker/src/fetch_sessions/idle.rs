@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use stream_types::Monotonic;
 
-use super::{Asked, FetchSession, Remembered, topic};
+use super::{CachedPartition, FetchSession, RequestedPartition, topic};
 use crate::storage::partitions::{ChangedPartitions, FetchWaiter, Partition};
 
 #[derive(Debug, Default)]
 pub(super) struct IdlePartitions {
-    by_place: BTreeMap<u64, (Remembered, Watch)>,
+    by_place: BTreeMap<u64, (CachedPartition, Watch)>,
     changed: Arc<ChangedPartitions>,
     last_full_visit: Monotonic,
     /// The follower's broker epoch at that visit.
@@ -30,8 +30,8 @@ struct Watch {
 }
 
 impl IdlePartitions {
-    pub(super) fn remove(&mut self, place: u64) -> Option<Remembered> {
-        self.by_place.remove(&place).map(|(remembered, _)| remembered)
+    pub(super) fn remove(&mut self, place: u64) -> Option<CachedPartition> {
+        self.by_place.remove(&place).map(|(cached, _)| cached)
     }
 }
 
@@ -47,21 +47,31 @@ impl FetchSession {
 
     /// Makes a partition idle if `is_idle` holds for the high watermark of the last response. That is checked after the waiter is
     /// registered, so that no change is missed.
-    pub(crate) fn make_idle(&mut self, asked: &Asked, partition: &Arc<Partition>, is_idle: impl FnOnce(i64) -> bool) {
-        let places = self.places.get(&topic(asked));
-        let Some(&place) = places.and_then(|places| places.get(&asked.partition.partition)) else { return };
-        let current = self.order.get(&place).filter(|remembered| remembered.partition == asked.partition);
-        let Some((high_watermark, ..)) = current.and_then(|remembered| remembered.told) else { return };
+    pub(crate) fn make_idle(
+        &mut self,
+        requested: &RequestedPartition,
+        partition: &Arc<Partition>,
+        is_idle: impl FnOnce(i64) -> bool,
+    ) {
+        let places = self.places.get(&topic(requested));
+        let Some(&place) = places.and_then(|places| places.get(&requested.partition.partition)) else { return };
+        let current = self.order.get(&place).filter(|cached| cached.partition == requested.partition);
+        let Some((high_watermark, ..)) = current.and_then(|cached| cached.last_sent) else { return };
         let watch = Watch::new(partition, FetchWaiter::reporting_to(&self.idle.changed, place));
         if is_idle(high_watermark)
-            && let Some(remembered) = self.order.remove(&place)
+            && let Some(cached) = self.order.remove(&place)
         {
-            self.idle.by_place.insert(place, (remembered, watch));
+            self.idle.by_place.insert(place, (cached, watch));
         }
     }
 
     /// The idle partitions that a new request has to visit. `broker_epoch` is none unless it comes from a registered follower.
-    pub(crate) fn activate_due(&mut self, now: Monotonic, broker_epoch: Option<i64>, interval: Duration) -> Vec<Asked> {
+    pub(crate) fn activate_due(
+        &mut self,
+        now: Monotonic,
+        broker_epoch: Option<i64>,
+        interval: Duration,
+    ) -> Vec<RequestedPartition> {
         let idle = &mut self.idle;
         if broker_epoch.is_some() && broker_epoch == idle.broker_epoch && now.since(idle.last_full_visit) < interval {
             return self.activate_changed();
@@ -73,16 +83,16 @@ impl FetchSession {
     }
 
     /// The idle partitions in which something has happened.
-    pub(crate) fn activate_changed(&mut self) -> Vec<Asked> {
+    pub(crate) fn activate_changed(&mut self) -> Vec<RequestedPartition> {
         self.activate(self.idle.changed.take())
     }
 
-    fn activate(&mut self, places: Vec<u64>) -> Vec<Asked> {
+    fn activate(&mut self, places: Vec<u64>) -> Vec<RequestedPartition> {
         let mut activated = Vec::with_capacity(places.len());
         for place in places {
-            let Some(remembered) = self.idle.remove(place) else { continue };
-            activated.push(remembered.asked());
-            self.order.insert(place, remembered);
+            let Some(cached) = self.idle.remove(place) else { continue };
+            activated.push(cached.requested());
+            self.order.insert(place, cached);
         }
         activated
     }
@@ -130,11 +140,8 @@ mod tests {
             (1003, None, 1),
         ];
         for (millis, broker_epoch, expected) in steps {
-            if let Some((place, remembered)) = session.order.pop_first() {
-                session
-                    .idle
-                    .by_place
-                    .insert(place, (remembered, Watch { partition: Weak::new(), waiter: Arc::default() }));
+            if let Some((place, cached)) = session.order.pop_first() {
+                session.idle.by_place.insert(place, (cached, Watch { partition: Weak::new(), waiter: Arc::default() }));
             }
             let visited = session.activate_due(Monotonic::from_millis(millis), broker_epoch, Duration::from_secs(1));
             assert_eq!(visited.len(), expected, "at {millis} ms");

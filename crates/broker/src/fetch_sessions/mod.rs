@@ -36,7 +36,7 @@ const TOPIC_ID_VERSION: i16 = 13;
 
 /// One partition as a client asked for it.
 #[derive(Debug, Clone)]
-pub(crate) struct Asked {
+pub(crate) struct RequestedPartition {
     /// The topic's name; empty where the request has ids.
     pub(crate) topic: Str,
     /// The topic's id; zero where the request has names.
@@ -53,16 +53,20 @@ struct Topic {
 }
 
 #[derive(Debug)]
-struct Remembered {
+struct CachedPartition {
     topic: Arc<Topic>,
     partition: FetchPartition,
     /// High watermark and log start of the last answer.
-    told: Option<(i64, i64, i64)>,
+    last_sent: Option<(i64, i64, i64)>,
 }
 
-impl Remembered {
-    fn asked(&self) -> Asked {
-        Asked { topic: self.topic.name.clone(), topic_id: self.topic.id, partition: self.partition.clone() }
+impl CachedPartition {
+    fn requested(&self) -> RequestedPartition {
+        RequestedPartition {
+            topic: self.topic.name.clone(),
+            topic_id: self.topic.id,
+            partition: self.partition.clone(),
+        }
     }
 }
 
@@ -73,7 +77,7 @@ pub(crate) struct FetchSession {
     pub(crate) id: i32,
     next_epoch: i32,
     by_topic_id: bool,
-    order: BTreeMap<u64, Remembered>,
+    order: BTreeMap<u64, CachedPartition>,
     idle: IdlePartitions,
     /// Where in `order` or `idle` each partition is.
     places: HashMap<Arc<Topic>, HashMap<i32, u64>>,
@@ -200,21 +204,21 @@ impl FetchSessions {
         follower: Option<NodeId>,
         random: impl FnMut() -> i32,
         request: FetchRequest,
-    ) -> Result<(SessionContext, Vec<Asked>), ErrorCode> {
+    ) -> Result<(SessionContext, Vec<RequestedPartition>), ErrorCode> {
         let (id, epoch) = (request.session_id, request.session_epoch);
         if epoch == FINAL_EPOCH || epoch == INITIAL_EPOCH {
             if id != 0 {
                 self.slots.lock().remove(id);
             }
-            let asked = asked(request);
-            if epoch == FINAL_EPOCH || asked.is_empty() || version < 7 {
-                return Ok((SessionContext::Sessionless, asked));
+            let requested = requested(request);
+            if epoch == FINAL_EPOCH || requested.is_empty() || version < 7 {
+                return Ok((SessionContext::Sessionless, requested));
             }
-            let context = match self.insert(now, version, follower, random, &asked) {
+            let context = match self.insert(now, version, follower, random, &requested) {
                 Some(session) => SessionContext::Full(session),
                 None => SessionContext::Sessionless,
             };
-            return Ok((context, asked));
+            return Ok((context, requested));
         }
         let session = self.find(now, id, follower)?;
         let all = session.lock().update(version, epoch, request)?;
@@ -259,14 +263,14 @@ impl FetchSessions {
         version: i16,
         follower: Option<NodeId>,
         mut random: impl FnMut() -> i32,
-        asked: &[Asked],
+        requested: &[RequestedPartition],
     ) -> Option<SharedSession> {
         let mut slots = self.slots.lock();
         while let Some((&id, _)) = follower.and_then(|_| slots.by_id.iter().find(|(_, slot)| slot.follower == follower))
         {
             slots.remove(id);
         }
-        while slots.by_id.len() >= self.slots_max || slots.partitions + asked.len() > self.partitions_max {
+        while slots.by_id.len() >= self.slots_max || slots.partitions + requested.len() > self.partitions_max {
             if !slots.evict(now, follower.is_some()) {
                 slots.rejections += 1;
                 return None;
@@ -287,7 +291,7 @@ impl FetchSessions {
             places: HashMap::new(),
             next_place: 0,
         };
-        asked.iter().for_each(|asked| session.remember(asked));
+        requested.iter().for_each(|requested| session.cache(requested));
         let partitions = session.order.len();
         let session = Arc::new(Mutex::new(session));
         slots.partitions += partitions;
@@ -299,7 +303,12 @@ impl FetchSessions {
 
 impl FetchSession {
     /// Applies an incremental request; the partitions that are not idle, in order.
-    fn update(&mut self, version: i16, epoch: i32, mut request: FetchRequest) -> Result<Vec<Asked>, ErrorCode> {
+    fn update(
+        &mut self,
+        version: i16,
+        epoch: i32,
+        mut request: FetchRequest,
+    ) -> Result<Vec<RequestedPartition>, ErrorCode> {
         if epoch != self.next_epoch {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
         }
@@ -310,10 +319,10 @@ impl FetchSession {
         for forgotten in std::mem::take(&mut request.forgotten_topics_data) {
             self.forget(&Topic { name: forgotten.topic, id: forgotten.topic_id }, &forgotten.partitions);
         }
-        for asked in asked(request) {
-            self.remember(&asked);
+        for requested in requested(request) {
+            self.cache(&requested);
         }
-        Ok(self.order.values().map(Remembered::asked).collect())
+        Ok(self.order.values().map(CachedPartition::requested).collect())
     }
 
     fn forget(&mut self, topic: &Topic, partitions: &[i32]) {
@@ -327,67 +336,67 @@ impl FetchSession {
         }
     }
 
-    fn remember(&mut self, asked: &Asked) {
-        let mut topic = topic(asked);
+    fn cache(&mut self, requested: &RequestedPartition) {
+        let mut topic = topic(requested);
         if !self.places.contains_key(&topic) {
             // A copy that does not keep the request's buffer in memory.
             topic.name = topic.name.detached();
             self.places.insert(Arc::new(topic), HashMap::new());
-            return self.remember(asked);
+            return self.cache(requested);
         }
         let (topic, _) = self.places.get_key_value(&topic).expect("it was just found");
-        let (topic, partition) = (Arc::clone(topic), asked.partition.clone());
+        let (topic, partition) = (Arc::clone(topic), requested.partition.clone());
         let places = self.places.get_mut(&*topic).expect("it was just found");
         self.order.extend(places.get(&partition.partition).and_then(|place| Some((*place, self.idle.remove(*place)?))));
-        if let Some(remembered) = places.get(&partition.partition).and_then(|place| self.order.get_mut(place)) {
-            remembered.partition = partition;
+        if let Some(cached) = places.get(&partition.partition).and_then(|place| self.order.get_mut(place)) {
+            cached.partition = partition;
             return;
         }
         places.insert(partition.partition, self.next_place);
-        self.order.insert(self.next_place, Remembered { topic, partition, told: None });
+        self.order.insert(self.next_place, CachedPartition { topic, partition, last_sent: None });
         self.next_place += 1;
     }
 
     /// Whether no answer has said yet that so much of a partition is committed.
-    pub(crate) fn told_less(&mut self, asked: &Asked, high_watermark: i64) -> bool {
-        let place = self.places.get(&topic(asked)).and_then(|places| places.get(&asked.partition.partition));
-        let told = place.and_then(|place| self.order.get(place)).and_then(|remembered| remembered.told);
-        told.is_none_or(|(told, ..)| told < high_watermark)
+    pub(crate) fn has_sent_less(&mut self, requested: &RequestedPartition, high_watermark: i64) -> bool {
+        let place = self.places.get(&topic(requested)).and_then(|places| places.get(&requested.partition.partition));
+        let last_sent = place.and_then(|place| self.order.get(place)).and_then(|cached| cached.last_sent);
+        last_sent.is_none_or(|(last_sent, ..)| last_sent < high_watermark)
     }
 
     /// Notes what an answer says of a partition; whether an incremental answer has to say it.
-    pub(crate) fn is_news(&mut self, asked: &Asked, data: &PartitionData) -> bool {
+    pub(crate) fn must_respond(&mut self, requested: &RequestedPartition, data: &PartitionData) -> bool {
         let has_records = data.records.as_ref().is_some_and(|records| !records.is_empty());
-        let places = self.places.get_mut(&topic(asked));
-        let Some(place) = places.and_then(|places| places.get_mut(&asked.partition.partition)) else { return true };
-        let Some(remembered) = self.order.get_mut(place) else { return true };
-        let told = Some((data.high_watermark, data.last_stable_offset, data.log_start_offset));
+        let places = self.places.get_mut(&topic(requested));
+        let Some(place) = places.and_then(|places| places.get_mut(&requested.partition.partition)) else { return true };
+        let Some(cached) = self.order.get_mut(place) else { return true };
+        let last_sent = Some((data.high_watermark, data.last_stable_offset, data.log_start_offset));
         let has_error = data.error_code != ErrorCode::None.code();
         let is_diverging = data.diverging_epoch.end_offset >= 0;
-        let is_news = has_records || has_error || is_diverging || remembered.told != told;
-        remembered.told = if has_error || is_diverging { None } else { told };
+        let must_respond = has_records || has_error || is_diverging || cached.last_sent != last_sent;
+        cached.last_sent = if has_error || is_diverging { None } else { last_sent };
         if has_records && let Some(moved) = self.order.remove(place) {
             self.order.insert(self.next_place, moved);
             *place = self.next_place;
             self.next_place += 1;
         }
-        is_news
+        must_respond
     }
 }
 
-fn topic(asked: &Asked) -> Topic {
-    Topic { name: asked.topic.clone(), id: asked.topic_id }
+fn topic(requested: &RequestedPartition) -> Topic {
+    Topic { name: requested.topic.clone(), id: requested.topic_id }
 }
 
-fn asked(request: FetchRequest) -> Vec<Asked> {
+fn requested(request: FetchRequest) -> Vec<RequestedPartition> {
     let names_twice = names_twice(&request.topics);
     let topics = request.topics.into_iter();
-    let asked = topics.flat_map(|topic| {
+    let requested = topics.flat_map(|topic| {
         let (name, topic_id) = (topic.topic, topic.topic_id);
         let partitions = topic.partitions.into_iter();
-        partitions.map(move |partition| Asked { topic: name.clone(), topic_id, partition })
+        partitions.map(move |partition| RequestedPartition { topic: name.clone(), topic_id, partition })
     });
-    if names_twice { each_once(asked) } else { asked.collect() }
+    if names_twice { each_once(requested) } else { requested.collect() }
 }
 
 /// Whether a partition may be there more than once. Clients mostly name partitions in order, and then this looks at topics only.
@@ -400,15 +409,16 @@ fn names_twice(topics: &[FetchTopic]) -> bool {
 
 /// Each partition at its first place, as it was asked for last: Kafka's order and choice. A client that got one twice would have its
 /// records twice.
-fn each_once(asked: impl Iterator<Item = Asked>) -> Vec<Asked> {
+fn each_once(requested: impl Iterator<Item = RequestedPartition>) -> Vec<RequestedPartition> {
     let mut places = HashMap::new();
-    let mut once: Vec<Asked> = Vec::new();
-    for asked in asked {
-        let place =
-            *places.entry((asked.topic.clone(), asked.topic_id, asked.partition.partition)).or_insert(once.len());
+    let mut once: Vec<RequestedPartition> = Vec::new();
+    for requested in requested {
+        let place = *places
+            .entry((requested.topic.clone(), requested.topic_id, requested.partition.partition))
+            .or_insert(once.len());
         match once.get_mut(place) {
-            Some(earlier) => *earlier = asked,
-            None => once.push(asked),
+            Some(earlier) => *earlier = requested,
+            None => once.push(requested),
         }
     }
     once
@@ -441,20 +451,20 @@ mod tests {
 
     #[test]
     fn a_partition_that_is_named_twice_is_read_once() {
-        let named = |partitions: &[(i32, i64)]| offsets(&asked(request(0, -1, partitions)));
+        let named = |partitions: &[(i32, i64)]| offsets(&requested(request(0, -1, partitions)));
         assert_eq!(named(&[(0, 5), (1, 7)]), [(0, 5), (1, 7)]);
         assert_eq!(named(&[(3, 5), (1, 7), (3, 6)]), [(3, 6), (1, 7)]);
         let mut twice = request(0, -1, &[(0, 5), (1, 7)]);
         twice.topics.extend(request(0, -1, &[(0, 6)]).topics);
-        assert_eq!(offsets(&asked(twice)), [(0, 6), (1, 7)]);
+        assert_eq!(offsets(&requested(twice)), [(0, 6), (1, 7)]);
     }
 
     fn begin(sessions: &FetchSessions, now: Monotonic, id: i32) -> SessionContext {
         sessions.open(now, 12, None, || id, request(0, 0, &[(0, 5), (1, 7)])).unwrap().0
     }
 
-    fn offsets(asked: &[Asked]) -> Vec<(i32, i64)> {
-        asked.iter().map(|asked| (asked.partition.partition, asked.partition.fetch_offset)).collect()
+    fn offsets(requested: &[RequestedPartition]) -> Vec<(i32, i64)> {
+        requested.iter().map(|requested| (requested.partition.partition, requested.partition.fetch_offset)).collect()
     }
 
     fn data(high_watermark: i64, records: &'static [u8]) -> PartitionData {
@@ -497,10 +507,10 @@ mod tests {
         let all = session.lock().update(12, 1, request(42, 1, &[])).unwrap();
         assert_eq!(offsets(&all), [(0, 5), (1, 7)]);
         let mut locked = session.lock();
-        assert!(locked.is_news(&all[0], &data(5, b"records")));
-        assert!(locked.is_news(&all[1], &data(7, b"")), "the first answer tells the high watermark");
-        assert!(!locked.is_news(&all[1], &data(7, b"")));
-        assert!(locked.is_news(&all[1], &data(8, b"")), "a new high watermark is news");
+        assert!(locked.must_respond(&all[0], &data(5, b"records")));
+        assert!(locked.must_respond(&all[1], &data(7, b"")), "the first answer tells the high watermark");
+        assert!(!locked.must_respond(&all[1], &data(7, b"")));
+        assert!(locked.must_respond(&all[1], &data(8, b"")), "a new high watermark is news");
         let all = locked.update(12, 2, request(42, 2, &[])).unwrap();
         assert_eq!(offsets(&all), [(1, 7), (0, 5)]);
     }

@@ -107,7 +107,7 @@ pub(super) fn begin(broker: &Arc<Broker>, request: Request) -> Pending {
     // A client that leaves does not take back what it sent.
     let beginning = threads.spawn(isolated(async move {
         let must_wait = answers_much(request.responder.api) && broker.memory.is_short();
-        let turn = if must_wait { Some(broker.memory.room_to_answer(0).await) } else { None };
+        let turn = if must_wait { Some(broker.memory.reserve_for_response(0).await) } else { None };
         let pending = super::answer_and_charge(&broker, &request);
         drop(turn);
         pending

@@ -79,12 +79,12 @@ impl Request {
         if bytes <= SMALL_ANSWER_BYTES_MAX {
             return build(broker, self);
         }
-        if let Some(room) = broker.memory.try_room_to_answer(bytes) {
+        if let Some(room) = broker.memory.try_reserve_for_response(bytes) {
             return build(broker, self).keeping(room);
         }
         let (broker, request) = (Arc::clone(broker), self.clone());
         Pending::beginning(async move {
-            let room = broker.memory.room_to_answer(bytes).await;
+            let room = broker.memory.reserve_for_response(bytes).await;
             build(&broker, &request).keeping(room)
         })
     }

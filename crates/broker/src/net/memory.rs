@@ -144,17 +144,17 @@ impl Memory {
     }
 
     /// Room to build an answer of `bytes`, if it is there and nobody waits for it.
-    pub(crate) fn try_room_to_answer(self: &Arc<Self>, bytes: usize) -> Option<Room> {
+    pub(crate) fn try_reserve_for_response(self: &Arc<Self>, bytes: usize) -> Option<Room> {
         self.try_room(Purpose::Answer, bytes)
     }
 
     /// Waits for room to build an answer of `bytes`.
-    pub(crate) async fn room_to_answer(self: &Arc<Self>, bytes: usize) -> Room {
+    pub(crate) async fn reserve_for_response(self: &Arc<Self>, bytes: usize) -> Room {
         self.room(Purpose::Answer, bytes).await
     }
 
     /// Waits for room to decompress a batch.
-    pub(crate) async fn room_to_open(self: &Arc<Self>) -> Room {
+    pub(crate) async fn reserve_for_decompression(self: &Arc<Self>) -> Room {
         self.room(Purpose::Opening, OPENING_BYTES).await
     }
 

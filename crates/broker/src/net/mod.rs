@@ -32,5 +32,5 @@ pub(crate) use muter::Muter;
 pub(crate) use output::{OutputSegment, Response};
 pub(crate) use response_queue::{Answer, Pending};
 pub(crate) use service::Service;
-pub use tls::doubts_about_clients;
+pub use tls::client_warnings;
 pub(crate) use tls::{ListenerTls, check as check_tls, watch as watch_certificates};

@@ -17,7 +17,7 @@ use crate::broker::Broker;
 use crate::tasks;
 
 /// Before the controller is told again, which did not take it.
-const TELL_AGAIN: Duration = Duration::from_secs(1);
+const REPORT_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Waits for failures until the broker stops.
 pub(super) async fn watch(broker: Arc<Broker>) {
@@ -41,7 +41,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
         }
         give_up(&broker);
         if !new.is_empty() {
-            tasks::spawn_draining("log directory failure report", tell_controller(Arc::clone(&broker), new));
+            tasks::spawn_draining("log directory failure report", report_to_controller(Arc::clone(&broker), new));
         }
         known = offline;
     }
@@ -68,7 +68,7 @@ fn give_up(broker: &Broker) {
 }
 
 /// Tells the controller until it has taken it: while the broker is not registered yet, or there is no controller, it does not.
-async fn tell_controller(broker: Arc<Broker>, failed: Vec<FailedDir>) {
+async fn report_to_controller(broker: Arc<Broker>, failed: Vec<FailedDir>) {
     loop {
         let all = broker.partitions.all();
         let held_by = |dir: &FailedDir| {
@@ -83,7 +83,7 @@ async fn tell_controller(broker: Arc<Broker>, failed: Vec<FailedDir>) {
         if let Ok(Reply::OfflineLogDirs(Ok(_))) = broker.controller.submit(Command::OfflineLogDirs(command)).await {
             return;
         }
-        if !broker.stopping.sleep(TELL_AGAIN).await {
+        if !broker.stopping.sleep(REPORT_BACKOFF).await {
             return;
         }
     }

@@ -14,11 +14,11 @@ use crate::replication::leader_logs::{self, Query};
 use crate::storage::partitions::Partition;
 
 /// The file systems are asked as often.
-const LOOK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Has others take over, until the broker stops.
 pub(super) async fn watch(broker: Arc<Broker>) {
-    while broker.stopping.sleep(LOOK).await {
+    while broker.stopping.sleep(CHECK_INTERVAL).await {
         if !broker.disk_space.is_any_full() {
             continue;
         }

@@ -16,16 +16,16 @@ use stream_types::{PartitionIndex, Uuid};
 use crate::broker::Broker;
 
 /// Between two looks at whether this broker is fenced, where no news of the metadata come.
-const LOOK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a controller may take to move what this broker leads, before it stops all the same.
-const HAND_OVER_MAX: Duration = Duration::from_secs(5);
+const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Tells the controller that this broker serves, now and whenever it was taken for dead, until the broker stops.
-pub(super) async fn stay(broker: Arc<Broker>, registration: RegisterBroker) {
+pub(super) async fn stay_registered(broker: Arc<Broker>, registration: RegisterBroker) {
     let mut applied = broker.controller.follow_applied();
     loop {
         if broker.image().broker(broker.node_id()).is_none() {
-            come_back(&broker, registration.clone()).await;
+            register_again(&broker, registration.clone()).await;
         }
         if is_fenced(&broker) && !broker.disk_watch.is_hung() && !broker.disk_watch.is_withdrawn() {
             let command = UnfenceBroker { broker_id: broker.node_id(), broker_epoch: broker.broker_epoch() };
@@ -34,14 +34,14 @@ pub(super) async fn stay(broker: Arc<Broker>, registration: RegisterBroker) {
         }
         tokio::select! {
             _ = applied.changed() => {}
-            () = tokio::time::sleep(LOOK) => {}
+            () = tokio::time::sleep(CHECK_INTERVAL) => {}
             () = broker.stopping.requested() => return,
         }
     }
 }
 
 /// Somebody has unregistered this broker although it runs.
-async fn come_back(broker: &Broker, registration: RegisterBroker) {
+async fn register_again(broker: &Broker, registration: RegisterBroker) {
     let answer = broker.controller.submit(Command::RegisterBroker(registration)).await;
     // What fails is tried again.
     if let Ok(Reply::RegisterBroker(Ok(epoch))) = answer {
@@ -79,7 +79,7 @@ pub(super) async fn step_aside(broker: &Broker, has_records: bool, partitions: V
 }
 
 /// Has others lead what this broker leads, before it stops.
-pub(super) async fn hand_over(broker: &Broker) {
+pub(super) async fn controlled_shutdown(broker: &Broker) {
     if broker.controller.is_alone() || !broker.config.cluster.controlled_shutdown {
         return;
     }
@@ -90,7 +90,7 @@ pub(super) async fn hand_over(broker: &Broker) {
     let is_handed_over = tokio::select! {
         handed_over = broker.controller.submit(Command::ShutDownBroker(command)) => handed_over.is_ok(),
         () = no_controller(broker) => false,
-        () = tokio::time::sleep(HAND_OVER_MAX) => false,
+        () = tokio::time::sleep(CONTROLLED_SHUTDOWN_TIMEOUT) => false,
     };
     if !is_handed_over {
         tracing::warn!(

@@ -1,7 +1,9 @@
 //! One node: how it starts and stops, and what it does with committed metadata. It alone knows all other modules.
 
+mod alter_partition;
 mod capture_process;
 mod check;
+mod cluster;
 mod dir_failures;
 mod environment;
 mod error;
@@ -9,14 +11,11 @@ mod expired_tokens;
 mod founding;
 mod full_dirs;
 mod hung_disk;
-mod in_sync;
 mod internal_topics;
 mod isolation;
 mod membership;
 mod open_logs;
-mod others;
 mod owned_store;
-mod patience;
 mod publish;
 mod reassigned;
 mod redundant_credentials;
@@ -28,6 +27,7 @@ mod repair;
 mod report_logs;
 mod serve;
 mod start;
+mod startup_retry;
 mod stop;
 mod voter_clocks;
 

@@ -15,7 +15,7 @@ use stream_types::NodeId;
 use stream_wire::node_message::MessageKind;
 use tokio::task::JoinSet;
 
-use super::patience::Patience;
+use super::startup_retry::StartupRetry;
 use crate::storage::data_dir;
 
 /// The time limit of a request to another voter, and the pause before it is repeated.
@@ -23,7 +23,7 @@ const REQUEST_MAX: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// Writes nothing. The error is the reason why this node must not start.
-pub(super) async fn check(host: &dyn Host, config: &ServerConfig, patience: &Patience) -> Result<(), String> {
+pub(super) async fn check(host: &dyn Host, config: &ServerConfig, startup_retry: &StartupRetry) -> Result<(), String> {
     let lowest = config.quorum_voters.iter().map(|voter| voter.node_id).min();
     let Some(settings) = config.store.as_ref().filter(|_| lowest == Some(config.node_id)) else { return Ok(()) };
     // The start itself reports what is wrong with the directories.
@@ -31,7 +31,7 @@ pub(super) async fn check(host: &dyn Host, config: &ServerConfig, patience: &Pat
         return Ok(());
     }
     let store = Store::without_retries(settings.clone());
-    let (mut unowned, mut joins) = (Box::pin(check_unowned(&store, patience)), Box::pin(has_cluster(config)));
+    let (mut unowned, mut joins) = (Box::pin(check_unowned(&store, startup_retry)), Box::pin(has_cluster(config)));
     tokio::select! {
         has_cluster = &mut joins => if has_cluster { Ok(()) } else { unowned.await },
         verdict = &mut unowned => {
@@ -44,9 +44,9 @@ pub(super) async fn check(host: &dyn Host, config: &ServerConfig, patience: &Pat
     }
 }
 
-async fn check_unowned(store: &Store, patience: &Patience) -> Result<(), String> {
+async fn check_unowned(store: &Store, startup_retry: &StartupRetry) -> Result<(), String> {
     let may_pass = |error: &StoreError| matches!(error, StoreError::Timeout { .. } | StoreError::Unavailable { .. });
-    match patience.keep_trying(may_pass, async || sign_of_a_cluster(store).await).await {
+    match startup_retry.retry(may_pass, async || sign_of_a_cluster(store).await).await {
         Ok(None) | Err(StoreError::NoBucket { .. } | StoreError::NoDirectory { .. }) => Ok(()),
         Ok(Some(sign)) => Err(format!("the data directory is empty, but the object store {} {sign}", store.url())),
         Err(error) => Err(format!(

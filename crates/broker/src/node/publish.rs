@@ -73,46 +73,55 @@ impl Publisher {
 
     async fn apply(&mut self, published: &Published) {
         let image = &published.image;
+        // First: the image's leaderships for this node id are the other process's.
         super::membership::exit_if_replaced(&self.broker, image);
         let before = self.broker.image();
         let changes = image.topics_changed_since(&before);
         if !changes.gone.is_empty() {
             planted::panic_at("panic-in-the-publisher");
         }
+        // Before the assignments: a new leader with an empty log has to continue after the tiered records.
         remote_ranges::follow(&self.broker, &before, image);
         if !before.shares_topics_with(image) {
             self.broker.metrics.partition_changes.count(&before, &changes, roles(&self.broker));
             partition_log::log_changes(&before, image, &changes, roles(&self.broker));
+            // Before any log is opened: a recreated topic needs the name of its predecessor's directory.
             self.remove_gone(image, &changes).await;
+            // Before handlers see the image. Otherwise Metadata would name this broker as the leader while Produce still fails.
             let opening = self.change_partitions(image, &changes);
             let strays = self.opened(opening, true).await;
             let opening = self.replace_strays(image, strays).await;
             self.opened(opening, false).await;
         }
         if !before.shares_configs_with(image) {
+            // After the logs are open, so that every partition's worker gets the change.
             self.change_configs(&before, image);
-            self.warn_of_no_use(&before, image);
+            self.warn_of_unused_keys(&before, image);
             self.broker.client_metrics.follow(image);
             self.broker.replication.throttle(&self.broker.static_config, image);
             self.broker.store.remote_reads.configure(&self.broker.static_config, image);
             let (config, listeners) = (&self.broker.static_config, &self.broker.config.listeners);
             self.broker.admission.limit(ConnectionLimits::effective(config, image, listeners));
         }
-        self.tell_of_others(&before, image);
+        self.log_fencing(&before, image);
+        // Before handlers see the image, or a new topic would be served for a moment under the old ACLs.
         self.broker.authorization.follow(image);
         if !before.shares_quotas_with(image) {
             self.broker.quotas.follow(&before, image);
             self.broker.admission.follow(&before, image);
         }
         self.broker.metadata.publish(image);
+        // What follows reads the published image, or starts work that does.
         if !before.shares_configs_with(image) {
             crate::http::capture::update_tokens(&self.broker);
         }
         self.broker.replication.follow(&self.broker.partitions, image, &changes);
+        // A follower can catch up while it is still fenced, and may join only now.
         let was_active = |id| before.broker(id).is_some_and(|broker| broker.is_active());
         if image.brokers().any(|broker| broker.is_active() && !was_active(broker.id)) {
             self.broker.replication.has_joined.notify_one();
         }
+        // Before the coordinators: a shard that loads assigns partitions by this metadata.
         self.broker.group_metadata.follow(&self.broker.static_config, image, &changes);
         self.broker.share_state.coordinator.follow_leadership(
             self.broker.node_id(),
@@ -131,6 +140,7 @@ impl Publisher {
             self.broker.schemas.note_topics();
             self.broker.validation.invalid_records.retain_topics(image);
         }
+        // Last: requests that wait for this offset rely on all of the above.
         self.broker.controller.set_applied(published.offset);
     }
 
@@ -300,7 +310,7 @@ impl Publisher {
     }
 
     /// Says which other brokers have gone or come back.
-    fn tell_of_others(&self, before: &MetadataImage, image: &MetadataImage) {
+    fn log_fencing(&self, before: &MetadataImage, image: &MetadataImage) {
         for broker in image.brokers().filter(|broker| broker.id != self.broker.node_id()) {
             match (before.broker(broker.id).map(|before| before.fenced), broker.fenced) {
                 (Some(false), true) => {
@@ -313,7 +323,7 @@ impl Publisher {
     }
 
     /// Names dynamic keys of this broker that were taken and change nothing.
-    fn warn_of_no_use(&self, before: &MetadataImage, image: &MetadataImage) {
+    fn warn_of_unused_keys(&self, before: &MetadataImage, image: &MetadataImage) {
         for name in [String::new(), self.broker.node_id().to_string()] {
             let resource = ConfigResource { kind: ConfigResourceType::Broker, name };
             for (key, value) in image.configs().get(&resource).into_iter().flat_map(|stored| stored.iter()) {

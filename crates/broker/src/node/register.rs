@@ -16,7 +16,7 @@ use crate::monitoring::health::duplicate_broker;
 use crate::storage::data_dir::{DataDir, LOCK, boot_id};
 
 /// How long there may be no controller before somebody wants to know why.
-const SAID_AFTER: Duration = Duration::from_secs(5);
+const WARN_AFTER: Duration = Duration::from_secs(5);
 /// How long the client listeners wait for the controller to unfence this broker.
 const UNFENCE_WAIT_MAX: Duration = Duration::from_secs(5);
 
@@ -102,11 +102,11 @@ pub(super) async fn wait_until_unfenced(broker: &Broker) {
 
 /// Asks for as long as there is no controller: the others may not have started yet.
 async fn submit_registration(broker: &Broker, command: &RegisterBroker) -> Result<Reply, ErrorCode> {
-    let mut is_said = false;
+    let mut has_warned = false;
     loop {
-        match broker.controller.submit_within(Command::RegisterBroker(command.clone()), SAID_AFTER).await {
+        match broker.controller.submit_within(Command::RegisterBroker(command.clone()), WARN_AFTER).await {
             Err(ErrorCode::RequestTimedOut) if !broker.controller.started_alone() => {
-                if !std::mem::replace(&mut is_said, true) {
+                if !std::mem::replace(&mut has_warned, true) {
                     tracing::warn!("{}", awaited(broker));
                 }
             }

@@ -13,14 +13,14 @@ use crate::broker::Broker;
 use crate::storage::partitions::{Partition, WorkerEvent};
 
 /// How soon a damaged log is looked after, and again while it is one.
-const LOOK: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Repairs what is found, until the broker stops.
 pub(super) async fn watch(broker: Arc<Broker>) {
     let mut repairs: HashMap<PartitionKey, Option<Repair>> = HashMap::new();
     // Whether a tiered log lacks records is known only since the registration.
     broker.workers.unopened().note_damaged();
-    while broker.stopping.sleep(LOOK).await {
+    while broker.stopping.sleep(CHECK_INTERVAL).await {
         if !broker.workers.unopened().take_damaged() && repairs.is_empty() {
             continue;
         }
@@ -44,26 +44,26 @@ async fn repair(broker: &Arc<Broker>, partition: &Arc<Partition>, state: &mut Op
         RepairStep::Wait => {}
         RepairStep::StepAside => step_aside(broker, false, vec![(partition.topic_id, partition.id.partition)]).await,
         RepairStep::Discard { leader } => {
-            if begin_anew(broker, partition).await {
+            if discard_damaged(broker, partition).await {
                 tracing::info!(partition = %partition.id,
                     "the damaged log is discarded, and replicated again from broker {leader}");
-                broker.replication.begin_anew();
+                broker.replication.reconnect();
                 *state = None;
             }
         }
     }
 }
 
-async fn begin_anew(broker: &Arc<Broker>, partition: &Arc<Partition>) -> bool {
+async fn discard_damaged(broker: &Arc<Broker>, partition: &Arc<Partition>) -> bool {
     let (partition, log_dirs) = (Arc::clone(partition), Arc::clone(&broker.log_dirs));
     if partition.reader().is_some() {
         let (reply, begun) = oneshot::channel();
         let worker = partition.worker.clone();
-        let _ = worker.send(WorkerEvent::BeginAnew { partition, log_dirs, reply });
+        let _ = worker.send(WorkerEvent::DiscardDamaged { partition, log_dirs, reply });
         return begun.await.unwrap_or(false);
     }
     let id = partition.id.clone();
-    match tokio::task::spawn_blocking(move || partition.open_anew(&log_dirs)).await {
+    match tokio::task::spawn_blocking(move || partition.discard_and_open(&log_dirs)).await {
         Ok(Ok(())) => true,
         Ok(Err(error)) => {
             tracing::error!(partition = %id, "the damaged log cannot be removed: {error}");

@@ -6,7 +6,7 @@ use stream_config::FlushPolicy;
 use stream_http::Sockets;
 use tokio::sync::mpsc;
 
-use super::{Node, NodeError, expired_tokens, others, redundant_credentials, register};
+use super::{Node, NodeError, cluster, expired_tokens, redundant_credentials, register};
 use crate::broker::Broker;
 use crate::http::{capture, registry, rest};
 use crate::net::BoundListener;
@@ -54,7 +54,7 @@ impl Node {
         }
         start_writing(&broker).await?;
         broker.credentials.start(&broker.stopping);
-        others::join(&broker, &self.data_dir, self.registration.take(), to_review).await;
+        cluster::join(&broker, &self.data_dir, self.registration.take(), to_review).await;
         self.health.set_serving();
         registry::start(registry, &broker, &listeners);
         rest::start(rest, &broker, &listeners);

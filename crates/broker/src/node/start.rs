@@ -20,11 +20,11 @@ use stream_types::{Uuid, limits};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::patience::Patience;
 use super::publish::Publisher;
 use super::serve::Unserved;
+use super::startup_retry::StartupRetry;
 use super::{Node, NodeError};
-use super::{founding, others, owned_store};
+use super::{cluster, founding, owned_store};
 use crate::broker::{Broker, ProducerIds};
 use crate::clock::{self, Clock};
 use crate::context::{Context, Metadata, Permits};
@@ -88,12 +88,12 @@ type Prepare = fn(&ServerConfig) -> Result<(), NodeError>;
 async fn start(mut config: ServerConfig, host: Arc<dyn Host>, prepare: Prepare) -> Result<Node, NodeError> {
     let cores = host.cpus();
     let clock = Clock::start();
-    let patience = Patience::new(clock, config.start_wait);
+    let startup_retry = StartupRetry::new(clock, config.start_wait);
     let bearer_keys = BearerKeys::load(&config).map_err(NodeError::configuration)?;
-    let (listeners, certificates) = bind_all(&*host, &mut config, &patience).await?;
-    let http_sockets = bind_http(&config, &patience).await?;
-    patience.keep_trying(|error: &NodeError| error.is_retriable, async || prepare(&config)).await?;
-    let data_dir = patience.keep_trying(DataDirError::may_pass, async || data_dir::open(&*host, &config)).await;
+    let (listeners, certificates) = bind_all(&*host, &mut config, &startup_retry).await?;
+    let http_sockets = bind_http(&config, &startup_retry).await?;
+    startup_retry.retry(|error: &NodeError| error.is_retriable, async || prepare(&config)).await?;
+    let data_dir = startup_retry.retry(DataDirError::may_pass, async || data_dir::open(&*host, &config)).await;
     let data_dir = data_dir.map_err(NodeError::configuration)?;
     let (disk_watch, disk) = DiskWatch::new(host.disk(), data_dir.paths());
     let (log_dirs, disk_space) = load_log_dirs(&host, &config, &disk, &data_dir)?;
@@ -101,7 +101,7 @@ async fn start(mut config: ServerConfig, host: Arc<dyn Host>, prepare: Prepare) 
     let (controller, images) = start_controller(&host, &config, &data_dir, &static_config, &disk, clock)?;
     let metadata = Metadata::new(&data_dir.cluster_id, controller.clone());
     let context = Arc::new(Context {
-        router: Router::new(others::router_settings(&config), metadata.changes()),
+        router: Router::new(cluster::router_settings(&config), metadata.changes()),
         partitions: PartitionTable::default(),
         voter_clocks: Default::default(),
         stopping: Stopping::default(),
@@ -122,7 +122,7 @@ async fn start(mut config: ServerConfig, host: Arc<dyn Host>, prepare: Prepare) 
     let HttpSockets { console, registry, capture, rest } = http_sockets;
     // Probes and the other voters are served from here on. Clients have to wait for `Node::serve`.
     let health = http::start(console, &broker, registry::url(registry.as_ref(), &broker.config));
-    let listeners = others::meet(&broker, listeners);
+    let listeners = cluster::join_quorum(&broker, listeners);
     let unserved = Some(Unserved { listeners, registry, capture, rest, to_review });
     Ok(Node { broker, data_dir, health, publishing: Some(publishing), registration: None, unserved, maintenance: None })
 }
@@ -144,7 +144,7 @@ fn assemble(
 ) -> Result<(Arc<Broker>, mpsc::Receiver<Arc<Partition>>), NodeError> {
     let (config, clock, shared) = (&context.config, context.clock, || Arc::clone(context));
     let (replication, to_review) =
-        others::replication(config, &data_dir.cluster_id, clock, &context.log_dirs, &context.disk_space);
+        cluster::replication(config, &data_dir.cluster_id, clock, &context.log_dirs, &context.disk_space);
     let (metrics, memory) = (Metrics::new(), memory(config));
     let workers = start_workers(&context.host, config, clock, disk, &metrics, memory.budget(), cores)?;
     let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
@@ -298,14 +298,14 @@ struct HttpSockets {
     rest: Option<Sockets>,
 }
 
-async fn bind_http(config: &ServerConfig, patience: &Patience) -> Result<HttpSockets, NodeError> {
-    let console = patience.keep_trying(BindError::may_pass, async || http::bind(config).await).await;
+async fn bind_http(config: &ServerConfig, startup_retry: &StartupRetry) -> Result<HttpSockets, NodeError> {
+    let console = startup_retry.retry(BindError::may_pass, async || http::bind(config).await).await;
     let console = console.map_err(NodeError::configuration)?;
-    let registry = patience.keep_trying(BindError::may_pass, async || registry::bind(config).await).await;
+    let registry = startup_retry.retry(BindError::may_pass, async || registry::bind(config).await).await;
     let registry = registry.map_err(NodeError::configuration)?;
-    let capture = patience.keep_trying(BindError::may_pass, async || capture::bind(config).await).await;
+    let capture = startup_retry.retry(BindError::may_pass, async || capture::bind(config).await).await;
     let capture = capture.map_err(NodeError::configuration)?;
-    let rest = patience.keep_trying(BindError::may_pass, async || rest::bind(config).await).await;
+    let rest = startup_retry.retry(BindError::may_pass, async || rest::bind(config).await).await;
     Ok(HttpSockets { console, registry, capture, rest: rest.map_err(NodeError::configuration)? })
 }
 
@@ -313,10 +313,10 @@ async fn bind_http(config: &ServerConfig, patience: &Patience) -> Result<HttpSoc
 async fn bind_all(
     host: &dyn Host,
     config: &mut ServerConfig,
-    patience: &Patience,
+    startup_retry: &StartupRetry,
 ) -> Result<(Vec<BoundListener>, Vec<Arc<ListenerTls>>), NodeError> {
     let certificates = open_certificates(config)?;
-    Box::pin(owned_store::check(host, config, patience)).await.map_err(NodeError::configuration)?;
+    Box::pin(owned_store::check(host, config, startup_retry)).await.map_err(NodeError::configuration)?;
     // Reported after binding: a port that is in use is the more exact error.
     let may_found = founding::check(host, config).await;
     let clients = config.listeners.iter().map(|listener| (listener, false));
@@ -337,7 +337,7 @@ async fn bind_all(
             let listening = net::bind(Arc::clone(&info), &addresses, config.network.listen_backlog);
             listening.map_err(|error| ListenError::new(listener, error))
         };
-        bound.push(patience.keep_trying(ListenError::may_pass, bind).await.map_err(NodeError::configuration)?);
+        bound.push(startup_retry.retry(ListenError::may_pass, bind).await.map_err(NodeError::configuration)?);
     }
     may_found.map_err(NodeError::configuration)?;
     for listener in &bound {
@@ -371,7 +371,7 @@ fn start_controller(
         image,
         static_config: Arc::clone(static_config),
         clock,
-        peers: others::peer_settings(config, &data_dir.cluster_id),
+        peers: cluster::peer_settings(config, &data_dir.cluster_id),
         session_timeout: config.cluster.session_timeout,
         snapshot_limits: config.cluster.snapshot_limits,
         published,

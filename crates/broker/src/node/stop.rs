@@ -59,13 +59,15 @@ async fn stop(
     publishing: JoinHandle<Publisher>,
     maintenance: Maintenance,
 ) -> Result<(), LogError> {
+    // First, because they still need the Kafka listeners to commit what they have accepted.
     tokio::join!(crate::http::capture::stop(broker), crate::http::rest::stop(broker));
     // While this broker still leads, and can renew the claim.
     let backup_wait = broker.store.back_up_last(LAST_BACKUP_MAX).await.filter(|_| broker.controller.is_alone());
     if backup_wait.is_none() {
         broker.store.backups_end.request();
     }
-    membership::hand_over(broker).await;
+    // While this broker still serves and replicates, so that clients move without an outage.
+    membership::controlled_shutdown(broker).await;
     broker.stopping.request();
     broker.replication.stop();
     broker.groups.stop();
@@ -75,6 +77,7 @@ async fn stop(
     while broker.metrics.connections.load(Ordering::Relaxed) > 0 && !broker.clock.has_passed(deadline) {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
+    // After the connections, whose last requests can add events.
     broker.audit.finish().await;
     if let Some(wait) = backup_wait {
         // No other broker backs up what a single node has acknowledged meanwhile.
@@ -84,6 +87,7 @@ async fn stop(
     let broker = Arc::clone(broker);
     let publisher = publishing.await;
     let stopped = tokio::task::spawn_blocking(move || {
+        // The logs are closed last: the mark of a clean shutdown is true only if nothing writes after it.
         maintenance.stop();
         broker.controller.stop();
         broker.workers.stop();

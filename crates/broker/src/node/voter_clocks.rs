@@ -42,7 +42,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
 }
 
 async fn read(broker: Arc<Broker>, voter: NodeId) {
-    let wall = match broker.controller.ask_node(voter, MessageKind::Clock, Bytes::new(), WAIT_MAX).await {
+    let wall = match broker.controller.call_node(voter, MessageKind::Clock, Bytes::new(), WAIT_MAX).await {
         Ok(content) => <[u8; 8]>::try_from(&content[..]).ok().map(|bytes| WallMillis(i64::from_be_bytes(bytes))),
         // An older release.
         Err(ErrorCode::InvalidRequest) => None,

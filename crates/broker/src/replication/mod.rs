@@ -2,10 +2,10 @@
 //!
 //! What an answer means is decided in `stream_partition`; each partition takes it in on its log's own thread.
 
+mod fetch_session;
 mod fetcher;
 pub(crate) mod leader_logs;
 mod remote_starts;
-mod request;
 mod throttle;
 
 use std::collections::{BTreeMap, HashMap};
@@ -32,7 +32,7 @@ pub(crate) use throttle::Throttle;
 const REVIEWS_MAX: usize = 1024;
 
 /// When a partition is looked at again that is damaged, or for which there is no room on its disk.
-const UNTIL_ROOM: Duration = Duration::from_millis(500);
+const STORAGE_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A partition wherever its topic is renamed or made anew.
 type Key = (Uuid, PartitionIndex);
@@ -74,16 +74,16 @@ impl FetchSettings {
             && partition.reader().is_some_and(|reader| self.disk_space.is_full_at(&reader.dir()));
         // What is damaged begins anew first: in sync, it would be taken for sound.
         if partition.is_damaged() || is_full {
-            return Some(UNTIL_ROOM);
+            return Some(STORAGE_BACKOFF);
         }
-        let is_held_back = self.is_slowed(partition) && !self.throttle.has_room(now);
+        let is_held_back = self.is_throttled(partition) && !self.throttle.has_room(now);
         // No less than a moment, as a fetch is asked to wait in milliseconds.
         is_held_back.then(|| self.throttle.room_after(now).max(Duration::from_millis(1)))
     }
 
     /// Whether what is copied to this partition counts for the rate.
-    fn is_slowed(&self, partition: &Partition) -> bool {
-        partition.is_slow_follower() && !partition.is_in_sync(self.node_id)
+    fn is_throttled(&self, partition: &Partition) -> bool {
+        partition.is_follower_throttled() && !partition.is_in_sync(self.node_id)
     }
 }
 
@@ -173,7 +173,7 @@ impl Replication {
         }
         for (leader, fetcher) in &state.fetchers {
             fetcher.set_address(address_of(image, *leader, &self.settings.listener).ok());
-            fetcher.tell();
+            fetcher.wake();
         }
     }
 
@@ -186,14 +186,14 @@ impl Replication {
     }
 
     /// Asks every leader again for everything: logs have begun anew.
-    pub(crate) fn begin_anew(&self) {
-        self.state.lock().fetchers.values().for_each(|fetcher| fetcher.begin_anew());
+    pub(crate) fn reconnect(&self) {
+        self.state.lock().fetchers.values().for_each(|fetcher| fetcher.reconnect());
     }
 
     /// This broker is registered: leaders believe what it says.
     pub(crate) fn set_registered(&self, epoch: i64) {
         self.settings.broker_epoch.store(epoch, Ordering::Release);
-        self.begin_anew();
+        self.reconnect();
     }
 
     fn start(&self, leader: NodeId) -> Arc<Fetcher> {

@@ -69,7 +69,7 @@ pub struct Place {
 }
 
 /// Whoever has threads: what log directories want done, and cannot wait for.
-pub trait Caretaker: fmt::Debug + Send + Sync {
+pub trait LogDirListener: fmt::Debug + Send + Sync {
     /// A directory has failed.
     fn dir_failed(&self);
     /// Removes these directories, which are marked as deleted, when there is time. What is left then, the next start removes.
@@ -149,7 +149,7 @@ pub struct LogDirs {
     notes: Mutex<Vec<Notes>>,
     damaged_checkpoints: Vec<LogError>,
     reassigned: Mutex<Vec<ReassignedLog>>,
-    caretaker: Arc<dyn Caretaker>,
+    listener: Arc<dyn LogDirListener>,
 }
 
 /// A log directory that is offline until restart.
@@ -174,7 +174,7 @@ impl LogDirs {
         held: Vec<HeldDir>,
         metadata_index: usize,
         missing: Vec<KnownDir>,
-        caretaker: Arc<dyn Caretaker>,
+        listener: Arc<dyn LogDirListener>,
     ) -> Result<LogDirs, LogError> {
         let here = held.iter().map(|dir| KnownDir::new(dir.id, &dir.path)).collect();
         let missing = MissingDirs::new(held[metadata_index].path.clone(), here, missing);
@@ -186,7 +186,7 @@ impl LogDirs {
             let replayed = replay_journal(&**disk, path)?;
             let marked = delete::marked(&**disk, path)?;
             reassigned.extend(ReassignedLog::load(&**disk, &marked));
-            caretaker.remove(marked.deleted);
+            listener.remove(marked.deleted);
             let partitions = log_dir::partitions(&**disk, path)?;
             let (notes, removed_logs) = load_notes(&**disk, path, &partitions, &mut damaged_checkpoints)?;
             let previous = PreviousRun::read(&**disk, path, &partitions, removed_logs);
@@ -202,7 +202,7 @@ impl LogDirs {
                 path: path.clone(),
                 source: Arc::new(source),
             })?;
-            let told = Arc::clone(&caretaker);
+            let told = Arc::clone(&listener);
             let health = Arc::new(DirHealth::new(move || told.dir_failed()));
             let clean = log_dir::take_clean_shutdown(&**disk, path)?;
             let journal = Arc::new(Journal::new(disk, path, &health));
@@ -218,7 +218,7 @@ impl LogDirs {
             notes: Mutex::new(all_notes),
             damaged_checkpoints,
             reassigned: Mutex::new(reassigned),
-            caretaker,
+            listener,
         })
     }
 
@@ -346,7 +346,7 @@ impl LogDirs {
             }
             for (partition, unsynced) in opened {
                 match dir.health.failure() {
-                    None => partition.take_part_synced(now, unsynced),
+                    None => partition.activate_synced(now, unsynced),
                     Some(_) => drop(partition.take_log()),
                 }
             }
@@ -381,7 +381,7 @@ impl LogDirs {
         let marked = delete::mark(&*self.disk, &dir, found, mark)?;
         self.forget(id, topic_id);
         if is_deleted {
-            self.caretaker.remove(vec![marked]);
+            self.listener.remove(vec![marked]);
             return Ok(None);
         }
         Ok(Some(marked))
@@ -431,7 +431,7 @@ impl LogDirs {
                 Mark::Stray | Mark::LastCopy => stray.push(marked),
             }
         }
-        self.caretaker.remove(deleted);
+        self.listener.remove(deleted);
         stray.sort();
         Ok(stray)
     }

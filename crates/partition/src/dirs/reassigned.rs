@@ -59,7 +59,7 @@ impl<Token> Replica<Token> {
             return Confirmation::Unknown;
         };
         // After such an election, the deleted records at these offsets may have been others.
-        let may_have_differed = batch.epoch < self.standing.lock().election_epoch() || batch.epoch > epoch;
+        let may_have_differed = batch.epoch < self.state.lock().election_epoch() || batch.epoch > epoch;
         match reader.match_batch(batch) {
             Ok(BatchMatch::Deleted) if may_have_differed => Confirmation::Lacks,
             Ok(BatchMatch::Committed | BatchMatch::Deleted) => Confirmation::Holds,
@@ -80,7 +80,7 @@ impl LogDirs {
             Some(log) => {
                 let reader = log.reader();
                 let is_current =
-                    reader.latest_epoch().unwrap_or(LeaderEpoch::NONE) >= replica.standing.lock().election_epoch();
+                    reader.latest_epoch().unwrap_or(LeaderEpoch::NONE) >= replica.state.lock().election_epoch();
                 if is_current {
                     uncommitted_from = reader.uncommitted_from();
                 }
@@ -111,7 +111,7 @@ impl LogDirs {
 
     /// Has directories removed that [`LogDirs::retire`] has marked as deleted.
     pub fn remove(&self, marked: Vec<PathBuf>) {
-        self.caretaker.remove(marked);
+        self.listener.remove(marked);
     }
 
     /// The logs that wait for a confirmation, or were kept. Does not wait for the disk.
@@ -178,7 +178,7 @@ impl LogDirs {
     pub fn delete_reassigned(&self, log: &ReassignedLog, cause: Cause) -> Result<(), LogError> {
         let marked = delete::mark(&*self.disk, &log.dir, log.topic_id, Mark::Deleted(cause))?;
         self.update(log, None);
-        self.caretaker.remove(vec![marked]);
+        self.listener.remove(vec![marked]);
         Ok(())
     }
 

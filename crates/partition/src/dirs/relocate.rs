@@ -102,18 +102,18 @@ impl LogDirs {
             self.remove_old(&old, *id);
         }
         let end = reader.log_end();
-        Ok(Some(replica.with_standing(|standing| standing.synced(end))))
+        Ok(Some(replica.with_state(|state| state.synced(end))))
     }
 
     /// Gives a move up, and has what was copied removed.
     pub fn give_up_relocation(&self, relocation: &Relocation) {
-        self.caretaker.remove(vec![relocation.copy.dir().to_owned()]);
+        self.listener.remove(vec![relocation.copy.dir().to_owned()]);
     }
 
     fn remove_old(&self, old: &Path, id: Uuid) {
         // If it cannot be renamed now, the next start knows that the partition has moved.
         if let Ok(marked) = delete::mark(&*self.disk, old, id, Mark::Deleted(Cause::Copied)) {
-            self.caretaker.remove(vec![marked]);
+            self.listener.remove(vec![marked]);
         }
     }
 

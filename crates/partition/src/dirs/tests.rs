@@ -28,7 +28,7 @@ fn id(topic: &str) -> TopicPartition {
 #[derive(Debug)]
 struct Removing(Arc<dyn Disk>);
 
-impl Caretaker for Removing {
+impl LogDirListener for Removing {
     fn dir_failed(&self) {}
 
     fn remove(&self, dirs: Vec<PathBuf>) {

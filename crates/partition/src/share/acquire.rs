@@ -190,7 +190,7 @@ impl SharePartition {
             return;
         }
         assert!(offsets.start <= self.end);
-        let is_unclaimed = |span: &Span| matches!(span.state, State::Available | State::Waiting { .. });
+        let is_unclaimed = |span: &Span| matches!(span.state, State::Available | State::PendingAppend { .. });
         for span in self.unfinished.take(offsets.clone(), is_unclaimed) {
             self.changes.push(&span, DeliveryState::Archived);
         }

@@ -45,7 +45,8 @@ impl SharePartition {
         }
         let factor = 2u32.saturating_pow(u32::try_from(span.delivery_count - 1).unwrap_or(0));
         let backoff = self.config.backoff.saturating_mul(factor).min(self.config.backoff_max);
-        let state = if backoff.is_zero() { State::Available } else { State::Waiting { until: now.plus(backoff) } };
+        let state =
+            if backoff.is_zero() { State::Available } else { State::PendingAppend { until: now.plus(backoff) } };
         self.changes.push(&span, DeliveryState::Available);
         self.unfinished.insert(Span { state, ..span });
     }

@@ -24,7 +24,7 @@ pub struct Counts {
 pub(super) enum State {
     Available,
     Acquired { owner: Owner, until: Monotonic },
-    Waiting { until: Monotonic },
+    PendingAppend { until: Monotonic },
     Archiving { cause: Cause, version: Version },
 }
 
@@ -56,7 +56,7 @@ impl Counts {
         match state {
             State::Available => &mut self.available,
             State::Acquired { .. } => &mut self.locked,
-            State::Waiting { .. } => &mut self.waiting,
+            State::PendingAppend { .. } => &mut self.waiting,
             State::Archiving { .. } => &mut self.archiving,
         }
     }
@@ -73,7 +73,7 @@ impl Span {
 
     pub(super) fn deadline(&self) -> Option<Monotonic> {
         match self.state {
-            State::Acquired { until, .. } | State::Waiting { until } => Some(until),
+            State::Acquired { until, .. } | State::PendingAppend { until } => Some(until),
             State::Available | State::Archiving { .. } => None,
         }
     }

@@ -13,7 +13,7 @@ use stream_types::{
 use super::TransactionProtocol::{Abortable, Original, Version2};
 use super::*;
 use crate::dirs::tests::config;
-use crate::role::Terms;
+use crate::role::ReplicaConfig;
 use crate::{Acks, Append, Appender, Assignment, Effects, Refusal};
 
 const NODE: NodeId = NodeId(1);
@@ -29,8 +29,8 @@ fn leader() -> Replica<Client> {
     let (id, topic_id) = (TopicPartition::new("t", PartitionIndex(0)), Uuid([1; 16]));
     let replica = Replica::new(id, topic_id, Assignment::alone(NODE, LeaderEpoch(0)));
     let log = Log::create(Arc::new(MemoryDisk::new(1)), "/t-0".as_ref(), topic_id, config(), WallMillis(0));
-    let terms = Terms { node: NODE, flush_policy: FlushPolicy::Auto, flush_messages: i64::MAX };
-    replica.take_part(Now::default().monotonic, log.expect("creates"), terms, Offset::ZERO);
+    let replica_config = ReplicaConfig { node: NODE, flush_policy: FlushPolicy::Auto, flush_messages: i64::MAX };
+    replica.activate(Now::default().monotonic, log.expect("creates"), replica_config, Offset::ZERO);
     replica
 }
 

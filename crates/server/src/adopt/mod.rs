@@ -123,7 +123,7 @@ fn undo(arguments: &AdoptArguments) -> Result<(), AdoptError> {
 fn doubts_about(config: Option<PathBuf>) -> Vec<String> {
     let is_named = config.is_some();
     match stream_broker::load_config(&Arguments { config_file: config, ..Arguments::default() }) {
-        Ok(loaded) => stream_broker::doubts_about_clients(&loaded.config),
+        Ok(loaded) => stream_broker::client_warnings(&loaded.config),
         Err(error) if is_named => vec![format!("the broker would not start: {error}")],
         // Nobody said that the environment is the node's.
         Err(_) => Vec::new(),

@@ -11,7 +11,7 @@ use stream_log::disk::memory::MemoryDisk;
 use stream_log::{
     AppendError, AppendOrigin, CompactionError, CompactionPlan, LogError, MemoryBudget, Replacement, log_dir,
 };
-use stream_partition::{Caretaker, HeldDir, LogDirs, Relocation, Shared};
+use stream_partition::{HeldDir, LogDirListener, LogDirs, Relocation, Shared};
 use stream_replica::FlushPolicy;
 use stream_types::{LeaderEpoch, NodeId, Now, Offset, PartitionIndex, TopicPartition, Uuid};
 
@@ -54,7 +54,7 @@ impl Metadata {
 #[derive(Debug, Default)]
 struct Doomed(Mutex<Vec<PathBuf>>);
 
-impl Caretaker for Doomed {
+impl LogDirListener for Doomed {
     fn dir_failed(&self) {}
 
     fn remove(&self, dirs: Vec<PathBuf>) {
@@ -112,7 +112,7 @@ impl Host {
         };
         let held = LOG_DIRS.iter().enumerate().map(held).collect();
         let doomed = Arc::new(Doomed::default());
-        let dirs = LogDirs::load(&shared.disk, held, 0, Vec::new(), Arc::clone(&doomed) as Arc<dyn Caretaker>)?;
+        let dirs = LogDirs::load(&shared.disk, held, 0, Vec::new(), Arc::clone(&doomed) as Arc<dyn LogDirListener>)?;
         let has_replayed = journal::start(&dirs, journal_bytes, seed ^ (life << 32), false);
         let epoch = LeaderEpoch(life as i32);
         let mut partitions = Vec::new();

@@ -10,8 +10,8 @@ use stream_log::journal::Journal;
 use stream_log::{Appended, DirHealth, LogConfig, LogReader, MemoryBudget, ReadBound, Recovery};
 use stream_metadata::MetadataImage;
 use stream_mirror::PartitionMirror;
-use stream_partition::{Answered, Appender, Assignment, Effects, MirrorAppend, OpenPlan, Replica, Shared};
-use stream_replica::{FetchAnswer, FetchOrigin, FlushPolicy};
+use stream_partition::{Appender, Assignment, Effects, FetchedPartition, MirrorAppend, OpenPlan, Replica, Shared};
+use stream_replica::{FetchOrigin, FetchResult, FlushPolicy};
 use stream_types::{NodeId, Now, Offset, PartitionIndex, TopicPartition, WallMillis};
 
 use super::TOPIC;
@@ -129,17 +129,19 @@ impl Node {
             return Ok(());
         };
         let origin = FetchOrigin { node: self.id, broker_epoch: 0, connection: 0 };
-        let Ok((diverging, _)) = leader.replica.asked_by(now.monotonic, origin, 0, position) else { return Ok(()) };
+        let Ok((diverging, _)) = leader.replica.record_follower_fetch(now.monotonic, origin, 0, position) else {
+            return Ok(());
+        };
         let (log_start, high_watermark) = (leader.log().log_start(), leader.log().high_watermark());
         let records = leader.read(position.fetch_offset, ReadBound::LogEnd);
         let answer = match (diverging, &records) {
-            (Some(end), _) => FetchAnswer::Diverging { end, log_start },
-            (None, Some(_)) => FetchAnswer::Records { high_watermark, log_start, tombstone_horizon: Offset::ZERO },
-            (None, None) => FetchAnswer::OutOfRange { log_start, log_end: high_watermark },
+            (Some(end), _) => FetchResult::Diverging { end, log_start },
+            (None, Some(_)) => FetchResult::Records { high_watermark, log_start, tombstone_horizon: Offset::ZERO },
+            (None, None) => FetchResult::OutOfRange { log_start, log_end: high_watermark },
         };
         let followed = self.replica.writer().follow(
             now,
-            &Answered { position, answer, records: records.unwrap_or_default(), samples: Vec::new() },
+            &FetchedPartition { position, answer, records: records.unwrap_or_default(), samples: Vec::new() },
             |_| Ok(()),
         );
         self.sync(followed.map_err(failed)?.1);

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use stream_log::{LogReader, ReadBound, ReadError, SetAsideReason};
-use stream_partition::Answered;
-use stream_replica::{FetchAnswer, FetchOrigin, FetchPosition};
+use stream_partition::FetchedPartition;
+use stream_replica::{FetchOrigin, FetchPosition, FetchResult};
 use stream_types::{NodeId, Offset};
 
 use super::config::Partition;
@@ -63,35 +63,41 @@ impl Replication<'_> {
         let mut partitions = Vec::new();
         for (partition, position) in request.partitions {
             let Some(hosted) = process.replicas.get_mut(&partition) else { continue };
-            let Ok((diverging, effects)) = hosted.replica.asked_by(now, origin, registered, position) else {
+            let Ok((diverging, effects)) = hosted.replica.record_follower_fetch(now, origin, registered, position)
+            else {
                 partitions.push((
                     partition,
-                    Answered { position, answer: FetchAnswer::NotLeader, records: Bytes::new(), samples: Vec::new() },
+                    FetchedPartition {
+                        position,
+                        answer: FetchResult::NotLeader,
+                        records: Bytes::new(),
+                        samples: Vec::new(),
+                    },
                 ));
                 continue;
             };
             let (answer, records) = match diverging {
-                Some(end) => (FetchAnswer::Diverging { end, log_start: hosted.reader().log_start() }, Bytes::new()),
+                Some(end) => (FetchResult::Diverging { end, log_start: hosted.reader().log_start() }, Bytes::new()),
                 None if (hosted.reader().log_start()..hosted.reader().local_start())
                     .contains(&position.fetch_offset) =>
                 {
                     let moved = TierEvent::Moved { position, log_start: hosted.reader().log_start() };
                     self.send(follower, &[follower, process.node], moved.into());
-                    (FetchAnswer::NotLeader, Bytes::new())
+                    (FetchResult::NotLeader, Bytes::new())
                 }
                 None => read(hosted.reader(), position.fetch_offset).or_else(|violation| {
                     hosted.is_damaged = true;
-                    if hosted.is_unreadable { Ok((FetchAnswer::NotLeader, Bytes::new())) } else { Err(violation) }
+                    if hosted.is_unreadable { Ok((FetchResult::NotLeader, Bytes::new())) } else { Err(violation) }
                 })?,
             };
             let is_sent =
                 records.is_empty() || process.image.may_replicate_to(partition.state(&process.image), follower);
-            let (answer, records) = if is_sent { (answer, records) } else { (FetchAnswer::NotLeader, Bytes::new()) };
+            let (answer, records) = if is_sent { (answer, records) } else { (FetchResult::NotLeader, Bytes::new()) };
             if diverging.is_none() && hosted.replica.needs_isr_review() {
                 process.proposer.review(hosted.key());
             }
             let samples = hosted.replica.samples_for(now, follower, position.fetch_offset);
-            partitions.push((partition, Answered { position, answer, records, samples }));
+            partitions.push((partition, FetchedPartition { position, answer, records, samples }));
             self.carry_out(process, partition, effects);
         }
         if let Some(arrival) = self.travel(&[follower, process.node]) {
@@ -106,7 +112,7 @@ impl Replication<'_> {
         process: &mut Process,
         leader: NodeId,
         number: u64,
-        partitions: Vec<(Partition, Answered)>,
+        partitions: Vec<(Partition, FetchedPartition)>,
     ) -> Checked {
         let Some(fetcher) = process.fetchers.get_mut(&leader).filter(|fetcher| fetcher.number == number) else {
             return Ok(());
@@ -115,12 +121,12 @@ impl Replication<'_> {
         partitions.iter().try_for_each(|(partition, response)| self.follow(process, *partition, response))
     }
 
-    fn follow(&mut self, process: &mut Process, partition: Partition, response: &Answered) -> Checked {
+    fn follow(&mut self, process: &mut Process, partition: Partition, response: &FetchedPartition) -> Checked {
         let Some(hosted) = process.replicas.get(&partition) else { return Ok(()) };
         let (node, replica, reader, answer) = (process.node, &hosted.replica, hosted.reader(), response.answer);
         let history = self.history(partition);
         let held = match answer {
-            FetchAnswer::Diverging { log_start, .. }
+            FetchResult::Diverging { log_start, .. }
                 if history.counts(response.position.current_leader_epoch) && !hosted.is_unreadable =>
             {
                 Some(history.held_by(reader)?).filter(|held| *held > log_start)
@@ -128,7 +134,7 @@ impl Replication<'_> {
             _ => None,
         };
         let mut passed_over = match answer {
-            FetchAnswer::Diverging { log_start, .. } | FetchAnswer::OutOfRange { log_start, .. } => {
+            FetchResult::Diverging { log_start, .. } | FetchResult::OutOfRange { log_start, .. } => {
                 history.passed_over_in(reader, log_start)?
             }
             _ => Vec::new(),
@@ -184,19 +190,19 @@ impl Replication<'_> {
     }
 }
 
-fn read(reader: &LogReader, offset: Offset) -> Result<(FetchAnswer, Bytes), Violation> {
+fn read(reader: &LogReader, offset: Offset) -> Result<(FetchResult, Bytes), Violation> {
     let (high_watermark, log_start) = (reader.high_watermark(), reader.log_start());
     match reader.read(offset, FETCH_BYTES_MAX, ReadBound::LogEnd, true) {
         Ok(slice) => {
             let records = verified(reader, offset, &slice).map_err(Violation)?;
             Ok((
-                FetchAnswer::Records { high_watermark, log_start, tombstone_horizon: reader.tombstone_horizon() },
+                FetchResult::Records { high_watermark, log_start, tombstone_horizon: reader.tombstone_horizon() },
                 records,
             ))
         }
         // A Fetch response has no log end offset.
         Err(ReadError::OffsetOutOfRange { .. }) => {
-            Ok((FetchAnswer::OutOfRange { log_start, log_end: high_watermark }, Bytes::new()))
+            Ok((FetchResult::OutOfRange { log_start, log_end: high_watermark }, Bytes::new()))
         }
         Err(error) => Err(Violation(format!("a leader cannot read its log: {error}"))),
     }

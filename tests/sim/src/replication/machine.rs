@@ -8,7 +8,7 @@ use stream_log::disk::Disk;
 use stream_log::disk::memory::{Loss, MemoryDisk};
 use stream_log::{Log, LogError, log_dir};
 use stream_metadata::MetadataImage;
-use stream_partition::{Caretaker, HeldDir, LogDirs};
+use stream_partition::{HeldDir, LogDirListener, LogDirs};
 use stream_types::{NodeId, Offset, Uuid, WallMillis};
 
 use super::config::Partition;
@@ -25,7 +25,7 @@ const HEALTHY: &str = "no disk fault is injected";
 #[derive(Debug, Default)]
 pub(super) struct Trash(pub(super) Mutex<Vec<PathBuf>>);
 
-impl Caretaker for Trash {
+impl LogDirListener for Trash {
     fn dir_failed(&self) {}
 
     fn remove(&self, dirs: Vec<PathBuf>) {

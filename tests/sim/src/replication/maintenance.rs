@@ -226,7 +226,7 @@ impl Replication<'_> {
                 RepairStep::Wait => {}
                 RepairStep::StepAside => partitions.push(hosted.key()),
                 RepairStep::Discard { .. } => {
-                    if replica.writer().begin_anew(now, |end| process.dirs.write_end(replica, end))? {
+                    if replica.writer().discard_damaged(now, |end| process.dirs.write_end(replica, end))? {
                         (hosted.is_damaged, hosted.is_unreadable, hosted.repair) = (false, false, None);
                         self.has_destroyed_data = true;
                         self.note(format_args!("{partition:?}: broker {node} discards its damaged log"));

@@ -9,7 +9,9 @@ use stream_coordinator::{Groups, Load, LoadId, Shards};
 use stream_log::{Appended, LogReader, SyncWork};
 use stream_metadata::recovery::LogReporter;
 use stream_metadata::{MetadataImage, Reply};
-use stream_partition::{Answered, Appender, EarlyRejections, Effects, LogDirs, Outcome, Replica, RunFacts, Shared};
+use stream_partition::{
+    Appender, EarlyRejections, Effects, FetchedPartition, LogDirs, Outcome, Replica, RunFacts, Shared,
+};
 use stream_replica::{IsrProposer, PartitionKey, Repair};
 use stream_types::{LeaderEpoch, NodeId, Offset};
 
@@ -61,7 +63,7 @@ pub(super) enum ProcessEvent {
     FetchResponse {
         leader: NodeId,
         number: u64,
-        partitions: Vec<(Partition, Answered)>,
+        partitions: Vec<(Partition, FetchedPartition)>,
     },
     BeginSync(Partition),
     FinishSync(Partition),

@@ -86,7 +86,7 @@ impl Replication<'_> {
         if self.config.deduplicates(partition) {
             replica.set_dedup(Some(super::dedup::config(process)));
         }
-        replica.set_replicas_min(self.config.min_insync_replicas);
+        replica.set_min_insync_replicas(self.config.min_insync_replicas);
         self.open_log(process, partition, replica, plan)
     }
 

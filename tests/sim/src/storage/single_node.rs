@@ -15,7 +15,7 @@ use stream_log::{
     AbortedTransaction, AppendOrigin, CheckedBatch, Log, LogConfig, LogError, MemoryBudget, ReadBound, log_dir,
 };
 use stream_partition::dirs::plan_repair;
-use stream_partition::{Assignment, Caretaker, HeldDir, LogDirs, OpenPlan, Replica, Shared};
+use stream_partition::{Assignment, HeldDir, LogDirListener, LogDirs, OpenPlan, Replica, Shared};
 use stream_replica::FlushPolicy;
 use stream_types::{
     LeaderEpoch, NodeId, Now, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TopicPartition, Uuid,
@@ -53,7 +53,7 @@ const NODE: NodeId = NodeId(1);
 #[derive(Debug)]
 struct NoCaretaker;
 
-impl Caretaker for NoCaretaker {
+impl LogDirListener for NoCaretaker {
     fn dir_failed(&self) {}
 
     fn remove(&self, _: Vec<PathBuf>) {}

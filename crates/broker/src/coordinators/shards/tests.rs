@@ -22,7 +22,7 @@ use super::{GroupCoordinator, OFFSETS_TOPIC, PendingReply};
 use crate::clock::Clock;
 use crate::monitoring::telemetry::metrics::Metrics;
 use crate::storage::partitions::{
-    FlushSettings, Flusher, Partition, SlowReplicas, TopicSettings, WorkerContext, WorkerEvent, Workers,
+    FlushSettings, Flusher, Partition, ThrottledReplicas, TopicSettings, WorkerContext, WorkerEvent, Workers,
 };
 
 /// One owner over a `__consumer_offsets` of one partition.
@@ -147,10 +147,10 @@ fn settings() -> TopicSettings {
             disk_reserve_bytes: 0,
         },
         flush: FlushSettings { messages: i64::MAX, ms: i64::MAX },
-        replicas_min: 1,
+        min_insync_replicas: 1,
         is_held: false,
-        slow_leaders: SlowReplicas::default(),
-        slow_followers: SlowReplicas::default(),
+        throttled_leaders: ThrottledReplicas::default(),
+        throttled_followers: ThrottledReplicas::default(),
         validation: None,
         rules: CheckRules {
             message_bytes_max: 1 << 20,

@@ -158,7 +158,7 @@ impl Queues {
         &self,
         work: impl FnOnce() -> Result<T, String> + Send + 'static,
     ) -> Result<T, String> {
-        let room = self.memory.room_to_open().await;
+        let room = self.memory.reserve_for_decompression().await;
         let result = self.on_disk_thread(move || {
             let _room = room;
             work()

@@ -73,7 +73,9 @@ async fn restart(context: &Arc<Context>, request: &StartRequest, state: LogState
                 start.state.offset
             ),
             Ok(false) => {}
-            Err(error) => partition.could_not_follow(context.clock.monotonic(), &FollowError::Cut(error.clone())),
+            Err(error) => {
+                partition.report_replication_error(context.clock.monotonic(), &FollowError::Cut(error.clone()))
+            }
         }
         restarted.map(drop)
     };

@@ -106,6 +106,6 @@ impl ReadMemory for Budget {
 
     fn room_to_decompress(&self) -> Pin<Box<dyn Future<Output = Charge> + Send>> {
         let memory = Arc::clone(&self.0);
-        Box::pin(async move { Box::new(memory.room_to_open().await) as Charge })
+        Box::pin(async move { Box::new(memory.reserve_for_decompression().await) as Charge })
     }
 }

@@ -3,19 +3,19 @@
 use stream_metadata::MetadataImage;
 use stream_types::{NodeId, Offset};
 
-use super::Wanted;
+use super::PartitionFetch;
 use crate::broker::Broker;
 
 /// The first version in which a client may be sent to another replica.
 pub(super) const CLOSEST_VERSION: i16 = 11;
 
 /// Whom a consumer in `rack` is to ask; `None` for this broker, which leads.
-pub(super) fn closest(broker: &Broker, image: &MetadataImage, wanted: &Wanted, rack: &str) -> Option<NodeId> {
-    let partition = wanted.partition.as_ref().ok()?;
+pub(super) fn closest(broker: &Broker, image: &MetadataImage, fetch: &PartitionFetch, rack: &str) -> Option<NodeId> {
+    let partition = fetch.partition.as_ref().ok()?;
     if rack.is_empty() || broker.config.rack.as_deref() == Some(rack) {
         return None;
     }
-    let offset = Offset(wanted.asked.partition.fetch_offset);
+    let offset = Offset(fetch.requested.partition.fetch_offset);
     let is_there =
         |node: NodeId| image.broker(node).is_some_and(|known| known.is_active() && known.rack.as_deref() == Some(rack));
     let followers = partition.in_sync_followers().into_iter();

@@ -3,12 +3,12 @@
 use stream_replica::{EpochEnd, diverging};
 use stream_types::{ErrorCode, LeaderEpoch, Offset};
 
-use super::Wanted;
+use super::PartitionFetch;
 
-impl Wanted {
+impl PartitionFetch {
     /// Only the leader compares: a follower may merely be behind. The read reports a wrong leader epoch.
     pub(super) fn check_last_fetched_epoch(&mut self) {
-        let request = &self.asked.partition;
+        let request = &self.requested.partition;
         let (last_epoch, offset) = (LeaderEpoch(request.last_fetched_epoch), Offset(request.fetch_offset));
         let Some(partition) = self.partition.as_ref().ok().filter(|_| last_epoch.get() >= 0) else { return };
         let Ok(reader) = partition.online_reader() else { return };

@@ -12,7 +12,7 @@ use stream_codec::batch::{Batch, BatchIter, check_checksum};
 use stream_log::{LogReader, LogSlice, ReadError, SlicePart};
 use stream_types::{ErrorCode, Offset};
 
-use super::{Plan, Read, ReadFailure, RemoteWait};
+use super::{FetchPlan, Read, ReadFailure, RemoteWait};
 use crate::broker::Broker;
 use crate::features::store::read_partition::{PartitionRead, PartitionReadError};
 use crate::storage::partitions::Partition;
@@ -22,7 +22,7 @@ const VERSION_WITH_LAST_EMPTY_BATCH: i16 = 11;
 const SKIPPED_BYTES_MAX: usize = 1024 * 1024;
 const READS_MAX: usize = 256;
 
-impl Plan {
+impl FetchPlan {
     /// Reads from either tier. `limits` are the most bytes, and whether one batch may exceed them.
     pub(super) fn read_records(
         &self,
@@ -60,7 +60,7 @@ impl Plan {
             Err(PartitionReadError::Remote(unavailable)) => {
                 return Err(ReadFailure::Remote(RemoteWait::of(&unavailable)));
             }
-            Err(PartitionReadError::Refused(error)) => return Err(ReadFailure::Answer(error)),
+            Err(PartitionReadError::Refused(error)) => return Err(ReadFailure::Error(error)),
             Err(PartitionReadError::Local(error)) => error,
         };
         match error {
@@ -68,7 +68,7 @@ impl Plan {
             ReadError::OffsetOutOfRange { log_end, .. }
                 if offset > log_end && self.follower.is_none() && partition.is_mirror() =>
             {
-                Err(ReadFailure::Answer(ErrorCode::OffsetNotAvailable))
+                Err(ReadFailure::Error(ErrorCode::OffsetNotAvailable))
             }
             ReadError::OffsetOutOfRange { log_start, .. }
                 if (Offset::ZERO..log_start).contains(&offset)

@@ -8,7 +8,7 @@ use stream_replica::{EpochEnd, FetchOrigin, FetchPosition};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset};
 use stream_wire::fetch::{AppendTime, FetchPartition, FetchRequest};
 
-use super::{Pass, Plan, Wanted, failed_data};
+use super::{FetchPlan, PartitionFetch, ReadPass, failed_data};
 use crate::broker::Broker;
 use crate::handlers::request::Request;
 use crate::storage::partitions::Partition;
@@ -41,32 +41,32 @@ impl Follower {
     }
 }
 
-impl Plan {
+impl FetchPlan {
     /// Takes the records out of the response to an offline replica. Called after the read, so that any bound which this leader reports
     /// for the replica covers all that was sent.
-    pub(super) fn withhold_from_offline(&self, broker: &Broker, pass: &mut Pass) {
+    pub(super) fn withhold_from_offline(&self, broker: &Broker, pass: &mut ReadPass) {
         let Some(follower) = self.follower.filter(|_| pass.bytes > 0) else { return };
         let image = broker.image();
-        for (wanted, data) in self.wanted.iter().zip(&mut pass.results) {
-            let Ok(partition) = &wanted.partition else { continue };
+        for (fetch, data) in self.fetches.iter().zip(&mut pass.results) {
+            let Ok(partition) = &fetch.partition else { continue };
             if data.records.as_ref().is_none_or(|records| records.is_empty()) {
                 continue;
             }
             let state =
                 image.topics().by_id(partition.topic_id).and_then(|topic| topic.partition(partition.id.partition));
             if state.is_some_and(|state| !image.may_replicate_to(state, follower)) {
-                *data = failed_data(wanted, ErrorCode::ReplicaNotAvailable, Some(partition));
+                *data = failed_data(fetch, ErrorCode::ReplicaNotAvailable, Some(partition));
             }
         }
     }
 
     /// Tells a follower the ages of the records of deduplicating partitions. Called after the read, so that they cover it.
-    pub(super) fn add_append_times(&self, broker: &Broker, pass: &mut Pass) {
+    pub(super) fn add_append_times(&self, broker: &Broker, pass: &mut ReadPass) {
         let Some(follower) = self.follower.filter(|_| broker.memory.budget().indexed() > 0) else { return };
         let now = broker.clock.monotonic();
-        for (wanted, data) in self.wanted.iter().zip(&mut pass.results) {
-            let Ok(partition) = &wanted.partition else { continue };
-            let samples = partition.samples_for(now, follower, Offset(wanted.asked.partition.fetch_offset));
+        for (fetch, data) in self.fetches.iter().zip(&mut pass.results) {
+            let Ok(partition) = &fetch.partition else { continue };
+            let samples = partition.samples_for(now, follower, Offset(fetch.requested.partition.fetch_offset));
             data.append_times = samples
                 .iter()
                 .map(|sample| AppendTime { offset: sample.offset.get(), age_ms: sample.age_ms })
@@ -76,7 +76,8 @@ impl Plan {
 
     /// Whether a follower needs a response even without records.
     pub(super) fn has_news_for_follower(&self) -> bool {
-        self.follower.is_some() && (self.wanted.iter().any(Wanted::has_old_log_start) || self.has_committed_more())
+        self.follower.is_some()
+            && (self.fetches.iter().any(PartitionFetch::has_old_log_start) || self.has_committed_more())
     }
 
     /// Whether a follower that answers consumers does not know yet how far they may read.
@@ -85,50 +86,50 @@ impl Plan {
             return false;
         }
         let Some(mut session) = self.session.lock() else { return false };
-        self.wanted.iter().any(|wanted| {
-            let reader = wanted.partition.as_ref().ok().and_then(|partition| partition.reader());
-            reader.is_some_and(|reader| session.told_less(&wanted.asked, reader.high_watermark().get()))
+        self.fetches.iter().any(|fetch| {
+            let reader = fetch.partition.as_ref().ok().and_then(|partition| partition.reader());
+            reader.is_some_and(|reader| session.has_sent_less(&fetch.requested, reader.high_watermark().get()))
         })
     }
 }
 
-impl Wanted {
+impl PartitionFetch {
     /// Whether the follower has yet to store the leader's log start, for which DeleteRecords waits.
     fn has_old_log_start(&self) -> bool {
         let reader = self.partition.as_ref().ok().and_then(|partition| partition.reader());
-        let reported = self.asked.partition.log_start_offset;
-        !self.must_wait && reader.is_some_and(|reader| (0..reader.log_start().get()).contains(&reported))
+        let reported = self.requested.partition.log_start_offset;
+        !self.is_over_quota && reader.is_some_and(|reader| (0..reader.log_start().get()).contains(&reported))
     }
 
     /// A follower says by what it asks for how far its log goes.
-    pub(super) fn hear(&mut self, broker: &Broker, follower: Follower) {
+    pub(super) fn record_fetch(&mut self, broker: &Broker, follower: Follower) {
         let Ok(partition) = &self.partition else { return };
-        match hear(broker, follower, partition, &self.asked.partition) {
+        match record_fetch(broker, follower, partition, &self.requested.partition) {
             Ok(diverging) => {
                 self.diverging = diverging;
-                self.is_slowed = partition.is_slow_leader() && !partition.is_in_sync(follower.origin.node);
-                self.must_wait =
-                    self.is_slowed && !broker.replication.leader_throttle.has_room(broker.clock.monotonic());
+                self.is_throttled = partition.is_leader_throttled() && !partition.is_in_sync(follower.origin.node);
+                self.is_over_quota =
+                    self.is_throttled && !broker.replication.leader_throttle.has_room(broker.clock.monotonic());
             }
             Err(error) => self.partition = Err(error),
         }
     }
 }
 
-fn hear(
+fn record_fetch(
     broker: &Broker,
     follower: Follower,
     partition: &Arc<Partition>,
-    asked: &FetchPartition,
+    requested: &FetchPartition,
 ) -> Result<Option<EpochEnd>, ErrorCode> {
     let position = FetchPosition {
         leader: broker.node_id(),
-        current_leader_epoch: LeaderEpoch(asked.current_leader_epoch),
-        fetch_offset: Offset(asked.fetch_offset),
-        last_fetched_epoch: LeaderEpoch(asked.last_fetched_epoch),
-        log_start: Offset(asked.log_start_offset),
+        current_leader_epoch: LeaderEpoch(requested.current_leader_epoch),
+        fetch_offset: Offset(requested.fetch_offset),
+        last_fetched_epoch: LeaderEpoch(requested.last_fetched_epoch),
+        log_start: Offset(requested.log_start_offset),
     };
-    let diverging = partition.hear(broker.clock.monotonic(), follower.origin, follower.registered, position)?;
+    let diverging = partition.record_fetch(broker.clock.monotonic(), follower.origin, follower.registered, position)?;
     if diverging.is_none() && partition.needs_isr_review() {
         broker.replication.review(partition);
     }

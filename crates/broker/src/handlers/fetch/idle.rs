@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset};
 
-use super::{Plan, Wanted};
+use super::{FetchPlan, PartitionFetch};
 use crate::broker::Broker;
-use crate::fetch_sessions::{Asked, FetchSession, SessionContext};
+use crate::fetch_sessions::{FetchSession, RequestedPartition, SessionContext};
 use crate::storage::partitions::ChangedPartitions;
 
 /// Idle partitions are visited this often within the shortest time after which a silent follower counts as lost.
@@ -18,16 +18,16 @@ pub(super) fn activate_due(
     now: Monotonic,
     session: &SessionContext,
     broker_epoch: Option<i64>,
-    asked: &mut Vec<Asked>,
+    requested: &mut Vec<RequestedPartition>,
 ) -> Option<Arc<ChangedPartitions>> {
     let (mut session, cluster) = (session.lock()?, &broker.config.cluster);
     let interval =
         cluster.replica_lag_max.min(cluster.session_timeout).saturating_sub(cluster.fetch_wait) / VISITS_PER_TIMEOUT;
-    asked.extend(session.activate_due(now, broker_epoch, interval));
+    requested.extend(session.activate_due(now, broker_epoch, interval));
     session.idle_changes()
 }
 
-impl Plan {
+impl FetchPlan {
     /// Waits until something happens in an idle partition.
     pub(super) async fn idle_change(&self) {
         match &self.idle {
@@ -37,25 +37,25 @@ impl Plan {
     }
 
     /// Adds those partitions to a waiting Fetch. It was authorized for all topics, and the leader knows its positions.
-    pub(super) fn activate_changed(self: &mut Arc<Plan>, broker: &Broker) {
+    pub(super) fn activate_changed(self: &mut Arc<FetchPlan>, broker: &Broker) {
         let session = self.idle.as_ref().and_then(|_| self.session.lock());
         let changed = session.map(|mut session| session.activate_changed()).unwrap_or_default();
-        for asked in changed {
-            let partition = match broker.image().topics().by_id(asked.topic_id) {
-                Some(topic) => broker.partition(topic, asked.partition.partition),
+        for requested in changed {
+            let partition = match broker.image().topics().by_id(requested.topic_id) {
+                Some(topic) => broker.partition(topic, requested.partition.partition),
                 None => Err(ErrorCode::UnknownTopicId),
             };
-            Arc::make_mut(self).wanted.push(Wanted::new(asked, partition));
+            Arc::make_mut(self).fetches.push(PartitionFetch::new(requested, partition));
         }
     }
 }
 
-impl Wanted {
+impl PartitionFetch {
     /// A partition is idle if the follower is in sync, has the whole log, and knows that all of it is committed.
     pub(super) fn make_idle(&self, session: &mut FetchSession, follower: NodeId) {
-        let (Ok(partition), position) = (&self.partition, &self.asked.partition) else { return };
+        let (Ok(partition), position) = (&self.partition, &self.requested.partition) else { return };
         let offset = Offset(position.fetch_offset);
-        session.make_idle(&self.asked, partition, |known_high_watermark| {
+        session.make_idle(&self.requested, partition, |known_high_watermark| {
             known_high_watermark == offset.get()
                 && partition
                     .online_reader()

@@ -2,7 +2,7 @@
 //!
 //! - Readers see what is below the high watermark (read_uncommitted) or the last stable offset (read_committed). The
 //!   latter get the aborted transactions that overlap their records, by first offset.
-//! - Needs Read on each topic, a follower's Fetch ClusterAction; asked for anew by every Fetch of a session.
+//! - Needs Read on each topic, a follower's Fetch ClusterAction; authorized again for every Fetch of a session.
 //! - The first batch found is returned whole even above the size limits (KIP-74); a fetch offset
 //!   inside a batch returns that whole batch.
 //! - `min_bytes` and `max_wait_ms` are honoured; an error in any partition answers at once, and so does a Fetch of no partition. A record
@@ -10,9 +10,9 @@
 //! - v11: a consumer that names its rack is sent to an in-sync replica there, and followers answer consumers, where
 //!   `replica.selector.class` asks for it (KIP-392).
 //! - v7: sessions (KIP-227); v9: leader epoch checks; v13: topics by id.
-//! - A follower reads to the end of the log, and by what it asks for says what it holds. v12: where its log is another one, it is told
+//! - A follower reads to the end of the log, and its fetch offset is its log end. v12: where its log is another one, it is told
 //!   how far the two are the same (KIP-595's diverging epoch). So is a consumer that sends its last fetched epoch.
-//! - Who is above `consumer_byte_rate` gets an empty answer that says how long to pause (KIP-219).
+//! - A client above `consumer_byte_rate` gets an empty response with a throttle time (KIP-219).
 //! - What is not cached and trusted is read and verified on a thread that may wait for the disk, and sent from memory then.
 //! - Consumers read tiered records through `remote`; a follower gets OFFSET_MOVED_TO_TIERED_STORAGE for them (KIP-405).
 //! - A large request does not wait for bytes while others need its memory.
@@ -53,43 +53,50 @@ use super::request::{FileRange, Request, Responder};
 use crate::broker::Broker;
 use crate::clock;
 use crate::features::store::read_partition::ReadRecords;
-use crate::fetch_sessions::{Asked, SessionContext};
+use crate::fetch_sessions::{RequestedPartition, SessionContext};
 use crate::monitoring::clients::Visit;
 use crate::net::{Answer, ListenerInfo, Pending, Session};
 use crate::storage::partitions::{ChangedPartitions, Partition, error_map};
 
-/// The first version that says who leads, to clients that looked elsewhere.
+/// The first version with leader hints.
 const HINTS_VERSION: i16 = 16;
 
 /// One partition that a client wants to read.
 #[derive(Debug, Clone)]
-struct Wanted {
-    asked: Asked,
+struct PartitionFetch {
+    requested: RequestedPartition,
     partition: Result<Arc<Partition>, ErrorCode>,
     /// Where the client's log diverges from this broker's.
     diverging: Option<EpochEnd>,
-    /// Whom a consumer is to ask instead.
+    /// The preferred read replica.
     closest: Option<NodeId>,
-    /// What a follower that is not in sync gets counts for a rate, and may have to wait.
-    is_slowed: bool,
-    must_wait: bool,
+    /// Whether `leader.replication.throttled.rate` applies.
+    is_throttled: bool,
+    is_over_quota: bool,
 }
 
-impl Wanted {
-    fn new(asked: Asked, partition: Result<Arc<Partition>, ErrorCode>) -> Wanted {
-        Wanted { asked, partition, diverging: None, closest: None, is_slowed: false, must_wait: false }
+impl PartitionFetch {
+    fn new(requested: RequestedPartition, partition: Result<Arc<Partition>, ErrorCode>) -> PartitionFetch {
+        PartitionFetch {
+            requested,
+            partition,
+            diverging: None,
+            closest: None,
+            is_throttled: false,
+            is_over_quota: false,
+        }
     }
 }
 
 /// A Fetch with everything resolved.
 #[derive(Debug, Clone)]
-struct Plan {
+struct FetchPlan {
     responder: Responder,
-    /// The one that was asked.
+    /// The listener of the request.
     listener: Arc<ListenerInfo>,
     visit: Visit,
     session: SessionContext,
-    wanted: Vec<Wanted>,
+    fetches: Vec<PartitionFetch>,
     /// Changes of the session's other partitions, if it has idle ones.
     idle: Option<Arc<ChangedPartitions>>,
     /// Whether partitions may become idle: the follower is authorized, its registration is known, and it names topics by id.
@@ -110,8 +117,8 @@ struct Plan {
 
 /// What one pass over the partitions found.
 #[derive(Debug)]
-struct Pass {
-    /// In the order of [`Plan::wanted`].
+struct ReadPass {
+    /// In the order of [`FetchPlan::fetches`].
     results: Vec<PartitionData>,
     files: Vec<FileRange>,
     bytes: usize,
@@ -148,7 +155,7 @@ impl From<ReadRecords> for Read {
 /// Why a partition was not read.
 #[derive(Debug, Clone, Copy)]
 enum ReadFailure {
-    Answer(ErrorCode),
+    Error(ErrorCode),
     WouldWait,
     Remote(RemoteWait),
 }
@@ -159,7 +166,7 @@ impl ReadFailure {
             return ReadFailure::WouldWait;
         }
         partition.read_failed(error);
-        ReadFailure::Answer(error_map::read_error(&partition.id, error))
+        ReadFailure::Error(error_map::read_error(&partition.id, error))
     }
 }
 
@@ -195,11 +202,11 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     Pending::later(async move { plan.wait_for_bytes(&broker, deadline).await })
 }
 
-fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<Plan, ErrorCode> {
+fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<FetchPlan, ErrorCode> {
     let image = broker.image();
     let by_id = request.version() >= 13;
     let follower = follower(request.version(), &body);
-    let speaker = follower.map(|node| Follower::new(&image, node, request, &body));
+    let fetching_replica = follower.map(|node| Follower::new(&image, node, request, &body));
     let bound = read_bound(follower, &body);
     let bytes_max = usize::try_from(body.max_bytes).unwrap_or(0).min(broker.config.network.fetch_bytes_max);
     let (session, client_id) = (&request.session, request.client_id.as_deref());
@@ -219,37 +226,38 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<Plan, 
     let now = broker.clock.monotonic();
     let replica = follower.filter(|node| readable.may_replicate() && image.broker(*node).is_some());
     let random = || clock::random_u64() as i32;
-    let (session, mut asked) = broker.fetch_sessions.open(now, request.version(), replica, random, body)?;
-    let broker_epoch = speaker.filter(|_| by_id && replica.is_some()).and_then(Follower::known_epoch);
-    let idle = idle::activate_due(broker, now, &session, broker_epoch, &mut asked);
-    let mut wanted = Vec::with_capacity(asked.len());
-    for asked in asked {
-        let known = if by_id { image.topics().by_id(asked.topic_id) } else { image.topic(&asked.topic) };
+    let (session, mut requested) = broker.fetch_sessions.open(now, request.version(), replica, random, body)?;
+    let broker_epoch = fetching_replica.filter(|_| by_id && replica.is_some()).and_then(Follower::known_epoch);
+    let idle = idle::activate_due(broker, now, &session, broker_epoch, &mut requested);
+    let mut fetches = Vec::with_capacity(requested.len());
+    for requested in requested {
+        let known = if by_id { image.topics().by_id(requested.topic_id) } else { image.topic(&requested.topic) };
         let partition = match known {
             // What is not known by its id has no name to be denied by.
             Some(known) if !readable.may_known(known) => Err(ErrorCode::TopicAuthorizationFailed),
-            None if !by_id && !readable.may(&asked.topic) => Err(ErrorCode::TopicAuthorizationFailed),
+            None if !by_id && !readable.may(&requested.topic) => Err(ErrorCode::TopicAuthorizationFailed),
             None if by_id => Err(ErrorCode::UnknownTopicId),
             None => Err(ErrorCode::UnknownTopicOrPartition),
-            Some(known) => broker.partition(known, asked.partition.partition),
+            Some(known) => broker.partition(known, requested.partition.partition),
         };
-        let mut wanted_here = Wanted::new(asked, partition);
-        match speaker {
-            Some(speaker) => wanted_here.hear(broker, speaker),
+        let mut partition_fetch = PartitionFetch::new(requested, partition);
+        match fetching_replica {
+            Some(fetching_replica) => partition_fetch.record_fetch(broker, fetching_replica),
             None => {
-                wanted_here.check_last_fetched_epoch();
-                wanted_here.closest = is_spread.then(|| closest(broker, &image, &wanted_here, &rack)).flatten();
+                partition_fetch.check_last_fetched_epoch();
+                partition_fetch.closest = is_spread.then(|| closest(broker, &image, &partition_fetch, &rack)).flatten();
             }
         }
-        wanted.push(wanted_here);
+        fetches.push(partition_fetch);
     }
-    let wait = wait.min(until_room(broker, now, &wanted)).min(speaker.map_or(Duration::MAX, Follower::wait_max));
-    Ok(Plan {
+    let wait =
+        wait.min(throttle_time(broker, now, &fetches)).min(fetching_replica.map_or(Duration::MAX, Follower::wait_max));
+    Ok(FetchPlan {
         responder: request.responder,
         listener,
         visit: request.session.visit.clone(),
         session,
-        wanted,
+        fetches,
         idle,
         skips_idle: broker_epoch.is_some(),
         follower,
@@ -271,9 +279,9 @@ fn read_bound(follower: Option<NodeId>, body: &FetchRequest) -> ReadBound {
     }
 }
 
-/// A follower that is held back asks again as soon as it may have more.
-fn until_room(broker: &Broker, now: Monotonic, wanted: &[Wanted]) -> Duration {
-    let is_held_back = wanted.iter().any(|wanted| wanted.must_wait);
+/// A throttled follower gets its response as soon as it may fetch again.
+fn throttle_time(broker: &Broker, now: Monotonic, fetches: &[PartitionFetch]) -> Duration {
+    let is_held_back = fetches.iter().any(|fetch| fetch.is_over_quota);
     if is_held_back { broker.replication.leader_throttle.room_after(now) } else { Duration::MAX }
 }
 
@@ -283,20 +291,20 @@ pub(super) fn follower(version: i16, body: &FetchRequest) -> Option<NodeId> {
     (replica >= 0).then_some(NodeId(replica))
 }
 
-impl Plan {
+impl FetchPlan {
     /// Whether a pass is the response, however much time is left.
-    fn is_complete(&self, pass: &Pass) -> bool {
+    fn is_complete(&self, pass: &ReadPass) -> bool {
         pass.failed || (pass.available_bytes >= self.bytes_min && !pass.awaits_download())
     }
 
-    /// Reads every partition once, if nobody has to wait for the disk: connections share their threads.
-    fn pass_now(&self, broker: &Broker) -> Option<Pass> {
+    /// Reads every partition once, unless that would wait for the disk: connections share their threads.
+    fn pass_now(&self, broker: &Broker) -> Option<ReadPass> {
         let pass = without_waiting(|| self.pass(broker));
         (!pass.is_cold && pass.files.iter().all(is_trusted)).then_some(pass)
     }
 
     /// Reads every partition once; what is not in memory, on a thread that may wait.
-    async fn pass_in_time(self: &Arc<Plan>, broker: &Arc<Broker>) -> Pass {
+    async fn pass_in_time(self: &Arc<FetchPlan>, broker: &Arc<Broker>) -> ReadPass {
         if let Some(pass) = self.pass_now(broker) {
             return pass;
         }
@@ -311,9 +319,9 @@ impl Plan {
     }
 
     /// Reads every partition once.
-    fn pass(&self, broker: &Broker) -> Pass {
-        let mut pass = Pass {
-            results: Vec::with_capacity(self.wanted.len()),
+    fn pass(&self, broker: &Broker) -> ReadPass {
+        let mut pass = ReadPass {
+            results: Vec::with_capacity(self.fetches.len()),
             files: Vec::new(),
             bytes: 0,
             available_bytes: 0,
@@ -321,32 +329,32 @@ impl Plan {
             is_cold: false,
             remote: None,
         };
-        for wanted in &self.wanted {
-            if let Some(diverging) = wanted.diverging {
+        for fetch in &self.fetches {
+            if let Some(diverging) = fetch.diverging {
                 // It is to be known at once, as an error is.
                 pass.failed = true;
-                pass.results.push(diverging_data(wanted, diverging));
+                pass.results.push(diverging_data(fetch, diverging));
                 continue;
             }
-            if let (Some(closest), Ok(partition)) = (wanted.closest, &wanted.partition) {
+            if let (Some(closest), Ok(partition)) = (fetch.closest, &fetch.partition) {
                 pass.failed = true;
-                let mut data = offsets(wanted, Some(partition));
+                let mut data = offsets(fetch, Some(partition));
                 data.preferred_read_replica = closest.get();
                 pass.results.push(data);
                 continue;
             }
-            if wanted.must_wait {
-                pass.results.push(offsets(wanted, wanted.partition.as_ref().ok().map(|partition| &**partition)));
+            if fetch.is_over_quota {
+                pass.results.push(offsets(fetch, fetch.partition.as_ref().ok().map(|partition| &**partition)));
                 continue;
             }
             let room = self.bytes_max.saturating_sub(pass.bytes);
-            let bytes_max = usize::try_from(wanted.asked.partition.partition_max_bytes).unwrap_or(0);
-            let data = match self.read(broker, wanted, room.min(bytes_max), pass.bytes == 0) {
+            let bytes_max = usize::try_from(fetch.requested.partition.partition_max_bytes).unwrap_or(0);
+            let data = match self.read(broker, fetch, room.min(bytes_max), pass.bytes == 0) {
                 Ok((Read { slice, aborted, is_padding }, partition)) => {
                     pass.bytes += slice.len;
                     let available = if slice.has_more { slice.len.max(bytes_max) } else { slice.len };
                     pass.available_bytes = pass.available_bytes.saturating_add(if is_padding { 0 } else { available });
-                    let data = partition_data(wanted, slice, partition, self.bound, &mut pass.files);
+                    let data = partition_data(fetch, slice, partition, self.bound, &mut pass.files);
                     PartitionData { aborted_transactions: aborted, ..data }
                 }
                 Err((ReadFailure::WouldWait, _)) => {
@@ -356,11 +364,11 @@ impl Plan {
                 Err((ReadFailure::Remote(wait), partition)) => {
                     pass.remote = Some(pass.remote.map_or(wait, |earlier| earlier.and(wait)));
                     let error = if wait.has_failed { ErrorCode::KafkaStorageError } else { ErrorCode::None };
-                    failed_data(wanted, error, partition)
+                    failed_data(fetch, error, partition)
                 }
-                Err((ReadFailure::Answer(error), partition)) => {
+                Err((ReadFailure::Error(error), partition)) => {
                     pass.failed = true;
-                    failed_data(wanted, error, partition)
+                    failed_data(fetch, error, partition)
                 }
             };
             pass.results.push(data);
@@ -372,25 +380,25 @@ impl Plan {
     fn read<'a>(
         &self,
         broker: &Broker,
-        wanted: &'a Wanted,
+        fetch: &'a PartitionFetch,
         bytes_max: usize,
         first: bool,
     ) -> Result<(Read, &'a Partition), (ReadFailure, Option<&'a Partition>)> {
-        let partition = match &wanted.partition {
+        let partition = match &fetch.partition {
             Ok(partition) => partition,
-            Err(error) => return Err((ReadFailure::Answer(*error), None)),
+            Err(error) => return Err((ReadFailure::Error(*error), None)),
         };
         let Some(reader) = partition.reader() else {
-            return Err((ReadFailure::Answer(partition.not_open()), None));
+            return Err((ReadFailure::Error(partition.not_open()), None));
         };
-        let asked = &wanted.asked.partition;
-        let epoch = LeaderEpoch(asked.current_leader_epoch);
+        let requested = &fetch.requested.partition;
+        let epoch = LeaderEpoch(requested.current_leader_epoch);
         let checked = match self.is_spread && self.follower.is_none() {
             true => partition.check_epoch(epoch),
             false => partition.check_leader_epoch(epoch),
         };
-        checked.map_err(|error| (ReadFailure::Answer(error), Some(&**partition)))?;
-        let offset = Offset(asked.fetch_offset);
+        checked.map_err(|error| (ReadFailure::Error(error), Some(&**partition)))?;
+        let offset = Offset(requested.fetch_offset);
         let read = self.read_records(broker, partition, reader, offset, (bytes_max, first));
         read.map(|read| (read, &**partition)).map_err(|failure| (failure, Some(&**partition)))
     }
@@ -414,7 +422,7 @@ impl Plan {
         Err(self.responder.respond(&response))
     }
 
-    fn answer(&self, broker: &Broker, mut pass: Pass) -> Answer {
+    fn answer(&self, broker: &Broker, mut pass: ReadPass) -> Answer {
         self.withhold_from_offline(broker, &mut pass);
         self.add_append_times(broker, &mut pass);
         let throttle_time_ms = match self.charge(broker, pass.bytes) {
@@ -425,34 +433,34 @@ impl Plan {
         let incremental = matches!(self.session, SessionContext::Incremental(_));
         let mut responses: Vec<FetchableTopicResponse> = Vec::new();
         let mut leaders: Option<Leaders> = None;
-        for (wanted, mut data) in self.wanted.iter().zip(drain_and_free(pass.results)) {
+        for (fetch, mut data) in self.fetches.iter().zip(drain_and_free(pass.results)) {
             if let Some(error) = ErrorCode::from_code(data.error_code).filter(|error| !error.is_none()) {
                 broker.metrics.error(ApiKey::Fetch, error);
                 self.visit.client().inspect(|client| client.failed(ApiKey::Fetch));
                 let leaders = leaders.get_or_insert_with(|| Leaders::new(broker));
-                let Asked { topic, topic_id, .. } = &wanted.asked;
+                let RequestedPartition { topic, topic_id, .. } = &fetch.requested;
                 let leader = leaders.of(error, (*topic_id, topic), data.partition_index);
                 if let Some((leader_id, leader_epoch)) = leader.filter(|_| self.responder.version >= HINTS_VERSION) {
                     data.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
                 }
             }
-            match (&wanted.partition, &data.records) {
+            match (&fetch.partition, &data.records) {
                 (Ok(partition), Some(records)) if self.follower.is_none() => {
                     partition.traffic.fetched(records.len() as u64);
                 }
-                (_, Some(records)) if wanted.is_slowed => {
+                (_, Some(records)) if fetch.is_throttled => {
                     broker.replication.leader_throttle.copied(broker.clock.monotonic(), records.len());
                 }
                 _ => {}
             }
-            let is_news = session.as_mut().is_none_or(|session| session.is_news(&wanted.asked, &data));
-            if incremental && !is_news {
+            let must_respond = session.as_mut().is_none_or(|session| session.must_respond(&fetch.requested, &data));
+            if incremental && !must_respond {
                 if let Some((session, follower)) = session.as_mut().zip(self.follower).filter(|_| self.skips_idle) {
-                    wanted.make_idle(session, follower);
+                    fetch.make_idle(session, follower);
                 }
                 continue;
             }
-            let Asked { topic, topic_id, .. } = &wanted.asked;
+            let RequestedPartition { topic, topic_id, .. } = &fetch.requested;
             match responses.last_mut() {
                 Some(last) if last.topic == *topic && last.topic_id == *topic_id => last.partitions.push(data),
                 _ => responses.push(FetchableTopicResponse {
@@ -486,7 +494,7 @@ fn drain_and_free(mut results: Vec<PartitionData>) -> impl Iterator<Item = Parti
 }
 
 fn partition_data(
-    wanted: &Wanted,
+    fetch: &PartitionFetch,
     slice: LogSlice,
     partition: &Partition,
     bound: ReadBound,
@@ -499,7 +507,7 @@ fn partition_data(
             SlicePart::File { file, position, len } => file_part(files, FileRange { file, position, len }),
         });
     }
-    let mut data = offsets(wanted, Some(partition));
+    let mut data = offsets(fetch, Some(partition));
     data.records = Some(records);
     if bound == ReadBound::LogEnd {
         data.tombstone_horizon = partition.reader().map_or(0, |reader| reader.tombstone_horizon().get());
@@ -517,21 +525,21 @@ fn to_wire(aborted: stream_log::AbortedTransaction) -> AbortedTransaction {
     AbortedTransaction { producer_id: aborted.producer_id.get(), first_offset: aborted.first_offset.get() }
 }
 
-fn diverging_data(wanted: &Wanted, diverging: EpochEnd) -> PartitionData {
-    let mut data = offsets(wanted, wanted.partition.as_ref().ok().map(|partition| &**partition));
+fn diverging_data(fetch: &PartitionFetch, diverging: EpochEnd) -> PartitionData {
+    let mut data = offsets(fetch, fetch.partition.as_ref().ok().map(|partition| &**partition));
     data.diverging_epoch = EpochEndOffset { epoch: diverging.epoch.get(), end_offset: diverging.end_offset.get() };
     data
 }
 
-fn failed_data(wanted: &Wanted, error: ErrorCode, partition: Option<&Partition>) -> PartitionData {
-    let mut data = offsets(wanted, partition);
+fn failed_data(fetch: &PartitionFetch, error: ErrorCode, partition: Option<&Partition>) -> PartitionData {
+    let mut data = offsets(fetch, partition);
     data.error_code = error.code();
     data
 }
 
-fn offsets(wanted: &Wanted, partition: Option<&Partition>) -> PartitionData {
+fn offsets(fetch: &PartitionFetch, partition: Option<&Partition>) -> PartitionData {
     let mut data = PartitionData {
-        partition_index: wanted.asked.partition.partition,
+        partition_index: fetch.requested.partition.partition,
         records: Some(Records::empty()),
         ..Default::default()
     };

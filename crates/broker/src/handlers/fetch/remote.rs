@@ -6,7 +6,7 @@
 use stream_store::read::Unavailable;
 use tokio::time::Instant;
 
-use super::Pass;
+use super::ReadPass;
 use crate::broker::Broker;
 
 /// The partitions of a pass whose remote records were not available.
@@ -41,7 +41,7 @@ impl RemoteWait {
     }
 }
 
-impl Pass {
+impl ReadPass {
     /// Whether the response would have no records only because a download is not finished.
     pub(super) fn awaits_download(&self) -> bool {
         self.bytes == 0 && self.remote.is_some_and(|wait| wait.is_loading)

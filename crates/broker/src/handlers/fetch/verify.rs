@@ -8,20 +8,20 @@ use stream_codec::{RecordPart, Records};
 use stream_log::EmptyControlBatches;
 use stream_types::{ErrorCode, Offset};
 
-use super::{Pass, Plan, failed_data, file_part};
+use super::{FetchPlan, ReadPass, failed_data, file_part};
 use crate::features::store::read_partition::is_trusted_range;
 use crate::handlers::request::FileRange;
 use crate::storage::partitions::Partition;
 
-impl Plan {
+impl FetchPlan {
     /// Verifies the untrusted file ranges. Where another broker has the records that the disk has changed here, the client goes there.
-    pub(super) fn verify_files(&self, pass: &mut Pass) {
-        let Pass { results, files, failed, .. } = pass;
-        for (wanted, data) in self.wanted.iter().zip(results) {
-            let (Ok(partition), Some(records)) = (&wanted.partition, &mut data.records) else { continue };
-            if !self.verify_records(partition, Offset(wanted.asked.partition.fetch_offset), records, files) {
+    pub(super) fn verify_files(&self, pass: &mut ReadPass) {
+        let ReadPass { results, files, failed, .. } = pass;
+        for (fetch, data) in self.fetches.iter().zip(results) {
+            let (Ok(partition), Some(records)) = (&fetch.partition, &mut data.records) else { continue };
+            if !self.verify_records(partition, Offset(fetch.requested.partition.fetch_offset), records, files) {
                 *failed = true;
-                *data = failed_data(wanted, ErrorCode::KafkaStorageError, Some(partition));
+                *data = failed_data(fetch, ErrorCode::KafkaStorageError, Some(partition));
             }
         }
     }

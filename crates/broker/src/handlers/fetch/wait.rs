@@ -7,7 +7,7 @@ use std::time::Duration;
 use stream_types::Offset;
 
 use super::remote::RemoteWait;
-use super::{Plan, Wanted};
+use super::{FetchPlan, PartitionFetch};
 use crate::broker::Broker;
 use crate::net::Answer;
 use crate::storage::partitions::{FetchWaiter, FetchWaiters, Partition, SYNC_WAIT_MAX};
@@ -15,10 +15,10 @@ use crate::storage::partitions::{FetchWaiter, FetchWaiters, Partition, SYNC_WAIT
 /// How often a Fetch that waits for bytes, and is large itself, looks whether others need its memory.
 const MEMORY_CHECK: Duration = Duration::from_secs(1);
 
-impl Plan {
+impl FetchPlan {
     /// Waits until enough bytes are there or the time is over.
     pub(super) async fn wait_for_bytes(
-        mut self: Arc<Plan>,
+        mut self: Arc<FetchPlan>,
         broker: &Arc<Broker>,
         deadline: tokio::time::Instant,
     ) -> Answer {
@@ -60,19 +60,22 @@ impl Plan {
 
     /// Whether nothing is worth waiting for: the client does not want to, or it reads no partition, as when it leaves.
     pub(super) fn has_no_time(&self) -> bool {
-        self.wanted.is_empty() && self.idle.is_none() || self.wait.is_zero() && !self.is_owed()
+        self.fetches.is_empty() && self.idle.is_none() || self.wait.is_zero() && !self.is_owed()
     }
 
     /// Whether a record that is asked for was acknowledged, and will be there with the next sync.
     fn is_owed(&self) -> bool {
-        let owes = |wanted: &Wanted| {
-            wanted.partition.as_ref().is_ok_and(|partition| partition.owes(Offset(wanted.asked.partition.fetch_offset)))
+        let owes = |fetch: &PartitionFetch| {
+            fetch
+                .partition
+                .as_ref()
+                .is_ok_and(|partition| partition.owes(Offset(fetch.requested.partition.fetch_offset)))
         };
-        self.follower.is_none() && self.wanted.iter().any(owes)
+        self.follower.is_none() && self.fetches.iter().any(owes)
     }
 
     fn partitions(&self) -> impl Iterator<Item = &Arc<Partition>> {
-        self.wanted.iter().filter_map(|wanted| wanted.partition.as_ref().ok())
+        self.fetches.iter().filter_map(|fetch| fetch.partition.as_ref().ok())
     }
 
     /// Where this Fetch waits for news: followers want records before they are committed, and those that answer consumers also want to know
@@ -89,13 +92,18 @@ impl Plan {
 
 /// A waiting Fetch at its partitions, until it is answered or its connection is gone.
 struct Registered<'a> {
-    plan: &'a Plan,
+    plan: &'a FetchPlan,
     waiter: &'a Arc<FetchWaiter>,
     count: &'a AtomicUsize,
 }
 
 impl<'a> Registered<'a> {
-    fn new(plan: &'a Plan, waiter: &'a Arc<FetchWaiter>, counts_bytes: bool, count: &'a AtomicUsize) -> Registered<'a> {
+    fn new(
+        plan: &'a FetchPlan,
+        waiter: &'a Arc<FetchWaiter>,
+        counts_bytes: bool,
+        count: &'a AtomicUsize,
+    ) -> Registered<'a> {
         count.fetch_add(1, Ordering::Relaxed);
         if counts_bytes {
             plan.partitions().for_each(|partition| partition.fetch_waiters.add_counting(waiter, partition.progress()));

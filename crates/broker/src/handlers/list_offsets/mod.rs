@@ -71,7 +71,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
                 continue;
             }
             let turn = broker.permits.time_lookups.acquire().await;
-            let room = broker.memory.room_to_open().await;
+            let room = broker.memory.reserve_for_decompression().await;
             let mut blocking = lookup.clone();
             // Looking into segments may wait for the disk: not on a thread that serves connections.
             let found = tokio::task::spawn_blocking(isolated_fn(move || {

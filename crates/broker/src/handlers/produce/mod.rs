@@ -1,17 +1,17 @@
 //! Produce (key 0), versions 3–13.
 //!
 //! - Stage 1, in request order: batches are checked and handed to their partitions' workers; then the connection may begin its
-//!   next Produce. Every record is looked at. That happens on the connection's thread; what opens to much, or has to be put in
-//!   another codec, is checked by threads of which there are a few, while what came before it is written and synced.
-//! - Stage 2: the answer leaves when every partition is appended (acks=1) or committed (acks=all), or when other in-sync replicas took longer
+//!   next Produce. Every record is validated, on the connection's thread. A batch that decompresses to too much, or needs another codec, is
+//!   validated on one of a few other threads, while earlier requests are written and synced.
+//! - Stage 2: the response is sent when every partition is appended (acks=1) or committed (acks=all), or when other in-sync replicas took longer
 //!   than `timeout_ms`.
 //! - Needs Write on each topic, and on the transactional id of transactional records.
 //! - The first batch of a transaction in a partition waits for its coordinator, which verifies the partition, or from v12 adds it
 //!   (KIP-890). Transactional batches are acknowledged once committed, also with acks=1.
 //! - Where the topic asks for it, records have to fit their schema (`validation`). A transaction with a rejected batch cannot commit.
 //! - Every rejection is reported to the partition, so that no later batch of the producer overtakes one that will be retried.
-//! - acks=0: no answer; an error closes the connection.
-//! - Who is above `producer_byte_rate` is told so, and nothing is read from it for that time (KIP-219).
+//! - acks=0: no response; an error closes the connection.
+//! - A client above `producer_byte_rate` gets a throttle time, during which its connection is not read (KIP-219).
 //! - v3+: exactly one batch of magic 2 a partition. v7: zstd. v8: record errors (KIP-467).
 //!   v10: leader hints (KIP-951). v13: topics by id.
 //! - Versions 0–2 are advertised for old librdkafka (KAFKA-18659) and refused.
@@ -57,33 +57,33 @@ use crate::storage::partitions::{
 
 /// The first version that may carry zstd.
 const ZSTD_VERSION: i16 = 7;
-/// The first version that says who leads, to clients that looked elsewhere.
+/// The first version with leader hints.
 const HINTS_VERSION: i16 = 10;
 
-/// Where each partition of the request stands in the answer.
+/// The partitions of one topic, in the order of their slots in the response.
 #[derive(Debug)]
-struct Place {
+struct TopicSlots {
     name: Str,
     topic_id: Uuid,
     partitions: Vec<i32>,
 }
 
-/// What the answer means for its client: its errors are counted, and it has to pause if it produced too much.
+/// The client of a request: its error counters, and its throttle if it is over its quota.
 #[derive(Debug)]
-struct Asker {
+struct ProducerClient {
     visit: Visit,
     pause: Option<(Muter, Duration)>,
 }
 
-impl Asker {
-    fn of(broker: &Broker, request: &Request) -> Asker {
+impl ProducerClient {
+    fn of(broker: &Broker, request: &Request) -> ProducerClient {
         let (session, client_id) = (&request.session, request.client_id.as_deref());
         let usage = broker.quotas.record(QuotaType::Produce, session, client_id, request.body.len() as f64);
         let pause = (!usage.throttle.is_zero()).then(|| (session.muter.clone(), usage.throttle));
-        Asker { visit: session.visit.clone(), pause }
+        ProducerClient { visit: session.visit.clone(), pause }
     }
 
-    /// Lets the pause begin; what the answer says of it.
+    /// Starts the throttle, and returns `throttle_time_ms`.
     fn pause(&self, broker: &Broker) -> i32 {
         self.pause.as_ref().map_or(0, |(muter, throttle)| broker.quotas.pause(muter, *throttle))
     }
@@ -96,15 +96,15 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         Err(pending) => return pending,
     };
     if !may_be_transactional(broker, request, &body) {
-        return refuse_all(broker, request, &body, ErrorCode::TransactionalIdAuthorizationFailed);
+        return reject_all(broker, request, &body, ErrorCode::TransactionalIdAuthorizationFailed);
     }
     let acks = match body.acks {
         0 => Acks::None(request.session.closer.clone()),
         1 => Acks::Leader,
         -1 => Acks::All,
-        _ => return refuse_all(broker, request, &body, ErrorCode::InvalidRequiredAcks),
+        _ => return reject_all(broker, request, &body, ErrorCode::InvalidRequiredAcks),
     };
-    let asker = Asker::of(broker, request);
+    let producer_client = ProducerClient::of(broker, request);
     let slot_count = body.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
     let (job, done) = ProduceJob::new(slot_count);
     let mut submission = Submission {
@@ -118,39 +118,40 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         appends: Vec::new(),
         large: Vec::new(),
         invalid: Vec::new(),
-        letters: Vec::new(),
+        dead_letters: Vec::new(),
         unverified: Vec::new(),
         refused: Vec::new(),
         transactional: Vec::new(),
     };
-    let places = submission.fill(request, body);
+    let topics = submission.fill(request, body);
     let listener = Arc::clone(&request.session.listener);
     let transactional = submission.take_transactional();
-    let answering = Answering {
+    let pending_response = PendingResponse {
         broker: Arc::clone(broker),
         responder: request.responder,
         listener,
-        asker,
-        places,
+        producer_client,
+        topics,
         done,
         transactional,
     };
     if submission.large.is_empty() && submission.unverified.is_empty() {
-        let is_silent = submission.is_silent();
+        let is_acks_zero = submission.is_acks_zero();
         let others = submission.append();
-        return answering.answer(slot_count, is_silent, others);
+        return pending_response.respond(slot_count, is_acks_zero, others);
     }
     let (session, client_id) = (request.session.clone(), request.client_id.clone());
     let sender = sender(request);
-    // A task of its own: who leaves does not take back what was sent.
+    // Spawned, so that a client disconnect does not cancel the append. The connection begins no other request until it ends, which
+    // keeps a producer's batches in order.
     let checking = tokio::spawn(isolated(submission.complete(sender)));
     Pending::beginning(async move {
-        let Ok(Ok((is_silent, others, spent))) = checking.await else {
+        let Ok(Ok((is_acks_zero, others, spent))) = checking.await else {
             return Pending::Ready(Answer::Close("the check of a batch ended early".to_owned()));
         };
-        let Answering { broker, responder, .. } = &answering;
+        let PendingResponse { broker, responder, .. } = &pending_response;
         let (broker, api) = (Arc::clone(broker), (responder.api, responder.version));
-        let pending = answering.answer(slot_count, is_silent, others);
+        let pending = pending_response.respond(slot_count, is_acks_zero, others);
         if !broker.quotas.limits_any(QuotaType::Request) {
             return pending;
         }
@@ -158,7 +159,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     })
 }
 
-/// Who is named where records do not fit their schema.
+/// The client, as dead letters and the console name it.
 fn sender(request: &Request) -> Sender {
     Sender {
         user: request.session.principal.to_string(),
@@ -167,25 +168,25 @@ fn sender(request: &Request) -> Sender {
     }
 }
 
-/// What the answer needs, beside the outcomes.
-struct Answering {
+/// What the response needs, beside the outcomes.
+struct PendingResponse {
     broker: Arc<Broker>,
     responder: Responder,
     listener: Arc<ListenerInfo>,
-    asker: Asker,
-    places: Vec<Place>,
+    producer_client: ProducerClient,
+    topics: Vec<TopicSlots>,
     done: oneshot::Receiver<Vec<AppendOutcome>>,
     transactional: Option<Box<TransactionalBatches>>,
 }
 
-impl Answering {
-    /// The answer to batches that have been given to their logs.
-    fn answer(self, slot_count: usize, is_silent: bool, others: OtherReplicas) -> Pending {
-        let Answering { broker, responder, listener, asker, places, done, transactional } = self;
-        if is_silent {
-            asker.pause(&broker);
+impl PendingResponse {
+    /// The response to batches that have been given to their logs.
+    fn respond(self, slot_count: usize, is_acks_zero: bool, others: OtherReplicas) -> Pending {
+        let PendingResponse { broker, responder, listener, producer_client, topics, done, transactional } = self;
+        if is_acks_zero {
+            producer_client.pause(&broker);
         } else if slot_count == 0 {
-            return Pending::Ready(answer(&broker, responder, &listener, &asker, places, Vec::new()));
+            return Pending::Ready(respond(&broker, responder, &listener, &producer_client, topics, Vec::new()));
         }
         Pending::later(async move {
             // A log's writer that ends leaves its batches unanswered.
@@ -195,7 +196,11 @@ impl Answering {
             if let Some(transactional) = transactional {
                 Box::pin(transactional.report_sequence_errors(&broker, &mut outcomes)).await;
             }
-            if is_silent { Answer::Silence } else { answer(&broker, responder, &listener, &asker, places, outcomes) }
+            if is_acks_zero {
+                Answer::Silence
+            } else {
+                respond(&broker, responder, &listener, &producer_client, topics, outcomes)
+            }
         })
     }
 }
@@ -231,7 +236,7 @@ struct Submission {
     /// What failed validation, perhaps only because this broker lags behind `_schemas`.
     invalid: Vec<(usize, Arc<Partition>, Validated)>,
     /// Records that were taken out of a batch, to be stored before it.
-    letters: Vec<(usize, Arc<Partition>, Vec<BatchBuilder>)>,
+    dead_letters: Vec<(usize, Arc<Partition>, Vec<BatchBuilder>)>,
     /// Transactional batches that wait for their coordinator.
     unverified: Vec<Unverified>,
     /// What validation has refused.
@@ -247,31 +252,33 @@ struct Large {
     records: Bytes,
 }
 
-/// How many bytes of a request's batches may still be opened, and validated, on the connection's thread.
-struct Budget {
-    opened: usize,
+/// How many bytes of a request's batches may still be decompressed, and validated, on the connection's thread.
+struct InlineBudget {
+    decompressed: usize,
     validated: usize,
 }
 
-/// What came of the first look at a batch.
-enum Look {
+/// The result of validation on the connection's thread.
+enum InlineValidation {
     Checked(CheckedBatch),
     Large(Bytes),
 }
 
 impl Submission {
-    fn is_silent(&self) -> bool {
+    fn is_acks_zero(&self) -> bool {
         matches!(self.acks, Acks::None(_))
     }
 
     /// Sorts the request's batches; the slots follow its order.
-    fn fill(&mut self, request: &Request, body: ProduceRequest) -> Vec<Place> {
+    fn fill(&mut self, request: &Request, body: ProduceRequest) -> Vec<TopicSlots> {
         let broker = Arc::clone(&self.broker);
         let (image, now) = (broker.image(), broker.clock.monotonic());
-        let mut places = Vec::with_capacity(body.topic_data.len());
+        let mut topics = Vec::with_capacity(body.topic_data.len());
         let mut slot = 0;
-        let mut budget =
-            Budget { opened: limits::OPENED_AT_ONCE_BYTES_MAX, validated: limits::VALIDATED_AT_ONCE_BYTES_MAX };
+        let mut budget = InlineBudget {
+            decompressed: limits::OPENED_AT_ONCE_BYTES_MAX,
+            validated: limits::VALIDATED_AT_ONCE_BYTES_MAX,
+        };
         for topic in body.topic_data {
             let known =
                 if self.version >= 13 { image.topics().by_id(topic.topic_id) } else { image.topic(&topic.name) };
@@ -279,13 +286,13 @@ impl Submission {
             // What is not known by its id has no name to be denied by.
             let is_denied = (known.is_some() || self.version < 13)
                 && !broker.may(&request.session, Operation::Write, ResourceType::Topic, name);
-            let mut place = Place {
+            let mut topic_slots = TopicSlots {
                 name: topic.name,
                 topic_id: topic.topic_id,
                 partitions: Vec::with_capacity(topic.partition_data.len()),
             };
             for data in topic.partition_data {
-                place.partitions.push(data.index);
+                topic_slots.partitions.push(data.index);
                 let partition = match known {
                     _ if is_denied => Err(ErrorCode::TopicAuthorizationFailed),
                     None if self.version >= 13 => Err(ErrorCode::UnknownTopicId),
@@ -297,21 +304,21 @@ impl Submission {
                     Err(error) => {
                         if let Some(header) = data.records.as_ref().and_then(idempotent_header).filter(|_| !is_denied) {
                             let topic = if self.version >= 13 {
-                                TopicRef::Id(place.topic_id)
+                                TopicRef::Id(topic_slots.topic_id)
                             } else {
-                                TopicRef::Name(Box::from(&*place.name))
+                                TopicRef::Name(Box::from(&*topic_slots.name))
                             };
                             broker.partitions.early_rejections.record(now, topic, PartitionIndex(data.index), &header);
                         }
                         let outcome = AppendOutcome::refused(error, None);
-                        self.fail_slot(slot, format_args!("{}-{}", place.name, data.index), outcome);
+                        self.fail_slot(slot, format_args!("{}-{}", topic_slots.name, data.index), outcome);
                     }
                 }
                 slot += 1;
             }
-            places.push(place);
+            topics.push(topic_slots);
         }
-        places
+        topics
     }
 
     /// Adds a batch for a partition that this broker holds.
@@ -321,7 +328,7 @@ impl Submission {
         slot: usize,
         partition: Arc<Partition>,
         records: Option<Records>,
-        budget: &mut Budget,
+        budget: &mut InlineBudget,
     ) {
         let header = records.as_ref().and_then(idempotent_header);
         if let Some(header) = &header {
@@ -333,20 +340,20 @@ impl Submission {
         if let Err(refusal) = partition.admit(now, header.as_ref()) {
             return self.fail_slot(slot, format_args!("{}", partition.id), partition.outcome_of(&refusal));
         }
-        match self.look_at(&partition, records, budget) {
-            Ok(Look::Checked(batch)) => self.push(slot, partition, batch),
-            Ok(Look::Large(records)) => self.large.push(Large { slot, partition, records }),
+        match self.validate_inline(&partition, records, budget) {
+            Ok(InlineValidation::Checked(batch)) => self.push(slot, partition, batch),
+            Ok(InlineValidation::Large(records)) => self.large.push(Large { slot, partition, records }),
             Err(outcome) => self.reject(slot, &partition, header, outcome),
         }
     }
 
-    /// Whether records may go to a partition, and as much of a check as the `budget` of bytes to open allows.
-    fn look_at(
+    /// Whether records may go to a partition, and as much of a check as the `budget` allows.
+    fn validate_inline(
         &self,
         partition: &Partition,
         records: Option<Records>,
-        budget: &mut Budget,
-    ) -> Result<Look, AppendOutcome> {
+        budget: &mut InlineBudget,
+    ) -> Result<InlineValidation, AppendOutcome> {
         may_append(&self.broker, partition, records.as_ref())?;
         if self.version < ZSTD_VERSION && records.as_ref().is_some_and(|records| is_zstd(records) && is_intact(records))
         {
@@ -354,18 +361,18 @@ impl Submission {
             return Err(AppendOutcome::refused(ErrorCode::UnsupportedCompressionType, message));
         }
         let records = records.and_then(|records| records.to_bytes()).unwrap_or_default();
-        let (now, opened_before) = (self.broker.clock.wall(), budget.opened);
-        let checked = CheckedBatch::check_quickly(&records, &partition.rules(), now, &mut budget.opened);
+        let (now, decompressed_before) = (self.broker.clock.wall(), budget.decompressed);
+        let checked = CheckedBatch::check_quickly(&records, &partition.rules(), now, &mut budget.decompressed);
         let Some(mut batch) = checked.map_err(|error| error_map::check_error(&error))? else {
-            return Ok(Look::Large(records));
+            return Ok(InlineValidation::Large(records));
         };
-        let is_fine = partition.validation().is_none_or(|rules| {
-            let bytes = batch.size().max(opened_before - budget.opened);
+        let is_valid = partition.validation().is_none_or(|rules| {
+            let bytes = batch.size().max(decompressed_before - budget.decompressed);
             let Some(left) = budget.validated.checked_sub(bytes) else { return false };
             budget.validated = left;
             self.broker.validation.fits_at_once(partition, &rules, &mut batch)
         });
-        Ok(if is_fine { Look::Checked(batch) } else { Look::Large(records) })
+        Ok(if is_valid { InlineValidation::Checked(batch) } else { InlineValidation::Large(records) })
     }
 
     /// Does what has to wait, and appends. Returns whether there is no response, whom it waits for, and the time spent on checks.
@@ -382,11 +389,12 @@ impl Submission {
             (self, spent) = (concluded, spent + more);
             self.reject_refused().await;
         }
-        self.deliver_letters().await;
+        // Before the append: after it, a retry of the batch is a duplicate, and its invalid records could be lost.
+        self.store_dead_letters().await;
         self.verify().await;
         // One partition may be named twice: its batches keep their order.
         self.appends.sort_by_key(|append| append.reply.slot());
-        Ok((self.is_silent(), self.append(), spent))
+        Ok((self.is_acks_zero(), self.append(), spent))
     }
 
     /// Runs a step that takes its time; returns how long it took.
@@ -394,13 +402,13 @@ impl Submission {
         mut self,
         step: impl FnOnce(&mut Submission) + Send + 'static,
     ) -> Result<(Submission, Duration), JoinError> {
-        let turn = self.broker.permits.batch_validations.acquire().await;
-        let room = self.broker.memory.room_to_open().await;
+        let permit = self.broker.permits.batch_validations.acquire().await;
+        let memory = self.broker.memory.reserve_for_decompression().await;
         tokio::task::spawn_blocking(isolated_fn(move || {
             let began = self.broker.clock.monotonic();
             step(&mut self);
             let spent = self.broker.clock.monotonic().since(began);
-            drop((turn, room));
+            drop((permit, memory));
             (self, spent)
         }))
         .await
@@ -426,9 +434,9 @@ impl Submission {
         for (slot, partition, validated) in std::mem::take(&mut self.invalid) {
             let header = *validated.batch.header();
             match self.broker.validation.conclude(&partition, validated, freshness, sender) {
-                Verdict::Append(batch, letters) => {
-                    if !letters.is_empty() {
-                        self.letters.push((slot, Arc::clone(&partition), letters));
+                Verdict::Append(batch, dead_letters) => {
+                    if !dead_letters.is_empty() {
+                        self.dead_letters.push((slot, Arc::clone(&partition), dead_letters));
                     }
                     self.push(slot, partition, batch);
                 }
@@ -452,6 +460,7 @@ impl Submission {
     }
 
     fn reject(&self, slot: usize, partition: &Partition, header: Option<BatchHeader>, outcome: AppendOutcome) {
+        // Before the response: the partition must know of the gap when the producer's next batch arrives.
         if let Some(header) = header {
             partition.rejected(self.broker.clock.monotonic(), &header, outcome.error);
         }
@@ -465,11 +474,11 @@ impl Submission {
         self.job.complete(slot, outcome);
     }
 
-    /// Stores the records that were taken out; what cannot be is to be sent again whole.
-    async fn deliver_letters(&mut self) {
-        for (slot, partition, letters) in std::mem::take(&mut self.letters) {
+    /// Stores the invalid records. If that fails, the whole batch is rejected, so that the producer retries it.
+    async fn store_dead_letters(&mut self) {
+        for (slot, partition, dead_letters) in std::mem::take(&mut self.dead_letters) {
             let Some(rules) = partition.validation() else { continue };
-            if let Err(outcome) = self.broker.validation.store_dead_letters(&partition, &rules, letters).await {
+            if let Err(outcome) = self.broker.validation.store_dead_letters(&partition, &rules, dead_letters).await {
                 let index = self.appends.iter().position(|append| append.reply.slot() == slot);
                 let header = index.map(|index| *self.appends.remove(index).batch.header());
                 self.reject(slot, &partition, header, outcome);
@@ -477,7 +486,7 @@ impl Submission {
         }
     }
 
-    /// Gives the batches to their partitions' workers; whom the answer then waits for.
+    /// Gives the batches to their partitions' workers; returns the replicas that the response waits for.
     fn append(self) -> OtherReplicas {
         let others = OtherReplicas::of(&self.appends, &self.job, self.timeout_ms);
         self.broker.workers.append(self.appends);
@@ -508,34 +517,34 @@ fn may_append(broker: &Broker, partition: &Partition, records: Option<&Records>)
     Ok(())
 }
 
-fn answer(
+fn respond(
     broker: &Broker,
     responder: Responder,
     listener: &ListenerInfo,
-    asker: &Asker,
-    places: Vec<Place>,
+    producer_client: &ProducerClient,
+    topics: Vec<TopicSlots>,
     outcomes: Vec<AppendOutcome>,
 ) -> Answer {
     for outcome in outcomes.iter().filter(|outcome| !outcome.error.is_none()) {
         broker.metrics.error(ApiKey::Produce, outcome.error);
-        asker.visit.client().inspect(|client| client.failed(ApiKey::Produce));
+        producer_client.visit.client().inspect(|client| client.failed(ApiKey::Produce));
     }
     let mut leaders: Option<Leaders> = None;
     let mut outcomes = outcomes.into_iter();
-    let mut response = ProduceResponse { throttle_time_ms: asker.pause(broker), ..Default::default() };
-    for place in places {
+    let mut response = ProduceResponse { throttle_time_ms: producer_client.pause(broker), ..Default::default() };
+    for topic_slots in topics {
         let mut leader_of = |index, error: ErrorCode| {
             if error.is_none() || responder.version < HINTS_VERSION {
                 return LeaderIdAndEpoch::default();
             }
             let leaders = leaders.get_or_insert_with(|| Leaders::new(broker));
-            let leader = leaders.of(error, (place.topic_id, &place.name), index);
+            let leader = leaders.of(error, (topic_slots.topic_id, &topic_slots.name), index);
             leader.map_or_else(LeaderIdAndEpoch::default, |(leader_id, leader_epoch)| LeaderIdAndEpoch {
                 leader_id,
                 leader_epoch,
             })
         };
-        let partition_responses = place
+        let partition_responses = topic_slots
             .partitions
             .into_iter()
             .zip(outcomes.by_ref())
@@ -558,8 +567,8 @@ fn answer(
             })
             .collect();
         response.responses.push(TopicProduceResponse {
-            name: place.name,
-            topic_id: place.topic_id,
+            name: topic_slots.name,
+            topic_id: topic_slots.topic_id,
             partition_responses,
         });
     }
@@ -571,20 +580,20 @@ fn answer(
     responder.respond(&response)
 }
 
-fn refuse_all(broker: &Broker, request: &Request, body: &ProduceRequest, error: ErrorCode) -> Pending {
+fn reject_all(broker: &Broker, request: &Request, body: &ProduceRequest, error: ErrorCode) -> Pending {
     let mut outcomes = Vec::new();
-    let mut places = Vec::new();
+    let mut topics = Vec::new();
     for topic in &body.topic_data {
         let partitions: Vec<i32> = topic.partition_data.iter().map(|data| data.index).collect();
         outcomes.extend(partitions.iter().map(|_| AppendOutcome::refused(error, None)));
-        places.push(Place { name: topic.name.clone(), topic_id: topic.topic_id, partitions });
+        topics.push(TopicSlots { name: topic.name.clone(), topic_id: topic.topic_id, partitions });
     }
-    Pending::Ready(answer(
+    Pending::Ready(respond(
         broker,
         request.responder,
         &request.session.listener,
-        &Asker::of(broker, request),
-        places,
+        &ProducerClient::of(broker, request),
+        topics,
         outcomes,
     ))
 }

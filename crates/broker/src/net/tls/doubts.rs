@@ -15,7 +15,7 @@ const GOOD_AUTHORITY: &str = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_
      -keyout ca.key -out ca.pem";
 
 /// Which certificates of clients will be refused, though Apache Kafka takes them: one line each, with the command that makes a good one.
-pub fn doubts_about_clients(config: &ServerConfig) -> Vec<String> {
+pub fn client_warnings(config: &ServerConfig) -> Vec<String> {
     let listeners = config.tls.iter().filter(|tls| tls.listener != HTTP_LISTENER);
     // Stores that cannot be read were refused before.
     listeners.filter_map(|tls| about_clients(tls).ok()).flatten().collect()

@@ -23,7 +23,7 @@ use stream_config::{ConfigError, StoreContent, TlsSettings};
 use stream_security::mapping::PrincipalMapping;
 use stream_security::{CertificateFacts, Principal};
 
-pub use doubts::doubts_about_clients;
+pub use doubts::client_warnings;
 pub(crate) use handshake::accept;
 pub(crate) use reload::watch;
 pub(crate) use session::TlsSession;

@@ -125,8 +125,10 @@ impl Partition {
             ),
             Refusal::NotOpen => AppendOutcome::refused(self.not_open(), None),
             Refusal::NotLeader => AppendOutcome::refused(ErrorCode::NotLeaderOrFollower, None),
-            Refusal::TooFewReplicas => AppendOutcome::refused(ErrorCode::NotEnoughReplicas, None),
-            Refusal::TooFewReplicasLeft => AppendOutcome::refused(ErrorCode::NotEnoughReplicasAfterAppend, None),
+            Refusal::NotEnoughReplicas => AppendOutcome::refused(ErrorCode::NotEnoughReplicas, None),
+            Refusal::NotEnoughReplicasAfterAppend => {
+                AppendOutcome::refused(ErrorCode::NotEnoughReplicasAfterAppend, None)
+            }
             Refusal::Offline => AppendOutcome::refused(ErrorCode::KafkaStorageError, None),
             Refusal::Mirror => AppendOutcome::refused(
                 ErrorCode::PolicyViolation,

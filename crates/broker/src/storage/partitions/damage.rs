@@ -14,16 +14,16 @@ use stream_types::{Monotonic, Offset};
 use super::partition::Partition;
 
 /// Why a leader cannot be followed is said again after this time, if it is still the same.
-const SAID_AGAIN: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What is thought of a partition's files.
 #[derive(Debug, Default)]
-pub(super) struct Doubts {
+pub(super) struct DamageState {
     is_damaged: AtomicBool,
     /// The first damage that was found.
     damage: Mutex<Option<Box<str>>>,
     /// Why the leader could not be followed, and when that was said.
-    not_followed: Mutex<Option<(String, Monotonic)>>,
+    last_replication_error: Mutex<Option<(String, Monotonic)>>,
 }
 
 impl Partition {
@@ -49,13 +49,13 @@ impl Partition {
     }
 
     /// Says why the partition's leader cannot be followed.
-    pub(crate) fn could_not_follow(&self, now: Monotonic, error: &FollowError) {
+    pub(crate) fn report_replication_error(&self, now: Monotonic, error: &FollowError) {
         if error.is_damage() {
             return self.found_damaged(&error.to_string());
         }
         let error = error.to_string();
-        let mut said = self.doubts.not_followed.lock();
-        let is_news = said.as_ref().is_none_or(|(text, at)| *text != error || now.since(*at) >= SAID_AGAIN);
+        let mut said = self.damage_state.last_replication_error.lock();
+        let is_news = said.as_ref().is_none_or(|(text, at)| *text != error || now.since(*at) >= WARNING_INTERVAL);
         if is_news && !self.is_offline() {
             tracing::warn!(partition = %self.id, "cannot replicate from the partition's leader: {error}");
             *said = Some((error, now));
@@ -95,15 +95,15 @@ impl Partition {
 
     /// As [`Partition::found_damaged`], where somebody else says why; whether it is news.
     pub(crate) fn note_damaged(&self, reason: &str) -> bool {
-        self.doubts.damage.lock().get_or_insert_with(|| reason.into());
-        let is_news = !self.doubts.is_damaged.swap(true, Ordering::AcqRel);
+        self.damage_state.damage.lock().get_or_insert_with(|| reason.into());
+        let is_news = !self.damage_state.is_damaged.swap(true, Ordering::AcqRel);
         self.worker.unopened.note_damaged();
         is_news
     }
 
     /// Whether the log has records that are damaged.
     pub(crate) fn is_damaged(&self) -> bool {
-        self.doubts.is_damaged.load(Ordering::Acquire)
+        self.damage_state.is_damaged.load(Ordering::Acquire)
             || self.reader().is_some_and(|reader| reader.missing_offsets().is_some())
     }
 
@@ -112,12 +112,12 @@ impl Partition {
         let missing = self.reader().and_then(|reader| reader.missing_offsets());
         missing
             .map(|offsets| ReadError::Missing { offsets }.to_string().into())
-            .or_else(|| self.doubts.damage.lock().clone())
+            .or_else(|| self.damage_state.damage.lock().clone())
     }
 
     /// The log was emptied, or has opened after all.
     pub(super) fn is_repaired(&self) {
-        *self.doubts.damage.lock() = None;
-        self.doubts.is_damaged.store(false, Ordering::Release);
+        *self.damage_state.damage.lock() = None;
+        self.damage_state.is_damaged.store(false, Ordering::Release);
     }
 }

@@ -71,13 +71,13 @@ impl DiskSpace {
         if dir.budget.fetch_sub(bytes, Ordering::Relaxed) >= bytes {
             return true;
         }
-        self.look_at(dir);
+        self.refresh_dir(dir);
         !dir.is_full.load(Ordering::Relaxed)
     }
 
     /// Asks every file system anew; whether one of the directories is full.
     pub(crate) fn look(&self) -> bool {
-        self.dirs.iter().for_each(|dir| self.look_at(dir));
+        self.dirs.iter().for_each(|dir| self.refresh_dir(dir));
         self.is_any_full()
     }
 
@@ -101,7 +101,7 @@ impl DiskSpace {
         }
     }
 
-    fn look_at(&self, dir: &Dir) {
+    fn refresh_dir(&self, dir: &Dir) {
         let space = match self.host.space(&dir.path) {
             Ok(Some(space)) => space,
             // Without a number there is no reserve to keep: the disk is full when a write says so.

@@ -11,7 +11,7 @@ use stream_log::LogError;
 use stream_log::disk::Disk;
 use stream_log::journal::JournalConfig;
 use stream_metadata::MetadataImage;
-use stream_partition::{Caretaker, GiveUpError, HeldDir, Unsynced};
+use stream_partition::{GiveUpError, HeldDir, LogDirListener, Unsynced};
 use stream_types::{Monotonic, Offset, TopicPartition, Uuid};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
@@ -28,7 +28,7 @@ pub(crate) struct LogDirs {
     dirs: stream_partition::LogDirs,
     /// Partitions that are to move from one to another.
     pub(crate) relocations: Relocations,
-    helper: Arc<Helper>,
+    events: Arc<DirEvents>,
     /// Nothing is missing any more.
     all_given_up: Notify,
     /// Of who gives a directory up.
@@ -37,12 +37,12 @@ pub(crate) struct LogDirs {
 }
 
 #[derive(Debug)]
-struct Helper {
+struct DirEvents {
     remover: Remover,
     failed: Notify,
 }
 
-impl Caretaker for Helper {
+impl LogDirListener for DirEvents {
     fn dir_failed(&self) {
         self.failed.notify_one();
     }
@@ -68,14 +68,14 @@ impl LogDirs {
     pub(crate) fn load(host: &Arc<dyn Host>, disk: &Arc<dyn Disk>, data_dir: &DataDir) -> Result<LogDirs, LogError> {
         let held = data_dir.log_dirs.iter();
         let held = held.map(|dir| HeldDir { path: dir.path.clone(), id: dir.id, is_known: dir.is_known }).collect();
-        let helper = Arc::new(Helper { remover: Remover::new(host, disk), failed: Notify::new() });
-        let caretaker = Arc::clone(&helper) as Arc<dyn Caretaker>;
+        let events = Arc::new(DirEvents { remover: Remover::new(host, disk), failed: Notify::new() });
+        let listener = Arc::clone(&events) as Arc<dyn LogDirListener>;
         let missing = data_dir.missing.clone();
-        let dirs = stream_partition::LogDirs::load(disk, held, data_dir.metadata_index, missing, caretaker)?;
+        let dirs = stream_partition::LogDirs::load(disk, held, data_dir.metadata_index, missing, listener)?;
         Ok(LogDirs {
             dirs,
             relocations: Relocations::default(),
-            helper,
+            events,
             all_given_up: Notify::new(),
             turn: Semaphore::new(1),
             strays: Mutex::default(),
@@ -105,7 +105,7 @@ impl LogDirs {
 
     /// Waits until a directory fails that had not failed when this was called last.
     pub(crate) async fn failure(&self) {
-        self.helper.failed.notified().await;
+        self.events.failed.notified().await;
     }
 
     /// Gives up what was in the missing directory `dir`: with the last one, its partitions begin anew. Only says whether it could, if

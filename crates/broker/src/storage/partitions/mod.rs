@@ -43,5 +43,5 @@ pub(crate) use table::{PartitionTable, TopicPartitions};
 pub use topic_settings::TopicSettings;
 pub(crate) use topic_settings::TopicValidation;
 #[cfg(test)]
-pub(crate) use topic_settings::{FlushSettings, SlowReplicas};
+pub(crate) use topic_settings::{FlushSettings, ThrottledReplicas};
 pub(crate) use worker::{Acks, AppendRequest, Opened, WorkerContext, WorkerEvent, Workers};

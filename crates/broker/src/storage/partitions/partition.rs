@@ -9,14 +9,14 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
 use stream_log::{CheckRules, Cut, Log, LogError, LogReader, SyncWork};
 use stream_partition::{
-    Answered, Assignment, Effects, FollowError, OpenPlan, Pace, Relocation, RemoteStart, Replica, Unsynced,
+    Assignment, Effects, FetchedPartition, FollowError, OpenPlan, Pace, Relocation, RemoteStart, Replica, Unsynced,
 };
-use stream_replica::{EpochEnd, FetchAnswer, FetchOrigin, FetchPosition};
+use stream_replica::{EpochEnd, FetchOrigin, FetchPosition, FetchResult};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, TopicPartition, Uuid};
 
 use super::append::Producing;
 use super::append_route::AppendRoute;
-use super::damage::Doubts;
+use super::damage::DamageState;
 use super::dedup::DedupDriver;
 use super::fetch_waiter::{FetchWaiters, Progress};
 use super::log_dirs::LogDirs;
@@ -44,13 +44,13 @@ pub(crate) struct Partition {
     pub(crate) follower_waiters: FetchWaiters,
     /// Why the log is not open, since that was tried.
     pub(super) unopened: Mutex<Option<Unopened>>,
-    pub(super) doubts: Doubts,
+    pub(super) damage_state: DamageState,
     /// Why retention was overdue at its last check.
     pub(crate) overdue_retention: Mutex<Option<Box<str>>>,
     is_held: AtomicBool,
     /// Whether other brokers copy it no faster than they may, and this one.
-    is_slow_leader: AtomicBool,
-    is_slow_follower: AtomicBool,
+    is_leader_throttled: AtomicBool,
+    is_follower_throttled: AtomicBool,
     pub(super) route: AppendRoute,
     /// Whether the worker knows that there is something to be synced soon.
     syncs_soon: AtomicBool,
@@ -76,10 +76,10 @@ impl Partition {
         traffic: Arc<TopicTraffic>,
         assignment: Assignment,
     ) -> Partition {
-        let (is_slow_leader, is_slow_follower) =
-            (settings.slow_leaders.has(id.partition), settings.slow_followers.has(id.partition));
+        let (is_leader_throttled, is_follower_throttled) =
+            (settings.throttled_leaders.has(id.partition), settings.throttled_followers.has(id.partition));
         let replica = Replica::new(id, topic_id, assignment);
-        replica.set_replicas_min(settings.replicas_min);
+        replica.set_min_insync_replicas(settings.min_insync_replicas);
         Partition {
             replica,
             worker,
@@ -92,11 +92,11 @@ impl Partition {
             fetch_waiters: FetchWaiters::default(),
             follower_waiters: FetchWaiters::default(),
             unopened: Mutex::new(None),
-            doubts: Doubts::default(),
+            damage_state: DamageState::default(),
             overdue_retention: Mutex::new(None),
             is_held: AtomicBool::new(settings.is_held),
-            is_slow_leader: AtomicBool::new(is_slow_leader),
-            is_slow_follower: AtomicBool::new(is_slow_follower),
+            is_leader_throttled: AtomicBool::new(is_leader_throttled),
+            is_follower_throttled: AtomicBool::new(is_follower_throttled),
             route: AppendRoute::default(),
             syncs_soon: AtomicBool::new(false),
             leader_high_watermark: AtomicI64::new(0),
@@ -187,20 +187,20 @@ impl Partition {
         self.segment_bytes_max.store(settings.log.segment_bytes_max, Memory::Relaxed);
         self.rules.store(Arc::new(settings.rules.clone()));
         self.is_held.store(settings.is_held, Memory::Relaxed);
-        self.set_replicas_min(settings.replicas_min);
+        self.set_min_insync_replicas(settings.min_insync_replicas);
         self.validation.store(settings.validation.clone());
-        self.is_slow_leader.store(settings.slow_leaders.has(self.id.partition), Memory::Relaxed);
-        self.is_slow_follower.store(settings.slow_followers.has(self.id.partition), Memory::Relaxed);
+        self.is_leader_throttled.store(settings.throttled_leaders.has(self.id.partition), Memory::Relaxed);
+        self.is_follower_throttled.store(settings.throttled_followers.has(self.id.partition), Memory::Relaxed);
     }
 
     /// Whether brokers that are not in sync copy from here no faster than `leader.replication.throttled.rate`.
-    pub(crate) fn is_slow_leader(&self) -> bool {
-        self.is_slow_leader.load(Memory::Relaxed)
+    pub(crate) fn is_leader_throttled(&self) -> bool {
+        self.is_leader_throttled.load(Memory::Relaxed)
     }
 
     /// Whether this broker copies no faster than `follower.replication.throttled.rate` while it is not in sync.
-    pub(crate) fn is_slow_follower(&self) -> bool {
-        self.is_slow_follower.load(Memory::Relaxed)
+    pub(crate) fn is_follower_throttled(&self) -> bool {
+        self.is_follower_throttled.load(Memory::Relaxed)
     }
 
     /// Whether the retention settings that the log has came with named groups. For the log's thread: the image may be older or newer.
@@ -267,14 +267,14 @@ impl Partition {
     pub(super) fn follow(
         self: &Arc<Self>,
         context: &WorkerContext,
-        answered: &Answered,
+        answered: &FetchedPartition,
         log_dirs: &LogDirs,
     ) -> Result<(Pace, Option<SyncWork>), FollowError> {
         let mut writer = self.writer();
         let followed = writer.follow(context.clock.now(), answered, |end| log_dirs.write_end(self, end));
         self.report_set_aside(writer.log());
         drop(writer);
-        if let FetchAnswer::Records { high_watermark, .. } = answered.answer {
+        if let FetchResult::Records { high_watermark, .. } = answered.answer {
             self.leader_high_watermark.store(high_watermark.get(), Memory::Relaxed);
         }
         let (pace, effects) = followed.inspect_err(|error| self.report_failed_reset(error))?;
@@ -310,8 +310,8 @@ impl Partition {
     }
 
     /// Gives up a log that is damaged, to copy its leader's from the start; whether it could be done now.
-    pub(super) fn begin_anew(&self, now: Now, log_dirs: &LogDirs) -> bool {
-        let emptied = self.writer().begin_anew(now, |end| log_dirs.write_end(self, end));
+    pub(super) fn discard_damaged(&self, now: Now, log_dirs: &LogDirs) -> bool {
+        let emptied = self.writer().discard_damaged(now, |end| log_dirs.write_end(self, end));
         self.report_set_aside(self.writer().log());
         match emptied {
             Ok(true) => {
@@ -348,18 +348,18 @@ impl Partition {
         Ok(true)
     }
 
-    /// A follower asks for records (see [`stream_partition::Replica::asked_by`]).
+    /// A follower asks for records (see [`stream_partition::Replica::record_follower_fetch`]).
     ///
     /// # Errors
     /// Why it is not answered.
-    pub(crate) fn hear(
+    pub(crate) fn record_fetch(
         self: &Arc<Self>,
         now: Monotonic,
         origin: FetchOrigin,
         registered: i64,
         asked: FetchPosition,
     ) -> Result<Option<EpochEnd>, ErrorCode> {
-        let (diverging, effects) = self.asked_by(now, origin, registered, asked)?;
+        let (diverging, effects) = self.record_follower_fetch(now, origin, registered, asked)?;
         self.carry_out(effects);
         Ok(diverging)
     }
@@ -387,7 +387,7 @@ impl Partition {
 
     /// The directory is offline: nothing that waits for a sync can be promised any more.
     pub(crate) fn refuse_waiting(self: &Arc<Self>) {
-        self.carry_out(self.give_up_waiting());
+        self.carry_out(self.fail_pending_appends());
     }
 
     /// The sync of `work` has ended; what is to be synced next.

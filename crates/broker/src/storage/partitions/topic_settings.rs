@@ -24,13 +24,13 @@ pub struct TopicSettings {
     /// For whoever syncs the log.
     pub(crate) flush: FlushSettings,
     /// `min.insync.replicas`.
-    pub(crate) replicas_min: usize,
+    pub(crate) min_insync_replicas: usize,
     /// Whether `hanzo.retention.groups` names a group.
     pub(crate) is_held: bool,
     /// `leader.replication.throttled.replicas`
-    pub(crate) slow_leaders: SlowReplicas,
+    pub(crate) throttled_leaders: ThrottledReplicas,
     /// `follower.replication.throttled.replicas`
-    pub(crate) slow_followers: SlowReplicas,
+    pub(crate) throttled_followers: ThrottledReplicas,
     /// `hanzo.validation`; none for off.
     pub(crate) validation: Option<Arc<TopicValidation>>,
 }
@@ -67,31 +67,31 @@ impl TopicValidation {
 
 /// Partitions of which this broker's replica copies, or is copied, no faster than it may.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) enum SlowReplicas {
+pub(crate) enum ThrottledReplicas {
     #[default]
     None,
     All,
     Some(Vec<i32>),
 }
 
-impl SlowReplicas {
+impl ThrottledReplicas {
     /// Reads a list of `partition:broker`, or `*`.
-    fn read(text: Option<&str>, broker: NodeId) -> SlowReplicas {
+    fn read(text: Option<&str>, broker: NodeId) -> ThrottledReplicas {
         let text = text.unwrap_or_default().trim();
         if text == "*" {
-            return SlowReplicas::All;
+            return ThrottledReplicas::All;
         }
         let pairs = text.split(',').filter_map(|pair| pair.trim().split_once(':'));
         let here = pairs.filter(|(_, id)| id.parse() == Ok(broker.get()));
         let partitions: Vec<i32> = here.filter_map(|(partition, _)| partition.parse().ok()).collect();
-        if partitions.is_empty() { SlowReplicas::None } else { SlowReplicas::Some(partitions) }
+        if partitions.is_empty() { ThrottledReplicas::None } else { ThrottledReplicas::Some(partitions) }
     }
 
     pub(super) fn has(&self, partition: PartitionIndex) -> bool {
         match self {
-            SlowReplicas::None => false,
-            SlowReplicas::All => true,
-            SlowReplicas::Some(partitions) => partitions.contains(&partition.get()),
+            ThrottledReplicas::None => false,
+            ThrottledReplicas::All => true,
+            ThrottledReplicas::Some(partitions) => partitions.contains(&partition.get()),
         }
     }
 }
@@ -109,7 +109,7 @@ impl TopicSettings {
     /// The settings of `topic` in this image.
     pub fn of(config: &ServerConfig, static_config: &StaticConfig, image: &MetadataImage, topic: &str) -> Self {
         let resource = ConfigResource { kind: ConfigResourceType::Topic, name: topic.to_owned() };
-        let slow = |key| SlowReplicas::read(image.configs().value(&resource, key), config.node_id);
+        let slow = |key| ThrottledReplicas::read(image.configs().value(&resource, key), config.node_id);
         let validation = TopicValidation::read(topic, |key| image.configs().value(&resource, key).map(str::to_owned));
         // Only followers read the transaction and share state, whose many small batches would outweigh the state itself.
         let tail_cache_bytes_max = match topic {
@@ -123,10 +123,10 @@ impl TopicSettings {
             log: LogConfig { tail_cache_bytes_max, ..log_config(config, expiration_ms, &topic) },
             rules: check_rules(&topic),
             flush: FlushSettings { messages: topic.flush_messages, ms: topic.flush_ms },
-            replicas_min: usize::try_from(topic.min_insync_replicas).unwrap_or(1),
+            min_insync_replicas: usize::try_from(topic.min_insync_replicas).unwrap_or(1),
             is_held: image.hold_settings(&resource.name).is_some(),
-            slow_leaders: slow("leader.replication.throttled.replicas"),
-            slow_followers: slow("follower.replication.throttled.replicas"),
+            throttled_leaders: slow("leader.replication.throttled.replicas"),
+            throttled_followers: slow("follower.replication.throttled.replicas"),
             validation: validation.map(Arc::new),
         }
     }
@@ -193,11 +193,11 @@ mod tests {
 
     #[test]
     fn throttled_replicas_are_those_of_this_broker() {
-        let read = |text| SlowReplicas::read(Some(text), NodeId(2));
-        assert_eq!(read(""), SlowReplicas::None);
-        assert_eq!(read("0:1,1:3"), SlowReplicas::None);
-        assert_eq!(read("*"), SlowReplicas::All);
-        assert_eq!(read("0:1, 1:2,4:2"), SlowReplicas::Some(vec![1, 4]));
+        let read = |text| ThrottledReplicas::read(Some(text), NodeId(2));
+        assert_eq!(read(""), ThrottledReplicas::None);
+        assert_eq!(read("0:1,1:3"), ThrottledReplicas::None);
+        assert_eq!(read("*"), ThrottledReplicas::All);
+        assert_eq!(read("0:1, 1:2,4:2"), ThrottledReplicas::Some(vec![1, 4]));
         assert!(read("0:2").has(PartitionIndex(0)) && !read("0:2").has(PartitionIndex(1)));
     }
 }

@@ -129,7 +129,7 @@ impl Partition {
     }
 
     /// Opening the log by `plan` failed at `now`.
-    pub(super) fn could_not_open(&self, error: &LogError, plan: Box<OpenPlan>, now: Monotonic) {
+    pub(super) fn report_open_error(&self, error: &LogError, plan: Box<OpenPlan>, now: Monotonic) {
         let lack = lack(error);
         let reason = match limit(error) {
             Some(limit) => format!("{error}; {limit}"),
@@ -178,7 +178,7 @@ impl Partition {
     ///
     /// # Errors
     /// When the disk refuses.
-    pub(crate) fn open_anew(self: &Arc<Self>, log_dirs: &LogDirs) -> Result<(), LogError> {
+    pub(crate) fn discard_and_open(self: &Arc<Self>, log_dirs: &LogDirs) -> Result<(), LogError> {
         let retry = self.unopened.lock().as_mut().and_then(|unopened| unopened.retry.take());
         // It is being opened.
         let Some(Retry { mut plan, due }) = retry else { return Ok(()) };

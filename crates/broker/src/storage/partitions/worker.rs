@@ -11,7 +11,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use stream_host::{Host, spawn_thread};
 use stream_log::{AppendOrigin, CheckedBatch, Log, LogError};
-use stream_partition::{Answered, Assignment, OpenPlan, Pace, Shared, Unsynced};
+use stream_partition::{Assignment, FetchedPartition, OpenPlan, Pace, Shared, Unsynced};
 use stream_replica::FlushPolicy;
 use stream_types::{ErrorCode, Monotonic, Offset, limits};
 use tokio::sync::oneshot;
@@ -85,9 +85,14 @@ pub(crate) enum WorkerEvent {
     /// Take over what a newer metadata image assigns.
     Assign { partition: Arc<Partition>, assignment: Box<Assignment> },
     /// Take in what the partition's leader answered; how to go on.
-    Follow { partition: Arc<Partition>, answered: Box<Answered>, log_dirs: Arc<LogDirs>, reply: oneshot::Sender<Pace> },
+    Follow {
+        partition: Arc<Partition>,
+        answered: Box<FetchedPartition>,
+        log_dirs: Arc<LogDirs>,
+        reply: oneshot::Sender<Pace>,
+    },
     /// Give up a damaged log, to copy the leader's from its start; whether it could be done now.
-    BeginAnew { partition: Arc<Partition>, log_dirs: Arc<LogDirs>, reply: oneshot::Sender<bool> },
+    DiscardDamaged { partition: Arc<Partition>, log_dirs: Arc<LogDirs>, reply: oneshot::Sender<bool> },
     /// Append what a mirror has copied, or truncate for it.
     Mirror { partition: Arc<Partition>, work: Box<MirrorWork> },
     /// Take over a changed configuration.
@@ -372,7 +377,7 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
                     // The operator may have brought its files back.
                     partition.is_repaired();
                 }
-                Err(error) => partition.could_not_open(error, again, context.clock.monotonic()),
+                Err(error) => partition.report_open_error(error, again, context.clock.monotonic()),
             }
             // Nobody listens when it was tried again.
             let _ = reply.send(result);
@@ -385,9 +390,9 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
             // A stopping broker follows nobody any more.
             let _ = reply.send(follow(context, partition, &answered, &log_dirs));
         }
-        WorkerEvent::BeginAnew { partition, log_dirs, reply } => {
+        WorkerEvent::DiscardDamaged { partition, log_dirs, reply } => {
             // A stopping broker repairs nothing any more.
-            let _ = reply.send(partition.begin_anew(context.clock.now(), &log_dirs));
+            let _ = reply.send(partition.discard_damaged(context.clock.now(), &log_dirs));
         }
         WorkerEvent::Configure { partition, settings } => configure(&partition, *settings),
         WorkerEvent::Mirror { partition, work } => mirror(context, partition, *work),
@@ -441,14 +446,14 @@ fn mirror(context: &WorkerContext, partition: Arc<Partition>, work: MirrorWork) 
     context.flusher.submit(sync.map(|work| (partition, work)));
 }
 
-fn follow(context: &WorkerContext, partition: Arc<Partition>, answered: &Answered, log_dirs: &LogDirs) -> Pace {
+fn follow(context: &WorkerContext, partition: Arc<Partition>, answered: &FetchedPartition, log_dirs: &LogDirs) -> Pace {
     match partition.follow(context, answered, log_dirs) {
         Ok((pace, sync)) => {
             context.flusher.submit(sync.map(|work| (partition, work)));
             pace
         }
         Err(error) => {
-            partition.could_not_follow(context.clock.monotonic(), &error);
+            partition.report_replication_error(context.clock.monotonic(), &error);
             Pace::Wait
         }
     }

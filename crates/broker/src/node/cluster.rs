@@ -11,7 +11,7 @@ use stream_rpc::quorum::PeerSettings;
 use stream_types::NodeId;
 use tokio::sync::mpsc;
 
-use super::{full_dirs, in_sync, internal_topics, membership, relocate, repair};
+use super::{alter_partition, full_dirs, internal_topics, membership, relocate, repair};
 use crate::broker::Broker;
 use crate::clock::Clock;
 use crate::net::{self, BoundListener};
@@ -66,7 +66,7 @@ pub(super) fn replication(
 }
 
 /// Lets the other voters in, without whom there is no controller; the listeners that are left are for clients.
-pub(super) fn meet(broker: &Arc<Broker>, listeners: Vec<BoundListener>) -> Vec<BoundListener> {
+pub(super) fn join_quorum(broker: &Arc<Broker>, listeners: Vec<BoundListener>) -> Vec<BoundListener> {
     // Before the registration: a node may be waiting for its renewed certificate.
     net::watch_certificates(&broker.certificates, &broker.config.cluster.outgoing_tls, broker.clock, &broker.stopping);
     if broker.controller.started_alone() {
@@ -86,9 +86,9 @@ pub(super) async fn join(
     registration: Option<RegisterBroker>,
     to_review: mpsc::Receiver<Arc<Partition>>,
 ) {
-    tasks::spawn_draining("ISR changes", in_sync::keep(Arc::clone(broker), to_review));
+    tasks::spawn_draining("ISR changes", alter_partition::run(Arc::clone(broker), to_review));
     if let Some(registration) = registration {
-        broker.spawn("registration", membership::stay(Arc::clone(broker), registration));
+        broker.spawn("registration", membership::stay_registered(Arc::clone(broker), registration));
         broker.spawn("isolation check", super::isolation::watch(Arc::clone(broker)));
         broker.spawn("reassigned logs", super::reassigned::watch(Arc::clone(broker)));
         broker.spawn("voter clocks", super::voter_clocks::watch(Arc::clone(broker)));

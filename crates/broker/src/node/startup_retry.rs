@@ -11,32 +11,32 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// The time that one start may spend on waiting in all.
 #[derive(Debug)]
-pub(super) struct Patience {
+pub(super) struct StartupRetry {
     clock: Clock,
     most: Duration,
     deadline: tokio::time::Instant,
     pause: Duration,
 }
 
-impl Patience {
-    pub(super) fn new(clock: Clock, most: Duration) -> Patience {
-        Patience { clock, most, deadline: clock.deadline(most), pause: PAUSE }
+impl StartupRetry {
+    pub(super) fn new(clock: Clock, most: Duration) -> StartupRetry {
+        StartupRetry { clock, most, deadline: clock.deadline(most), pause: PAUSE }
     }
 
     /// Repeats what fails for a reason that may pass, and says so once.
     ///
     /// # Errors
     /// The last one, when the time is over; every other one at once.
-    pub(super) async fn keep_trying<T, E: Display>(
+    pub(super) async fn retry<T, E: Display>(
         &self,
         may_pass: impl Fn(&E) -> bool,
         mut attempt: impl AsyncFnMut() -> Result<T, E>,
     ) -> Result<T, E> {
-        let mut is_said = false;
+        let mut has_warned = false;
         loop {
             match attempt().await {
                 Err(error) if may_pass(&error) && !self.clock.has_passed(self.deadline) => {
-                    if !std::mem::replace(&mut is_said, true) {
+                    if !std::mem::replace(&mut has_warned, true) {
                         let seconds = self.most.as_secs_f32();
                         tracing::warn!("waiting up to {seconds} s from startup for this to clear: {error}");
                     }
@@ -53,13 +53,13 @@ mod tests {
     use super::*;
 
     async fn attempts(passes_after: u32, most: Duration) -> (Result<(), &'static str>, u32) {
-        let patience = Patience { pause: Duration::from_millis(1), ..Patience::new(Clock::start(), most) };
+        let startup_retry = StartupRetry { pause: Duration::from_millis(1), ..StartupRetry::new(Clock::start(), most) };
         let mut attempts = 0;
         let attempt = async || {
             attempts += 1;
             if attempts > passes_after { Ok(()) } else { Err("passes") }
         };
-        let done = patience.keep_trying(|error| *error == "passes", attempt).await;
+        let done = startup_retry.retry(|error| *error == "passes", attempt).await;
         (done, attempts)
     }
 
@@ -69,8 +69,8 @@ mod tests {
         assert_eq!(attempts(3, Duration::ZERO).await, (Err("passes"), 1));
         let (done, count) = attempts(u32::MAX, Duration::from_millis(20)).await;
         assert!(done == Err("passes") && count > 1, "{count} attempts");
-        let patience = Patience::new(Clock::start(), Duration::from_secs(60));
-        let done: Result<(), _> = patience.keep_trying(|error| *error == "passes", async || Err("stays")).await;
+        let startup_retry = StartupRetry::new(Clock::start(), Duration::from_secs(60));
+        let done: Result<(), _> = startup_retry.retry(|error| *error == "passes", async || Err("stays")).await;
         assert_eq!(done, Err("stays"));
     }
 }

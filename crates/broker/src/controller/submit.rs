@@ -12,7 +12,7 @@ use stream_wire::node_message::MessageKind;
 use super::driver::{ControllerHandle, Decided};
 
 /// How long a change may wait for a controller, as Kafka's brokers wait for theirs.
-const ASK_MAX: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a client's change waits where nobody leads the quorum: longer than an election takes, and less than clients wait.
 pub(crate) const LEADERLESS_MAX: Duration = Duration::from_millis(2_500);
 /// How long the leader of the quorum may take to describe it.
@@ -32,7 +32,7 @@ impl ControllerHandle {
     /// # Errors
     /// REQUEST_TIMED_OUT while there is no controller that a majority of the quorum follows; NOT_CONTROLLER when this broker stops.
     pub(crate) async fn submit(&self, command: Command) -> Result<Reply, ErrorCode> {
-        self.submit_within(command, ASK_MAX).await
+        self.submit_within(command, REQUEST_TIMEOUT).await
     }
 
     /// As [`ControllerHandle::submit`], for somebody who gives up sooner where nobody leads the quorum.
@@ -40,7 +40,7 @@ impl ControllerHandle {
     /// # Errors
     /// The same.
     pub(crate) async fn submit_within(&self, command: Command, leaderless: Duration) -> Result<Reply, ErrorCode> {
-        let deadline = self.clock.deadline(ASK_MAX);
+        let deadline = self.clock.deadline(REQUEST_TIMEOUT);
         loop {
             let leader = self.status().leader;
             let decided = match leader {
@@ -83,7 +83,7 @@ impl ControllerHandle {
             return Ok(own);
         }
         let leader = own.leader.ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let answer = self.ask_leader(leader, MessageKind::QuorumStatus, Bytes::new(), STATUS_MAX).await;
+        let answer = self.call_leader(leader, MessageKind::QuorumStatus, Bytes::new(), STATUS_MAX).await;
         let answer = answer.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
         let status: QuorumStatus = serde_json::from_slice(&answer).map_err(|error| {
             tracing::error!(
@@ -98,7 +98,7 @@ impl ControllerHandle {
     ///
     /// # Errors
     /// As `Peers::call`.
-    pub(crate) async fn ask_node(
+    pub(crate) async fn call_node(
         &self,
         node: NodeId,
         kind: MessageKind,
@@ -123,7 +123,7 @@ impl ControllerHandle {
     ///
     /// # Errors
     /// NOT_CONTROLLER once it has been replaced; otherwise as `Peers::call`.
-    pub(super) async fn ask_leader(
+    pub(super) async fn call_leader(
         &self,
         leader: NodeId,
         kind: MessageKind,
@@ -149,7 +149,7 @@ impl ControllerHandle {
             tracing::error!("cannot send a metadata change to the controller: {error}");
             ErrorCode::UnknownServerError
         })?;
-        let answer = self.ask_leader(leader, MessageKind::Command, Bytes::from(content), ASK_MAX).await?;
+        let answer = self.call_leader(leader, MessageKind::Command, Bytes::from(content), REQUEST_TIMEOUT).await?;
         serde_json::from_slice(&answer).map_err(|error| {
             tracing::error!(
                 "cannot decode the controller's response: {error}; does node {leader} run another version?"

@@ -14,30 +14,30 @@ use super::{FetchSettings, Key};
 use crate::storage::partitions::Partition;
 
 /// How soon a partition is looked at again that is to be synced first, or to learn whom it follows.
-const SOON: Duration = Duration::from_millis(2);
+const NOT_READY_BACKOFF: Duration = Duration::from_millis(2);
 /// When a partition is looked at again whose log is not open.
-const UNTIL_OPEN: Duration = Duration::from_millis(500);
+const UNOPENED_BACKOFF: Duration = Duration::from_millis(500);
 
 /// What is known on both sides of one connection.
 #[derive(Debug, Default)]
-pub(super) struct Asked {
+pub(super) struct FetchSession {
     session_id: i32,
     epoch: i32,
     positions: HashMap<Key, FetchPosition>,
     /// To be looked at before the next request.
     due: BTreeSet<Key>,
     /// Not to be asked for before this moment.
-    resting: BTreeMap<Key, Monotonic>,
+    backoffs: BTreeMap<Key, Monotonic>,
 }
 
-impl Asked {
+impl FetchSession {
     /// Nothing is known: all is asked for.
-    pub(super) fn begin(partitions: &BTreeMap<Key, Arc<Partition>>) -> Asked {
-        Asked { due: partitions.keys().copied().collect(), ..Asked::default() }
+    pub(super) fn begin(partitions: &BTreeMap<Key, Arc<Partition>>) -> FetchSession {
+        FetchSession { due: partitions.keys().copied().collect(), ..FetchSession::default() }
     }
 
     /// The set of partitions, or what they know of their leader, has changed.
-    pub(super) fn look_at_all(&mut self, partitions: &BTreeMap<Key, Arc<Partition>>) {
+    pub(super) fn mark_all_due(&mut self, partitions: &BTreeMap<Key, Arc<Partition>>) {
         self.due.extend(partitions.keys().copied().chain(self.positions.keys().copied()));
     }
 
@@ -47,11 +47,11 @@ impl Asked {
     }
 
     /// The partition is to be asked for again: at once, or after a rest.
-    pub(super) fn again(&mut self, key: Key, after: Option<Monotonic>) {
+    pub(super) fn schedule(&mut self, key: Key, after: Option<Monotonic>) {
         match after {
             None => drop(self.due.insert(key)),
             Some(moment) => {
-                self.resting.insert(key, moment);
+                self.backoffs.insert(key, moment);
                 self.due.insert(key);
             }
         }
@@ -61,8 +61,8 @@ impl Asked {
     pub(super) fn answered(&mut self, session_id: i32, partitions: &BTreeMap<Key, Arc<Partition>>) {
         if session_id == 0 {
             // It remembers nothing: all is said again.
-            let resting = std::mem::take(&mut self.resting);
-            *self = Asked { resting, ..Asked::begin(partitions) };
+            let backoffs = std::mem::take(&mut self.backoffs);
+            *self = FetchSession { backoffs, ..FetchSession::begin(partitions) };
             return;
         }
         self.session_id = session_id;
@@ -72,10 +72,10 @@ impl Asked {
     /// A request was not sent. If the session was to forget partitions, the next request replaces it.
     pub(super) fn not_sent(&mut self, request: &FetchRequest, partitions: &BTreeMap<Key, Arc<Partition>>) {
         if !request.forgotten_topics_data.is_empty() {
-            *self = Asked {
+            *self = FetchSession {
                 session_id: self.session_id,
-                resting: std::mem::take(&mut self.resting),
-                ..Asked::begin(partitions)
+                backoffs: std::mem::take(&mut self.backoffs),
+                ..FetchSession::begin(partitions)
             };
         }
     }
@@ -94,21 +94,21 @@ impl Asked {
         for key in std::mem::take(&mut self.due) {
             let (topic_id, PartitionIndex(index)) = key;
             let partition = partitions.get(&key);
-            let rest = match partition.and_then(|partition| settings.must_wait(partition, now)) {
+            let backoff = match partition.and_then(|partition| settings.must_wait(partition, now)) {
                 Some(pause) => Some(now.plus(pause)),
                 // The session must forget a partition whose response was dropped, or the leader would not repeat its high watermark.
                 None => {
-                    self.resting.get(&key).copied().filter(|moment| *moment > now || self.positions.contains_key(&key))
+                    self.backoffs.get(&key).copied().filter(|moment| *moment > now || self.positions.contains_key(&key))
                 }
             };
-            let position = partition.filter(|_| rest.is_none()).and_then(|partition| partition.next_fetch());
+            let position = partition.filter(|_| backoff.is_none()).and_then(|partition| partition.next_fetch());
             let position = position.filter(|position| position.leader == leader);
             if position.is_some() && self.positions.get(&key) == position.as_ref() {
                 continue;
             }
             match position {
                 Some(position) => {
-                    self.resting.remove(&key);
+                    self.backoffs.remove(&key);
                     self.positions.insert(key, position);
                     topics.entry(topic_id).or_default().push(FetchPartition {
                         partition: index,
@@ -125,12 +125,12 @@ impl Asked {
                         forgotten.entry(topic_id).or_default().push(index);
                     }
                     let Some(partition) = partition else {
-                        self.resting.remove(&key);
+                        self.backoffs.remove(&key);
                         continue;
                     };
                     // Its log may open late, or its thread be about to learn whom it follows.
-                    let pause = if partition.reader().is_some() { SOON } else { UNTIL_OPEN };
-                    wait = wait.min(rest.map_or(pause, |moment| moment.since(now)));
+                    let pause = if partition.reader().is_some() { NOT_READY_BACKOFF } else { UNOPENED_BACKOFF };
+                    wait = wait.min(backoff.map_or(pause, |moment| moment.since(now)));
                     self.due.insert(key);
                 }
             }
@@ -163,13 +163,13 @@ mod tests {
 
     #[test]
     fn a_session_that_was_not_told_to_forget_is_replaced() {
-        let mut asked = Asked::default();
-        asked.answered(7, &BTreeMap::new());
-        asked.not_sent(&FetchRequest::default(), &BTreeMap::new());
-        assert_eq!((asked.session_id, asked.epoch), (7, 1));
+        let mut session = FetchSession::default();
+        session.answered(7, &BTreeMap::new());
+        session.not_sent(&FetchRequest::default(), &BTreeMap::new());
+        assert_eq!((session.session_id, session.epoch), (7, 1));
         let forgetting =
             FetchRequest { forgotten_topics_data: vec![ForgottenTopic::default()], ..FetchRequest::default() };
-        asked.not_sent(&forgetting, &BTreeMap::new());
-        assert_eq!((asked.session_id, asked.epoch), (7, 0));
+        session.not_sent(&forgetting, &BTreeMap::new());
+        assert_eq!((session.session_id, session.epoch), (7, 0));
     }
 }

@@ -13,7 +13,7 @@ use crate::monitoring::telemetry::partition_log::PartitionNames;
 use crate::storage::partitions::Partition;
 
 /// Maintains the ISRs of the partitions that this broker leads, until it stops.
-pub(super) async fn keep(broker: Arc<Broker>, mut to_review: mpsc::Receiver<Arc<Partition>>) {
+pub(super) async fn run(broker: Arc<Broker>, mut to_review: mpsc::Receiver<Arc<Partition>>) {
     let mut proposer = IsrProposer::new(broker.config.cluster.replica_lag_max);
     while !broker.stopping.is_requested() {
         while let Ok(partition) = to_review.try_recv() {
