@@ -10,24 +10,28 @@ use serde_json::Value;
 use stream_client::Finding;
 use stream_codec::{Message, decode_body, to_bytes};
 use stream_metadata::Command;
+use stream_mirror::api;
 use stream_quorum::{MemberChange, QuorumStatus};
-use stream_rpc::{NodeRequest, quorum};
+use stream_rpc::{Content, NodeRequest, quorum};
 use stream_types::NodeId;
 use stream_wire::node_message::{MessageKind, NodeMessageRequest, NodeMessageResponse};
 
+use crate::coordinators::{internal_topics, share_state, transactions};
 use crate::features::registry::ForwardedRequest;
 use crate::features::store::ArchiveGroupRequest;
+use crate::features::{mirror, registry, retention_groups, share};
+use crate::monitoring::health::duplicate_broker::DuplicateBrokerRequest;
 use crate::monitoring::lag;
 use crate::monitoring::reports;
+use crate::replication::leader_logs::LeaderLogsRequest;
 use crate::security::audit;
+use crate::security::credentials::RedundantCredentialsRequest;
 use crate::security::forwarding;
 
 type RegistryResponse = <ForwardedRequest as NodeRequest>::Response;
 
 /// Every variant of the JSON that 2ddb31d sends.
 const MESSAGES: &str = include_str!("../../../tests/released/2ddb31d/node-messages.txt");
-/// Requests and their responses, as tests/released/record_messages.py captured them between nodes.
-const EXCHANGES: &str = include_str!("../../../tests/released/7c5f953/node-messages.txt");
 
 #[test]
 fn every_released_message_is_decoded_and_encoded_as_before() {
@@ -47,7 +51,17 @@ fn every_released_message_is_decoded_and_encoded_as_before() {
 
 #[test]
 fn a_request_and_a_response_of_every_kind_are_as_in_7c5f953() {
-    let lines: Vec<&str> = EXCHANGES.lines().collect();
+    check_exchanges(include_str!("../../../tests/released/7c5f953/node-messages.txt"), 15);
+}
+
+#[test]
+fn a_request_and_a_response_of_every_kind_are_as_in_c134d22() {
+    check_exchanges(include_str!("../../../tests/released/c134d22/node-messages.txt"), 46);
+}
+
+/// Requests and their responses, as tests/released/record_messages.py captured them between nodes.
+fn check_exchanges(recorded: &str, kind_count: usize) {
+    let lines: Vec<&str> = recorded.lines().collect();
     let mut kinds = BTreeSet::new();
     for exchange in lines.chunks(2) {
         let (request, response) = (body::<NodeMessageRequest>(exchange[0]), body::<NodeMessageResponse>(exchange[1]));
@@ -55,10 +69,10 @@ fn a_request_and_a_response_of_every_kind_are_as_in_7c5f953() {
             continue;
         }
         kinds.insert(request.kind);
-        let kind = MessageKind::from_code(request.kind).unwrap_or_else(|| panic!("7c5f953 sends {}", request.kind));
+        let kind = MessageKind::from_code(request.kind).unwrap_or_else(|| panic!("the release sends {}", request.kind));
         check_exchange(kind, &request.content, &response.content);
     }
-    assert_eq!(kinds.len(), 15, "{kinds:?}");
+    assert_eq!(kinds.len(), kind_count, "{kinds:?}");
 }
 
 fn check_exchange(kind: MessageKind, request: &Bytes, response: &Bytes) {
@@ -103,11 +117,73 @@ fn check_exchange(kind: MessageKind, request: &Bytes, response: &Bytes) {
             check::<reports::Report>(response);
         }
         MessageKind::ArchiveGroup => check::<ArchiveGroupRequest>(request),
+        _ => check_exchange_of_c134d22(kind, request, response),
+    }
+}
+
+fn check_exchange_of_c134d22(kind: MessageKind, request: &Bytes, response: &Bytes) {
+    match kind {
+        MessageKind::ShareState => check_call::<share_state::StateRequest>(kind, request, response),
+        MessageKind::ShareSubscribe => check_call::<share_state::SubscribeRequest>(kind, request, response),
+        MessageKind::ShareStateReset => check_call::<share_state::ResetNotice>(kind, request, response),
+        MessageKind::ShareArchiving => check_call::<share_state::ArchivingNotice>(kind, request, response),
+        MessageKind::QueueAcquire => check_call::<share::http::AcquireRequest>(kind, request, response),
+        MessageKind::QueueWatch => check_call::<share::http::WatchRequest>(kind, request, response),
+        MessageKind::QueueAcknowledge => check_call::<share::http::AcknowledgeRequest>(kind, request, response),
+        MessageKind::AppendRecords => check_call::<internal_topics::AppendRequest>(kind, request, response),
+        MessageKind::ReadSchemas => check_call::<registry::ReadRequest>(kind, request, response),
+        MessageKind::LeaderLogs => check_call::<LeaderLogsRequest>(kind, request, response),
+        MessageKind::DuplicateBroker => check_call::<DuplicateBrokerRequest>(kind, request, response),
+        MessageKind::RejectedBatch => check_call::<transactions::RejectedBatch>(kind, request, response),
+        MessageKind::GroupPositions => check_call::<retention_groups::PositionsRequest>(kind, request, response),
+        MessageKind::ReleaseHold => check_call::<retention_groups::ReleaseRequest>(kind, request, response),
+        MessageKind::RedundantCredentials => check_call::<RedundantCredentialsRequest>(kind, request, response),
+        MessageKind::MirrorPeer => check_call::<mirror::PeerRequest>(kind, request, response),
+        MessageKind::Clock => assert!(request.is_empty() && response.len() == size_of::<i64>()),
+        MessageKind::InFlight => check::<Vec<stream_types::InFlight>>(response),
+        MessageKind::Symptoms => check::<stream_admin::problems::Symptoms>(response),
+        MessageKind::PendingOffsets => check::<Vec<stream_client::PendingOffsets>>(response),
+        MessageKind::TopicHolds | MessageKind::GroupHolds => check::<Vec<stream_admin::holds::GroupHold>>(response),
+        MessageKind::DeclaredUsers => check::<Vec<String>>(response),
+        // Their responses are written with literal keys, which no rename changes.
+        MessageKind::ListBackups
+        | MessageKind::BackUpNow
+        | MessageKind::TakeOverStore
+        | MessageKind::TakeOverArchive => check::<u64>(request),
+        MessageKind::MirrorChange => {
+            check::<api::ChangeRequest>(request);
+            check::<Result<api::Changed, api::Refusal>>(response);
+        }
+        MessageKind::MirrorStatus => check::<Result<api::Status, api::Refusal>>(response),
+        MessageKind::MirrorPromotions => check::<Vec<stream_mirror::rejoin::PromotedTopic>>(response),
+        MessageKind::MirrorVerify => {
+            check::<api::VerifyRequest>(request);
+            // Batches may follow the JSON.
+            let json = response.split(|byte| *byte == b'\n').next().unwrap();
+            match serde_json::from_slice(request).unwrap() {
+                api::VerifyRequest::Read { .. } => check::<Result<api::SourceRead, api::Refusal>>(json),
+                api::VerifyRequest::Ranges(_) => check::<Result<api::SourceRanges, api::Refusal>>(json),
+            }
+        }
         _ => panic!("no release sends {kind:?}"),
     }
 }
 
-/// Decodes a line of [`EXCHANGES`], which must encode to the same bytes again.
+fn check_call<R: NodeRequest>(kind: MessageKind, request: &Bytes, response: &Bytes) {
+    assert_eq!(R::KIND, kind);
+    check_content::<R>(request);
+    check_content::<R::Response>(response);
+}
+
+/// A binary content has to stay the same, and JSON may get more fields.
+fn check_content<T: Content>(released: &Bytes) {
+    let sent = T::decode(released.clone()).unwrap_or_else(|| panic!("cannot decode {released:?}")).encode();
+    if sent != released {
+        assert_extends(&sent, released);
+    }
+}
+
+/// Decodes a line of a recording, which must encode to the same bytes again.
 fn body<M: Message>(line: &str) -> M {
     let mut pieces = line.splitn(3, ' ').nth(2).unwrap().split('%');
     let mut bytes = Vec::from(pieces.next().unwrap());

@@ -219,9 +219,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_of_7c5f953_are_decoded_and_encoded_as_before() {
+    fn messages_of_releases_are_decoded_and_encoded_as_before() {
+        check_recording(include_str!("../../../tests/released/7c5f953/quorum-messages.txt"), (2, 8));
+        check_recording(include_str!("../../../tests/released/c134d22/quorum-messages.txt"), (4, 11));
+    }
+
+    /// `counts` are those of its hellos and its Raft messages.
+    fn check_recording(recorded: &str, counts: (usize, usize)) {
         let (mut hellos, mut types) = (0, Vec::new());
-        for line in include_str!("../../../tests/released/7c5f953/quorum-messages.txt").lines() {
+        for line in recorded.lines() {
             let digits = (0..line.len()).step_by(2).map(|start| &line[start..start + 2]);
             let bytes: Bytes = digits.map(|digits| u8::from_str_radix(digits, 16).unwrap()).collect();
             let envelope = Envelope::decode(bytes.clone()).unwrap();
@@ -235,7 +241,7 @@ mod tests {
         use MessageType::*;
         let appends = [MsgAppend, MsgAppendResponse, MsgHeartbeat, MsgHeartbeatResponse];
         let votes = [MsgRequestVote, MsgRequestVoteResponse, MsgRequestPreVote, MsgRequestPreVoteResponse];
-        assert_eq!((hellos, types.len()), (2, 8));
+        assert_eq!((hellos, types.len()), counts);
         assert!(appends.iter().chain(&votes).all(|kind| types.contains(kind)), "{types:?}");
     }
 }
