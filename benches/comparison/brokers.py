@@ -159,7 +159,13 @@ class Brokers:
 
     def resident_mib(self) -> float:
         """Pages that the nodes of a cluster share count once."""
-        field = "Rss" if self.setup.nodes == 1 else "Pss"
+        return self._memory_mib("Rss" if self.setup.nodes == 1 else "Pss")
+
+    def private_mib(self) -> float:
+        """What the kernel cannot reclaim without swap."""
+        return self._memory_mib("Anonymous")
+
+    def _memory_mib(self, field: str) -> float:
         texts = (Path(f"/proc/{process.pid}/smaps_rollup").read_text() for process in self.processes.values())
         return sum(int(re.findall(rf"{field}: +(\d+)", text)[0]) for text in texts) / 1024
 

@@ -23,7 +23,8 @@ HEADINGS = {
     "syncs_per_second": "Syncs/s",
     "completed_fetches": "Fetches that stopped waiting",
     "start_ms": "Start-up ms",
-    "idle_mib": "Idle memory MiB",
+    "private_mib": "Idle, private MiB",
+    "idle_mib": "Idle, resident MiB",
     "cpu_s_per_gb": "CPU s/GB",
     "value": "Result",
 }
@@ -41,7 +42,7 @@ SECTIONS = {
     "share": ("16 Java share consumers", ["records_per_second", "cpu_us"]),
     "end-to-end": ("Producer to consumer, 5,000 events/s", ["cpu_us", "p50_ms", "p99_ms"]),
     "idle": ("One `acks=all` record on three brokers", ["cpu_us", "p50_ms"]),
-    "start": ("Start-up", ["start_ms", "idle_mib"]),
+    "start": ("Start-up", ["start_ms", "private_mib", "idle_mib"]),
     "variants": ("Other setups, flat out on 16 partitions", ["mb_per_second", "cpu_us", "syncs_per_second"]),
 }
 

@@ -133,7 +133,7 @@ class Runner:
         with closing(self.contestants.brokers(name, load.setup)) as brokers:
             start_ms = brokers.start()
             time.sleep(self.options.seconds)
-            return {"": {"start_ms": start_ms, "idle_mib": brokers.resident_mib()}}
+            return {"": {"start_ms": start_ms, "private_mib": brokers.private_mib(), "idle_mib": brokers.resident_mib()}}
 
 
 def main(contestants: Contestants) -> None:

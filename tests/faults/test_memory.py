@@ -1,5 +1,6 @@
 """`hanzo.memory.bytes`: what grows with load shares one budget, and the broker stays near it."""
 
+import os
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -27,6 +28,17 @@ def small_broker(request, own_broker):
     broker = own_broker({"hanzo.memory.bytes": str(BUDGET_MIB * MIB)})
     broker.start()
     return broker
+
+
+def test_an_idle_broker_has_little_private_memory(request, own_broker):
+    """The rest of its resident set is clean pages of the binary, which the kernel can reclaim. It gets two CPUs: each adds threads."""
+    if request.config.getoption("--kafka"):
+        pytest.skip("about this repository's binary")
+    broker = own_broker()
+    broker.prefix = ("taskset", "--cpu-list", ",".join(map(str, sorted(os.sched_getaffinity(0))[:2])))
+    broker.start()
+    print(f"{broker.allocated_bytes() / MIB:.1f} MiB private, {broker.resident_bytes() / MIB:.1f} MiB resident")
+    assert broker.allocated_bytes() < 8 * MIB
 
 
 def test_many_busy_partitions_cost_no_more_than_the_budget(small_broker, topic_name):
