@@ -39,6 +39,7 @@ mod watch;
 use stream_admin::{loss, moving, retention, time, units};
 
 pub use backup::{BackupCommand, ListBackupsArguments, key_and_value};
+pub use cluster::status::report as cluster_status;
 pub use command::{Command, run};
 pub use completions::answer_shell;
 pub use connection::client_config;

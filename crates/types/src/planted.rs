@@ -5,7 +5,7 @@
 //! `HANZO_STREAM_PLANTED` of the broker's environment names the one bug that is there.
 //!
 //! `tests/planted/bugs.py` lists every bug that a test of the broker has to find, `tests/sim/tests/found.rs` those for the
-//! simulator.
+//! simulator, and `tests/embedded/tests/embedded/planted.rs` those for brokers in one process.
 
 #[cfg(feature = "planted")]
 static CHOSEN: std::sync::OnceLock<String> = std::sync::OnceLock::new();
@@ -18,7 +18,8 @@ std::thread_local! {
 /// Whether the bug of this name is to happen.
 #[cfg(feature = "planted")]
 pub fn is(bug: &str) -> bool {
-    HERE.with_borrow(|here| here == bug) || CHOSEN.get().is_some_and(|chosen| chosen == bug)
+    HERE.with_borrow(|here| !here.is_empty() && here.split(',').any(|name| name == bug))
+        || CHOSEN.get().is_some_and(|chosen| chosen == bug)
 }
 
 /// Has the bug of this name happen on this thread while `work` runs, which does not panic.
@@ -40,8 +41,16 @@ pub const fn is(_bug: &str) -> bool {
 /// Runs `work`: there are no bugs to have.
 #[cfg(not(feature = "planted"))]
 pub fn with<R>(bug: &str, work: impl FnOnce() -> R) -> R {
-    assert!(bug.is_empty(), "bugs are planted only in what is built with the cargo feature `planted`");
+    on_this_thread(bug);
     work()
+}
+
+/// Has these bugs, separated by commas, happen on this thread from now on.
+pub fn on_this_thread(bugs: &str) {
+    #[cfg(feature = "planted")]
+    HERE.set(bugs.to_owned());
+    #[cfg(not(feature = "planted"))]
+    assert!(bugs.is_empty(), "bugs are planted only in what is built with the cargo feature `planted`");
 }
 
 /// Has the bug of this name happen from now on. Only the first choice of a process counts.

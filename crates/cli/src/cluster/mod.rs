@@ -6,7 +6,7 @@ mod elect_leaders;
 mod log_dirs;
 mod quorum;
 mod reassign;
-mod status;
+pub(crate) mod status;
 mod transactions;
 mod upgrade;
 

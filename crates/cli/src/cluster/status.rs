@@ -85,8 +85,8 @@ pub(crate) async fn run(arguments: StatusArguments) -> Result<(), CliError> {
     if arguments.check || arguments.wait.is_some() { status.check() } else { Ok(()) }
 }
 
-/// What `--output json` prints.
-pub(super) async fn report(client: &Client) -> Result<Value, CliError> {
+/// What `cluster status --output json` prints.
+pub async fn report(client: &Client) -> Result<Value, CliError> {
     Ok(look(client).await?.as_json())
 }
 

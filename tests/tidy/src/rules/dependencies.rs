@@ -93,6 +93,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
             "broker",
         ],
     ),
+    ("embedded", &["types", "codec", "wire", "log", "client", "cli", "mirror", "host", "config", "broker", "sim"]),
     ("tidy", &[]),
     ("fuzz", &["types", "codec", "wire", "log", "metadata", "security", "capture", "remote"]),
     (
@@ -119,12 +120,12 @@ pub const TABLE: &[(&str, &[&str])] = &[
 
 /// Libraries that only these crates may use, tests included.
 const RESERVED: &[(&str, &[&str])] = &[
-    ("tokio", &["server", "broker", "http", "client", "rpc", "admin", "cli", "capture", "store"]),
+    ("tokio", &["server", "broker", "embedded", "http", "client", "rpc", "admin", "cli", "capture", "store"]),
     ("axum", &["http"]),
     ("object_store", &["store"]),
     ("raft", &["quorum"]),
     ("slog", &["quorum"]),
-    ("tracing-subscriber", &["broker", "config"]),
+    ("tracing-subscriber", &["broker", "config", "embedded"]),
     ("clap", &["cli", "server"]),
 ];
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use stream_client::{ClientError, Connection, Target};
 use stream_codec::Str;
 use stream_mirror::{BatchSummary, Fetched, Query, Request, Response};
-use stream_types::{ErrorCode, Offset, Uuid};
+use stream_types::{ErrorCode, Offset, Uuid, planted};
 use stream_wire::ApiKey;
 use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use stream_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
@@ -127,7 +127,14 @@ impl SourceLeader {
             let key =
                 if is_by_id { (it.led.source_topic_id, "", it.index()) } else { (Uuid::ZERO, it.topic(), it.index()) };
             let Some(data) = found.get(&key) else { continue };
-            let records = data.records.as_ref().and_then(|records| records.to_bytes()).unwrap_or_default();
+            let mut records = data.records.as_ref().and_then(|records| records.to_bytes()).unwrap_or_default();
+            if planted::is("a-mirror-keeps-the-last-batch-of-a-response") {
+                records = stream_codec::batch::BatchIter::new(records)
+                    .map_while(Result::ok)
+                    .last()
+                    .map(|last| last.bytes().clone())
+                    .unwrap_or_default();
+            }
             let (log_start, high_watermark) = (Offset(data.log_start_offset), Offset(data.high_watermark));
             let fetched = Fetched { log_start, high_watermark, records, is_first, own_last: it.own_last };
             is_first &= fetched.records.is_empty();

@@ -9,7 +9,7 @@ use stream_coordinator::{FetchOffsets, FetchTopic, GroupCommand, GroupReply, Gro
 use stream_log::hold::GroupPosition;
 use stream_rpc::{CallError, Lane, NodeRequest, Route, json_content};
 use stream_types::share::ShareKey;
-use stream_types::{ErrorCode, Offset, TopicPartition};
+use stream_types::{ErrorCode, Offset, TopicPartition, planted};
 use stream_wire::node_message::MessageKind;
 use tokio::time::timeout;
 
@@ -63,8 +63,12 @@ impl RetentionGroups {
             }
         }
         let of_partition = |partition: &Arc<Partition>| {
-            let position =
-                |group| found.get(&(group, key_of(partition))).copied().unwrap_or(GroupPosition::Unavailable);
+            let position = |group| match found.get(&(group, key_of(partition))).copied() {
+                None if planted::is("an-unreachable-group-holds-nothing") => {
+                    GroupPosition::At(partition.online_reader().map_or(Offset::ZERO, |log| log.log_end()))
+                }
+                position => position.unwrap_or(GroupPosition::Unavailable),
+            };
             groups_of(partition).map(|group| (group.to_owned(), position(group))).collect()
         };
         partitions.iter().map(of_partition).collect()

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_types::ErrorCode;
 use stream_types::share::{ShareKey, StateWrite};
+use stream_types::{ErrorCode, planted};
 
 use super::{Closed, Queue, Queues};
 use crate::tasks;
@@ -27,7 +27,11 @@ impl Queues {
     async fn write_until_stored(self: Arc<Self>, mut next: Vec<Write>) {
         while !next.is_empty() {
             let (queues, writes): (Vec<_>, Vec<_>) = next.drain(..).unzip();
-            let results = self.state.write(writes).await;
+            let results = if planted::is("share-state-stays-on-the-leader") {
+                vec![Ok(()); writes.len()]
+            } else {
+                self.state.write(writes).await
+            };
             assert_eq!(results.len(), queues.len());
             let mut failed = Vec::new();
             for (queue, result) in queues.into_iter().zip(results) {

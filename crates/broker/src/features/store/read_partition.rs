@@ -3,7 +3,7 @@
 use stream_log::disk::DiskFile;
 use stream_log::{AbortedTransaction, LogReader, LogSlice, ReadBound, ReadError, SlicePart};
 use stream_store::read::{ReadRequest, RemoteRead, RemoteRecords, Unavailable};
-use stream_types::{ErrorCode, Offset};
+use stream_types::{ErrorCode, Offset, planted};
 
 use super::StoreState;
 use crate::storage::partitions::Partition;
@@ -68,7 +68,9 @@ impl StoreState {
                 slice.parts = parts.into_iter().map(SlicePart::Bytes).collect();
                 slice.len = len;
                 slice.has_more = offset < bound;
-                Ok(ReadRecords { slice, aborted: is_read_committed.then_some(aborted), is_remote: true })
+                let aborted =
+                    (is_read_committed && !planted::is("tiered-reads-omit-aborted-transactions")).then_some(aborted);
+                Ok(ReadRecords { slice, aborted, is_remote: true })
             }
             RemoteRead::Local(offset) => {
                 read_local(&source.log, PartitionRead { offset, ..read }).map_err(PartitionReadError::Local)

@@ -31,7 +31,7 @@ use stream_partition::TopicRef;
 use stream_security::acl::{Operation, ResourceType};
 use stream_security::quota::QuotaType;
 use stream_types::panics::{isolated, isolated_fn};
-use stream_types::{ErrorCode, Monotonic, PartitionIndex, Uuid, limits};
+use stream_types::{ErrorCode, Monotonic, PartitionIndex, Uuid, limits, planted};
 use stream_wire::api::ApiKey;
 use stream_wire::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, ProduceRequest,
@@ -101,6 +101,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let acks = match body.acks {
         0 => Acks::None(request.session.closer.clone()),
         1 => Acks::Leader,
+        -1 if planted::is("acks-all-waits-for-the-leader-alone") => Acks::Leader,
         -1 => Acks::All,
         _ => return reject_all(broker, request, &body, ErrorCode::InvalidRequiredAcks),
     };
@@ -478,7 +479,9 @@ impl Submission {
     async fn store_dead_letters(&mut self) {
         for (slot, partition, dead_letters) in std::mem::take(&mut self.dead_letters) {
             let Some(rules) = partition.validation() else { continue };
-            if let Err(outcome) = self.broker.validation.store_dead_letters(&partition, &rules, dead_letters).await {
+            if let Err(outcome) = self.broker.validation.store_dead_letters(&partition, &rules, dead_letters).await
+                && !planted::is("a-failed-dead-letter-is-dropped")
+            {
                 let index = self.appends.iter().position(|append| append.reply.slot() == slot);
                 let header = index.map(|index| *self.appends.remove(index).batch.header());
                 self.reject(slot, &partition, header, outcome);

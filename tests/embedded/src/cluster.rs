@@ -1,0 +1,275 @@
+//! The machines of one cluster, and what can happen to them.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use stream_client::{Client, ClientConfig};
+use stream_config::{Arguments, ServerConfig};
+use stream_log::disk::Disk;
+use stream_log::disk::memory::{Loss, MemoryDisk};
+
+use crate::disk::{Jitter, Operation, Pause};
+use crate::eventually;
+use crate::host::ThreadedHost;
+use crate::process::Process;
+use crate::trace::Trace;
+
+/// On each node's own disk in memory.
+const LOG_DIR: &str = "/in-memory";
+/// Each cluster has a loopback address of its own, which it reserves by listening on this port. The ports above it are its nodes'. All are
+/// outside the ephemeral range, so no connection takes the port of a stopped node.
+const FIRST_PORT: i32 = 31_000;
+/// Small internal topics, and short intervals for background work.
+const SETTINGS: &str = "hanzo.http.listener= hanzo.registry.listener= hanzo.memory.bytes=67108864 hanzo.journal.bytes=262144 \
+    hanzo.disk.reserve.bytes=0 hanzo.disk.timeout.ms=0 offsets.topic.num.partitions=1 transaction.state.log.num.partitions=1 \
+    share.coordinator.state.topic.num.partitions=1 group.initial.rebalance.delay.ms=0 auto.create.topics.enable=false \
+    auto.leader.rebalance.enable=false log.retention.check.interval.ms=200 log.cleaner.backoff.ms=200 controller.listener.names=CONTROLLER";
+
+/// Nodes with ids from 1. The test fails if one panics or exits by itself, and then prints all their log lines.
+#[derive(Debug)]
+pub struct Cluster {
+    /// A client of all brokers.
+    pub client: Client,
+    brokers: Vec<i32>,
+    voters: Vec<i32>,
+    machines: RefCell<BTreeMap<i32, Machine>>,
+    settings: String,
+    address: Ipv4Addr,
+    _reservation: TcpListener,
+    trace: Arc<Trace>,
+}
+
+#[derive(Debug)]
+struct Machine {
+    /// Of the running process, or of the next.
+    host: ThreadedHost,
+    process: Option<Process>,
+}
+
+impl Cluster {
+    /// Starts three nodes that are brokers and controllers. `settings` are `key=value`, separated by white space. `bugs` are planted.
+    pub async fn of_three(settings: &str, bugs: &'static str) -> Cluster {
+        let cluster = Cluster::new(&[1, 2, 3], &[1, 2, 3], settings, bugs);
+        cluster.start_all().await;
+        cluster
+    }
+
+    /// Machines with empty disks. In `settings`, `{id}` is the node's id and `{address}` the cluster's IP address.
+    pub fn new(brokers: &[i32], voters: &[i32], settings: &str, bugs: &'static str) -> Cluster {
+        let reserve = |address| Some((address, TcpListener::bind(format!("{address}:{FIRST_PORT}")).ok()?));
+        let (address, _reservation) = (1..=254)
+            .map(|last| Ipv4Addr::new(127, 57, 0, last))
+            .find_map(reserve)
+            .expect("a loopback address is free");
+        let trace = Arc::new(Trace::new());
+        let machine = |&node: &i32| {
+            let disk = MemoryDisk::new(node as u64);
+            let host = ThreadedHost { node, disk, boots: 0, gate: Arc::default(), trace: Arc::clone(&trace), bugs };
+            (node, Machine { host, process: None })
+        };
+        let bootstrap = brokers.iter().map(|node| format!("{address}:{}", FIRST_PORT + node)).collect();
+        Cluster {
+            // Gives up soon on a dead broker. Callers retry, with new metadata.
+            client: Client::new(ClientConfig::new(bootstrap, Duration::from_secs(1))),
+            machines: RefCell::new(brokers.iter().chain(voters).map(machine).collect()),
+            brokers: brokers.to_vec(),
+            voters: voters.to_vec(),
+            settings: settings.to_owned(),
+            address,
+            _reservation,
+            trace,
+        }
+    }
+
+    pub fn brokers(&self) -> &[i32] {
+        &self.brokers
+    }
+
+    /// Brokers and controllers.
+    pub fn nodes(&self) -> Vec<i32> {
+        self.machines.borrow().keys().copied().collect()
+    }
+
+    pub fn address(&self) -> Ipv4Addr {
+        self.address
+    }
+
+    /// A client with connections of its own, so that a request that waits delays no other.
+    pub fn new_client(&self) -> Client {
+        self.client.within(Duration::MAX)
+    }
+
+    /// Starts every node, and waits until the cluster would survive the loss of any one.
+    pub async fn start_all(&self) {
+        self.start(&self.nodes()).await;
+        self.wait_for_quorum().await;
+    }
+
+    /// Starts these nodes, and waits until they serve.
+    pub async fn start(&self, nodes: &[i32]) {
+        self.note(format_args!("start {nodes:?}"));
+        for node in nodes {
+            let config = self.config(*node);
+            self.machine(*node, |machine| {
+                assert!(machine.process.is_none(), "node {node} runs already");
+                machine.process = Some(Process::launch(config, machine.host.clone()));
+            });
+        }
+        self.wait_for(nodes, "the nodes serve", Process::is_ready).await;
+    }
+
+    /// A controlled shutdown.
+    pub async fn stop(&self, nodes: &[i32]) {
+        self.note(format_args!("stop {nodes:?}"));
+        self.end(nodes, Process::stop).await;
+    }
+
+    /// kill -9: unsynced writes stay in the page cache.
+    pub async fn kill(&self, nodes: &[i32]) {
+        self.note(format_args!("kill {nodes:?}"));
+        self.end(nodes, Process::kill).await;
+    }
+
+    /// Kills a node, and keeps, drops or tears each of its unsynced writes.
+    pub async fn lose_power(&self, node: i32) {
+        self.note(format_args!("power loss on {node}"));
+        self.end(&[node], Process::kill).await;
+        self.machine(node, |machine| {
+            machine.host.disk.crash(Loss::Random);
+            machine.host.boots += 1;
+        });
+    }
+
+    /// Gives a stopped node an empty disk.
+    pub fn replace_disk(&self, node: i32) {
+        self.note(format_args!("new disk in {node}"));
+        self.machine(node, |machine| machine.host.disk = MemoryDisk::new(node as u64));
+    }
+
+    /// Removes the files of a partition's oldest segment on a stopped node, if there is another segment. `partition` is as `orders-0`.
+    pub fn remove_oldest_segment(&self, node: i32, partition: &str) -> bool {
+        let disk = self.machine(node, |machine| machine.host.disk.clone());
+        let dir = Path::new(LOG_DIR).join(partition);
+        let files: Vec<PathBuf> = disk.list(&dir).into_iter().flatten().map(|entry| dir.join(entry.name)).collect();
+        let segments = files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "log"));
+        let Some(oldest) = segments.clone().min().filter(|_| segments.count() > 1) else { return false };
+        self.note(format_args!("remove {} on {node}", oldest.display()));
+        for file in files.iter().filter(|file| file.file_stem() == oldest.file_stem()) {
+            disk.remove(file).expect("it was just listed");
+        }
+        disk.sync_dir(&dir).expect("the disk has power");
+        true
+    }
+
+    /// Pauses the disk operations of a node's running or next process for which `when` is true. Its last argument is `false` before the
+    /// operation, and `true` after it.
+    pub fn pause_disk(&self, node: i32, when: impl FnMut(Operation, &Path, bool) -> bool + Send + 'static) -> Pause {
+        self.machine(node, |machine| machine.host.gate.pause(when))
+    }
+
+    /// For the node's running or next process.
+    pub(crate) fn set_jitter(&self, node: i32, jitter: Option<Jitter>) {
+        self.machine(node, |machine| machine.host.gate.set_jitter(jitter));
+    }
+
+    /// Adds a line of the test's own to the trace.
+    pub fn note(&self, line: impl Display) {
+        self.trace.add(format_args!("TEST {line}"));
+    }
+
+    /// The lines of the trace that contain `text`.
+    pub fn logged(&self, text: &str) -> Vec<String> {
+        self.trace.lines_with(text)
+    }
+
+    /// Waits for the first such line.
+    pub async fn wait_for_line(&self, text: &str) -> String {
+        eventually(text, async || !self.logged(text).is_empty()).await;
+        self.logged(text).swap_remove(0)
+    }
+
+    /// Waits until every broker is unfenced, and every voter has the whole metadata log.
+    pub async fn wait_for_quorum(&self) {
+        eventually("the quorum is complete", async || {
+            let Ok(quorum) = self.client.describe_quorum().await else { return false };
+            let caught_up = quorum.voters.iter().filter(|voter| voter.log_end_offset >= quorum.high_watermark);
+            caught_up.count() == self.voters.len()
+                && self.client.describe_cluster().await.is_ok_and(|cluster| cluster.brokers.len() == self.brokers.len())
+        })
+        .await;
+    }
+
+    async fn end(&self, nodes: &[i32], signal: fn(&Process)) {
+        for node in nodes {
+            self.machine(*node, |machine| signal(machine.process.as_ref().expect("the node runs")));
+        }
+        self.wait_for(nodes, "the nodes exit", Process::has_ended).await;
+        for node in nodes {
+            self.machine(*node, |machine| {
+                machine.process = None;
+                machine.host.gate = Arc::default();
+            });
+        }
+    }
+
+    async fn wait_for(&self, nodes: &[i32], what: &str, holds: fn(&Process) -> bool) {
+        eventually(what, async || {
+            assert_eq!(self.trace.failure(), None);
+            nodes.iter().all(|node| self.machine(*node, |machine| machine.process.as_ref().is_some_and(holds)))
+        })
+        .await;
+    }
+
+    fn machine<T>(&self, node: i32, with: impl FnOnce(&mut Machine) -> T) -> T {
+        with(self.machines.borrow_mut().get_mut(&node).expect("the cluster has this node"))
+    }
+
+    fn config(&self, node: i32) -> ServerConfig {
+        let address = self.address;
+        let controller = |node: i32| format!("{address}:{}", FIRST_PORT + 10 + node);
+        let voters: Vec<String> = self.voters.iter().map(|voter| format!("{voter}@{}", controller(*voter))).collect();
+        let roles = [
+            self.brokers.contains(&node).then(|| ("broker", format!("PLAINTEXT://{address}:{}", FIRST_PORT + node))),
+            self.voters.contains(&node).then(|| ("controller", format!("CONTROLLER://{}", controller(node)))),
+        ];
+        let (roles, listeners): (Vec<_>, Vec<_>) = roles.into_iter().flatten().unzip();
+        let settings = format!(
+            "{SETTINGS} node.id={node} hanzo.cluster.id=embedded-{} process.roles={} listeners={} controller.quorum.voters={} {}",
+            address.octets()[3],
+            roles.join(","),
+            listeners.join(","),
+            voters.join(","),
+            self.settings.replace("{id}", &node.to_string()).replace("{address}", &address.to_string()),
+        );
+        let arguments = Arguments { set: pairs(&settings), data_dir: Some(LOG_DIR.into()), ..Arguments::default() };
+        stream_broker::load_config(&arguments).unwrap_or_else(|error| panic!("{error}")).config
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        let processes: Vec<Process> =
+            self.machines.take().into_values().filter_map(|machine| machine.process).collect();
+        processes.iter().for_each(Process::kill);
+        // The next cluster at this address needs their ports. A node that hangs has closed them, and is left behind.
+        for _ in (0..3000).take_while(|_| !processes.iter().all(Process::has_ended)) {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        let failure = self.trace.failure();
+        if std::thread::panicking() || failure.is_some() {
+            println!("{}", self.logged("").join("\n"));
+        }
+        assert!(std::thread::panicking() || failure.is_none(), "{failure:?}");
+    }
+}
+
+/// Splits `key=value key=value`.
+pub(crate) fn pairs(settings: &str) -> Vec<(String, String)> {
+    let pair = |setting: &str| setting.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned()));
+    settings.split_whitespace().map(|setting| pair(setting).expect("a setting is key=value")).collect()
+}

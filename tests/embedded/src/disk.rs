@@ -1,0 +1,265 @@
+//! One process's view of its machine's disk. It pauses before or after any operation, by script or at random, and fails every operation
+//! once the process is dead.
+
+use std::io::{self, IoSlice};
+use std::os::fd::BorrowedFd;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
+use stream_log::disk::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume};
+use stream_sim::random::Random;
+
+use crate::eventually;
+
+/// What is done to a file or a directory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Operation {
+    Open,
+    Read,
+    List,
+    Create,
+    Write,
+    Sync,
+    Rename,
+    Remove,
+}
+
+/// Every disk operation of one process passes through this.
+#[derive(Debug, Default)]
+pub(crate) struct Gate {
+    state: Mutex<State>,
+    changed: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    is_closed: bool,
+    script: Option<Script>,
+    /// How many operations the script holds.
+    held: usize,
+    jitter: Option<Jitter>,
+}
+
+/// Returns whether to pause. It sees each operation twice: before it runs, and with `true` after it.
+struct Script(Box<Condition>);
+
+type Condition = dyn FnMut(Operation, &Path, bool) -> bool + Send;
+
+impl std::fmt::Debug for Script {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Script")
+    }
+}
+
+/// Random pauses.
+#[derive(Debug)]
+pub(crate) struct Jitter {
+    pub(crate) random: Random,
+    /// Only paths that contain this.
+    pub(crate) path: &'static str,
+    pub(crate) per_mille: u64,
+    pub(crate) millis_max: u64,
+}
+
+/// Holds disk operations until it is dropped.
+#[derive(Debug)]
+#[must_use]
+pub struct Pause(Arc<Gate>);
+
+impl Pause {
+    /// Waits until an operation is held.
+    pub async fn reached(&self) {
+        eventually("a disk operation is paused", async || self.0.state.lock().held > 0).await;
+    }
+}
+
+impl Drop for Pause {
+    fn drop(&mut self) {
+        self.0.state.lock().script = None;
+        self.0.changed.notify_all();
+    }
+}
+
+impl Gate {
+    pub(crate) fn pause(self: &Arc<Self>, when: impl FnMut(Operation, &Path, bool) -> bool + Send + 'static) -> Pause {
+        assert!(self.state.lock().script.replace(Script(Box::new(when))).is_none(), "a disk has one pause at a time");
+        Pause(Arc::clone(self))
+    }
+
+    pub(crate) fn set_jitter(&self, jitter: Option<Jitter>) {
+        self.state.lock().jitter = jitter;
+    }
+
+    /// The process is dead. After this returns, it changes nothing on the disk.
+    pub(crate) fn close(&self) {
+        self.state.lock().is_closed = true;
+        self.changed.notify_all();
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.state.lock().is_closed
+    }
+
+    fn run<T>(&self, operation: Operation, path: &Path, run: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+        self.wait(operation, path, false);
+        // Under the lock, so that `close` cannot come between the check and the operation.
+        let state = self.state.lock();
+        let result = if state.is_closed { Err(io::Error::other("the process is dead")) } else { run() };
+        drop(state);
+        self.wait(operation, path, true);
+        result
+    }
+
+    fn wait(&self, operation: Operation, path: &Path, is_done: bool) {
+        let mut state = self.state.lock();
+        if state.script.as_mut().is_some_and(|script| script.0(operation, path, is_done)) {
+            state.held += 1;
+            self.changed.wait_while(&mut state, |state| state.script.is_some() && !state.is_closed);
+            state.held -= 1;
+        }
+        // A read is served from the page cache, also on threads that must not block.
+        if !matches!(operation, Operation::Read | Operation::Open)
+            && !state.is_closed
+            && let Some(jitter) = &mut state.jitter
+            && jitter.random.chance(jitter.per_mille)
+            && path.to_string_lossy().contains(jitter.path)
+        {
+            let pause = Duration::from_millis(jitter.random.between(1, jitter.millis_max));
+            self.changed.wait_for(&mut state, pause);
+        }
+    }
+}
+
+/// A disk, or something open on it, behind a [`Gate`].
+#[derive(Debug)]
+pub(crate) struct Gated<T: ?Sized> {
+    pub(crate) gate: Arc<Gate>,
+    pub(crate) path: PathBuf,
+    pub(crate) inner: Arc<T>,
+}
+
+impl<T: ?Sized> Gated<T> {
+    fn opened<U: ?Sized>(&self, path: &Path, inner: Arc<U>) -> Arc<Gated<U>> {
+        Arc::new(Gated { gate: Arc::clone(&self.gate), path: path.to_owned(), inner })
+    }
+}
+
+impl Disk for Gated<dyn Disk> {
+    fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let inner = self.gate.run(Operation::Open, path, || self.inner.open(path))?;
+        Ok(self.opened(path, inner))
+    }
+
+    fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let inner = self.gate.run(Operation::Create, path, || self.inner.create(path))?;
+        Ok(self.opened(path, inner))
+    }
+
+    fn file_len(&self, path: &Path) -> io::Result<u64> {
+        self.gate.run(Operation::Read, path, || self.inner.file_len(path))
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<DirEntry>> {
+        self.gate.run(Operation::List, dir, || self.inner.list(dir))
+    }
+
+    fn create_dir(&self, dir: &Path) -> io::Result<()> {
+        self.gate.run(Operation::Create, dir, || self.inner.create_dir(dir))
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.gate.run(Operation::Rename, from, || self.inner.rename(from, to))
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        self.gate.run(Operation::Remove, path, || self.inner.remove(path))
+    }
+
+    fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
+        self.gate.run(Operation::Remove, dir, || self.inner.remove_dir_all(dir))
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.gate.run(Operation::Sync, dir, || self.inner.sync_dir(dir))
+    }
+
+    fn open_dir(&self, dir: &Path) -> io::Result<Arc<dyn DiskDir>> {
+        let inner = self.gate.run(Operation::Open, dir, || self.inner.open_dir(dir))?;
+        Ok(self.opened(dir, inner))
+    }
+
+    fn volume(&self, dir: &Path) -> io::Result<Arc<dyn DiskVolume>> {
+        let inner = self.gate.run(Operation::Open, dir, || self.inner.volume(dir))?;
+        Ok(self.opened(dir, inner))
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>> {
+        self.gate.run(Operation::Open, path, || self.inner.lock(path))
+    }
+
+    fn free_bytes(&self, dir: &Path) -> Option<u64> {
+        self.inner.free_bytes(dir)
+    }
+}
+
+impl DiskVolume for Gated<dyn DiskVolume> {
+    fn sync_all(&self) -> io::Result<()> {
+        self.gate.run(Operation::Sync, &self.path, || self.inner.sync_all())
+    }
+}
+
+impl DiskDir for Gated<dyn DiskDir> {
+    fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        let inner = self.gate.run(Operation::Open, &self.path.join(name), || self.inner.open(name))?;
+        Ok(self.opened(&self.path.join(name), inner))
+    }
+
+    fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        let inner = self.gate.run(Operation::Create, &self.path.join(name), || self.inner.create(name))?;
+        Ok(self.opened(&self.path.join(name), inner))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.gate.run(Operation::Rename, &self.path.join(from), || self.inner.rename(from, to))
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.gate.run(Operation::Remove, &self.path.join(name), || self.inner.remove(name))
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.gate.run(Operation::Sync, &self.path, || self.inner.sync())
+    }
+}
+
+impl DiskFile for Gated<dyn DiskFile> {
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.gate.run(Operation::Read, &self.path, || self.inner.read_at(buffer, position))
+    }
+
+    fn write_vectored_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
+        self.gate.run(Operation::Write, &self.path, || self.inner.write_vectored_at(buffers, position))
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.gate.run(Operation::Sync, &self.path, || self.inner.sync_data())
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.gate.run(Operation::Write, &self.path, || self.inner.set_len(len))
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        self.gate.run(Operation::Read, &self.path, || self.inner.len())
+    }
+
+    fn allocate(&self, position: u64, len: u64) -> io::Result<()> {
+        self.gate.run(Operation::Write, &self.path, || self.inner.allocate(position, len))
+    }
+
+    fn as_fd(&self) -> Option<BorrowedFd<'_>> {
+        None
+    }
+}

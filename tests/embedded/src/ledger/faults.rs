@@ -1,0 +1,130 @@
+//! What happens to the machines. No fault destroys the last copy of a record, so the model needs no exception for one.
+
+use std::time::Duration;
+
+use stream_sim::random::{Random, Stream};
+use tokio::time::{sleep, timeout};
+
+use super::{PARTITIONS, Run, TOPIC};
+use crate::disk::{Jitter, Operation};
+use crate::eventually;
+
+/// Acknowledged between two faults.
+const RECORDS_PER_FAULT: i64 = 40;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Fault {
+    Restart,
+    Kill,
+    KillAll,
+    PowerLoss,
+    /// Writes to the topic hang for long enough that a follower leaves the ISR.
+    StalledDisk,
+    LostDisk,
+    /// An operator frees space by hand, and wants the broker to lead again while it is repaired.
+    RemovedSegments,
+}
+
+impl Fault {
+    pub(super) const ALL: [Fault; 7] = [
+        Fault::Restart,
+        Fault::Kill,
+        Fault::KillAll,
+        Fault::PowerLoss,
+        Fault::StalledDisk,
+        Fault::LostDisk,
+        Fault::RemovedSegments,
+    ];
+
+    pub(super) fn needs_replicas(self) -> bool {
+        matches!(self, Fault::LostDisk | Fault::RemovedSegments)
+    }
+}
+
+impl Run {
+    pub(super) async fn inject_faults(&self) {
+        let mut random = Random::new(self.plan.seed, Stream::Disk);
+        for fault in &self.plan.faults {
+            for node in self.cluster.nodes() {
+                let random = Random::new(random.draw(), Stream::Disk);
+                self.cluster.set_jitter(node, Some(Jitter { random, path: "", per_mille: 15, millis_max: 30 }));
+            }
+            self.wait_for_progress().await;
+            // Durability is promised for one loss at a time.
+            if fault.needs_replicas() || *fault == Fault::PowerLoss {
+                self.cluster.wait_until_healthy().await;
+            }
+            Box::pin(self.inject(*fault, &mut random)).await;
+            if let Some(standby) = self.standby.as_ref().filter(|_| random.chance(400)) {
+                standby.lose_power(1).await;
+                standby.start_all().await;
+            }
+        }
+        self.cluster.nodes().into_iter().for_each(|node| self.cluster.set_jitter(node, None));
+        self.wait_for_progress().await;
+    }
+
+    async fn inject(&self, fault: Fault, random: &mut Random) {
+        let cluster = &self.cluster;
+        let broker = *random.pick(cluster.brokers());
+        let mut down = vec![*random.pick(&cluster.nodes())];
+        match fault {
+            Fault::Restart => cluster.stop(&down).await,
+            Fault::Kill => cluster.kill(&down).await,
+            Fault::PowerLoss => cluster.lose_power(down[0]).await,
+            Fault::KillAll => {
+                down = cluster.nodes();
+                cluster.kill(&down).await;
+            }
+            Fault::LostDisk => {
+                down = vec![broker];
+                cluster.kill(&down).await;
+                cluster.replace_disk(broker);
+                assert!(!cluster.problems().await.is_empty(), "rule 5: the status is healthy without broker {broker}");
+            }
+            Fault::StalledDisk => {
+                cluster.note(format_args!("the disk of {broker} stalls"));
+                let _pause = cluster.pause_disk(broker, |operation, path, _| {
+                    operation == Operation::Write && path.to_string_lossy().contains(TOPIC)
+                });
+                return sleep(Duration::from_millis(random.below(3500))).await;
+            }
+            Fault::RemovedSegments => return self.remove_segments(broker, random).await,
+        }
+        sleep(Duration::from_millis(random.below(800))).await;
+        cluster.start(&down).await;
+    }
+
+    async fn remove_segments(&self, broker: i32, random: &mut Random) {
+        let cluster = &self.cluster;
+        self.is_quiet.set(random.chance(700));
+        cluster.wait_until_healthy().await;
+        cluster.stop(&[broker]).await;
+        for partition in PARTITIONS {
+            cluster.remove_oldest_segment(broker, &format!("{TOPIC}-{partition}"));
+        }
+        let random = Random::new(random.draw(), Stream::Disk);
+        cluster.set_jitter(broker, Some(Jitter { random, path: TOPIC, per_mille: 500, millis_max: 30 }));
+        cluster.start(&[broker]).await;
+        let elections = async {
+            loop {
+                for partition in PARTITIONS {
+                    // Refused for as long as the replica is not in sync.
+                    let _ = cluster.try_to_elect(TOPIC, partition, broker).await;
+                }
+                sleep(Duration::from_millis(50)).await;
+            }
+        };
+        let _ = timeout(Duration::from_secs(4), elections).await;
+        self.is_quiet.set(false);
+    }
+
+    async fn wait_for_progress(&self) {
+        let ends = || PARTITIONS.map(|partition| self.model.borrow_mut().partition(partition).end());
+        let before = ends();
+        eventually("rule 4: writes resume", async || {
+            ends().iter().zip(before).all(|(end, before)| *end >= before + RECORDS_PER_FAULT)
+        })
+        .await;
+    }
+}

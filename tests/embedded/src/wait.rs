@@ -1,0 +1,32 @@
+//! Waiting for conditions.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+/// Far more than anything takes, also on a busy machine: it only turns a hang into a failure.
+const DEADLINE: Duration = Duration::from_secs(90);
+const FIRST_BACKOFF: Duration = Duration::from_millis(10);
+const BACKOFF_MAX: Duration = Duration::from_millis(250);
+
+/// Repeats `attempt` until it succeeds, and panics with its last error if it never does.
+pub async fn retry<T, E: Debug>(what: &str, mut attempt: impl AsyncFnMut() -> Result<T, E>) -> T {
+    let mut last_error = None;
+    let attempts = Box::pin(async {
+        let mut backoff = FIRST_BACKOFF;
+        loop {
+            match attempt().await {
+                Ok(value) => return value,
+                Err(error) => last_error = Some(error),
+            }
+            tokio::time::sleep(backoff).await;
+            backoff = BACKOFF_MAX.min(backoff + backoff / 4);
+        }
+    });
+    let result = tokio::time::timeout(DEADLINE, attempts).await;
+    result.unwrap_or_else(|_| panic!("timed out: {what}: {last_error:?}"))
+}
+
+/// Waits until `condition` holds, and panics if it never does.
+pub async fn eventually(what: &str, mut condition: impl AsyncFnMut() -> bool) {
+    retry(what, async || condition().await.then_some(()).ok_or("not yet")).await;
+}
