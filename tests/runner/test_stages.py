@@ -95,9 +95,10 @@ def test_the_default_run_has_no_timing_test():
         (["--all"], "cargo fmt*", "format", "0 passed, 1 failed"),
         (["--all"], "*setup/debian*", "install", "0 passed, 1 failed"),
         (["--all"], "cargo build*", "build", "0 passed, 1 failed"),
-        (["--all"], "cargo clippy*", "clippy", "369 passed, 1 failed"),
-        (["--all"], "*seeds=all", "sim", "369 passed, 2 failed"),
-        (["--all"], "*pytest*", "suites smoke timing", "369 passed, 3 failed"),
+        (["--all"], "cargo clippy*", "clippy", "489 passed, 1 failed"),
+        (["--all"], "*ledger::*", "ledger", "489 passed, 2 failed"),
+        (["--all"], "*seeds=all", "sim", "489 passed, 2 failed"),
+        (["--all"], "*pytest*", "suites smoke timing", "489 passed, 3 failed"),
     ],
 )
 def test_a_failed_stage_fails_the_run_and_is_counted(start, arguments, fails, stages, count):
@@ -114,11 +115,11 @@ def test_some_stage_must_select_a_test(start):
 def test_all_includes_the_default_run_and_repeats_nothing(start):
     default = start()
     done = start("--all")
-    assert done.matching("^cargo test(?!.*--release)") == default.matching("^cargo test")
+    assert done.matching("^cargo test(?!.*(--release|ledger))") == default.matching("^cargo test")
     assert len(done.matching("smoke/bin/python")) == 1 and len(set(done.calls)) == len(done.calls)
     assert done.matching("seeds=all") == done.matching("stream-sim/planted") != []
     assert "--timing=only" in done.matching("^cargo|pytest")[-1]
-    assert (done.status, done.lines[-1]) == (0, "369 passed, 0 failed")
+    assert (done.status, done.lines[-1]) == (0, "489 passed, 0 failed")
 
 
 def test_long_includes_all(start):
