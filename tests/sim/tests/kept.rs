@@ -1,5 +1,5 @@
 //! Seeds of every scenario, all promises kept. `STREAM_SIM_SEEDS=N` runs N seeds of each instead of a few.
-//! `STREAM_SIM_SEEDS=all`, as in CI, runs each scenario's own number, with which it must also reach every outcome.
+//! `STREAM_SIM_SEEDS=all`, as in CI, runs each scenario's own number and its regressions, and requires every outcome.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ fn seeds(all: u64) -> u64 {
 fn run(name: &str) -> BTreeMap<String, u64> {
     let scenario = Scenario::named(name).expect("there is such a scenario");
     let mut reached = BTreeMap::new();
-    for regression in REGRESSIONS.iter().filter(|regression| regression.scenario == name) {
+    for regression in REGRESSIONS.iter().filter(|regression| regression.scenario == name && is_full_run()) {
         scenario.assert_kept(regression.seed);
     }
     for seed in 0..seeds(scenario.seeds) {
@@ -180,8 +180,8 @@ fn every_small_workload_survives_a_power_loss_at_every_operation() {
 
 #[test]
 fn the_same_seed_gives_the_same_trace() {
-    let seeds = if is_full_run() { 4 } else { FEW_SEEDS };
-    for scenario in SCENARIOS {
+    let (seeds, scenarios) = if is_full_run() { (4, SCENARIOS.len()) } else { (FEW_SEEDS, 1) };
+    for scenario in SCENARIOS.iter().take(scenarios) {
         let mut hashes = Vec::new();
         for seed in 0..seeds {
             let first = scenario.run(seed, "", false).trace;
