@@ -63,7 +63,7 @@ def test_members_of_the_consumer_protocol_join_and_leave(deployment, router, top
     epoch = group.join("first").member_epoch
     assert group.heartbeat("first", epoch).error_code == 0
     assert group.heartbeat("first", -1).error_code == 0
-    wait_for_line(deployment, "group usage rebalances: member first left")
+    wait_for_line(deployment, r"group usage rebalances: member first \(client \S+ at [\d.:]+\) left")
     assert [line.split()[-1] for line in logged(deployment, "group usage rebalances")] == ["joined", "left"]
 
 
@@ -81,6 +81,7 @@ def test_fenced_and_timed_out_transactions_are_logged(deployment, router, topic_
         assert router.retry(lambda producer=producer: producer.add_partitions(partition)) == "NONE"
     wait_for_line(deployment, f"producer {old.producer_id} with epoch {old.epoch} fenced: .* id sink; its open transaction is aborted")
     wait_for_line(deployment, f"transaction of sink aborted: producer {new.producer_id} did not end it within 500 ms")
+    assert len(logged(deployment, "fenced: .* id sink")) == 1
 
 
 def levels(deployment, broker: int) -> dict[str, str]:

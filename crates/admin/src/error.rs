@@ -207,7 +207,7 @@ fn advice(error: &ClientError) -> &'static str {
                 "durations are written 7d, 12h or 90s, sizes 41GB or 512MiB"
             }
             Some(InvalidConfig) => {
-                "'hanzo-stream configs describe --topic NAME --all' shows keys and values, as does --group or --broker"
+                "'hanzo-stream configs describe --topic NAME --all' shows keys and values, as does --group, --broker or --broker-logger"
             }
             Some(OffsetOutOfRange) => "'hanzo-stream topics offsets NAME' shows the available offsets",
             Some(InvalidReplicationFactor) => "'hanzo-stream cluster brokers' shows how many brokers there are",

@@ -68,7 +68,9 @@ fn log_removals(broker: &Broker, request: &[(PartitionKey, IsrProposal)]) {
     let mut lagging = BTreeMap::<_, PartitionNames>::new();
     for ((topic_id, index), proposal) in request {
         let Some(partition) = broker.partitions.get(*topic_id, *index) else { continue };
-        proposal.lagging.iter().for_each(|follower| lagging.entry(follower).or_default().add(&partition.id));
+        for follower in &proposal.lagging {
+            lagging.entry(follower).or_default().add(&partition.id.topic, *index, "");
+        }
         if let Some(follower) = proposal.incomplete {
             tracing::warn!(target: "partitions", partition = %partition.id,
                 "broker {follower} fetches below the high watermark, so it lacks committed records; removing it from the ISR");

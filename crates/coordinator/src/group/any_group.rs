@@ -50,6 +50,16 @@ impl<Token> Group<Token> {
         }
     }
 
+    /// The client id and host of a member whose id is random. A classic member's id begins with its client or instance id.
+    pub(super) fn client_of(&self, member_id: &str) -> Option<(&Str, &Str)> {
+        match self {
+            Group::Classic(_) => None,
+            Group::Consumer(group) => group.client_of(member_id),
+            Group::Streams(group) => group.client_of(member_id),
+            Group::Share(group) => group.client_of(member_id),
+        }
+    }
+
     /// By name or by regular expression.
     pub(super) fn is_subscribed_to(&self, topic: &str) -> bool {
         match self {

@@ -43,7 +43,13 @@ impl<Token> Groups<Token> {
         step: &mut Step<Token>,
         transition: impl FnOnce(&mut Self, &mut Step<Token>),
     ) {
-        let Some((group_id, cause)) = trigger else { return transition(self, step) };
+        let Some((group_id, mut cause)) = trigger else { return transition(self, step) };
+        // Before the transition, which forgets the member.
+        if let RebalanceCause::TimedOut { member, .. } | RebalanceCause::Left { member, .. } = &mut cause
+            && let Some((client_id, host)) = self.groups.get(&group_id).and_then(|group| group.client_of(member))
+        {
+            *member = format!("{member} (client {client_id} at {})", host.trim_start_matches('/')).into();
+        }
         let counts = |group: &Group<Token>| (rebalances_begun(group), group.member_count());
         let (rebalances, members) = self.groups.get(&group_id).map(counts).unwrap_or_default();
         transition(self, step);

@@ -40,12 +40,13 @@ impl<Token> Transactions<Token> {
             return Err(ErrorCode::ProducerFenced);
         }
         // A producer that names itself only raises its own epoch.
-        let fenced = init.producer.is_none().then(|| CoordinatorEvent::ProducerFenced {
+        let fenced = (init.producer.is_none() && !entry.is_fenced).then(|| CoordinatorEvent::ProducerFenced {
             transactional_id: bounded(id),
             producer: current,
             had_open_transaction: state == TxnState::Ongoing,
         });
         if state == TxnState::Ongoing {
+            entry.is_fenced = fenced.is_some();
             step.events.extend(fenced);
             self.abort(now, id, init.producer.is_some(), step);
             return Err(ErrorCode::ConcurrentTransactions);
@@ -62,6 +63,7 @@ impl<Token> Transactions<Token> {
         };
         let previous_id = if producer.id == current.id { previous_id } else { Some(current.id) };
         step.events.extend(fenced);
+        entry.is_fenced = false;
         entry.bumped_from = init.producer;
         if !is_retry {
             entry.end_guard = EndGuard::default();

@@ -76,6 +76,8 @@ struct Entry {
     /// The producer before the last bump, if it may not have learned of the bump: its InitProducerId is a retry (KIP-360).
     bumped_from: Option<TxnProducer>,
     end_guard: EndGuard,
+    /// The fencing of the last producer has been reported, and its successor waits for the abort.
+    is_fenced: bool,
 }
 
 /// What the newest record of a transactional id says.

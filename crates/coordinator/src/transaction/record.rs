@@ -33,7 +33,7 @@ impl<Token> Transactions<Token> {
         let replaced = match (transaction, self.ids.get_mut(&id)) {
             (Some(transaction), Some(entry)) => Some(std::mem::replace(&mut entry.transaction, transaction)),
             (Some(transaction), None) => {
-                let entry = Entry { transaction, bumped_from: None, end_guard: EndGuard::default() };
+                let entry = Entry { transaction, bumped_from: None, end_guard: EndGuard::default(), is_fenced: false };
                 self.ids.insert(id.detached(), Box::new(entry));
                 None
             }

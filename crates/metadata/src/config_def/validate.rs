@@ -238,6 +238,12 @@ pub(crate) fn check_broker_change(resource_name: &str, name: &str, value: &str) 
     // A key of one listener belongs to one broker.
     let scope = if key.name == name || !key.live { key.live_scope() } else { Scope::PerBroker };
     match scope {
+        Scope::ReadOnly if name == "hanzo.log.level" => {
+            let text = format!(
+                "{name} is read at startup; change a level with 'configs alter --broker-logger ID --set root=debug'"
+            );
+            return Err(BrokerRefusal::Request(text));
+        }
         Scope::ReadOnly => {
             let text = format!("{name} cannot be changed while the broker runs; set it in the broker's configuration");
             return Err(BrokerRefusal::Request(text));

@@ -180,6 +180,10 @@ impl ConsumerGroup {
         ConsumerGroup { id: group_id.detached(), durable: Durable::default(), soft: Soft::default() }
     }
 
+    pub(super) fn client_of(&self, member_id: &str) -> Option<(&Str, &Str)> {
+        self.durable.members.get(member_id).map(|member| (&member.client_id, &member.client_host))
+    }
+
     pub(super) fn member_count(&self) -> usize {
         self.durable.members.len()
     }

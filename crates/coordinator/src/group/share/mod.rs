@@ -119,6 +119,10 @@ impl<Token> ShareGroup<Token> {
         Box::new(ShareGroup { id, durable, metadata_version: None, job: None })
     }
 
+    pub(super) fn client_of(&self, member_id: &str) -> Option<(&Str, &Str)> {
+        self.durable.members.get(member_id).map(|member| (&member.client_id, &member.client_host))
+    }
+
     pub(super) fn member_count(&self) -> usize {
         self.durable.members.len()
     }
