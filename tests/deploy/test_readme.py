@@ -116,4 +116,4 @@ def test_every_command_runs_as_it_stands(readme, tmp_path):
     for (command, shown), output in zip(run, printed, strict=False):
         missing = [line for line in shown if line not in output.splitlines()]
         assert not missing, f"{command}\n{output}"
-    assert "Compiling stream-cli" not in done.stderr, "what was compiled is compiled once more"
+    assert "Compiling stream-" not in done.stderr, "the commands compile nothing but the binary, which is there"

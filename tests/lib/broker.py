@@ -22,7 +22,7 @@ _COMPLAINT = re.compile(r"\b(WARN|ERROR|FATAL)\b|panicked at")
 
 
 def release_binary() -> Path:
-    """`hanzo-stream` as `cargo build --release` leaves it; `HANZO_STREAM_BINARY` names another one."""
+    """`hanzo-stream` as `cargo build --release --bin hanzo-stream` leaves it; `HANZO_STREAM_BINARY` names another one."""
     target = Path(os.environ.get("CARGO_TARGET_DIR", REPOSITORY / "target"))
     return Path(os.environ.get("HANZO_STREAM_BINARY", target / "release" / "hanzo-stream"))
 
@@ -201,7 +201,7 @@ class HanzoStream(Broker):
     def command(self) -> list[str]:
         binary = self.binary or release_binary()
         if not binary.exists():
-            raise FileNotFoundError(f"{binary} is missing: run `cargo build --release` first")
+            raise FileNotFoundError(f"{binary} is missing: run `cargo build --release --bin hanzo-stream` first")
         settings = {
             **self.listener_settings(),
             "hanzo.http.listener": f"{self.host}:{self.http_port}",
