@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use ring::rand::{SecureRandom, SystemRandom};
 use stream_types::{Monotonic, Now, WallMillis};
 
 /// Both clocks, and the moment that the process calls zero.
@@ -53,14 +54,8 @@ pub fn wall_millis() -> i64 {
 /// # Panics
 /// When the kernel has no random source, which Linux rules out after boot.
 pub fn fill_random(bytes: &mut [u8]) {
-    let mut filled = 0;
-    while filled < bytes.len() {
-        match rustix::rand::getrandom(&mut bytes[filled..], rustix::rand::GetRandomFlags::empty()) {
-            Ok(count) => filled += count,
-            Err(rustix::io::Errno::INTR) => {}
-            Err(errno) => panic!("the kernel gave no random bytes: {errno}"),
-        }
-    }
+    // Through the C library, where the tests' scheduler can seed it. `rustix` would call the kernel directly.
+    SystemRandom::new().fill(bytes).expect("the kernel has a random source");
 }
 
 /// Sixteen random bytes, for a new id.

@@ -1,0 +1,99 @@
+//! Makes a program with real threads and sockets deterministic, without a change to it.
+//!
+//! A test that links this crate gets its own versions of the C library's functions that wait, read a clock, draw random bytes or open a
+//! connection (`system_calls`). They pass every call on, except inside [`run`]. There:
+//!
+//! - One thread runs at a time. When it waits, and at random when it wakes another, the seed picks the next (`threads`).
+//! - Time passes only when every thread waits, and by a microsecond for each look at the clock.
+//! - TCP connections stay in the process. The seed delays their packets, and a test can cut them (`network`).
+//!
+//! Statics and addresses are part of a program's state, so a run repeats only in a new process without address randomization.
+//! All of this needs glibc.
+
+#![cfg_attr(not(target_env = "gnu"), allow(dead_code))]
+
+mod network;
+mod random;
+#[cfg(target_env = "gnu")]
+mod system_calls;
+mod threads;
+
+use std::time::Duration;
+
+use threads::{Wait, with_state};
+
+/// Whether [`run`] can be used with this C library.
+pub const IS_SUPPORTED: bool = cfg!(target_env = "gnu");
+
+/// The threads and sockets of one node. A thread starts on the machine of the thread that created it, and the first on machine 0.
+pub type Machine = u32;
+
+/// What a run was like.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Summary {
+    /// A hash of which thread ran when.
+    pub schedule: u64,
+    pub elapsed: Duration,
+}
+
+/// Runs `main`, and the threads that it starts, under the scheduler. Threads that outlive it never run again.
+///
+/// # Panics
+/// When it is called twice in a process.
+pub fn run<T: Send>(seed: u64, main: impl FnOnce() -> T + Send) -> std::thread::Result<T> {
+    // On a new thread, because the address of the first one's stack depends on the size of the environment.
+    std::thread::scope(|scope| {
+        let thread = scope.spawn(|| {
+            threads::start(seed);
+            let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(main));
+            threads::finish();
+            result
+        });
+        thread.join()?
+    })
+}
+
+/// For a child process, between `fork` and `exec`. Where a sandbox refuses it, runs still pass or fail, but may not repeat.
+pub fn disable_address_randomization(command: &mut std::process::Command) {
+    use std::os::unix::process::CommandExt;
+    // SAFETY: the closure makes one system call, and touches no memory of the parent.
+    unsafe {
+        command.pre_exec(|| {
+            libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
+            Ok(())
+        })
+    };
+}
+
+/// The run so far; `None` outside [`run`].
+pub fn summary() -> Option<Summary> {
+    with_state(|state| Summary { schedule: state.schedule, elapsed: state.now })
+}
+
+/// Moves this thread to a machine.
+pub fn set_machine(machine: Machine) {
+    with_state(|state| state.running().machine = machine);
+}
+
+/// Lets up to this much virtual time pass, as a device would. Outside [`run`] it returns at once.
+pub fn take_time(longest: Duration) {
+    if let Some(until) = with_state(|state| state.now + state.random.up_to(longest)) {
+        threads::wait(Wait::Time, until);
+    }
+}
+
+/// SIGSTOP or SIGCONT for every thread of a machine.
+pub fn set_frozen(machine: Machine, is_frozen: bool) {
+    with_state(|state| set_member(&mut state.frozen, machine, is_frozen)).expect("only the scheduler freezes threads");
+}
+
+/// Holds back, or lets through again, everything that one machine sends to another. As with TCP, it then arrives late and whole.
+pub fn set_cut(from: Machine, to: Machine, is_cut: bool) {
+    with_state(|state| set_member(&mut state.network.cut, (from, to), is_cut))
+        .expect("only the scheduler's network can be cut");
+}
+
+fn set_member<T: PartialEq>(set: &mut Vec<T>, member: T, is_member: bool) {
+    set.retain(|other| *other != member);
+    set.extend(is_member.then_some(member));
+}
