@@ -115,7 +115,7 @@ impl RemoteReader {
         let offsets = from..source.range.end;
         let manifest = self.attempt(source, from, self.manifest(source)).await?;
         for segment in manifest.segments().filter(|segment| overlaps(segment, &offsets)) {
-            let index = self.attempt(source, from, self.index(source, segment)).await?;
+            let index = self.attempt(source, from, self.index(source.key, segment)).await?;
             let is_aborted = |header: &BatchHeader| index.aborted.iter().any(|aborted| aborted.contains(header));
             let mut scan = Scan::new(self, source, segment, &offsets);
             while let Some(chunk) = scan.next().await? {

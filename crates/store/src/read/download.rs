@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use stream_remote::tier::{Manifest, RemoteSegment, SegmentIndex};
+use stream_remote::tier::{Manifest, PartitionKey, RemoteSegment, SegmentIndex};
 use stream_types::Offset;
 use tokio::time::Instant;
 
@@ -32,14 +32,14 @@ impl RemoteReader {
 
     pub(super) async fn index(
         &self,
-        source: &Source,
+        partition: PartitionKey,
         segment: &RemoteSegment,
     ) -> Result<Arc<SegmentIndex>, StoreError> {
-        let (cache_key, began) = ((source.key, segment.id), Instant::now());
+        let (cache_key, began) = ((partition, segment.id), Instant::now());
         if let Some(index) = self.0.state.lock().indexes.get(&cache_key, began) {
             return Ok(index);
         }
-        let key = source.key.index(&segment.id);
+        let key = partition.index(&segment.id);
         let bytes = self.0.store.get(&key).await?;
         self.count(began, bytes.len());
         let index = SegmentIndex::decode(&bytes, &segment.id);
@@ -53,12 +53,12 @@ impl RemoteReader {
     /// The batches of `span` from offset `from`.
     pub(super) async fn download(
         &self,
-        source: &Source,
+        partition: PartitionKey,
         segment: &RemoteSegment,
         span: &Span,
         from: Offset,
     ) -> Result<Chunk, StoreError> {
-        let (key, began) = (source.key.log(&segment.id), Instant::now());
+        let (key, began) = (partition.log(&segment.id), Instant::now());
         let charge = self.0.memory.charge((span.positions.end - span.positions.start) as usize);
         let bytes = self.0.store.get_range(&key, span.positions.clone()).await?;
         self.count(began, bytes.len());
@@ -75,7 +75,7 @@ impl RemoteReader {
 
 /// About `size` bytes from the index entry at or before offset `from`. It ends after `from`.
 pub(super) fn span(
-    source: &Source,
+    partition: PartitionKey,
     segment: &RemoteSegment,
     index: &SegmentIndex,
     from: Offset,
@@ -98,7 +98,7 @@ pub(super) fn span(
         (1..=OBJECT_BYTES_MAX).contains(&bytes) && offsets.start >= Offset::ZERO && offsets.end > from
     };
     span.filter(is_valid).ok_or_else(|| StoreError::Damaged {
-        key: source.key.index(&segment.id),
+        key: partition.index(&segment.id),
         reason: format!("it has no valid entry for offset {from}"),
     })
 }

@@ -188,12 +188,12 @@ impl RemoteReader {
     async fn load(&self, source: &Source, key: Key, size: usize) -> Result<Chunk, StoreError> {
         let manifest = self.manifest(source).await?;
         let Some(segment) = manifest.segment_from(key.offset) else { return Ok(Chunk::empty(source.range.end)) };
-        let index = self.index(source, segment).await?;
-        let span = span(source, segment, &index, key.offset, size)?;
+        let index = self.index(source.key, segment).await?;
+        let span = span(source.key, segment, &index, key.offset, size)?;
         let bytes = span.positions.end - span.positions.start;
         self.0.state.lock().chunks.plan_load(key, span.offsets.end, bytes as usize);
         self.0.rate.admit(bytes).await;
-        let mut chunk = self.download(source, segment, &span, key.offset).await?;
+        let mut chunk = self.download(source.key, segment, &span, key.offset).await?;
         let overlapping = index.aborted.iter().filter(|aborted| overlaps(aborted, key.offset, chunk.end));
         chunk.aborted = overlapping.copied().collect();
         Ok(chunk)

@@ -53,9 +53,9 @@ impl<'a> Scan<'a> {
         let (reader, source, segment, from, size) =
             (self.reader, self.source, self.segment, self.offsets.start, self.size);
         let chunk = reader.attempt(source, from, async {
-            let index = reader.index(source, segment).await?;
-            let span = span(source, segment, &index, from, size)?;
-            Ok((reader.download(source, segment, &span, from).await?, span.positions.end - span.positions.start))
+            let index = reader.index(source.key, segment).await?;
+            let span = span(source.key, segment, &index, from, size)?;
+            Ok((reader.download(source.key, segment, &span, from).await?, span.positions.end - span.positions.start))
         });
         let (chunk, bytes) = chunk.await?;
         reader.report_success(source, from..chunk.end);
@@ -65,7 +65,7 @@ impl<'a> Scan<'a> {
 
     /// Skips the index intervals whose timestamps are all below `timestamp`.
     async fn seek(&mut self, timestamp: i64) -> Result<(), StoreError> {
-        let index = self.reader.index(self.source, self.segment);
+        let index = self.reader.index(self.source.key, self.segment);
         let index = self.reader.attempt(self.source, self.offsets.start, index).await?;
         let earlier = &index.entries[..index.entries.partition_point(|entry| entry.max_timestamp_before < timestamp)];
         self.offsets.start = earlier.last().map_or(self.offsets.start, |entry| entry.offset.max(self.offsets.start));

@@ -1,4 +1,5 @@
-//! Reads tiered segments: for Fetch (`fetch`), for ListOffsets (`lookup`) and for consumer lag (`backlog`).
+//! Reads tiered segments: for Fetch (`fetch`), for ListOffsets (`lookup`), for consumer lag (`backlog`) and for the
+//! repair of a log (`stored`).
 //!
 //! A Fetch never waits here. It takes what the cache has, starts a download of what is missing, and polls again later. Every batch is
 //! verified once, after its download. All downloaded bytes are charged to the broker's memory until their last reference is dropped.
@@ -14,6 +15,7 @@ mod fetch;
 mod indexes;
 mod lookup;
 mod rate;
+mod stored;
 
 use std::fmt::Debug;
 use std::future::Future;
@@ -39,6 +41,7 @@ use crate::tier::Manifests;
 
 pub use backlog::RemoteBacklog;
 pub use fetch::{ReadRequest, RemoteRead, RemoteRecords, Unavailable};
+pub use stored::{Stored, StoredBatches, StoredIn};
 
 /// The caches take this part of the broker's memory, up to [`CACHE_BYTES_MAX`].
 const MEMORY_PART: usize = 4;

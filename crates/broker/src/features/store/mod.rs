@@ -14,6 +14,7 @@ mod oldest_backup;
 pub(crate) mod read_partition;
 mod remote_reads;
 pub mod restore_log;
+mod stored;
 mod tier;
 
 use std::sync::Arc;
