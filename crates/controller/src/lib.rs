@@ -34,6 +34,7 @@ use snapshot::Snapshots;
 
 pub use error::ControllerError;
 pub use identity::is_expected_node;
+pub use sessions::{FenceCause, Fenced};
 pub use snapshot::SnapshotLimits;
 
 /// One node's part in the metadata quorum. `Token` is whatever the caller wants back with a reply.

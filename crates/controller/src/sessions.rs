@@ -4,6 +4,7 @@
 //! change of the leader each has its whole time again. Whoever is fenced comes back when it is heard again: what it asks for on another
 //! connection says nothing about the one that its answers take.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +21,34 @@ pub(crate) struct Sessions {
     pub(crate) timeout: Option<Duration>,
     /// Since when this node leads.
     pub(crate) leading_since: Monotonic,
+    /// Since the last [`QuorumController::take_fenced`].
+    fenced: Vec<Fenced>,
+}
+
+/// The active controller has proposed to fence a broker.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Fenced {
+    pub broker: NodeId,
+    pub cause: FenceCause,
+}
+
+/// Why a broker is fenced.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FenceCause {
+    ProcessGone,
+    SessionExpired(Duration),
+}
+
+impl fmt::Display for Fenced {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "fencing broker {}: ", self.broker)?;
+        match self.cause {
+            FenceCause::ProcessGone => f.write_str("its process is gone"),
+            FenceCause::SessionExpired(timeout) => {
+                write!(f, "it has not responded for {} ms (broker.session.timeout.ms)", timeout.as_millis())
+            }
+        }
+    }
 }
 
 impl<Token> QuorumController<Token> {
@@ -34,15 +63,20 @@ impl<Token> QuorumController<Token> {
     pub fn peer_is_gone(&mut self, node: NodeId) {
         self.node.peer_is_gone(node);
         if self.sessions.timeout.is_some() && self.leading.is_some() {
-            self.fence(node);
+            self.fence(node, FenceCause::ProcessGone);
         }
+    }
+
+    /// The brokers that this node has fenced since the last call, for the log.
+    pub fn take_fenced(&mut self) -> Vec<Fenced> {
+        std::mem::take(&mut self.sessions.fenced)
     }
 
     pub(crate) fn fence_silent(&mut self, now: Monotonic) {
         let Some(timeout) = self.sessions.timeout.filter(|_| self.leading.is_some()) else { return };
         let active = self.speculative.unfenced_brokers().map(|broker| broker.id);
         let silent: Vec<NodeId> = active.filter(|id| self.is_silent(now, *id, timeout)).collect();
-        silent.into_iter().for_each(|id| self.fence(id));
+        silent.into_iter().for_each(|id| self.fence(id, FenceCause::SessionExpired(timeout)));
     }
 
     /// Whether a broker asks to serve while this leader does not hear it: it would be fenced again at once.
@@ -59,7 +93,7 @@ impl<Token> QuorumController<Token> {
         id != self.node.replica().node && now.since(heard) > timeout
     }
 
-    fn fence(&mut self, id: NodeId) {
+    fn fence(&mut self, id: NodeId, cause: FenceCause) {
         let Some(broker) = self.speculative.broker(id).filter(|broker| !broker.fenced) else { return };
         if planted::is("silent-brokers-are-not-fenced") {
             return;
@@ -69,6 +103,8 @@ impl<Token> QuorumController<Token> {
         let decision = controller.fence_broker(&command);
         drop(controller);
         // Where it cannot be written now, the next tick tries again.
-        let _ = self.propose(&decision.records);
+        if self.propose(&decision.records).is_ok() {
+            self.sessions.fenced.push(Fenced { broker: id, cause });
+        }
     }
 }

@@ -368,6 +368,7 @@ impl Driver {
                 self.controller.set_discovered_voters(self.peers.discovered());
             }
             self.controller.tick(self.clock.now());
+            self.controller.take_fenced().iter().for_each(|fenced| tracing::info!("{fenced}"));
             self.advance();
         }
     }
