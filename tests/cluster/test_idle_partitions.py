@@ -1,49 +1,14 @@
-"""A follower's Fetch skips idle partitions, and misses nothing that happens in them."""
+"""A follower's Fetch skips idle partitions. tests/embedded checks that it misses nothing that happens in them."""
 
 import pytest
 
 from lib.batch import Batch
 from lib.broker import wait_for
 from lib.cluster import Cluster
-from lib.produce import delete_records, produce
-from lib.router import Partition, Router, error_name
+from lib.produce import produce
 from lib.vitals import Vitals
 
 RECORD = Batch([b"x"]).encode()
-
-
-def append(router: Router, partition: Partition) -> None:
-    topics = [{"name": partition.topic, "partition_data": [{"index": partition.number, "records": RECORD}]}]
-
-    def attempt() -> str:
-        response = router.ask(partition, "Produce", 9, acks=-1, timeout_ms=25_000, topic_data=topics)
-        return error_name(response.responses[0].partition_responses[0].error_code)
-
-    assert router.retry(attempt, {"NOT_LEADER_OR_FOLLOWER"}) == "NONE"
-
-
-@pytest.mark.timeout(300)
-def test_an_idle_partition_replicates_records_deletions_and_a_new_epoch(own_cluster):
-    """No timer helps: a Fetch waits, and partitions stay idle, for longer than the requests here."""
-    times = {"replica.fetch.wait.max.ms": "120000", "replica.lag.time.max.ms": "1200000", "broker.session.timeout.ms": "1200000"}
-    cluster: Cluster = own_cluster(settings=times | {"auto.leader.rebalance.enable": "false"})
-    cluster.start()
-    busy, idle = (Partition(cluster.create_topic(name, 1), 0) for name in ("busy", "idle"))
-    with Router(cluster.connect, list(cluster.brokers)) as router:
-
-        def let_it_become_idle() -> None:
-            for _ in range(4):
-                append(router, busy)
-
-        for number, leader in enumerate([1, 2, 1], start=1):
-            for partition in (busy, idle):
-                cluster.lead(partition.topic, leader)
-            let_it_become_idle()
-            append(router, idle)
-            let_it_become_idle()
-            with cluster.connect(leader) as connection:
-                assert delete_records(connection, idle.topic, number, timeout_ms=25_000) == (0, number)
-            let_it_become_idle()
 
 
 @pytest.mark.timing

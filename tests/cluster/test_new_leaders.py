@@ -6,35 +6,11 @@ import pytest
 
 from lib.batch import Batch
 from lib.broker import wait_for
-from lib.produce import EARLIEST, LATEST, end_offset, offset_for, produce
+from lib.produce import produce
 from lib.wire import Connection
 from security.rows import ROWS, Names
 
-NOT_LEADER_OR_FOLLOWER, OFFSET_NOT_AVAILABLE = 6, 78
-
-
-@pytest.mark.timeout(180)
-def test_a_new_leader_does_not_know_yet_what_is_committed(shared_cluster, topic_name):
-    """It would tell an end that is before what consumers have read (KIP-207)."""
-    cluster = shared_cluster
-    topic = cluster.create_topic(topic_name(), 1)
-    slow = next(number for number in cluster.brokers if number != cluster.controller())
-    old, new = (number for number in cluster.brokers if number != slow)
-    cluster.lead(topic, old)
-    cluster.wait_until_in_sync(topic)
-    with Connection(cluster.brokers[old].bootstrap) as connection:
-        assert produce(connection, topic, Batch([b"committed"]).encode()).error_code == 0
-        with cluster.frozen(slow):
-            assert produce(connection, topic, Batch([b"waits"]).encode(), acks=1).error_code == 0
-            cluster.wait_until_appended(topic, new, b"waits")
-            cluster.lead(topic, new)
-            with Connection(cluster.brokers[new].bootstrap) as successor:
-                wait_for(lambda: offset_for(successor, topic, EARLIEST).error_code == 0, 20, "the new leader serves")
-                assert offset_for(successor, topic, LATEST).error_code == OFFSET_NOT_AVAILABLE
-                assert offset_for(successor, topic, EARLIEST).offset == 0
-    with Connection(cluster.brokers[new].bootstrap) as successor:
-        wait_for(lambda: offset_for(successor, topic, LATEST).error_code != OFFSET_NOT_AVAILABLE, 30, "it is known what is committed")
-        assert end_offset(successor, topic) == 2
+NOT_LEADER_OR_FOLLOWER = 6
 
 
 @pytest.mark.timeout(180)

@@ -15,12 +15,13 @@ use stream_log::disk::memory::{Loss, MemoryDisk};
 
 use crate::disk::{Jitter, Operation, Pause};
 use crate::eventually;
-use crate::host::ThreadedHost;
+use crate::host::EmbeddedHost;
 use crate::process::Process;
 use crate::trace::Trace;
+use crate::virtual_host::is_virtual;
 
 /// On each node's own disk in memory.
-const LOG_DIR: &str = "/in-memory";
+pub(crate) const LOG_DIR: &str = "/in-memory";
 /// Each cluster has a loopback address of its own, which it reserves by listening on this port. The ports above it are its nodes'. All are
 /// outside the ephemeral range, so no connection takes the port of a stopped node.
 const FIRST_PORT: i32 = 31_000;
@@ -47,7 +48,7 @@ pub struct Cluster {
 #[derive(Debug)]
 struct Machine {
     /// Of the running process, or of the next.
-    host: ThreadedHost,
+    host: EmbeddedHost,
     process: Option<Process>,
 }
 
@@ -59,6 +60,13 @@ impl Cluster {
         cluster
     }
 
+    /// Starts three brokers and a dedicated controller, node 4. Any number of the brokers can then fail.
+    pub async fn with_controller(settings: &str, bugs: &'static str) -> Cluster {
+        let cluster = Cluster::new(&[1, 2, 3], &[4], settings, bugs);
+        cluster.start_all().await;
+        cluster
+    }
+
     /// Machines with empty disks. In `settings`, `{id}` is the node's id and `{address}` the cluster's IP address.
     pub fn new(brokers: &[i32], voters: &[i32], settings: &str, bugs: &'static str) -> Cluster {
         let reserve = |address| Some((address, TcpListener::bind(format!("{address}:{FIRST_PORT}")).ok()?));
@@ -66,10 +74,12 @@ impl Cluster {
             .map(|last| Ipv4Addr::new(127, 57, 0, last))
             .find_map(reserve)
             .expect("a loopback address is free");
-        let trace = Arc::new(Trace::new());
+        let trace = Arc::new(Trace::new(address.octets()[3]));
         let machine = |&node: &i32| {
             let disk = MemoryDisk::new(node as u64);
-            let host = ThreadedHost { node, disk, boots: 0, gate: Arc::default(), trace: Arc::clone(&trace), bugs };
+            let machine = u32::from(address.octets()[3]) * 100 + node as u32;
+            let trace = Arc::clone(&trace);
+            let host = EmbeddedHost { node, machine, disk, boots: 0, gate: Arc::default(), trace, bugs };
             (node, Machine { host, process: None })
         };
         let bootstrap = brokers.iter().map(|node| format!("{address}:{}", FIRST_PORT + node)).collect();
@@ -114,7 +124,7 @@ impl Cluster {
     pub async fn start(&self, nodes: &[i32]) {
         self.note(format_args!("start {nodes:?}"));
         for node in nodes {
-            let config = self.config(*node);
+            let config = self.config_in(*node, Path::new(LOG_DIR));
             self.machine(*node, |machine| {
                 assert!(machine.process.is_none(), "node {node} runs already");
                 machine.process = Some(Process::launch(config, machine.host.clone()));
@@ -137,12 +147,73 @@ impl Cluster {
 
     /// Kills a node, and keeps, drops or tears each of its unsynced writes.
     pub async fn lose_power(&self, node: i32) {
-        self.note(format_args!("power loss on {node}"));
-        self.end(&[node], Process::kill).await;
-        self.machine(node, |machine| {
-            machine.host.disk.crash(Loss::Random);
-            machine.host.boots += 1;
-        });
+        self.lose_power_on(&[node], Loss::Random).await;
+    }
+
+    /// The same for several nodes at one moment, with this loss.
+    pub async fn lose_power_on(&self, nodes: &[i32], loss: Loss) {
+        self.note(format_args!("power loss on {nodes:?}"));
+        self.end(nodes, Process::kill).await;
+        for node in nodes {
+            self.machine(*node, |machine| {
+                machine.host.disk.crash(loss);
+                machine.host.boots += 1;
+            });
+        }
+    }
+
+    /// Sets a node's wall clock ahead. Only on the virtual host.
+    pub fn set_clock_lead(&self, node: i32, lead: Duration) {
+        self.note(format_args!("the clock of {node} is {lead:?} ahead"));
+        self.machine(node, |machine| stream_scheduler::set_clock_lead(machine.host.machine, lead));
+    }
+
+    /// SIGSTOP, until [`Cluster::thaw`] or a kill. Only on the virtual host.
+    pub fn freeze(&self, node: i32) {
+        self.note(format_args!("freeze {node}"));
+        self.machine(node, |machine| stream_scheduler::set_frozen(machine.host.machine, true));
+    }
+
+    /// SIGCONT.
+    pub fn thaw(&self, node: i32) {
+        self.note(format_args!("thaw {node}"));
+        self.machine(node, |machine| stream_scheduler::set_frozen(machine.host.machine, false));
+    }
+
+    /// Holds back everything that these nodes send to those, until [`Cluster::heal`]. Clients still reach all. Only on the virtual host.
+    pub fn cut(&self, senders: &[i32], receivers: &[i32]) {
+        self.note(format_args!("cut from {senders:?} to {receivers:?}"));
+        self.set_cut(senders, receivers, true);
+    }
+
+    /// Cuts a node off from all others, in both directions.
+    pub fn isolate(&self, node: i32) {
+        let others: Vec<i32> = self.nodes().into_iter().filter(|other| *other != node).collect();
+        self.cut(&[node], &others);
+        self.cut(&others, &[node]);
+    }
+
+    /// Ends a cut. What was held back arrives now.
+    pub fn heal(&self, senders: &[i32], receivers: &[i32]) {
+        self.note(format_args!("heal from {senders:?} to {receivers:?}"));
+        self.set_cut(senders, receivers, false);
+    }
+
+    /// Ends every cut.
+    pub fn heal_network(&self) {
+        self.heal(&self.nodes(), &self.nodes());
+    }
+
+    fn set_cut(&self, senders: &[i32], receivers: &[i32], is_cut: bool) {
+        let machine = |node: &i32| self.machine(*node, |machine| machine.host.machine);
+        for sender in senders.iter().map(machine) {
+            receivers.iter().for_each(|receiver| stream_scheduler::set_cut(sender, machine(receiver), is_cut));
+        }
+    }
+
+    /// The node's disk itself, past any pause.
+    pub fn disk(&self, node: i32) -> MemoryDisk {
+        self.machine(node, |machine| machine.host.disk.clone())
     }
 
     /// Gives a stopped node an empty disk.
@@ -153,7 +224,7 @@ impl Cluster {
 
     /// Removes the files of a partition's oldest segment on a stopped node, if there is another segment. `partition` is as `orders-0`.
     pub fn remove_oldest_segment(&self, node: i32, partition: &str) -> bool {
-        let disk = self.machine(node, |machine| machine.host.disk.clone());
+        let disk = self.disk(node);
         let dir = Path::new(LOG_DIR).join(partition);
         let files: Vec<PathBuf> = disk.list(&dir).into_iter().flatten().map(|entry| dir.join(entry.name)).collect();
         let segments = files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "log"));
@@ -229,7 +300,8 @@ impl Cluster {
         with(self.machines.borrow_mut().get_mut(&node).expect("the cluster has this node"))
     }
 
-    fn config(&self, node: i32) -> ServerConfig {
+    /// The configuration of a node with this log directory.
+    pub(crate) fn config_in(&self, node: i32, log_dir: &Path) -> ServerConfig {
         let address = self.address;
         let controller = |node: i32| format!("{address}:{}", FIRST_PORT + 10 + node);
         let voters: Vec<String> = self.voters.iter().map(|voter| format!("{voter}@{}", controller(*voter))).collect();
@@ -246,7 +318,7 @@ impl Cluster {
             voters.join(","),
             self.settings.replace("{id}", &node.to_string()).replace("{address}", &address.to_string()),
         );
-        let arguments = Arguments { set: pairs(&settings), data_dir: Some(LOG_DIR.into()), ..Arguments::default() };
+        let arguments = Arguments { set: pairs(&settings), data_dir: Some(log_dir.into()), ..Arguments::default() };
         stream_broker::load_config(&arguments).unwrap_or_else(|error| panic!("{error}")).config
     }
 }
@@ -261,7 +333,7 @@ impl Drop for Cluster {
             std::thread::sleep(Duration::from_millis(10));
         }
         let failure = self.trace.failure();
-        if std::thread::panicking() || failure.is_some() {
+        if (std::thread::panicking() || failure.is_some()) && !is_virtual() {
             println!("{}", self.logged("").join("\n"));
         }
         assert!(std::thread::panicking() || failure.is_none(), "{failure:?}");

@@ -13,6 +13,9 @@ use stream_sim::random::Random;
 
 use crate::eventually;
 
+/// In real time a sync in memory is instant. In virtual time nothing else could then happen during one.
+const VIRTUAL_SYNC_MAX: Duration = Duration::from_millis(1);
+
 /// What is done to a file or a directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Operation {
@@ -104,6 +107,9 @@ impl Gate {
 
     fn run<T>(&self, operation: Operation, path: &Path, run: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         self.wait(operation, path, false);
+        if operation == Operation::Sync {
+            stream_scheduler::take_time(VIRTUAL_SYNC_MAX);
+        }
         // Under the lock, so that `close` cannot come between the check and the operation.
         let state = self.state.lock();
         let result = if state.is_closed { Err(io::Error::other("the process is dead")) } else { run() };

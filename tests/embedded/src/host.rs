@@ -14,12 +14,14 @@ use crate::disk::{Gate, Gated};
 use crate::trace::Trace;
 
 thread_local! {
-    static CURRENT: RefCell<Option<ThreadedHost>> = const { RefCell::new(None) };
+    static CURRENT: RefCell<Option<EmbeddedHost>> = const { RefCell::new(None) };
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct ThreadedHost {
+pub(crate) struct EmbeddedHost {
     pub(crate) node: i32,
+    /// Unique among the clusters of a test.
+    pub(crate) machine: stream_scheduler::Machine,
     pub(crate) disk: MemoryDisk,
     /// How often the machine has lost power.
     pub(crate) boots: u64,
@@ -29,7 +31,7 @@ pub(crate) struct ThreadedHost {
     pub(crate) bugs: &'static str,
 }
 
-impl ThreadedHost {
+impl EmbeddedHost {
     /// Fails the test, unless the process is dead: its threads then meet a failed disk and a runtime that shuts down.
     pub(crate) fn fail(&self, reason: impl std::fmt::Display) {
         if !self.gate.is_closed() {
@@ -38,7 +40,7 @@ impl ThreadedHost {
     }
 }
 
-impl Host for ThreadedHost {
+impl Host for EmbeddedHost {
     fn disk(&self) -> Arc<dyn Disk> {
         let inner: Arc<dyn Disk> = Arc::new(self.disk.clone());
         Arc::new(Gated { gate: Arc::clone(&self.gate), path: PathBuf::new(), inner })
@@ -69,6 +71,7 @@ impl Host for ThreadedHost {
         CAPTURE.call_once(capture_logs_and_panics);
         CURRENT.set(Some(self.clone()));
         planted::on_this_thread(self.bugs);
+        stream_scheduler::set_machine(self.machine);
     }
 
     fn exit(&self, exit: Exit, message: &str) -> ! {
@@ -88,7 +91,7 @@ fn capture_logs_and_panics() {
     }));
 }
 
-fn current() -> Option<ThreadedHost> {
+fn current() -> Option<EmbeddedHost> {
     CURRENT.try_with(|host| host.borrow().clone()).ok().flatten()
 }
 

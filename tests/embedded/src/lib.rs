@@ -1,17 +1,22 @@
 //! Real brokers in one process. Each runs `Node::start` with production's threads and sockets, on a disk in memory that pauses and loses
-//! power. [`Cluster`] serves scripted tests, and [`ledger`] runs random features, faults and operator actions.
+//! power. [`Cluster`] serves scripted tests, and [`ledger`] runs random features, faults and operator actions. Both run in real time, or
+//! on the [`VirtualHost`].
 
 pub mod ledger;
 
 mod cluster;
 mod disk;
+mod files;
 mod host;
 mod process;
 mod requests;
 mod trace;
+mod virtual_host;
 mod wait;
 
 pub use cluster::Cluster;
 pub use disk::{Operation, Pause};
-pub use requests::fetch_request;
-pub use wait::{eventually, retry};
+pub use files::Files;
+pub use requests::{fetch_request, produce_request, record};
+pub use virtual_host::{Report, VirtualHost, on_both_hosts, on_threaded_host, on_virtual_host, script_finds, seeds_in};
+pub use wait::{eventually, never, retry};

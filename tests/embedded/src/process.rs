@@ -9,12 +9,13 @@ use stream_config::ServerConfig;
 use stream_host::Host;
 use tokio::sync::Notify;
 
-use crate::host::ThreadedHost;
+use crate::host::EmbeddedHost;
+use crate::virtual_host::is_virtual;
 
 #[derive(Debug)]
 pub(crate) struct Process {
     signals: Arc<Signals>,
-    host: ThreadedHost,
+    host: EmbeddedHost,
     thread: JoinHandle<()>,
 }
 
@@ -26,7 +27,7 @@ struct Signals {
 }
 
 impl Process {
-    pub(crate) fn launch(config: ServerConfig, host: ThreadedHost) -> Process {
+    pub(crate) fn launch(config: ServerConfig, host: EmbeddedHost) -> Process {
         let signals = Arc::<Signals>::default();
         let thread = std::thread::spawn({
             let signals = Arc::clone(&signals);
@@ -53,10 +54,13 @@ impl Process {
     pub(crate) fn kill(&self) {
         self.host.gate.close();
         self.signals.kill.notify_one();
+        if is_virtual() {
+            stream_scheduler::set_frozen(self.host.machine, false);
+        }
     }
 }
 
-fn main(config: ServerConfig, host: &ThreadedHost, signals: &Signals) {
+fn main(config: ServerConfig, host: &EmbeddedHost, signals: &Signals) {
     host.enter_thread();
     let of_threads = host.clone();
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -85,7 +89,7 @@ fn main(config: ServerConfig, host: &ThreadedHost, signals: &Signals) {
 
 async fn run(
     config: ServerConfig,
-    host: &ThreadedHost,
+    host: &EmbeddedHost,
     signals: &Signals,
     node: &mut Option<Node>,
 ) -> Result<(), NodeError> {

@@ -7,7 +7,7 @@ use stream_client::{
     Client, ClientError, ConfigChange, ConfigOperation, ConfigResource, Election, NewReplicas, NewTopic, OffsetSpec,
     Partition, Target,
 };
-use stream_codec::batch::{Batch, BatchBuilder, BatchIter};
+use stream_codec::batch::{Batch, BatchBuilder, BatchIter, RecordHeader};
 use stream_codec::{Records, Str};
 use stream_types::ErrorCode;
 use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
@@ -51,11 +51,24 @@ impl Cluster {
 
     /// Produces one record with acks=all; its offset.
     pub async fn produce(&self, topic: &str, partition: i32, value: &str) -> i64 {
+        self.produce_batch(topic, partition, &record(None, Some(value))).await
+    }
+
+    /// Produces a batch with acks=all; its base offset.
+    pub async fn produce_batch(&self, topic: &str, partition: i32, batch: &Bytes) -> i64 {
         let client = self.new_client();
-        let mut batch = BatchBuilder::new();
-        batch.push(stream_client::wall_millis(), None, Some(value.as_bytes()), &[]);
-        let batch = batch.build().expect("one record makes a batch");
-        retry("the record is acknowledged", async || produce(&client, topic, partition, None, &batch).await).await
+        retry("the record is acknowledged", async || produce(&client, topic, partition, None, batch).await).await
+    }
+
+    /// Has this broker append a batch to partition 0, with acks=1; its base offset.
+    pub async fn append(&self, leader: i32, topic: &str, batch: &Bytes) -> i64 {
+        let request = ProduceRequest { acks: 1, ..produce_request(topic, 0, batch) };
+        retry("the leader appends", async || self.try_to_produce(leader, BY_NAME, &request).await).await
+    }
+
+    /// Sends a Produce of one batch once, on a new connection; its base offset.
+    pub async fn try_to_produce(&self, node: i32, version: i16, request: &ProduceRequest) -> Result<i64, ClientError> {
+        send(&self.new_client(), node, version, request).await
     }
 
     /// Everything that a `read_committed` consumer gets from the leader, once no transaction is open.
@@ -94,6 +107,17 @@ impl Cluster {
             other => Err(other),
         })
         .await
+    }
+
+    /// Starts to move a partition to these replicas.
+    pub async fn reassign(&self, topic: &str, partition: i32, replicas: &[i32]) {
+        self.note(format_args!("reassign {topic}-{partition} to {replicas:?}"));
+        let target = [NewReplicas { topic: topic.to_owned(), partition, replicas: Some(replicas.to_vec()) }];
+        retry("the reassignment begins", async || match self.client.reassign(&target, true).await {
+            Ok(refused) if refused.is_empty() => Ok(()),
+            other => Err(other),
+        })
+        .await;
     }
 
     /// Makes a replica the preferred leader, and elects it as soon as it is in sync.
@@ -152,6 +176,25 @@ impl Cluster {
     }
 }
 
+/// A batch of one record. Its header `id` repeats the value.
+pub fn record(key: Option<&str>, value: Option<&str>) -> Bytes {
+    let id = RecordHeader { key: "id".into(), value: value.map(|value| value.to_owned().into()) };
+    let mut batch = BatchBuilder::new();
+    batch.push(stream_client::wall_millis(), key.map(str::as_bytes), value.map(str::as_bytes), &[id]);
+    batch.build().expect("one record makes a batch")
+}
+
+/// A Produce of one batch with acks=all.
+pub fn produce_request(topic: &str, index: i32, batch: &Bytes) -> ProduceRequest {
+    let partition_data = vec![PartitionProduceData { index, records: Some(Records::from(batch.clone())) }];
+    ProduceRequest {
+        transactional_id: None,
+        acks: -1,
+        timeout_ms: 20_000,
+        topic_data: vec![TopicProduceData { name: topic.into(), partition_data, ..Default::default() }],
+    }
+}
+
 /// A consumer's Fetch of one partition, which does not wait.
 pub fn fetch_request(topic: &str, partition: i32, fetch_offset: i64) -> FetchRequest {
     let partitions =
@@ -182,14 +225,13 @@ pub(crate) async fn produce(
     batch: &Bytes,
 ) -> Result<i64, ClientError> {
     let leader = describe(client, topic, index).await?.leader;
-    let partition_data = vec![PartitionProduceData { index, records: Some(Records::from(batch.clone())) }];
-    let request = ProduceRequest {
-        transactional_id: transactional_id.map(Str::from),
-        acks: -1,
-        timeout_ms: 20_000,
-        topic_data: vec![TopicProduceData { name: topic.into(), partition_data, ..Default::default() }],
-    };
-    let response = client.call_versioned(Target::Node(leader), BY_NAME, |_| request.clone()).await?;
+    let request =
+        ProduceRequest { transactional_id: transactional_id.map(Str::from), ..produce_request(topic, index, batch) };
+    send(client, leader, BY_NAME, &request).await
+}
+
+async fn send(client: &Client, node: i32, version: i16, request: &ProduceRequest) -> Result<i64, ClientError> {
+    let response = client.call_versioned(Target::Node(node), version, |_| request.clone()).await?;
     let result = &response.responses[0].partition_responses[0];
     ClientError::check("Produce", result.error_code, result.error_message.as_deref()).map(|()| result.base_offset)
 }

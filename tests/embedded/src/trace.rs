@@ -5,8 +5,11 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
+use crate::virtual_host::is_virtual;
+
 #[derive(Debug)]
 pub(crate) struct Trace {
+    cluster: u8,
     started: Instant,
     lines: Mutex<Vec<String>>,
     /// The first panic or exit of a node.
@@ -14,12 +17,17 @@ pub(crate) struct Trace {
 }
 
 impl Trace {
-    pub(crate) fn new() -> Trace {
-        Trace { started: Instant::now(), lines: Mutex::default(), failure: Mutex::default() }
+    pub(crate) fn new(cluster: u8) -> Trace {
+        Trace { cluster, started: Instant::now(), lines: Mutex::default(), failure: Mutex::default() }
     }
 
     pub(crate) fn add(&self, line: impl Display) {
-        self.lines.lock().push(format!("{:7.3} {line}", self.started.elapsed().as_secs_f64()));
+        let line = format!("{:7.3} {line}", self.started.elapsed().as_secs_f64());
+        // At once, so that the lines of two clusters are in one order, and a run that hangs has shown them.
+        if is_virtual() {
+            println!("cluster {} {line}", self.cluster);
+        }
+        self.lines.lock().push(line);
     }
 
     pub(crate) fn fail(&self, reason: String) {

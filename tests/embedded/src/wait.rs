@@ -3,8 +3,12 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
+use crate::virtual_host::is_virtual;
+
 /// Far more than anything takes, also on a busy machine: it only turns a hang into a failure.
 const DEADLINE: Duration = Duration::from_secs(90);
+/// Thousands of round trips, and many rounds of background work.
+const NEVER: Duration = Duration::from_secs(3);
 const FIRST_BACKOFF: Duration = Duration::from_millis(10);
 const BACKOFF_MAX: Duration = Duration::from_millis(250);
 
@@ -29,4 +33,10 @@ pub async fn retry<T, E: Debug>(what: &str, mut attempt: impl AsyncFnMut() -> Re
 /// Waits until `condition` holds, and panics if it never does.
 pub async fn eventually(what: &str, mut condition: impl AsyncFnMut() -> bool) {
     retry(what, async || condition().await.then_some(()).ok_or("not yet")).await;
+}
+
+/// Panics if `event` happens within a few seconds. Only in virtual time does that prove something, however slow the machine is.
+pub async fn never(what: &str, event: impl Future) {
+    assert!(is_virtual(), "only the virtual host can show that something does not happen");
+    assert!(tokio::time::timeout(NEVER, Box::pin(event)).await.is_err(), "must not happen: {what}");
 }

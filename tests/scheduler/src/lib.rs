@@ -25,7 +25,7 @@ use threads::{Wait, with_state};
 /// Whether [`run`] can be used with this C library.
 pub const IS_SUPPORTED: bool = cfg!(target_env = "gnu");
 
-/// The threads and sockets of one node. A thread starts on the machine of the thread that created it, and the first on machine 0.
+/// The threads and sockets of one node. A thread starts on machine 0.
 pub type Machine = u32;
 
 /// What a run was like.
@@ -36,21 +36,18 @@ pub struct Summary {
     pub elapsed: Duration,
 }
 
-/// Runs `main`, and the threads that it starts, under the scheduler. Threads that outlive it never run again.
-///
-/// # Panics
-/// When it is called twice in a process.
-pub fn run<T: Send>(seed: u64, main: impl FnOnce() -> T + Send) -> std::thread::Result<T> {
+/// Runs `main`, and the threads that it starts, under the scheduler. The process then exits, because the other threads cannot go on without it.
+pub fn run(seed: u64, main: impl FnOnce() + Send) -> ! {
     // On a new thread, because the address of the first one's stack depends on the size of the environment.
     std::thread::scope(|scope| {
-        let thread = scope.spawn(|| {
+        scope.spawn(|| {
             threads::start(seed);
             let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(main));
-            threads::finish();
-            result
+            // SAFETY: it runs no destructor, which could wait for a lock of a thread that never runs again.
+            unsafe { libc::_exit(result.is_err().into()) }
         });
-        thread.join()?
-    })
+    });
+    unreachable!("the thread ends the process")
 }
 
 /// For a child process, between `fork` and `exec`. Where a sandbox refuses it, runs still pass or fail, but may not repeat.
@@ -82,9 +79,14 @@ pub fn take_time(longest: Duration) {
     }
 }
 
-/// SIGSTOP or SIGCONT for every thread of a machine.
+/// SIGSTOP or SIGCONT for every thread of a machine. Each stops at its next wait, so that it holds no lock that machines share.
 pub fn set_frozen(machine: Machine, is_frozen: bool) {
     with_state(|state| set_member(&mut state.frozen, machine, is_frozen)).expect("only the scheduler freezes threads");
+}
+
+/// Sets a machine's wall clock this far ahead of the others.
+pub fn set_clock_lead(machine: Machine, lead: Duration) {
+    with_state(|state| state.clock_leads.insert(machine, lead)).expect("only the scheduler's clocks can be set");
 }
 
 /// Holds back, or lets through again, everything that one machine sends to another. As with TCP, it then arrives late and whole.

@@ -31,15 +31,15 @@ pub(crate) struct Network {
     /// The machine that last bound each address.
     machines: BTreeMap<SocketAddrV4, Machine>,
     last_port: u16,
-    /// By epoll descriptor and token.
-    registered: BTreeMap<(c_int, u64), Registration>,
+    /// The sockets of this network, by their tokens. Tokio's are pointers, and so differ between its epoll instances too.
+    registered: BTreeMap<u64, Registration>,
     in_flight: Vec<Event>,
     polled: Vec<libc::pollfd>,
 }
 
 struct Registration {
     descriptor: c_int,
-    /// None for a listener, or what is no socket.
+    /// None for a listener.
     link: Option<Link>,
 }
 
@@ -143,16 +143,24 @@ impl Network {
         check(unsafe { libc::connect(socket, std::ptr::from_ref(&Name::of(address)).cast(), NAME_LEN) }).map(drop)
     }
 
-    pub(crate) fn register(&mut self, epoll: c_int, descriptor: c_int, token: u64) {
+    pub(crate) fn register(&mut self, descriptor: c_int, token: u64) {
         let machine = |end| self.machines.get(&address_of(descriptor, end)?).copied();
-        let link = machine(End::Peer).zip(machine(End::Local));
-        self.registered.insert((epoll, token), Registration { descriptor, link });
+        if let Some(local) = machine(End::Local) {
+            let link = machine(End::Peer).map(|peer| (peer, local));
+            self.registered.insert(token, Registration { descriptor, link });
+        }
     }
 
-    /// Of one descriptor, or of all when the number `epoll` is used again. A token may be a pointer, so its events must go with it.
-    pub(crate) fn deregister(&mut self, epoll: c_int, descriptor: Option<c_int>) {
-        self.registered.retain(|(of, _), it| *of != epoll || descriptor.is_some_and(|gone| gone != it.descriptor));
-        self.in_flight.retain(|it| self.registered.contains_key(&(it.epoll, it.event.u64)));
+    /// A token may be a pointer, so its events must go with it.
+    pub(crate) fn deregister(&mut self, descriptor: c_int) {
+        for (token, _) in self.registered.extract_if(.., |_, it| it.descriptor == descriptor) {
+            self.in_flight.retain(|it| { it.event.u64 } != token);
+        }
+    }
+
+    /// The number `epoll` is used again.
+    pub(crate) fn forget_events(&mut self, epoll: c_int) {
+        self.in_flight.retain(|it| it.epoll != epoll);
     }
 
     /// Takes the new events of these epoll descriptors from the kernel, and gives each its time of arrival.
@@ -193,7 +201,7 @@ impl Network {
             earlier.event.events |= event.events;
             return;
         }
-        let link = self.registered.get(&(epoll, token)).and_then(|registration| registration.link);
+        let link = self.registered.get(&token).and_then(|registration| registration.link);
         let delay = match link {
             None => Duration::ZERO,
             Some(_) if self.random.one_in(LATE_ONE_IN) => self.random.up_to(LATE_MAX),

@@ -101,8 +101,7 @@ replace! {
             let start = Box::into_raw(Box::new(Start { turn, main, argument }));
             let status = pthread_create(handle, attributes, threads::enter, start.cast());
             if status == 0 {
-                let machine = state.running().machine;
-                state.add(turn, *handle, machine);
+                state.add(turn, *handle);
             }
             status
         })
@@ -157,15 +156,15 @@ replace! {
     fn epoll_create1(flags: c_int) -> c_int {
         with_state(|state| {
             let epoll = epoll_create1(flags);
-            state.network.deregister(epoll, None);
+            state.network.forget_events(epoll);
             epoll
         })
     }
 
     fn epoll_ctl(epoll: c_int, operation: c_int, descriptor: c_int, event: *mut epoll_event) -> c_int {
         with_state(|state| match operation {
-            libc::EPOLL_CTL_DEL => state.network.deregister(epoll, Some(descriptor)),
-            _ => state.network.register(epoll, descriptor, (*event).u64),
+            libc::EPOLL_CTL_DEL => state.network.deregister(descriptor),
+            _ => state.network.register(descriptor, (*event).u64),
         });
         None
     }
@@ -209,7 +208,10 @@ fn now() -> Duration {
 /// What a clock shows at the start of a run. None for the clocks of CPU time.
 fn origin(clock: clockid_t) -> Option<Duration> {
     match clock {
-        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => Some(SINCE_1970),
+        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => with_state(|state| {
+            let machine = state.running().machine;
+            SINCE_1970 + state.clock_leads.get(&machine).copied().unwrap_or_default()
+        }),
         libc::CLOCK_MONOTONIC | libc::CLOCK_MONOTONIC_COARSE | libc::CLOCK_BOOTTIME => Some(UPTIME),
         _ => None,
     }

@@ -3,8 +3,9 @@
 //! Exactly one thread has the turn, and only that thread touches [`State`]. Every other thread sleeps in the kernel on its own [`Turn`].
 
 use std::cell::{Cell, UnsafeCell};
+use std::collections::BTreeMap;
 use std::ffi::{c_int, c_void};
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use crate::Machine;
@@ -27,6 +28,7 @@ const RUN_SECONDS_MAX: u32 = 900;
 pub(crate) enum Wait {
     /// The wait is over.
     Woken,
+    Preempted,
     Time,
     Futex(usize),
     Epoll(c_int),
@@ -47,6 +49,7 @@ pub(crate) struct State {
     pub(crate) now: Duration,
     pub(crate) schedule: u64,
     pub(crate) frozen: Vec<Machine>,
+    pub(crate) clock_leads: BTreeMap<Machine, Duration>,
     pub(crate) network: Network,
     pub(crate) random: Random,
     /// What the program gets as random bytes.
@@ -84,12 +87,11 @@ pub(crate) fn with_state<T>(access: impl FnOnce(&mut State) -> T) -> Option<T> {
 
 /// Makes this thread the first that is scheduled.
 pub(crate) fn start(seed: u64) {
-    static IS_STARTED: AtomicBool = AtomicBool::new(false);
-    assert!(!IS_STARTED.swap(true, Ordering::Relaxed), "a process has one run");
     let mut state = State {
         now: Duration::ZERO,
         schedule: 0,
         frozen: Vec::new(),
+        clock_leads: BTreeMap::new(),
         network: Network::new(Random::new(seed, 1)),
         random: Random::new(seed, 2),
         entropy: Random::new(seed, 3),
@@ -108,15 +110,10 @@ pub(crate) fn start(seed: u64) {
         libc::CPU_SET(libc::sched_getcpu().max(0) as usize, &mut cpus);
         libc::sched_setaffinity(0, size_of_val(&cpus), &cpus);
         libc::sched_setscheduler(0, libc::SCHED_BATCH, &libc::sched_param { sched_priority: 0 });
-        state.add(Turn::new(), libc::pthread_self(), 0);
+        state.add(Turn::new(), libc::pthread_self());
         *STATE.0.get() = Some(state);
     }
     IS_SCHEDULED.set(true);
-}
-
-/// The first thread keeps the turn for good, so no other runs again.
-pub(crate) fn finish() {
-    IS_SCHEDULED.set(false);
 }
 
 /// Lets other threads run until `wait` ends or `deadline` is reached. Returns whether the thread was woken.
@@ -143,7 +140,7 @@ pub(crate) fn preemption_point() {
         false => state.random.one_in(YIELD_ONE_IN).then_some(state.now),
     });
     if let Some(until) = until.flatten() {
-        wait(Wait::Time, until);
+        wait(Wait::Preempted, until);
     }
 }
 
@@ -193,9 +190,16 @@ impl State {
         &mut self.threads[self.running]
     }
 
-    pub(crate) fn add(&mut self, turn: &'static Turn, handle: libc::pthread_t, machine: Machine) {
+    pub(crate) fn add(&mut self, turn: &'static Turn, handle: libc::pthread_t) {
         self.created += 1;
-        self.threads.push(Thread { turn, number: self.created, handle, machine, wait: Wait::Woken, deadline: NEVER });
+        self.threads.push(Thread {
+            turn,
+            number: self.created,
+            handle,
+            machine: 0,
+            wait: Wait::Woken,
+            deadline: NEVER,
+        });
     }
 
     pub(crate) fn is_alive(&self, handle: libc::pthread_t) -> bool {
@@ -219,6 +223,7 @@ impl State {
         let mut ties = 0;
         for (index, thread) in self.threads.iter().enumerate() {
             let due = match thread.wait {
+                Wait::Preempted => thread.deadline.max(self.now),
                 _ if self.frozen.contains(&thread.machine) => continue,
                 Wait::Woken => self.now,
                 Wait::Epoll(epoll) => thread.deadline.min(self.network.next_event(epoll)).max(self.now),

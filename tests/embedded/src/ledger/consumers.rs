@@ -11,7 +11,7 @@ use crate::{fetch_request, retry};
 impl Run {
     /// Reads the end of a partition, and sometimes its past. Whatever it sees must never change.
     pub(super) async fn consume(&self, partition: i32) {
-        let mut random = Random::new(self.plan.seed + partition as u64, Stream::Network);
+        let mut random = Random::new(self.seed() + partition as u64, Stream::Network);
         let client = self.cluster.new_client();
         while self.next_turn(&mut random, 100).await {
             let Ok(state) = describe(&client, TOPIC, partition).await else { continue };
@@ -28,7 +28,7 @@ impl Run {
 
     /// Stays halfway through each partition, so that a retention hold has records both to release and to keep.
     pub(super) async fn commit_offsets(&self) {
-        let mut random = Random::new(self.plan.seed, Stream::Workload);
+        let mut random = Random::new(self.seed(), Stream::Workload);
         let client = self.cluster.new_client();
         let mut acknowledged = BTreeMap::new();
         loop {
@@ -43,6 +43,7 @@ impl Run {
                 );
             }
             if !goes_on {
+                self.model.borrow_mut().commits.extend(acknowledged);
                 return;
             }
             for partition in PARTITIONS {
@@ -50,7 +51,7 @@ impl Run {
                 let model = model.partition(partition);
                 acknowledged.insert((TOPIC.to_owned(), partition), model.end() / 2);
                 if self.plan.has(Feature::Holds) {
-                    model.released_below = model.end() / 2;
+                    model.released_below = model.released_below.max(model.end() / 2);
                 }
             }
             retry("rule 4: offsets are committed", async || client.set_committed_offsets(GROUP, &acknowledged).await)

@@ -2,15 +2,19 @@
 
 use std::time::Duration;
 
+use stream_log::disk::memory::Loss;
 use stream_sim::random::{Random, Stream};
 use tokio::time::{sleep, timeout};
 
 use super::{PARTITIONS, Run, TOPIC};
 use crate::disk::{Jitter, Operation};
 use crate::eventually;
+use crate::virtual_host::is_virtual;
 
 /// Acknowledged between two faults.
 const RECORDS_PER_FAULT: i64 = 40;
+/// Twice the session timeout.
+const OUTAGE_MILLIS_MAX: u64 = 6_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
@@ -23,10 +27,19 @@ pub enum Fault {
     LostDisk,
     /// An operator frees space by hand, and wants the broker to lead again while it is repaired.
     RemovedSegments,
+    RemovedPartition,
+    /// A broker returns with an earlier copy of its volume.
+    OldSnapshot,
+    PowerLossAll,
+    /// SIGSTOP. This and the next two can outlast a broker's session, and need the virtual host.
+    Freeze,
+    /// The other nodes do not reach it, but clients do.
+    Isolation,
+    OneWayCut,
 }
 
 impl Fault {
-    pub(super) const ALL: [Fault; 7] = [
+    pub(super) const ALL: [Fault; 13] = [
         Fault::Restart,
         Fault::Kill,
         Fault::KillAll,
@@ -34,30 +47,53 @@ impl Fault {
         Fault::StalledDisk,
         Fault::LostDisk,
         Fault::RemovedSegments,
+        Fault::RemovedPartition,
+        Fault::OldSnapshot,
+        Fault::PowerLossAll,
+        Fault::Freeze,
+        Fault::Isolation,
+        Fault::OneWayCut,
     ];
 
-    pub(super) fn needs_replicas(self) -> bool {
-        matches!(self, Fault::LostDisk | Fault::RemovedSegments)
+    /// Whether the manual promises that a cluster of so many brokers loses nothing by it.
+    pub(super) fn is_tolerated(self, brokers: usize, flush_policy: &str) -> bool {
+        match self {
+            Fault::PowerLossAll => brokers == 1 || flush_policy == "always",
+            Fault::Isolation | Fault::OneWayCut => brokers > 1,
+            _ => brokers > 1 || !self.destroys_a_copy(),
+        }
+    }
+
+    fn destroys_a_copy(self) -> bool {
+        matches!(self, Fault::LostDisk | Fault::RemovedSegments | Fault::RemovedPartition | Fault::OldSnapshot)
+    }
+
+    fn needs_virtual_host(self) -> bool {
+        matches!(self, Fault::Freeze | Fault::Isolation | Fault::OneWayCut)
     }
 }
 
 impl Run {
-    pub(super) async fn inject_faults(&self) {
-        let mut random = Random::new(self.plan.seed, Stream::Disk);
-        for fault in &self.plan.faults {
+    pub(super) async fn inject_faults(&self, faults: &[Fault]) {
+        let mut random = Random::new(self.seed(), Stream::Disk);
+        for fault in faults {
+            // A procedure may have left a smaller cluster than the plan's.
+            let is_possible = fault.is_tolerated(self.cluster.brokers().len(), self.plan.flush_policy)
+                && (is_virtual() || !fault.needs_virtual_host());
+            let fault = if is_possible { fault } else { &Fault::Kill };
             for node in self.cluster.nodes() {
                 let random = Random::new(random.draw(), Stream::Disk);
                 self.cluster.set_jitter(node, Some(Jitter { random, path: "", per_mille: 15, millis_max: 30 }));
             }
             self.wait_for_progress().await;
             // Durability is promised for one loss at a time.
-            if fault.needs_replicas() || *fault == Fault::PowerLoss {
+            if fault.destroys_a_copy() || *fault == Fault::PowerLoss {
                 self.cluster.wait_until_healthy().await;
             }
             Box::pin(self.inject(*fault, &mut random)).await;
             if let Some(standby) = self.standby.as_ref().filter(|_| random.chance(400)) {
                 standby.lose_power(1).await;
-                standby.start_all().await;
+                standby.start(&[1]).await;
             }
         }
         self.cluster.nodes().into_iter().for_each(|node| self.cluster.set_jitter(node, None));
@@ -75,6 +111,38 @@ impl Run {
             Fault::KillAll => {
                 down = cluster.nodes();
                 cluster.kill(&down).await;
+            }
+            Fault::PowerLossAll => {
+                down = cluster.nodes();
+                cluster.lose_power_on(&down, Loss::Random).await;
+            }
+            Fault::RemovedPartition => {
+                down = vec![broker];
+                self.stop_spare(broker).await;
+                cluster.remove_partition(broker, &format!("{TOPIC}-{}", random.pick(&PARTITIONS)));
+            }
+            Fault::OldSnapshot => {
+                down = vec![broker];
+                cluster.stop(&down).await;
+                let snapshot = cluster.copy_files(broker);
+                cluster.start(&down).await;
+                self.wait_for_progress().await;
+                self.stop_spare(broker).await;
+                cluster.restore_files(broker, &snapshot);
+            }
+            Fault::Freeze => {
+                cluster.freeze(down[0]);
+                sleep(Duration::from_millis(random.below(OUTAGE_MILLIS_MAX))).await;
+                return cluster.thaw(down[0]);
+            }
+            Fault::Isolation | Fault::OneWayCut => {
+                let others: Vec<i32> = cluster.nodes().into_iter().filter(|node| *node != down[0]).collect();
+                match fault {
+                    Fault::Isolation => cluster.isolate(down[0]),
+                    _ => cluster.cut(&down, &[*random.pick(&others)]),
+                }
+                sleep(Duration::from_millis(random.below(OUTAGE_MILLIS_MAX))).await;
+                return cluster.heal_network();
             }
             Fault::LostDisk => {
                 down = vec![broker];
@@ -98,8 +166,7 @@ impl Run {
     async fn remove_segments(&self, broker: i32, random: &mut Random) {
         let cluster = &self.cluster;
         self.is_quiet.set(random.chance(700));
-        cluster.wait_until_healthy().await;
-        cluster.stop(&[broker]).await;
+        self.stop_spare(broker).await;
         for partition in PARTITIONS {
             cluster.remove_oldest_segment(broker, &format!("{TOPIC}-{partition}"));
         }
@@ -117,6 +184,12 @@ impl Run {
         };
         let _ = timeout(Duration::from_secs(4), elections).await;
         self.is_quiet.set(false);
+    }
+
+    /// Stops a broker whose records the others have too.
+    async fn stop_spare(&self, broker: i32) {
+        self.cluster.wait_until_healthy().await;
+        self.cluster.stop(&[broker]).await;
     }
 
     async fn wait_for_progress(&self) {

@@ -3,17 +3,19 @@
 //!
 //! 1. An acknowledged record is readable once, at its offset, until something that a user asked for removes it.
 //! 2. The broker never destroys its last intact copy. Faults always leave one, so in the end every replica must have it.
-//! 3. `read_committed` sees whole committed transactions only. Commits and configuration do not go back.
+//! 3. `read_committed` sees whole committed transactions only. Commits, configuration and ACLs do not go back.
 //! 4. When the faults end, reads and writes resume by themselves.
 //! 5. `cluster status` names a broker that is down, and is healthy in the end.
 //!
-//! Threads make the timing differ from run to run, so a seed repeats its plan, and not always its failure.
+//! That is one round, and an audit ends it. Each of the plan's `procedures`, such as a restore, is followed by another.
 
+mod audit;
 mod consumers;
 mod faults;
 mod model;
 mod operator;
 mod plan;
+mod procedures;
 mod producers;
 mod queue;
 mod setup;
@@ -29,7 +31,7 @@ pub use self::faults::Fault;
 use self::model::Model;
 pub use self::plan::{Feature, Plan};
 use self::setup::Scratch;
-use crate::{Cluster, retry};
+use crate::Cluster;
 
 const TOPIC: &str = "events";
 const PARTITIONS: [i32; 2] = [0, 1];
@@ -37,12 +39,26 @@ const PARTITIONS: [i32; 2] = [0, 1];
 const GROUP: &str = "readers";
 
 /// Everything that a run can report as reached. A full run fails if its seeds miss one.
-pub const OUTCOMES: [&str; 9] =
-    ["purged", "aborted", "compacted", "dead-lettered", "deduplicated", "expired", "redelivered", "repaired", "tiered"];
+pub const OUTCOMES: &[&str] = &[
+    "aborted",
+    "compacted",
+    "dead-lettered",
+    "deduplicated",
+    "expired",
+    "purged",
+    "redelivered",
+    "repaired",
+    "set aside",
+    "tiered",
+];
 
 /// One seed. Its actors are futures of one thread.
 struct Run {
     plan: Plan,
+    bugs: &'static str,
+    /// Counts from 0.
+    round: u64,
+    /// The cluster that clients use.
     cluster: Cluster,
     standby: Option<Cluster>,
     model: RefCell<Model>,
@@ -51,58 +67,44 @@ struct Run {
     is_quiet: Cell<bool>,
     is_over: Cell<bool>,
     /// Last, so that it outlives the brokers.
-    _scratch: Scratch,
+    scratch: Scratch,
 }
 
 /// Runs a plan with these planted bugs, and panics if a rule is broken. Returns the [`OUTCOMES`] that it reached.
 pub async fn run(plan: Plan, bugs: &'static str) -> BTreeSet<&'static str> {
     println!("{plan:?}");
-    let run = Box::pin(Run::start(plan, bugs)).await;
-    let faults = async {
-        run.inject_faults().await;
-        run.is_over.set(true);
-    };
-    tokio::join!(
-        Box::pin(faults),
-        Box::pin(run.operate()),
-        Box::pin(run.produce_transactions()),
-        Box::pin(run.commit_offsets()),
-        join_all(PARTITIONS.map(|partition| run.produce(partition))),
-        join_all(PARTITIONS.map(|partition| run.consume(partition))),
-        Box::pin(run.work()),
-    );
-    Box::pin(run.audit()).await;
+    let mut run = Box::pin(Run::start(plan.clone(), bugs)).await;
+    Box::pin(run.play_round(&plan.faults)).await;
+    for (procedure, fault) in plan.procedures() {
+        run.round += 1;
+        Box::pin(run.perform(procedure)).await;
+        Box::pin(run.play_round(&[fault])).await;
+    }
     run.reached.take()
 }
 
 impl Run {
-    async fn audit(&self) {
-        self.cluster.note("audit");
-        self.drain_queue().await;
-        self.cluster.wait_until_healthy().await;
-        self.audit_dead_letters().await;
-        for partition in PARTITIONS {
-            for replica in self.cluster.wait_for_partition(TOPIC, partition, |_| true).await.replicas {
-                self.cluster.elect(TOPIC, partition, replica).await;
-                let values = self.cluster.read(TOPIC, partition).await;
-                let checked = self.model.borrow().check(partition, &values);
-                self.reached
-                    .borrow_mut()
-                    .extend(checked.unwrap_or_else(|broken| panic!("on broker {replica}: {broken}")));
-            }
-            if let Some(standby) = &self.standby {
-                retry("the standby has every record", async || {
-                    let values = standby.read(TOPIC, partition).await;
-                    self.model.borrow().check(partition, &values)
-                })
-                .await;
-            }
-        }
-        self.note_tiering().await;
-        self.cluster.wait_until_healthy().await;
-        if !self.cluster.logged("the damaged log is discarded").is_empty() {
-            self.reach("repaired");
-        }
+    async fn play_round(&self, faults: &[Fault]) {
+        self.is_over.set(false);
+        let faults = async {
+            self.inject_faults(faults).await;
+            self.is_over.set(true);
+        };
+        tokio::join!(
+            Box::pin(faults),
+            Box::pin(self.operate()),
+            Box::pin(self.produce_transactions()),
+            Box::pin(self.commit_offsets()),
+            join_all(PARTITIONS.map(|partition| self.produce(partition))),
+            join_all(PARTITIONS.map(|partition| self.consume(partition))),
+            Box::pin(self.work()),
+        );
+        Box::pin(self.audit()).await;
+    }
+
+    /// Of this round.
+    fn seed(&self) -> u64 {
+        self.plan.seed ^ (self.round << 48)
     }
 
     fn reach(&self, outcome: &'static str) {

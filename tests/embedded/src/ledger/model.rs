@@ -4,11 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::requests::Values;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Model {
     is_compacted: bool,
     partitions: [PartitionModel; 2],
     last_id: u64,
+    /// By value. They were sent, and a disaster may keep their acknowledgement from arriving.
+    pub(super) unacknowledged: BTreeMap<String, Record>,
+    /// The group's last acknowledged commits.
+    pub(super) commits: BTreeMap<(String, i32), i64>,
+    /// The last value that the operator gave a key of the topic.
+    pub(super) config_counter: Option<u64>,
+    /// The number of the only user with an ACL.
+    pub(super) acl_counter: u64,
 }
 
 #[derive(Debug, Default)]
@@ -22,9 +30,11 @@ pub(super) struct PartitionModel {
     /// The offsets whose acceptance the queue has confirmed.
     pub(super) accepted: BTreeSet<i64>,
     /// DeleteRecords was requested up to here.
-    pub(super) purged_below: i64,
+    purged_below: i64,
     /// The group that holds retention has tried to commit up to here.
     pub(super) released_below: i64,
+    /// These records were first written to another cluster, which alone knows their event ids.
+    pub(super) inherited_below: i64,
 }
 
 #[derive(Clone, Debug)]
@@ -50,7 +60,7 @@ pub(super) enum Fate {
 
 impl Model {
     pub(super) fn new(is_compacted: bool) -> Model {
-        Model { is_compacted, partitions: Default::default(), last_id: 0 }
+        Model { is_compacted, ..Model::default() }
     }
 
     pub(super) fn partition(&mut self, partition: i32) -> &mut PartitionModel {
@@ -71,6 +81,7 @@ impl Model {
     }
 
     pub(super) fn acknowledged(&mut self, partition: i32, offset: i64, record: Record) {
+        self.unacknowledged.remove(&record.value);
         let earlier = self.partition(partition).records.insert(offset, record.clone());
         assert!(
             earlier.is_none(),
@@ -83,11 +94,56 @@ impl Model {
         assert_eq!(*first, value, "rule 1: offset {offset} of partition {partition} has changed");
     }
 
+    /// The topic was deleted, with its configuration and commits.
+    pub(super) fn forget_topic(&mut self) {
+        self.partitions = Default::default();
+        self.commits.clear();
+        self.config_counter = None;
+    }
+
+    /// Clients go on in a standby or a restored cluster. It may deliver accepted records of the queue again.
+    pub(super) fn move_to_another_cluster(&mut self) {
+        for model in &mut self.partitions {
+            model.accepted.clear();
+            model.inherited_below = model.end();
+        }
+    }
+
+    /// From `safe_end` on, the log may have been cut anywhere, and transactions torn. `read` is what is left. Returns the acknowledged
+    /// records that were cut off, except those that compaction could remove.
+    pub(super) fn survive_disaster(&mut self, partition: i32, safe_end: i64, read: &Values) -> Vec<(i64, Record)> {
+        let model = &mut self.partitions[partition as usize];
+        let cut = read.last_key_value().map_or(0, |(offset, _)| offset + 1).max(safe_end);
+        for (offset, value) in read.range(safe_end..) {
+            if let Some(record) = self.unacknowledged.remove(value) {
+                model.records.entry(*offset).or_insert(record);
+            }
+        }
+        let is_absent = |offset: &i64| !read.contains_key(offset);
+        let mut lost = Vec::new();
+        for (offset, record) in model.records.range_mut(safe_end..).filter(|(offset, _)| is_absent(offset)) {
+            let is_torn = record.is_transactional || record.fate == Fate::Invalid;
+            let is_compactable = self.is_compacted && record.key.starts_with("shared");
+            if *offset >= cut && record.fate == Fate::Committed && !is_compactable {
+                lost.push((*offset, record.clone()));
+            }
+            if is_torn || is_compactable {
+                record.fate = Fate::Aborted;
+            }
+        }
+        // Aborted records may follow the last one that was read.
+        self.unacknowledged.extend(model.records.split_off(&cut).into_values().map(|it| (it.value.clone(), it)));
+        model.observed.retain(|offset, _| *offset < safe_end);
+        model.delivered.retain(|offset, _| *offset < safe_end || !is_absent(offset));
+        lost
+    }
+
     /// Compares a complete `read_committed` read, after the producers have ended. Returns why records were rightly absent.
     pub(super) fn check(&self, partition: i32, read: &Values) -> Result<BTreeSet<&'static str>, String> {
         let model = &self.partitions[partition as usize];
         // Producers retry every batch until it is acknowledged, so the log may hold nothing else.
-        for (offset, value) in read.iter().chain(&model.observed) {
+        let observed = model.observed.iter().filter(|(_, value)| !self.unacknowledged.contains_key(*value));
+        for (offset, value) in read.iter().chain(observed) {
             let acknowledged = model.records.get(offset);
             if acknowledged.is_none_or(|record| record.value != *value) {
                 return Err(format!(
@@ -129,6 +185,12 @@ impl Model {
 }
 
 impl PartitionModel {
+    /// The offset for the next DeleteRecords.
+    pub(super) fn purge_a_quarter(&mut self) -> i64 {
+        self.purged_below = self.purged_below.max(self.end() / 4);
+        self.purged_below
+    }
+
     /// The offset after the last acknowledged record.
     pub(super) fn end(&self) -> i64 {
         self.records.last_key_value().map_or(0, |(offset, _)| offset + 1)

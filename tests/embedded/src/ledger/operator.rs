@@ -1,15 +1,16 @@
 //! What an operator does, without regard to the faults.
 
-use stream_client::{ConfigResource, NewReplicas};
+use stream_client::{Acl, AclFilter, ConfigResource, NewReplicas};
+use stream_security::acl::{Operation, PatternType, Permission, ResourceType};
 use stream_sim::random::{Random, Stream};
 use stream_types::ErrorCode;
 
-use super::{PARTITIONS, Run, TOPIC};
+use super::{Feature, PARTITIONS, Run, TOPIC};
 use crate::requests::unless;
 use crate::{eventually, retry};
 
 /// A key without effect here, which the operator counts up.
-const COUNTER_KEY: &str = "max.message.bytes";
+pub(super) const COUNTER_KEY: &str = "max.message.bytes";
 const PARTITIONS_MAX: i32 = 4;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,12 +39,17 @@ impl Action {
 impl Run {
     /// The cluster may refuse an action during a fault. The operator insists only where the model has to know the result.
     pub(super) async fn operate(&self) {
-        let mut random = Random::new(self.plan.seed, Stream::Operator);
+        let mut random = Random::new(self.seed(), Stream::Operator);
         let cluster = &self.cluster;
         let client = cluster.new_client();
         let mut partition_count = PARTITIONS.len() as i32;
-        let mut counter = None;
-        while !self.plan.actions.is_empty() && self.next_turn(&mut random, 1500).await {
+        while self.next_turn(&mut random, 1500).await {
+            if self.plan.has(Feature::Acls) && random.chance(300) {
+                self.replace_acl().await;
+            }
+            if self.plan.actions.is_empty() {
+                continue;
+            }
             let action = *random.pick(&self.plan.actions);
             let partition = *random.pick(&PARTITIONS);
             let broker = *random.pick(cluster.brokers());
@@ -74,13 +80,13 @@ impl Run {
                     retry("rule 4: a partition is added", add).await;
                 }
                 Action::AlterConfig => {
-                    let value = counter.insert(counter.unwrap_or(1_000_000) + 1);
+                    let value = self.model.borrow().config_counter.unwrap_or(1_000_000) + 1;
+                    self.model.borrow_mut().config_counter = Some(value);
                     cluster.alter_config(&ConfigResource::topic(TOPIC), &format!("{COUNTER_KEY}={value}")).await;
                 }
                 Action::DeleteRecords => {
-                    let before = self.model.borrow_mut().partition(partition).end() / 4;
                     // First: a request that fails can still take effect.
-                    self.model.borrow_mut().partition(partition).purged_below = before;
+                    let before = self.model.borrow_mut().partition(partition).purge_a_quarter();
                     let _ = client.delete_records(TOPIC, partition, before).await;
                 }
             }
@@ -89,12 +95,27 @@ impl Run {
             client.reassignments().await.is_ok_and(|moving| moving.is_empty())
         })
         .await;
-        if let Some(value) = counter {
-            eventually("rule 3: the configuration has its last value", async || {
-                let config = client.describe_configs(&ConfigResource::topic(TOPIC), false).await.unwrap_or_default();
-                config.iter().any(|entry| entry.name == COUNTER_KEY && entry.value == Some(value.to_string()))
-            })
-            .await;
-        }
+    }
+
+    /// Grants the next user's access, and revokes the last one's.
+    async fn replace_acl(&self) {
+        let last = self.model.borrow().acl_counter;
+        self.model.borrow_mut().acl_counter += 1;
+        let client = &self.cluster.client;
+        retry("rule 4: an ACL is created", async || client.create_acls(&[acl(last + 1)]).await).await;
+        let revoked = [AclFilter { principal: Some(acl(last).principal), ..AclFilter::ALL }];
+        retry("rule 4: an ACL is deleted", async || client.delete_acls(&revoked).await).await;
+    }
+}
+
+pub(super) fn acl(user: u64) -> Acl {
+    Acl {
+        resource_type: ResourceType::Topic,
+        name: TOPIC.to_owned(),
+        pattern_type: PatternType::Literal,
+        principal: format!("User:reader-{user}"),
+        host: "*".to_owned(),
+        operation: Operation::Read,
+        permission: Permission::Allow,
     }
 }

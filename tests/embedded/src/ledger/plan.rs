@@ -8,7 +8,7 @@ use self::Feature::*;
 use super::faults::Fault;
 use super::operator::Action;
 
-/// Features of the one topic that all clients use.
+/// Features of the one topic that all clients use, and the procedures that it goes through.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Feature {
     Transactions,
@@ -20,6 +20,15 @@ pub enum Feature {
     Queue,
     FollowerFetching,
     Standby,
+    Acls,
+    /// The topic is deleted and created again.
+    Recreation,
+    /// From the object store, after all volumes are lost.
+    Restore,
+    /// To the standby, with a demotion and a rejoin.
+    Switchover,
+    /// To the standby, with a forced promotion and a rejoin.
+    Failover,
 }
 
 /// Each possible pair is in dozens of these.
@@ -29,18 +38,45 @@ const CANDIDATE_SEEDS: u64 = 1000;
 const REFUSED: [(Feature, Feature); 2] = [(Compaction, Tiering), (Compaction, Deduplication)];
 
 /// Combinations that are known to break a rule. This is the only such list, and a fix removes its row.
-const EXCLUDED: [(Feature, Feature); 1] = [
+const EXCLUDED: &[(Feature, Feature)] = &[
     // A restart forgets the event ids of records that are only in tiered storage (docs/deduplication.md).
     (Tiering, Deduplication),
+    // A standby follows a restored source as if it had the same history.
+    (Restore, Standby),
+    // An old primary cannot rejoin if it has tiered the records that the standby lacks (docs/mirror.md).
+    (Failover, Tiering),
 ];
 
 impl Feature {
-    const ALL: [Feature; 9] =
-        [Transactions, Compaction, Tiering, Validation, Deduplication, Holds, Queue, FollowerFetching, Standby];
+    const ALL: [Feature; 14] = [
+        Transactions,
+        Compaction,
+        Tiering,
+        Validation,
+        Deduplication,
+        Holds,
+        Queue,
+        FollowerFetching,
+        Standby,
+        Acls,
+        Recreation,
+        Restore,
+        Switchover,
+        Failover,
+    ];
+
+    /// With the feature that it needs.
+    fn with_prerequisite(self) -> Vec<Feature> {
+        match self {
+            Restore => vec![Tiering, self],
+            Switchover | Failover => vec![Standby, self],
+            _ => vec![self],
+        }
+    }
 
     /// Whether a plan can have both.
     fn combines_with(self, other: Feature) -> bool {
-        !REFUSED.iter().chain(&EXCLUDED).any(|pair| *pair == (self, other) || *pair == (other, self))
+        !REFUSED.iter().chain(EXCLUDED).any(|pair| *pair == (self, other) || *pair == (other, self))
     }
 }
 
@@ -68,21 +104,23 @@ impl Plan {
         };
         let mut features = Vec::new();
         for _ in 0..random.between(2, 14) {
-            let feature = *random.pick(&Feature::ALL);
-            if features.iter().all(|other| *other != feature && feature.combines_with(*other)) {
-                features.push(feature);
+            let mut added = random.pick(&Feature::ALL).with_prerequisite();
+            added.retain(|feature| !features.contains(feature));
+            if added.iter().all(|feature| features.iter().all(|other| feature.combines_with(*other))) {
+                features.extend(added);
             }
         }
-        let possible: Vec<Fault> =
-            Fault::ALL.into_iter().filter(|fault| brokers.len() > 1 || !fault.needs_replicas()).collect();
+        let flush_policy = if random.chance(250) { "always" } else { "auto" };
+        let mut possible = Fault::ALL.to_vec();
+        possible.retain(|fault| fault.is_tolerated(brokers.len(), flush_policy));
         Plan {
             seed,
             features,
             brokers,
             voters,
-            faults: (0..3).map(|_| *random.pick(&possible)).collect(),
+            faults: (0..4).map(|_| *random.pick(&possible)).collect(),
             actions: Action::ALL.into_iter().filter(|_| random.chance(500)).collect(),
-            flush_policy: if random.chance(250) { "always" } else { "auto" },
+            flush_policy,
             replica_fetch_bytes: *random.pick(&[200, 1_000, 100_000]),
         }
     }
@@ -107,6 +145,12 @@ impl Plan {
         others.extend(self.faults.iter().map(|fault| format!("{fault:?}")));
         others.extend(self.actions.iter().map(|action| format!("{action:?}")));
         self.features.iter().flat_map(|feature| others.iter().map(|other| (*feature, other.clone()))).collect()
+    }
+
+    /// In their order, each with the fault of the round after it.
+    pub(super) fn procedures(&self) -> impl Iterator<Item = (Feature, Fault)> {
+        let is_procedure = |feature: &Feature| matches!(feature, Recreation | Restore | Switchover | Failover);
+        self.features.iter().copied().filter(is_procedure).zip(self.faults.iter().copied())
     }
 
     pub fn has(&self, feature: Feature) -> bool {

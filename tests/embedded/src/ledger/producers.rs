@@ -1,5 +1,7 @@
 //! An idempotent producer for each partition, and a transactional one for both. They retry every request until it succeeds (rule 4).
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use stream_client::{Client, ClientError, Target};
 use stream_codec::Str;
@@ -15,6 +17,8 @@ use crate::{requests, retry};
 
 pub(super) const DEAD_LETTERS: &str = "dead_letter";
 const TRANSACTIONAL_ID: &str = "aggregator";
+/// Short enough that a producer reaches the new leader while the old one is frozen.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 struct Producer {
     client: Client,
@@ -27,7 +31,7 @@ struct Producer {
 
 impl Run {
     pub(super) async fn produce(&self, partition: i32) {
-        let mut random = Random::new(self.plan.seed + partition as u64, Stream::Client);
+        let mut random = Random::new(self.seed() + partition as u64, Stream::Client);
         let mut producer = self.init_producer(None).await;
         while self.next_turn(&mut random, 60).await {
             if !self.is_quiet.get() {
@@ -43,7 +47,7 @@ impl Run {
         if !self.plan.has(Feature::Transactions) {
             return;
         }
-        let mut random = Random::new(self.plan.seed, Stream::Transactions);
+        let mut random = Random::new(self.seed(), Stream::Transactions);
         let mut producer = self.init_producer(Some(TRANSACTIONAL_ID)).await;
         while self.next_turn(&mut random, 100).await {
             if self.is_quiet.get() {
@@ -77,7 +81,8 @@ impl Run {
             return model.new_record(Fate::Invalid);
         }
         let record = model.new_record(Fate::Committed);
-        let earlier = model.partition(partition).records.iter().rev().nth(random.below(40) as usize);
+        let model = model.partition(partition);
+        let earlier = model.records.range(model.inherited_below..).rev().nth(random.below(40) as usize);
         match earlier.filter(|_| self.plan.has(Feature::Deduplication) && random.chance(250)) {
             // The broker remembers no id of a transaction, which might have been aborted.
             Some((offset, Record { key, fate: Fate::Committed, is_transactional: false, .. })) => {
@@ -115,8 +120,12 @@ impl Run {
     async fn send(&self, producer: &mut Producer, partition: i32, records: Vec<Record>) {
         let batch = self.encode(producer, partition, &records);
         producer.sequences[partition as usize] += records.len() as i32;
-        let attempt =
-            async || requests::produce(&producer.client, TOPIC, partition, producer.transactional_id, &batch).await;
+        self.model.borrow_mut().unacknowledged.extend(records.iter().map(|it| (it.value.clone(), it.clone())));
+        let attempt = async || {
+            let sent = requests::produce(&producer.client, TOPIC, partition, producer.transactional_id, &batch);
+            // The request may still arrive, after its retry.
+            tokio::time::timeout(REQUEST_TIMEOUT, sent).await.map_err(|_| None)?.map_err(Some)
+        };
         let base_offset = retry("rule 4: a batch is acknowledged", attempt).await;
         for (offset, record) in (base_offset..).zip(records) {
             self.model.borrow_mut().acknowledged(partition, offset, record);
@@ -145,6 +154,13 @@ impl Run {
     }
 
     async fn end_transaction(&self, producer: &mut Producer, committed: bool) {
+        // First, because the request can take effect without a response.
+        for partition in PARTITIONS {
+            let mut model = self.model.borrow_mut();
+            for record in model.partition(partition).records.values_mut().filter(|record| record.fate == Fate::Open) {
+                record.fate = if committed { Fate::Committed } else { Fate::Aborted };
+            }
+        }
         let request = EndTxnRequest {
             transactional_id: TRANSACTIONAL_ID.into(),
             producer_id: producer.id.get(),
@@ -160,11 +176,5 @@ impl Run {
         // Each transaction has its own epoch (KIP-890).
         producer.epoch = ProducerEpoch(response.producer_epoch);
         producer.sequences = [0; 2];
-        let mut model = self.model.borrow_mut();
-        for partition in PARTITIONS {
-            for record in model.partition(partition).records.values_mut().filter(|record| record.fate == Fate::Open) {
-                record.fate = if committed { Fate::Committed } else { Fate::Aborted };
-            }
-        }
     }
 }

@@ -22,7 +22,7 @@ impl Run {
         if !self.plan.has(Feature::Queue) {
             return;
         }
-        let mut random = Random::new(self.plan.seed, Stream::Machines);
+        let mut random = Random::new(self.seed(), Stream::Machines);
         let client = self.cluster.new_client();
         retry("rule 4: the worker gets its assignment", async || join(&client).await).await;
         while self.next_turn(&mut random, 60).await {

@@ -5,18 +5,40 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use stream_client::{ConfigResource, NewSchema, OffsetSpec, Registry, ResourceType, SchemaType, Target};
-use stream_mirror::api::{Change, ChangeRequest};
-use stream_wire::node_message::MessageKind;
+use stream_client::{ConfigResource, NewSchema, OffsetSpec, Registry, ResourceType, SchemaType};
+use stream_mirror::api::Change;
 
 use super::model::Model;
+use super::procedures::change_mirrors;
 use super::producers::DEAD_LETTERS;
 use super::queue::WORKERS;
 use super::{Feature, GROUP, PARTITIONS, Plan, Run, TOPIC};
 use crate::{Cluster, retry};
 
-/// A real directory, for the object store and the standby's source file.
+/// The ids of the clusters, by their first role.
+const PRIMARY: &str = "primary";
+const STANDBY: &str = "standby";
+const QUEUE_CONFIG: &str =
+    "share.auto.offset.reset=earliest share.isolation.level=read_committed share.delivery.count.limit=10";
+
+/// A real directory, for the object stores and the mirrors' source files.
 pub(super) struct Scratch(PathBuf);
+
+impl Scratch {
+    fn create() -> Scratch {
+        let name = format!("hanzo-ledger-{:016x}", stream_client::clock::random_u64());
+        let scratch = Scratch(std::env::temp_dir().join(name));
+        for cluster in [PRIMARY, STANDBY] {
+            let store = scratch.path(&format!("{cluster}-store"));
+            std::fs::create_dir_all(store).expect("the temporary directory is writable");
+        }
+        scratch
+    }
+
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.0.join(name)
+    }
+}
 
 impl Drop for Scratch {
     fn drop(&mut self) {
@@ -26,33 +48,42 @@ impl Drop for Scratch {
 
 impl Run {
     pub(super) async fn start(plan: Plan, bugs: &'static str) -> Run {
-        let scratch =
-            Scratch(std::env::temp_dir().join(format!("hanzo-ledger-{:x}", stream_client::clock::random_u64())));
-        std::fs::create_dir_all(scratch.0.join("store")).expect("the temporary directory is writable");
-        let (settings, topic_config) = configuration(&plan, &scratch);
+        let scratch = Scratch::create();
+        let settings = broker_settings(&plan, PRIMARY, plan.brokers.len(), &scratch);
         let cluster = Cluster::new(plan.brokers, plan.voters, &settings, bugs);
-        cluster.start_all().await;
+        let standby = plan.has(Feature::Standby).then(|| {
+            let standby = Cluster::new(&[1], &[1], &broker_settings(&plan, STANDBY, 1, &scratch), bugs);
+            for (name, source) in [(PRIMARY, &standby), (STANDBY, &cluster)] {
+                let servers = format!("bootstrap.servers={}", source.client.config().bootstrap.join(","));
+                std::fs::write(scratch.path(&format!("{name}.properties")), servers).expect("it is writable");
+            }
+            standby
+        });
+        for cluster in [&cluster].into_iter().chain(&standby) {
+            cluster.start_all().await;
+            let workers = ConfigResource { resource_type: ResourceType::Group, name: WORKERS.to_owned() };
+            cluster.alter_config(&workers, QUEUE_CONFIG).await;
+        }
         if plan.has(Feature::Validation) {
             register_schema(&cluster).await;
-            cluster.create_topic(DEAD_LETTERS, &[plan.brokers], "").await;
+            let config = if plan.has(Feature::Tiering) { "remote.storage.enable=true" } else { "" };
+            cluster.create_topic(DEAD_LETTERS, &[plan.brokers], config).await;
         }
-        let reversed: Vec<i32> = plan.brokers.iter().rev().copied().collect();
-        cluster.create_topic(TOPIC, &[plan.brokers, &reversed], &topic_config).await;
-        let workers = ConfigResource { resource_type: ResourceType::Group, name: WORKERS.to_owned() };
-        let queue =
-            "share.auto.offset.reset=earliest share.isolation.level=read_committed share.delivery.count.limit=10";
-        cluster.alter_config(&workers, queue).await;
-        let standby =
-            if plan.has(Feature::Standby) { Some(start_standby(&cluster, &scratch, bugs).await) } else { None };
+        create_topic(&cluster, &plan).await;
+        if let Some(standby) = &standby {
+            change_mirrors(standby, Change::Start(Default::default())).await;
+        }
         Run {
             model: RefCell::new(Model::new(plan.has(Feature::Compaction))),
             plan,
+            bugs,
+            round: 0,
             cluster,
             standby,
             reached: RefCell::default(),
             is_quiet: false.into(),
             is_over: false.into(),
-            _scratch: scratch,
+            scratch,
         }
     }
 
@@ -69,42 +100,62 @@ impl Run {
     }
 }
 
-/// Of the brokers, and of the topic.
-fn configuration(plan: &Plan, scratch: &Scratch) -> (String, String) {
-    let mut broker = format!(
-        "hanzo.flush.policy={} replica.fetch.max.bytes={} replica.fetch.wait.max.ms=50 replica.lag.time.max.ms=2000 \
-         default.replication.factor={} min.insync.replicas={}",
-        plan.flush_policy,
-        plan.replica_fetch_bytes,
-        plan.brokers.len(),
-        plan.brokers.len().min(2),
-    );
-    let mut topic = "segment.ms=300".to_owned();
+/// One node with an empty disk, in place of the primary.
+pub(super) fn restored_cluster(plan: &Plan, scratch: &Scratch, bugs: &'static str) -> Cluster {
+    Cluster::new(&[1], &[1], &broker_settings(plan, PRIMARY, 1, scratch), bugs)
+}
+
+/// With replicas on every broker.
+pub(super) async fn create_topic(cluster: &Cluster, plan: &Plan) {
     let workers = if plan.has(Feature::Queue) { format!(",{WORKERS}") } else { String::new() };
+    let mut config = "segment.ms=300".to_owned();
     for feature in &plan.features {
         match feature {
-            Feature::Compaction => topic += " cleanup.policy=compact,delete min.cleanable.dirty.ratio=0.01",
-            Feature::Tiering => {
-                broker += &format!(" hanzo.store.url=file://{}/store", scratch.0.display());
-                broker += " remote.log.storage.system.enable=true remote.log.manager.task.interval.ms=200 hanzo.backup.interval.ms=1000";
-                topic += " remote.storage.enable=true local.retention.bytes=1";
-            }
-            Feature::Validation => {
-                broker += " hanzo.registry.listener={address}:3102{id}";
-                topic += " hanzo.validation=dead_letter";
-            }
-            Feature::Deduplication => topic += " hanzo.dedup.id=header:id",
-            Feature::Holds => topic += &format!(" retention.bytes=1 hanzo.retention.groups={GROUP}{workers}"),
-            Feature::Queue => {
-                broker += " group.share.min.record.lock.duration.ms=1000 group.share.record.lock.duration.ms=3000"
-            }
-            Feature::FollowerFetching => {
-                broker += " broker.rack=rack-{id} replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
-            }
-            Feature::Transactions | Feature::Standby => {}
+            Feature::Compaction => config += " cleanup.policy=compact,delete min.cleanable.dirty.ratio=0.01",
+            Feature::Tiering => config += " remote.storage.enable=true local.retention.bytes=1",
+            Feature::Validation => config += " hanzo.validation=dead_letter",
+            Feature::Deduplication => config += " hanzo.dedup.id=header:id",
+            Feature::Holds => config += &format!(" retention.bytes=1 hanzo.retention.groups={GROUP}{workers}"),
+            _ => {}
         }
     }
-    (broker, topic)
+    let reversed: Vec<i32> = cluster.brokers().iter().rev().copied().collect();
+    cluster.create_topic(TOPIC, &[cluster.brokers(), &reversed], &config).await;
+}
+
+fn broker_settings(plan: &Plan, name: &str, brokers: usize, scratch: &Scratch) -> String {
+    let mut settings = format!(
+        "hanzo.cluster.id={name} hanzo.flush.policy={} replica.fetch.max.bytes={} replica.fetch.wait.max.ms=50 \
+         replica.lag.time.max.ms=2000 broker.session.timeout.ms=3000 default.replication.factor={brokers} min.insync.replicas={}",
+        plan.flush_policy,
+        plan.replica_fetch_bytes,
+        brokers.min(2),
+    );
+    for feature in &plan.features {
+        match feature {
+            Feature::Tiering => {
+                settings += &format!(" hanzo.store.url=file://{}", scratch.path(&format!("{name}-store")).display());
+                settings += " remote.log.storage.system.enable=true remote.log.manager.task.interval.ms=200 hanzo.backup.interval.ms=1000";
+            }
+            Feature::Validation => settings += " hanzo.registry.listener={address}:3102{id}",
+            Feature::Queue => {
+                settings += " group.share.min.record.lock.duration.ms=1000 group.share.record.lock.duration.ms=3000"
+            }
+            Feature::FollowerFetching => {
+                settings += " broker.rack=rack-{id} replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
+            }
+            Feature::Standby => {
+                let source = scratch.path(&format!("{name}.properties"));
+                settings +=
+                    &format!(" hanzo.mirror.source.file={} hanzo.mirror.sync.interval.ms=500", source.display());
+            }
+            Feature::Acls => {
+                settings += " authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer super.users=User:ANONYMOUS"
+            }
+            _ => {}
+        }
+    }
+    settings
 }
 
 async fn register_schema(cluster: &Cluster) {
@@ -115,25 +166,4 @@ async fn register_schema(cluster: &Cluster) {
         NewSchema { schema_type: SchemaType::Json, text: r#"{"type":"integer"}"#.to_owned(), references: Vec::new() };
     retry("the schema is registered", async || registry.register(&format!("{TOPIC}-value"), &schema, false).await)
         .await;
-}
-
-async fn start_standby(source: &Cluster, scratch: &Scratch, bugs: &'static str) -> Cluster {
-    let file = scratch.0.join("source.properties");
-    std::fs::write(&file, format!("bootstrap.servers={}", source.client.config().bootstrap.join(",")))
-        .expect("it is writable");
-    let settings = format!("hanzo.mirror.source.file={} hanzo.mirror.sync.interval.ms=500", file.display());
-    let standby = Cluster::new(&[1], &[1], &settings, bugs);
-    standby.start_all().await;
-    let request = ChangeRequest {
-        change: Change::Start(Default::default()),
-        topics: Some(vec![TOPIC.to_owned()]),
-        is_dry_run: false,
-    };
-    let request = bytes::Bytes::from(serde_json::to_vec(&request).expect("it is JSON"));
-    retry("the mirror starts", async || {
-        let response = standby.client.mirror_request(Target::Any, MessageKind::MirrorChange, request.clone()).await;
-        standby.client.topic(TOPIC).await.map_err(|_| response)
-    })
-    .await;
-    standby
 }

@@ -1,7 +1,17 @@
 //! Tests that run `Node::start`. They are one program, because each would link the whole broker.
 
+mod acks;
 mod decisions;
+mod deletion;
+mod elections;
+mod groups;
+mod idle_partitions;
 mod ledger;
-#[cfg(feature = "planted")]
+#[cfg(all(feature = "planted", target_env = "gnu"))]
 mod planted;
+mod queues;
 mod replication;
+mod transactions;
+mod truncation;
+#[cfg(target_env = "gnu")]
+mod virtual_time;

@@ -1,31 +1,37 @@
-//! Scripted orders of events between leaders and followers. Each script takes the bugs to plant, so that `planted` can see it fail.
+//! Scripted orders of events between leaders and followers.
 
 use stream_client::Target;
-use stream_embedded::{Cluster, Operation, Pause, eventually, fetch_request, retry};
+use stream_embedded::{
+    Cluster, Operation, Pause, eventually, fetch_request, on_both_hosts, on_threaded_host, retry, script_finds,
+};
 use stream_types::ErrorCode;
 use stream_wire::fetch::FetchRequest;
 
+pub(crate) const EMPTY_REPLICA: &str = "a-follower-fetches-during-a-reset,an-incomplete-follower-stays-in-sync";
 const GUARD: &str = "fetches below the high watermark";
 
-#[tokio::test]
-async fn acknowledged_records_survive_the_leaders_power_loss() {
-    let cluster = Cluster::of_three("", "").await;
-    cluster.create_topic("orders", &[&[1, 2, 3]], "min.insync.replicas=2").await;
-    let first = cluster.produce("orders", 0, "before").await;
-    cluster.lose_power(1).await;
-    let second = cluster.produce("orders", 0, "after").await;
-    cluster.start(&[1]).await;
-    cluster.elect("orders", 0, 1).await;
-    let values = cluster.read("orders", 0).await;
-    assert_eq!([&values[&first], &values[&second]], ["before", "after"]);
+#[test]
+fn acknowledged_records_survive_the_leaders_power_loss() {
+    on_both_hosts(async || {
+        let cluster = Cluster::of_three("", "").await;
+        cluster.create_topic("orders", &[&[1, 2, 3]], "min.insync.replicas=2").await;
+        let first = cluster.produce("orders", 0, "before").await;
+        cluster.lose_power(1).await;
+        let second = cluster.produce("orders", 0, "after").await;
+        cluster.start(&[1]).await;
+        cluster.elect("orders", 0, 1).await;
+        let values = cluster.read("orders", 0).await;
+        assert_eq!([&values[&first], &values[&second]], ["before", "after"]);
+    });
 }
 
-#[tokio::test]
-async fn a_replica_does_not_join_the_isr_while_its_log_is_reset() {
-    reset_during_fetches("").await;
+#[test]
+fn a_replica_does_not_join_the_isr_while_its_log_is_reset() {
+    script_finds(&[(EMPTY_REPLICA, "an empty replica is in sync")], reset_during_fetches);
+    on_threaded_host(reset_during_fetches(""));
 }
 
-pub(crate) async fn reset_during_fetches(bugs: &'static str) {
+async fn reset_during_fetches(bugs: &'static str) {
     let cluster = Cluster::of_three("replica.fetch.wait.max.ms=20", bugs).await;
     // Consecutive partitions have different writer threads, so the second is replicated while the first is paused.
     cluster.create_topic("orders", &[&[1, 3], &[1, 3]], "segment.ms=1").await;
@@ -60,41 +66,44 @@ pub(crate) async fn reset_during_fetches(bugs: &'static str) {
     assert_eq!(cluster.logged(GUARD), [""; 0], "the guard was not needed");
 }
 
-#[tokio::test]
-async fn a_follower_that_fetches_below_the_high_watermark_is_not_electable() {
-    let cluster = Cluster::of_three("replica.lag.time.max.ms=600000 broker.session.timeout.ms=600000", "").await;
-    cluster.create_topic("orders", &[&[1, 2]], "min.insync.replicas=2").await;
-    let mut fetch = fetch_request("orders", 0, 0);
-    // Opens a connection that is older than the follower's.
-    cluster.fetch_from(1, &fetch).await;
-    cluster.stop(&[2]).await;
-    cluster.start(&[2]).await;
-    let offset = cluster.produce("orders", 0, "committed").await;
-    let epoch = cluster.wait_for_partition("orders", 0, |partition| partition.isr.len() == 2).await.leader_epoch;
-    // The real follower is held in its next write, and the test fetches in its name.
-    let pause = hold_write(&cluster, 2, "orders").await;
-    fetch.replica_id = 2;
-    fetch.topics[0].partitions[0].current_leader_epoch = epoch;
-    for _ in 0..20 {
-        assert_eq!(cluster.fetch_from(1, &fetch).await.error_code, 0, "a delayed Fetch does not end the epoch");
-    }
-    assert_eq!(cluster.logged(GUARD), [""; 0]);
+#[test]
+fn a_follower_that_fetches_below_the_high_watermark_is_not_electable() {
+    on_both_hosts(async || {
+        let cluster = Cluster::of_three("replica.lag.time.max.ms=600000 broker.session.timeout.ms=600000", "").await;
+        cluster.create_topic("orders", &[&[1, 2]], "min.insync.replicas=2").await;
+        let mut fetch = fetch_request("orders", 0, 0);
+        // Opens a connection that is older than the follower's.
+        cluster.fetch_from(1, &fetch).await;
+        cluster.stop(&[2]).await;
+        cluster.start(&[2]).await;
+        let offset = cluster.produce("orders", 0, "committed").await;
+        let epoch = cluster.wait_for_partition("orders", 0, |partition| partition.isr.len() == 2).await.leader_epoch;
+        // The real follower is held in its next write, and the test fetches in its name.
+        let pause = hold_write(&cluster, 2, "orders").await;
+        fetch.replica_id = 2;
+        fetch.topics[0].partitions[0].current_leader_epoch = epoch;
+        for _ in 0..20 {
+            assert_eq!(cluster.fetch_from(1, &fetch).await.error_code, 0, "a delayed Fetch does not end the epoch");
+        }
+        assert_eq!(cluster.logged(GUARD), [""; 0]);
 
-    fetch_as_follower(&cluster, 2, fetch).await;
-    cluster.wait_for_partition("orders", 0, |partition| partition.leader == 1 && partition.isr == [1]).await;
-    let described = cluster.client.describe_topics(&["orders"]).await.expect("the topic exists");
-    assert_eq!(described[0].eligible[0].eligible.as_deref().unwrap_or_default(), [0; 0]);
-    drop(pause);
-    cluster.elect("orders", 0, 2).await;
-    assert_eq!(cluster.read("orders", 0).await[&offset], "committed");
+        fetch_as_follower(&cluster, 2, fetch).await;
+        cluster.wait_for_partition("orders", 0, |partition| partition.leader == 1 && partition.isr == [1]).await;
+        let described = cluster.client.describe_topics(&["orders"]).await.expect("the topic exists");
+        assert_eq!(described[0].eligible[0].eligible.as_deref().unwrap_or_default(), [0; 0]);
+        drop(pause);
+        cluster.elect("orders", 0, 2).await;
+        assert_eq!(cluster.read("orders", 0).await[&offset], "committed");
+    });
 }
 
-#[tokio::test]
-async fn a_follower_that_drops_a_response_gets_the_high_watermark_again() {
-    drop_a_response("").await;
+#[test]
+fn a_follower_that_drops_a_response_gets_the_high_watermark_again() {
+    script_finds(&[("a-dropped-response-is-not-repeated", "knows the high watermark")], drop_a_response);
+    on_threaded_host(drop_a_response(""));
 }
 
-pub(crate) async fn drop_a_response(bugs: &'static str) {
+async fn drop_a_response(bugs: &'static str) {
     let settings =
         "broker.rack=rack-{id} replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
     let cluster = Cluster::of_three(settings, bugs).await;

@@ -110,6 +110,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
             "server",
             "sim",
             "scheduler",
+            "security",
         ],
     ),
     ("tidy", &[]),

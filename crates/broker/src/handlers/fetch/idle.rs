@@ -1,8 +1,9 @@
 //! Which partitions a follower's Fetch may skip (`fetch_sessions::idle`).
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset};
+use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset, planted};
 
 use super::{FetchPlan, PartitionFetch};
 use crate::broker::Broker;
@@ -21,8 +22,9 @@ pub(super) fn activate_due(
     requested: &mut Vec<RequestedPartition>,
 ) -> Option<Arc<ChangedPartitions>> {
     let (mut session, cluster) = (session.lock()?, &broker.config.cluster);
-    let interval =
-        cluster.replica_lag_max.min(cluster.session_timeout).saturating_sub(cluster.fetch_wait) / VISITS_PER_TIMEOUT;
+    // A Fetch that skips a partition just before it is due can still wait for this long.
+    let wait = if planted::is("idle-partitions-ignore-the-fetch-wait") { Duration::ZERO } else { cluster.fetch_wait };
+    let interval = cluster.replica_lag_max.min(cluster.session_timeout).saturating_sub(wait) / VISITS_PER_TIMEOUT;
     requested.extend(session.activate_due(now, broker_epoch, interval));
     session.idle_changes()
 }

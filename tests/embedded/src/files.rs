@@ -1,0 +1,82 @@
+//! The bytes on a node's disk, as an operator with a shell sees and changes them.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use stream_codec::Records;
+use stream_log::disk::Disk;
+use stream_log::disk::memory::MemoryDisk;
+
+use crate::Cluster;
+use crate::cluster::LOG_DIR;
+use crate::requests::{Values, batches, values_of};
+
+/// A copy of a log directory, by paths relative to it. A directory has no content.
+#[derive(Clone, Debug, Default)]
+pub struct Files(BTreeMap<PathBuf, Option<Vec<u8>>>);
+
+impl Files {
+    /// Copies a directory of any disk. It skips what is removed meanwhile.
+    pub fn read(disk: &dyn Disk, root: &Path) -> Files {
+        let mut files = BTreeMap::new();
+        let mut dirs = vec![PathBuf::new()];
+        while let Some(dir) = dirs.pop() {
+            for entry in disk.list(&root.join(&dir)).into_iter().flatten() {
+                let path = dir.join(entry.name);
+                if entry.is_dir {
+                    dirs.push(path.clone());
+                    files.insert(path, None);
+                } else if let Ok(content) = disk.read(&root.join(&path), usize::MAX / 2) {
+                    files.insert(path, Some(content));
+                }
+            }
+        }
+        Files(files)
+    }
+
+    /// The records of the segments whose path is wanted, also those that are uncommitted or aborted.
+    fn records(&self, is_wanted: impl Fn(&Path) -> bool) -> Vec<(i64, String)> {
+        let is_segment = |path: &Path| path.extension().is_some_and(|extension| extension == "log");
+        let segments = self.0.iter().filter(|(path, _)| is_segment(path) && is_wanted(path));
+        let contents = segments.filter_map(|(_, content)| Some(Records::from(bytes::Bytes::from(content.clone()?))));
+        contents.flat_map(|records| batches(&records)).flat_map(|batch| values_of(&batch)).collect()
+    }
+}
+
+impl Cluster {
+    /// A snapshot of a node's volume.
+    pub fn copy_files(&self, node: i32) -> Files {
+        Files::read(&self.disk(node), Path::new(LOG_DIR))
+    }
+
+    /// Gives a stopped node a new disk with these files.
+    pub fn restore_files(&self, node: i32, files: &Files) {
+        self.replace_disk(node);
+        let (disk, root) = (self.disk(node), Path::new(LOG_DIR));
+        create_synced(&disk, root, None);
+        files.0.iter().for_each(|(path, content)| create_synced(&disk, &root.join(path), content.as_deref()));
+    }
+
+    /// What a replica's segments hold. `partition` is as `orders-0`.
+    pub fn stored(&self, node: i32, partition: &str) -> Values {
+        self.copy_files(node).records(|path| path.parent() == Some(Path::new(partition))).into_iter().collect()
+    }
+
+    /// Every record of a partition on a node's disk, also those that are set aside.
+    pub fn stored_anywhere(&self, node: i32, partition: &str) -> Vec<(i64, String)> {
+        self.copy_files(node).records(|path| path.to_string_lossy().contains(partition))
+    }
+
+    /// Removes a partition's directory on a stopped node, if it is there.
+    pub fn remove_partition(&self, node: i32, partition: &str) {
+        self.note(format_args!("remove {partition} on {node}"));
+        let (disk, root) = (self.disk(node), Path::new(LOG_DIR));
+        let _ = disk.remove_dir_all(&root.join(partition));
+        disk.sync_dir(root).expect("the disk has power");
+    }
+}
+
+fn create_synced(disk: &MemoryDisk, path: &Path, content: Option<&[u8]>) {
+    let created = content.map_or_else(|| disk.create_dir(path), |content| disk.replace(path, content));
+    created.and_then(|()| disk.sync_dir(path.parent().expect("it is not the root"))).expect("the disk is new");
+}

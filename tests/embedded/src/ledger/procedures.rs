@@ -1,0 +1,194 @@
+//! The manual's procedures that replace a topic or a cluster. One runs between two rounds.
+//!
+//! A restore and a forced promotion may lose what was written after the last backup or copy. That is the model's only exception for
+//! them: the audit before has shown that all earlier records were safe, and only the records of [`Run::load_until_disaster`] are in doubt.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use serde_json::json;
+use stream_client::{BackupRequest, Target};
+use stream_log::disk::file::FileDisk;
+use stream_mirror::api::{Change, ChangeRequest, Changed, Refusal, StartOptions, Status};
+use stream_server::offline::{RestoreOptions, restore_from_store};
+use stream_sim::random::{Random, Stream};
+use stream_types::ErrorCode;
+use stream_wire::node_message::MessageKind;
+
+use super::model::Record;
+use super::{Feature, PARTITIONS, Run, TOPIC, setup};
+use crate::files::Files;
+use crate::requests::unless;
+use crate::{Cluster, Operation, eventually, retry};
+
+const PROMOTION_TIMEOUT_MS: u32 = 80_000;
+
+impl Run {
+    pub(super) async fn perform(&mut self, procedure: Feature) {
+        self.cluster.note(format_args!("{procedure:?}"));
+        let mut random = Random::new(self.seed(), Stream::Operator);
+        match procedure {
+            Feature::Recreation => Box::pin(self.recreate_topic(&mut random)).await,
+            Feature::Restore => Box::pin(self.restore(&mut random)).await,
+            Feature::Switchover => Box::pin(self.switch_over()).await,
+            Feature::Failover => Box::pin(self.fail_over(&mut random)).await,
+            other => unreachable!("{other:?} is not a procedure"),
+        }
+    }
+
+    /// One broker may miss both steps, and return with the old topic's files.
+    async fn recreate_topic(&self, random: &mut Random) {
+        let cluster = &self.cluster;
+        let misses = cluster.brokers().len() > 1 && random.chance(700);
+        let down = Vec::from_iter(misses.then(|| *random.pick(cluster.brokers())));
+        cluster.kill(&down).await;
+        delete_topic(cluster).await;
+        setup::create_topic(cluster, &self.plan).await;
+        cluster.start(&down).await;
+        if let Some(standby) = &self.standby {
+            eventually("rule 5: the standby reports that its source is gone", async || {
+                mirror_status(standby).await.is_ok_and(|status| status.topics.iter().any(|it| it.reason.is_some()))
+            })
+            .await;
+            self.audit_records(standby).await.expect("rule 2: the standby keeps the last copy");
+            delete_topic(standby).await;
+        }
+        self.model.borrow_mut().forget_topic();
+    }
+
+    /// Every volume is lost, and one node is restored from the object store.
+    async fn restore(&mut self, random: &mut Random) {
+        for broker in self.cluster.client.brokers() {
+            let back_up =
+                async || self.cluster.client.backup_request(&broker, BackupRequest::Now, Duration::from_secs(30)).await;
+            retry("a backup is taken", async || back_up().await.map_err(|error| error.to_string())?).await;
+        }
+        let safe_ends = self.load_until_disaster(random).await;
+        self.cluster = setup::restored_cluster(&self.plan, &self.scratch, self.bugs);
+        let dir = self.scratch.path("restored");
+        let config = self.cluster.config_in(1, &dir);
+        let options = RestoreOptions { dry_run: false, skip_damaged: false, at: None, clone: false, force: false };
+        let restored = tokio::task::spawn_blocking(move || restore_from_store(&config, options)).await;
+        restored.expect("it does not panic").expect("rule 4: the backup is restored");
+        self.cluster.restore_files(1, &Files::read(&FileDisk, &dir));
+        self.cluster.start_all().await;
+        self.take_stock(safe_ends).await;
+    }
+
+    /// The planned switch, which loses nothing.
+    async fn switch_over(&mut self) {
+        change_mirrors(&self.cluster, Change::Demote).await;
+        self.promote_standby(Change::Promote { timeout_ms: PROMOTION_TIMEOUT_MS }).await;
+        self.model.borrow_mut().move_to_another_cluster();
+        self.rejoin().await;
+    }
+
+    /// The primary dies while the standby may lag. When it has rejoined, its disks must still hold what the standby lacked.
+    async fn fail_over(&mut self, random: &mut Random) {
+        let standby = self.standby.as_ref().expect("a failover needs a standby");
+        let mut writes = random.below(60);
+        let lag = standby.pause_disk(1, move |operation, path, _| {
+            let is_counted = operation == Operation::Write && path.to_string_lossy().contains(TOPIC);
+            writes = writes.saturating_sub(is_counted.into());
+            is_counted && writes == 0
+        });
+        let safe_ends = self.load_until_disaster(random).await;
+        drop(lag);
+        self.promote_standby(Change::Force).await;
+        let lost = self.take_stock(safe_ends).await;
+        let old_primary = self.standby.as_ref().expect("the clusters have changed places");
+        old_primary.start_all().await;
+        self.rejoin().await;
+        retry("the old primary follows", async || self.audit_records(old_primary).await).await;
+        for (partition, offset, record) in lost {
+            let stored = |node: &i32| old_primary.stored_anywhere(*node, &format!("{TOPIC}-{partition}"));
+            let copies: BTreeSet<_> = old_primary.brokers().iter().flat_map(stored).collect();
+            assert!(
+                copies.contains(&(offset, record.value.clone())),
+                "rule 2: the rejoin has destroyed {record:?} at offset {offset}"
+            );
+            self.reach("set aside");
+        }
+    }
+
+    /// Runs the clients for a moment, and then kills every node. Returns where the partitions ended before.
+    async fn load_until_disaster(&self, random: &mut Random) -> [i64; 2] {
+        let safe_ends = PARTITIONS.map(|partition| self.model.borrow_mut().partition(partition).end());
+        self.is_over.set(false);
+        let clients = async {
+            let producers = join_all(PARTITIONS.map(|partition| self.produce(partition)));
+            tokio::join!(producers, Box::pin(self.produce_transactions()), Box::pin(self.work()))
+        };
+        let _ = tokio::time::timeout(Duration::from_millis(random.between(500, 3_000)), Box::pin(clients)).await;
+        self.cluster.kill(&self.cluster.nodes()).await;
+        safe_ends
+    }
+
+    /// Tells the model what has survived. Returns the acknowledged records that have not.
+    async fn take_stock(&self, safe_ends: [i64; 2]) -> Vec<(i32, i64, Record)> {
+        let mut lost = Vec::new();
+        for (partition, safe_end) in PARTITIONS.into_iter().zip(safe_ends) {
+            let read = self.cluster.read(TOPIC, partition).await;
+            let records = self.model.borrow_mut().survive_disaster(partition, safe_end, &read);
+            lost.extend(records.into_iter().map(|(offset, record)| (partition, offset, record)));
+        }
+        self.model.borrow_mut().move_to_another_cluster();
+        self.audit_records(&self.cluster).await.unwrap_or_else(|broken| panic!("after the disaster: {broken}"));
+        self.audit_metadata(&self.cluster).await;
+        lost
+    }
+
+    /// The clusters then change places.
+    async fn promote_standby(&mut self, change: Change) {
+        let standby = self.standby.as_mut().expect("a promotion needs a standby");
+        let topics = change_mirrors(standby, change).await.topics;
+        let change = Change::RenewPromotion { timeout_ms: PROMOTION_TIMEOUT_MS };
+        let renewal = json!(ChangeRequest { topics: Some(topics), is_dry_run: false, change });
+        retry("rule 4: the standby is promoted", async || {
+            let status = mirror_status(standby).await?;
+            let Some(topic) = status.copying().next() else { return Ok(()) };
+            call(standby, MessageKind::MirrorChange, &renewal).await?;
+            Err(format!("{topic:?}"))
+        })
+        .await;
+        std::mem::swap(standby, &mut self.cluster);
+    }
+
+    async fn rejoin(&self) {
+        let standby = self.standby.as_ref().expect("the old primary is the standby");
+        change_mirrors(standby, Change::Start(StartOptions { rejoin: true, ..Default::default() })).await;
+    }
+}
+
+/// `hanzo-stream mirror start --all`, or another such command, until it succeeds for every topic.
+pub(super) async fn change_mirrors(cluster: &Cluster, change: Change) -> Changed {
+    cluster.note(format_args!("mirrors: {change:?}"));
+    let request = json!(ChangeRequest { topics: None, is_dry_run: false, change });
+    retry("rule 4: the mirrors are changed", async || {
+        let changed = call(cluster, MessageKind::MirrorChange, &request).await?;
+        let changed: Changed = serde_json::from_value(changed).map_err(|error| error.to_string())?;
+        if changed.refused.is_empty() { Ok(changed) } else { Err(format!("{:?}", changed.refused)) }
+    })
+    .await
+}
+
+async fn mirror_status(cluster: &Cluster) -> Result<Status, String> {
+    let is_fresh = json!(false);
+    serde_json::from_value(call(cluster, MessageKind::MirrorStatus, &is_fresh).await?)
+        .map_err(|error| error.to_string())
+}
+
+/// Calls the mirror coordinator, which is the first broker.
+async fn call(cluster: &Cluster, kind: MessageKind, request: &serde_json::Value) -> Result<serde_json::Value, String> {
+    let response = cluster.client.mirror_request(Target::Node(1), kind, Bytes::from(request.to_string())).await;
+    let response = response.map_err(|error| error.to_string())?;
+    let result: Result<_, Refusal> = serde_json::from_slice(&response).map_err(|error| error.to_string())?;
+    result.map_err(|refusal| refusal.message)
+}
+
+async fn delete_topic(cluster: &Cluster) {
+    let delete = async || unless(ErrorCode::UnknownTopicOrPartition, cluster.client.delete_topic(TOPIC).await);
+    retry("rule 4: the topic is deleted", delete).await;
+}

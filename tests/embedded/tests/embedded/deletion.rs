@@ -1,0 +1,152 @@
+//! Deleted records stay deleted on every replica, and nothing is deleted without evidence.
+
+use std::time::Duration;
+
+use stream_client::{OffsetSpec, Target};
+use stream_embedded::{Cluster, Operation, eventually, never, record, retry, script_finds};
+use stream_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+use tokio::time::sleep;
+
+use crate::acks::{NO_TIMEOUTS, with_orders};
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// One DeleteRecords, which waits for the followers.
+pub(crate) async fn delete_records(cluster: &Cluster, leader: i32, topic: &str, offset: i64) {
+    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset }];
+    let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions }];
+    let request = DeleteRecordsRequest { topics, timeout_ms: 20_000 };
+    let response = cluster.new_client().call(Target::Node(leader), &request).await.expect("the leader responds");
+    let result = &response.topics[0].partitions[0];
+    assert_eq!((result.error_code, result.low_watermark), (0, offset), "the records are deleted");
+}
+
+async fn log_start(cluster: &Cluster) -> i64 {
+    let list = async || cluster.client.list_offsets("orders", &[(0, OffsetSpec::Earliest)]).await;
+    retry("the log start is listed", list).await[&0].offset
+}
+
+#[test]
+fn delete_records_waits_for_the_followers() {
+    script_finds(&[("delete-records-ignores-followers", "a response")], async |bugs| {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "", bugs).await;
+        cluster.freeze(2);
+        let mut deleted = Box::pin(delete_records(&cluster, 1, "orders", 1));
+        never("a response", &mut deleted).await;
+        cluster.thaw(2);
+        deleted.await;
+    });
+}
+
+#[test]
+fn deleted_records_stay_deleted_when_a_killed_follower_leads() {
+    script_finds(&[("a-follower-does-not-save-its-log-start", "it stays deleted")], async |bugs| {
+        let cluster = with_orders("", &[1, 2], "min.insync.replicas=2", bugs).await;
+        cluster.produce("orders", 0, "second").await;
+        delete_records(&cluster, 1, "orders", 1).await;
+        cluster.kill(&[1, 2]).await;
+        cluster.replace_disk(1);
+        cluster.start(&[1, 2]).await;
+        assert_eq!(log_start(&cluster).await, 1, "it stays deleted");
+    });
+}
+
+#[test]
+fn a_follower_that_has_missed_a_tombstone_does_not_bring_its_key_back() {
+    script_finds(&[("missed-tombstones-go-unnoticed", "the key stays deleted")], async |bugs| {
+        let cluster = Cluster::with_controller("", bugs).await;
+        let config = "cleanup.policy=compact segment.ms=100 delete.retention.ms=100 min.cleanable.dirty.ratio=0.01";
+        cluster.create_topic("orders", &[&[1, 2]], &format!("{config} min.insync.replicas=1")).await;
+        cluster.produce_batch("orders", 0, &record(Some("kept"), Some("first"))).await;
+        cluster.produce_batch("orders", 0, &record(Some("deleted"), Some("second"))).await;
+        cluster.stop(&[2]).await;
+        let tombstone = cluster.produce_batch("orders", 0, &record(Some("deleted"), None)).await;
+        eventually("the leader removes the tombstone", async || {
+            cluster.produce_batch("orders", 0, &record(Some("other"), Some("filler"))).await;
+            !cluster.stored(1, "orders-0").contains_key(&tombstone)
+        })
+        .await;
+        cluster.start(&[2]).await;
+        cluster.elect("orders", 0, 2).await;
+        let values = cluster.read("orders", 0).await;
+        assert_eq!((&*values[&0], values.get(&1)), ("first", None), "the key stays deleted");
+    });
+}
+
+#[test]
+fn a_clock_that_is_ahead_expires_no_records() {
+    script_finds(&[("any-clock-expires-records", "the records expire")], async |bugs| {
+        let cluster = Cluster::of_three("", bugs).await;
+        cluster.create_topic("orders", &[&[1, 2, 3]], "").await;
+        cluster.produce("orders", 0, "first").await;
+        let expired = || eventually("the records expire", async || log_start(&cluster).await == 1);
+        cluster.set_clock_lead(1, 30 * DAY);
+        never("the records expire by one clock", expired()).await;
+        [2, 3].into_iter().for_each(|node| cluster.set_clock_lead(node, 30 * DAY));
+        expired().await;
+    });
+}
+
+#[test]
+fn a_group_that_has_never_committed_holds_every_record() {
+    script_finds(&[("an-unknown-position-is-the-log-end", "the record expires")], async |bugs| {
+        let config = "retention.ms=1 segment.ms=1 hanzo.retention.groups=readers";
+        let cluster = with_orders("", &[1, 2], config, bugs).await;
+        let read = [(("orders".to_owned(), 0), 1)].into();
+        let commit =
+            async |group| retry("it commits", async || cluster.client.set_committed_offsets(group, &read).await).await;
+        commit("others").await;
+        let expired = || eventually("the record expires", async || log_start(&cluster).await == 1);
+        never("the record expires unread", expired()).await;
+        commit("readers").await;
+        expired().await;
+    });
+}
+
+#[test]
+fn a_reassignment_keeps_an_in_sync_replica_until_its_targets_are_in_sync() {
+    script_finds(&[("reassignment-drops-in-sync-replicas", "broker 1 is dropped")], async |bugs| {
+        let cluster = with_orders("", &[1, 2, 3], "", bugs).await;
+        cluster.stop(&[3]).await;
+        cluster.reassign("orders", 0, &[2, 3]).await;
+        let ended = || cluster.wait_for_partition("orders", 0, |partition| partition.replicas == [2, 3]);
+        never("broker 1 is dropped", ended()).await;
+        cluster.start(&[3]).await;
+        ended().await;
+    });
+}
+
+#[test]
+fn a_reassignment_ends_only_when_the_new_replica_has_synced() {
+    script_finds(&[("a-move-ends-before-the-sync", "broker 1 is dropped")], async |bugs| {
+        let cluster = with_orders("", &[1], "", bugs).await;
+        let mut has_written = false;
+        let pause = cluster.pause_disk(2, move |operation, path, _| {
+            let is_segment = path.ends_with("orders-0/00000000000000000000.log");
+            has_written |= is_segment && operation == Operation::Write;
+            has_written && is_segment && operation == Operation::Sync
+        });
+        cluster.reassign("orders", 0, &[2]).await;
+        let ended = || cluster.wait_for_partition("orders", 0, |partition| partition.replicas == [2]);
+        never("broker 1 is dropped", ended()).await;
+        drop(pause);
+        ended().await;
+    });
+}
+
+#[test]
+fn a_reassigned_log_is_kept_until_a_leader_confirms_its_records() {
+    script_finds(&[("a-reassigned-log-is-deleted-unconfirmed", "it is deleted")], async |bugs| {
+        let cluster = with_orders("file.delete.delay.ms=100", &[1, 2], "min.insync.replicas=1", bugs).await;
+        sleep(Duration::from_secs(1)).await;
+        cluster.stop(&[2]).await;
+        cluster.reassign("orders", 0, &[1]).await;
+        cluster.wait_for_partition("orders", 0, |partition| partition.replicas == [1]).await;
+        cluster.kill(&[1]).await;
+        cluster.start(&[2]).await;
+        let deleted = || eventually("broker 2 has no copy", async || cluster.stored_anywhere(2, "orders-0").is_empty());
+        never("it is deleted while it may be the last copy", deleted()).await;
+        cluster.start(&[1]).await;
+        deleted().await;
+    });
+}

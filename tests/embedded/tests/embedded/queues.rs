@@ -1,0 +1,126 @@
+//! What a share group has confirmed survives a change of the leader.
+
+use stream_client::{Client, ClientError, ConfigResource, ResourceType, Target};
+use stream_embedded::{Cluster, eventually, never, retry, script_finds};
+use stream_wire::share_acknowledge::{
+    AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
+};
+use stream_wire::share_fetch::{FetchPartition, FetchTopic, ShareFetchRequest};
+use stream_wire::share_group_heartbeat::ShareGroupHeartbeatRequest;
+
+use crate::acks::{NO_TIMEOUTS, with_orders};
+
+const GROUP: &str = "workers";
+const MEMBER: &str = "AAAAAAAAAAAAAAAAAAAAAg";
+const ACCEPT: i8 = 1;
+const REJECT: i8 = 3;
+
+/// A member of the group, for `orders-0`.
+struct Worker(Client);
+
+impl Worker {
+    async fn join(cluster: &Cluster, config: &str) -> Worker {
+        let group = ConfigResource { resource_type: ResourceType::Group, name: GROUP.to_owned() };
+        cluster.alter_config(&group, &format!("share.auto.offset.reset=earliest {config}")).await;
+        let request = ShareGroupHeartbeatRequest {
+            group_id: GROUP.into(),
+            member_id: MEMBER.into(),
+            subscribed_topic_names: Some(vec!["orders".into()]),
+            ..Default::default()
+        };
+        let client = cluster.new_client();
+        eventually("the worker gets its assignment", async || {
+            let Ok(coordinator) = client.find_coordinator(GROUP).await else { return false };
+            let assignment = client.call(Target::Node(coordinator), &request).await.ok().and_then(|it| it.assignment);
+            assignment.is_some_and(|assignment| !assignment.topic_partitions.is_empty())
+        })
+        .await;
+        Worker(client)
+    }
+
+    /// Opens a share session, until that acquires something; its offsets.
+    async fn acquire(&self, leader: i32) -> Vec<i64> {
+        let topic_id = self.0.known_topic("orders").await.expect("the topic exists").id;
+        let request = ShareFetchRequest {
+            group_id: Some(GROUP.into()),
+            member_id: Some(MEMBER.into()),
+            max_wait_ms: 100,
+            min_bytes: 1,
+            max_bytes: 1 << 20,
+            max_records: 50,
+            batch_size: 50,
+            topics: vec![FetchTopic { topic_id, partitions: vec![FetchPartition::default()] }],
+            ..Default::default()
+        };
+        retry("records are acquired", async || {
+            let response = self.0.call(Target::Node(leader), &request).await.map_err(|error| error.to_string())?;
+            let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+            let acquired = partitions.flat_map(|partition| &partition.acquired_records);
+            let offsets: Vec<i64> = acquired.flat_map(|range| range.first_offset..=range.last_offset).collect();
+            if offsets.is_empty() { Err(format!("{response:?}")) } else { Ok(offsets) }
+        })
+        .await
+    }
+
+    /// The second request of that session.
+    async fn acknowledge(&self, leader: i32, offset: i64, kind: i8) -> Result<(), ClientError> {
+        let batch = AcknowledgementBatch { first_offset: offset, last_offset: offset, acknowledge_types: vec![kind] };
+        let partitions = vec![AcknowledgePartition { partition_index: 0, acknowledgement_batches: vec![batch] }];
+        let request = ShareAcknowledgeRequest {
+            group_id: Some(GROUP.into()),
+            member_id: Some(MEMBER.into()),
+            share_session_epoch: 1,
+            topics: vec![AcknowledgeTopic { topic_id: self.0.known_topic("orders").await?.id, partitions }],
+            ..Default::default()
+        };
+        let response = self.0.call(Target::Node(leader), &request).await?;
+        ClientError::check("ShareAcknowledge", response.error_code, None)?;
+        ClientError::check("ShareAcknowledge", response.responses[0].partitions[0].error_code, None)
+    }
+}
+
+#[test]
+fn an_acknowledgement_is_confirmed_only_when_its_state_is_replicated() {
+    script_finds(&[("an-acknowledgement-is-confirmed-before-its-commit", "a confirmation")], async |bugs| {
+        let cluster = with_orders(NO_TIMEOUTS, &[1], "", bugs).await;
+        let worker = Worker::join(&cluster, "").await;
+        assert_eq!(worker.acquire(1).await, [0]);
+        cluster.freeze(2);
+        let mut accepted = Box::pin(worker.acknowledge(1, 0, ACCEPT));
+        never("a confirmation", &mut accepted).await;
+        cluster.thaw(2);
+        accepted.await.expect("it is accepted");
+    });
+}
+
+#[test]
+fn a_new_leader_delivers_what_was_acquired_and_not_acknowledged() {
+    script_finds(&[("a-gap-is-skipped-after-a-leader-change", "the others come again")], async |bugs| {
+        let cluster = with_orders("", &[1, 2], "", bugs).await;
+        cluster.produce("orders", 0, "second").await;
+        cluster.produce("orders", 0, "third").await;
+        let worker = Worker::join(&cluster, "").await;
+        assert_eq!(worker.acquire(1).await, [0, 1, 2]);
+        worker.acknowledge(1, 1, ACCEPT).await.expect("it is accepted");
+        cluster.kill(&[1]).await;
+        assert_eq!(worker.acquire(2).await, [0, 2], "the others come again");
+    });
+}
+
+#[test]
+fn a_new_leader_writes_the_dead_letter_that_the_old_one_could_not() {
+    script_finds(&[("a-dead-letter-is-lost", "the dead letter is written")], async |bugs| {
+        let cluster = with_orders("", &[1, 2], "", bugs).await;
+        cluster.create_topic("dlq", &[&[3]], "errors.deadletterqueue.group.enable=true").await;
+        let config = "errors.deadletterqueue.topic.name=dlq errors.deadletterqueue.copy.record.enable=true";
+        let worker = Worker::join(&cluster, config).await;
+        assert_eq!(worker.acquire(1).await, [0]);
+        cluster.stop(&[3]).await;
+        worker.acknowledge(1, 0, REJECT).await.expect("it is rejected");
+        cluster.kill(&[1]).await;
+        cluster.start(&[1, 3]).await;
+        cluster.produce("orders", 0, "second").await;
+        assert_eq!(worker.acquire(2).await, [1]);
+        eventually("the dead letter is written", async || cluster.read("dlq", 0).await.values().eq(["first"])).await;
+    });
+}

@@ -1,0 +1,84 @@
+//! A follower removes exactly the records that its new leader lacks, and everything that it derived from them.
+
+use std::time::Duration;
+
+use stream_embedded::{Cluster, Operation, eventually, never, record, script_finds};
+use stream_log::disk::memory::Loss;
+use tokio::time::sleep;
+
+use crate::acks::{NO_TIMEOUTS, commit_behind_the_followers_backs, with_orders};
+use crate::elections::assert_every_replica_has;
+
+/// Broker 1 appends `orphan` alone, and then follows broker 2.
+async fn orphan_a_record(cluster: &Cluster) {
+    cluster.cut(&[1], &[2]);
+    cluster.append(1, "orders", &record(None, Some("orphan"))).await;
+    cluster.elect("orders", 0, 2).await;
+    cluster.wait_for_line("node 2 INFO broker 2 elected leader").await;
+    cluster.heal_network();
+}
+
+#[test]
+fn a_former_leader_truncates_what_was_never_committed() {
+    script_finds(&[("a-follower-keeps-what-its-leader-lacks", "the record is acknowledged")], async |bugs| {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "", bugs).await;
+        orphan_a_record(&cluster).await;
+        cluster.produce("orders", 0, "second").await;
+        assert_every_replica_has(&cluster, &["first", "second"]).await;
+    });
+}
+
+#[test]
+fn a_follower_keeps_committed_records_above_its_own_high_watermark() {
+    script_finds(&[("truncation-to-the-high-watermark", "only the last record")], async |bugs| {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2, 3], "", bugs).await;
+        commit_behind_the_followers_backs(&cluster).await;
+        let truncated = cluster.pause_disk(3, |operation, path, is_done| {
+            is_done && operation == Operation::Write && path.ends_with("orders-0/00000000000000000000.log")
+        });
+        cluster.kill(&[1]).await;
+        truncated.reached().await;
+        let stored = Vec::from_iter(cluster.stored(3, "orders-0").into_values());
+        assert_eq!(stored, ["first", "second"], "only the last record is truncated");
+    });
+}
+
+#[test]
+fn the_journal_does_not_bring_a_truncated_record_back() {
+    script_finds(&[("journal-replayed-across-truncation", "it stays truncated")], async |bugs| {
+        let cluster = with_orders(&format!("{NO_TIMEOUTS} hanzo.flush.policy=always"), &[1, 2], "", bugs).await;
+        orphan_a_record(&cluster).await;
+        eventually("broker 1 truncates", async || cluster.stored(1, "orders-0").len() == 1).await;
+        sleep(Duration::from_millis(20)).await;
+        cluster.lose_power_on(&[1], Loss::Everything).await;
+        cluster.cut(&[2], &[1]);
+        cluster.start(&[1]).await;
+        assert_eq!(cluster.stored(1, "orders-0").len(), 1, "it stays truncated");
+    });
+}
+
+#[test]
+fn the_event_id_of_a_truncated_record_is_forgotten() {
+    script_finds(&[("an-id-is-remembered-across-a-truncation", "every record")], async |bugs| {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "hanzo.dedup.id=header:id", bugs).await;
+        orphan_a_record(&cluster).await;
+        cluster.produce("orders", 0, "second").await;
+        cluster.elect("orders", 0, 1).await;
+        cluster.produce("orders", 0, "orphan").await;
+        assert_every_replica_has(&cluster, &["first", "second", "orphan"]).await;
+    });
+}
+
+#[test]
+fn a_repeated_event_is_not_acknowledged_while_its_original_can_be_truncated() {
+    script_finds(&[("a-repeat-is-acknowledged-before-its-original-commits", "an acknowledgement")], async |bugs| {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "hanzo.dedup.id=header:id", bugs).await;
+        cluster.freeze(2);
+        cluster.append(1, "orders", &record(None, Some("second"))).await;
+        let mut repeated = Box::pin(cluster.produce("orders", 0, "second"));
+        never("an acknowledgement", &mut repeated).await;
+        cluster.thaw(2);
+        repeated.await;
+        assert_every_replica_has(&cluster, &["first", "second"]).await;
+    });
+}

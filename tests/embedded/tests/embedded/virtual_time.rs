@@ -1,0 +1,31 @@
+//! The virtual host keeps its promise: a seed repeats its run.
+
+use std::collections::BTreeSet;
+
+use stream_embedded::{Cluster, VirtualHost};
+
+async fn produce_fail_over_and_fetch() {
+    let cluster = Cluster::of_three("", "").await;
+    cluster.create_topic("orders", &[&[1, 2, 3]], "min.insync.replicas=2").await;
+    let first = cluster.produce("orders", 0, "before").await;
+    cluster.kill(&[1]).await;
+    let second = cluster.produce("orders", 0, "after").await;
+    let values = cluster.read("orders", 0).await;
+    assert_eq!([&values[&first], &values[&second]], ["before", "after"]);
+}
+
+/// `STREAM_REPEATS` is the number of runs.
+#[test]
+fn a_seed_repeats_its_trace_and_another_seed_does_not() {
+    let host = VirtualHost::new(async |_, _| produce_fail_over_and_fetch().await);
+    let first = host.run(1, "");
+    first.assert_passed();
+    assert!(first.output.contains("elected leader: broker 1 is fenced"), "{}", first.output);
+    for _ in 1..std::env::var("STREAM_REPEATS").map_or(3, |count| count.parse().expect("a number")) {
+        let again = host.run(1, "");
+        let difference = first.output.lines().zip(again.output.lines()).find(|(first, again)| first != again);
+        assert_eq!(again.fingerprint, first.fingerprint, "{difference:?}");
+    }
+    let fingerprints = BTreeSet::from([first.fingerprint, host.run(2, "").fingerprint]);
+    assert_eq!(fingerprints.len(), 2);
+}
