@@ -12,7 +12,6 @@ mod journal;
 pub mod mirror;
 pub mod random;
 pub mod regressions;
-pub mod replication;
 pub mod scenario;
 pub mod storage;
 pub mod store;

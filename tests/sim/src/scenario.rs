@@ -6,7 +6,6 @@ use stream_types::planted;
 
 use crate::broker::{self, Broker};
 use crate::cluster::{self, Cluster};
-use crate::replication::Replication;
 use crate::trace::Trace;
 use crate::violation::Checked;
 
@@ -37,18 +36,10 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "backup", seeds: 40, run: crate::backup::run },
     Scenario { name: "broker", seeds: 400, run: run_broker },
     Scenario { name: "archive", seeds: 100, run: crate::archive::run },
-    Scenario { name: "replication", seeds: 500, run: run_replication },
     Scenario { name: "mirror", seeds: 100, run: crate::mirror::run },
-    Scenario { name: "streams", seeds: 40, run: run_streams },
     Scenario { name: "tier", seeds: 400, run: crate::tier::run },
-    Scenario { name: "transactions", seeds: 200, run: run_transactions },
-    Scenario { name: "queues", seeds: 60, run: run_queues },
-    Scenario { name: "combined", seeds: 40, run: run_combined },
-    Scenario { name: "consumers", seeds: 100, run: run_consumers },
-    Scenario { name: "guarantees", seeds: 100, run: run_guarantees },
     Scenario { name: "damaged-metadata", seeds: 2_000, run: crate::storage::metadata_log::run },
     Scenario { name: "damaged-node", seeds: 2_000, run: crate::storage::single_node::run },
-    Scenario { name: "damaged-replica", seeds: 200, run: run_damaged_replica },
 ];
 
 impl Scenario {
@@ -115,36 +106,4 @@ fn run_addresses(seed: u64, trace: &mut Trace) -> Checked {
 
 fn run_broker(seed: u64, trace: &mut Trace) -> Checked {
     Broker::new(seed, broker::Config::of_seed(seed)).run(trace)
-}
-
-fn run_combined(seed: u64, trace: &mut Trace) -> Checked {
-    Replication::new(seed, false, trace).with_raft_and_tiering(seed)?.run()
-}
-
-fn run_consumers(seed: u64, trace: &mut Trace) -> Checked {
-    Replication::new(seed, false, trace).with_consumers().run()
-}
-
-fn run_guarantees(seed: u64, trace: &mut Trace) -> Checked {
-    Replication::new(seed, false, trace).with_guarantees().run()
-}
-
-fn run_damaged_replica(seed: u64, trace: &mut Trace) -> Checked {
-    Replication::new(seed, false, trace).with_storage_faults(seed).run()
-}
-
-fn run_queues(seed: u64, trace: &mut Trace) -> Checked {
-    Replication::new(seed, true, trace).with_queue(seed).run()
-}
-
-fn run_replication(seed: u64, trace: &mut Trace) -> Checked {
-    Replication::new(seed, false, trace).run()
-}
-
-fn run_streams(seed: u64, trace: &mut Trace) -> Checked {
-    Replication::new(seed, false, trace).with_stream_threads().run()
-}
-
-fn run_transactions(seed: u64, trace: &mut Trace) -> Checked {
-    Replication::new(seed, true, trace).run()
 }

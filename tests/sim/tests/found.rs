@@ -23,35 +23,8 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("closed-segments-are-not-synced", "broker", 60),
     ("any-copy-is-the-partition", "broker", 400),
     ("compaction-drops-the-newest-value", "broker", 60),
-    ("committed-by-the-leader-alone", "replication", 20),
-    ("a-follower-keeps-what-its-leader-lacks", "replication", 20),
-    ("joining-needs-no-records", "replication", 40),
-    ("a-new-start-stays-in-sync", "replication", 60),
-    ("a-new-leader-is-settled-at-once", "replication", 20),
-    ("truncation-to-the-high-watermark", "replication", 400),
-    ("a-proposal-does-not-count", "replication", 400),
-    ("an-isr-change-rests-on-nothing", "replication", 500),
-    ("committed-by-too-few", "replication", 400),
-    ("a-power-loss-keeps-everything", "replication", 400),
-    ("a-checkpointed-high-watermark-is-believed", "replication", 20),
-    ("any-disk-has-the-records", "replication", 400),
-    ("a-refused-batch-is-not-missed", "replication", 20),
-    ("the-last-replica-to-return-leads", "replication", 100),
-    ("an-old-clean-shutdown-is-trusted", "replication", 200),
-    ("a-rejection-bypasses-the-partition", "replication", 40),
-    ("reassignment-drops-in-sync-replicas", "replication", 100),
-    ("a-load-outlives-its-leadership", "replication", 500),
-    ("delete-records-ignores-followers", "replication", 200),
-    ("a-follower-does-not-save-its-log-start", "replication", 400),
-    ("missed-tombstones-go-unnoticed", "replication", 200),
-    ("a-discarded-replica-rejoins-the-isr", "replication", 500),
-    ("a-fenced-follower-gets-records", "replication", 40),
-    ("a-log-starts-at-its-first-segment", "damaged-replica", 200),
     ("checkpoints-have-no-checksum", "damaged-node", 2_000),
-    ("any-clock-expires-records", "damaged-replica", 200),
     ("every-bad-batch-is-a-torn-tail", "damaged-node", 2_000),
-    ("a-reassigned-log-is-deleted-unconfirmed", "replication", 500),
-    ("a-move-ends-before-the-sync", "replication", 100),
     ("a-manifest-does-not-wait-for-its-objects", "backup", 40),
     ("only-the-newest-backup-is-kept", "backup", 40),
     ("backups-ignore-their-retention", "backup", 40),
@@ -66,15 +39,7 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("a-backup-ignores-truncation", "backup", 40),
     ("a-backup-misses-tombstones", "backup", 40),
     ("a-backup-reads-across-a-compaction", "backup", 40),
-    ("a-task-has-two-active-owners", "streams", 10),
-    ("a-partition-is-owned-by-two-members", "consumers", 10),
-    ("an-id-is-remembered-across-a-truncation", "guarantees", 100),
-    ("a-repeat-is-acknowledged-before-its-original-commits", "guarantees", 20),
-    ("an-unknown-position-is-the-log-end", "guarantees", 20),
     ("an-archive-offset-is-committed-before-its-object", "archive", 10),
-    ("an-acknowledgement-is-confirmed-before-its-commit", "queues", 30),
-    ("a-gap-is-skipped-after-a-leader-change", "queues", 30),
-    ("a-dead-letter-is-lost", "queues", 30),
     ("an-archive-object-is-not-claimed", "archive", 40),
     ("local-deletion-before-the-manifest-commits", "tier", 60),
     ("a-stale-leaders-upload-is-accepted", "tier", 60),
@@ -84,24 +49,13 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("tiered-retention-ignores-the-archive", "tier", 400),
     ("journal-reused-before-segment-sync", "broker", 60),
     ("acknowledged-before-journal-sync", "broker", 60),
-    ("journal-replayed-across-truncation", "replication", 200),
-    ("a-transaction-ends-before-its-prepare-record-commits", "transactions", 200),
-    ("a-delayed-end-txn-is-believed", "transactions", 200),
-    ("an-epoch-is-not-bumped", "transactions", 200),
-    ("a-marker-counts-before-it-is-replicated", "transactions", 200),
-    ("a-marker-does-not-end-a-verification", "transactions", 200),
-    ("a-marker-is-compacted-before-its-records", "transactions", 200),
 ];
-
-/// Seeds that found a rare bug last time. Trying them first saves the search.
-const HINTS: &[(&str, u64)] = &[("a-discarded-replica-rejoins-the-isr", 397)];
 
 #[test]
 fn correct_code_gets_every_seed_that_a_bug_gets() {
     for (bug, scenario, seeds) in BUGS {
         let usual = Scenario::named(scenario).expect("there is such a scenario").seeds;
         assert!(*seeds <= usual, "{bug} gets {seeds} seeds: raise those of {scenario} from {usual}");
-        assert!(HINTS.iter().all(|(name, seed)| name != bug || seed < seeds), "{bug} has a hint beyond its seeds");
     }
 }
 
@@ -110,8 +64,7 @@ fn every_bug_is_found() {
     let mut missed = Vec::new();
     for (bug, scenario, seeds) in BUGS {
         let scenario = Scenario::named(scenario).expect("there is such a scenario");
-        let hints = HINTS.iter().filter(|(name, _)| name == bug).map(|(_, seed)| *seed);
-        match scenario.hunt(bug, hints.chain(0..*seeds)) {
+        match scenario.hunt(bug, 0..*seeds) {
             Some((seed, violation)) => {
                 println!("{bug} was found by seed {seed}: {violation}");
                 assert!(scenario.run(seed, "", false).violation.is_none(), "without the bug the seed is kept");

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use stream_sim::broker::{self, every_workload, run_workload};
 use stream_sim::cluster::{sessions, workload};
 use stream_sim::regressions::REGRESSIONS;
-use stream_sim::replication;
 use stream_sim::scenario::{SCENARIOS, Scenario};
 use stream_sim::storage;
 use stream_sim::store::twins;
@@ -99,16 +98,6 @@ fn the_archive_has_each_record_exactly_once() {
 }
 
 #[test]
-fn brokers_that_replicate_keep_their_promises() {
-    assert_reached(&run("replication"), replication::OUTCOMES.iter().copied());
-}
-
-#[test]
-fn transactions_keep_their_promises() {
-    assert_reached(&run("transactions"), replication::TRANSACTION_OUTCOMES.iter().copied());
-}
-
-#[test]
 fn damage_of_the_metadata_log_is_detected() {
     let aims = storage::outcomes(storage::metadata_log::KINDS);
     assert_reached(&run("damaged-metadata"), aims.iter().map(String::as_str).chain(["storage/set-aside"]));
@@ -121,45 +110,11 @@ fn damage_on_a_single_node_is_named_and_spares_intact_batches() {
 }
 
 #[test]
-fn a_damaged_replica_loses_nothing_and_heals() {
-    let aims = storage::outcomes(&["log"]);
-    assert_reached(
-        &run("damaged-replica"),
-        aims.iter().map(String::as_str).chain(replication::STORAGE_OUTCOMES.iter().copied()),
-    );
-}
-
-#[test]
 fn tiered_records_are_never_lost() {
     assert_reached(
         &run("tier"),
         stream_sim::tier::OUTCOMES.iter().chain(stream_sim::store::OUTCOMES).chain(twins::OUTCOMES).copied(),
     );
-}
-
-#[test]
-fn raft_replication_and_tiering_fail_together() {
-    assert_reached(&run("combined"), replication::COMBINED_OUTCOMES.iter().chain(stream_sim::store::OUTCOMES).copied());
-}
-
-#[test]
-fn every_record_of_a_queue_ends_accepted_or_dead_lettered() {
-    assert_reached(&run("queues"), replication::QUEUE_OUTCOMES.iter().copied());
-}
-
-#[test]
-fn events_are_stored_once_and_kept_until_they_are_read() {
-    assert_reached(&run("guarantees"), replication::GUARANTEE_OUTCOMES.iter().copied());
-}
-
-#[test]
-fn stream_threads_never_share_a_task() {
-    assert_reached(&run("streams"), replication::STREAMS_OUTCOMES.iter().copied());
-}
-
-#[test]
-fn consumers_never_share_a_partition() {
-    assert_reached(&run("consumers"), replication::CONSUMER_OUTCOMES.iter().copied());
 }
 
 #[test]

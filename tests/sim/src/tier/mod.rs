@@ -1,6 +1,6 @@
 //! Tiered storage: three replicas of one partition with real logs, uploaders and the controller's commit, on the faulty store.
 //!
-//! Replication and elections are simplified, because the scenario `replication` covers them. Replicas roll at different offsets and
+//! Replication and elections are simplified, because tests/embedded covers them. Replicas roll at different offsets and
 //! see the metadata late. A former leader goes on uploading until it learns of its successor.
 
 mod cluster;
