@@ -62,7 +62,7 @@ def has_repaired(broker) -> bool:
 
 
 @pytest.mark.parametrize("name", ["leader-epoch-checkpoint", "partition.metadata"])
-def test_a_replica_with_a_zeroed_file_is_replicated_again(cluster, name):
+def test_a_replica_with_a_zeroed_file_rebuilds_it(cluster, name):
     start_with_records(cluster)
     victim = cluster.brokers[3]
     victim.stop()
@@ -70,7 +70,7 @@ def test_a_replica_with_a_zeroed_file_is_replicated_again(cluster, name):
     path.write_bytes(bytes(path.stat().st_size))
     assert "has replicas on other brokers (1, 2)" in offline(victim.data, "repair-log", f"{TOPIC}-0", status=2)
     start(cluster, 3)
-    wait_for(lambda: has_repaired(victim), 60, victim.log_tail)
+    wait_for(lambda: any(f"{name} was damaged" in line for line in victim.log_lines()), 60, victim.log_tail)
     wait_for_isr(cluster, {1, 2, 3})
     cluster.lead(TOPIC, 3)
     assert cluster.leader_of(TOPIC) == 3 and read(cluster) == list(RECORDS)

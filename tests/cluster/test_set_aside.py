@@ -74,19 +74,25 @@ def test_segments_after_a_lost_tail_are_read_and_removed_under_load(own_cluster,
         workload.check()
 
 
-def test_the_size_limit_deletes_the_oldest_file_that_is_no_last_copy(own_cluster, topic_name):
-    cluster = own_cluster(count=1, settings={"hanzo.set.aside.max.bytes": "250"})
+def test_the_size_limit_deletes_only_what_the_log_holds(own_cluster, topic_name):
+    cluster = own_cluster(count=1, settings={"hanzo.set.aside.max.bytes": "1"})
     cluster.start()
     topic = topic_name()
     broker = lose_a_tail(cluster, topic)
     broker.stop()
-    [last_copy] = entries(broker, topic)
-    replicated = shutil.copytree(last_copy, last_copy.with_name(last_copy.name.replace(".1.recovery", ".2.damaged")))
+    [recovery] = entries(broker, topic)
+    # The partition has a leader, which lacks the records of the first `damaged` copy.
+    last_copy, held = (recovery.with_name(recovery.name.replace(".1.recovery", f".{number}.damaged")) for number in (2, 3))
+    shutil.copytree(recovery, last_copy)
+    held.mkdir()
+    shutil.copy(broker.data / f"{topic}-0" / f"{0:020}.log", held)
     broker.start()
-    wait_for(lambda: any("ERROR" in line and "hanzo.set.aside.max.bytes" in line for line in broker.log_lines()), 30, broker.log_tail)
-    assert [dumped(entry) for entry in (last_copy, replicated)] == [["record-2", "record-3"], ["record-3"]]
+    wait_for(lambda: not held.exists(), 30, broker.log_tail)
+    assert [dumped(entry) for entry in (recovery, last_copy)] == [["record-2", "record-3"]] * 2
     with Connection(broker.bootstrap) as connection:
         assert end_offset(connection, topic) == 1
+    assert "deleted 2 set-aside copies" in cluster.command("cluster", "set-aside", "--delete-all")
+    assert entries(broker, topic) == []
 
 
 def test_committed_records_survive_an_unclean_election_until_their_topic_is_deleted(own_cluster, topic_name):

@@ -101,6 +101,7 @@ COMMANDS = [
     "cluster elect-leaders --topic usage",
     "cluster reassign --replication-factor 1 --dry-run",
     "cluster log-dirs",
+    "cluster set-aside",
     "perf produce usage --records 100 --record-size 10",
     "perf consume usage --records 100",
     "perf latency usage --records 20",
@@ -129,6 +130,9 @@ def test_json_is_what_the_table_says(own_broker, tmp_path):
         router.create_internal_topics()
         producer.must(producer.init)
         producer.must(producer.produce, *router.create_topic("ledger", 1), b"open")
+    copy = broker.data / "hanzo-set-aside/gone-0.kD3m1QfTSlWc0b7xH2pZ9g.1.committed"
+    copy.mkdir(parents=True)
+    (copy / f"{0:020}.log").write_text("records")
     for command in COMMANDS:
         words = command.format(password=password, catalog=catalog, schema=schema, bundle=tmp_path / "bundle.tar.gz").split()
         row = next(" ".join(words[:count]) for count in (3, 2, 1) if " ".join(words[:count]) in shapes)

@@ -53,6 +53,7 @@ pub use admin::offset_fetch::CommittedOffset;
 pub use admin::pending_offsets::PendingOffsets;
 pub use admin::producers::ActiveProducer;
 pub use admin::scram_users::ScramUser;
+pub use admin::set_aside::SetAsideCopy;
 pub use admin::share_groups::ShareOffset;
 pub use admin::streams_groups::StreamsTasks;
 pub use admin::transactions::{DescribedTransaction, ListedTransaction, TransactionFilter};

@@ -34,6 +34,11 @@ pub fn check_epochs(disk: &dyn Disk, dir: &Path) -> Result<(), LogError> {
     Epochs::load(disk, dir).map(|_| ())
 }
 
+/// The last epoch in a partition's leader-epoch-checkpoint; `None` also if that cannot be read.
+pub fn checkpointed_epoch(disk: &dyn Disk, dir: &Path) -> Option<LeaderEpoch> {
+    Epochs::load(disk, dir).ok()?.latest()
+}
+
 impl Epochs {
     /// Reads a directory's leader-epoch-checkpoint; no file means no epochs.
     pub(crate) fn load(disk: &dyn Disk, dir: &Path) -> Result<Epochs, LogError> {

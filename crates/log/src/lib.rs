@@ -67,7 +67,7 @@ pub use copy::{CopyProgress, LogCopy, moves};
 pub use dedup::{BatchIds, DedupConfig, DedupCounts, DedupStats, EventId, IdHasher, IdSource, SampleAge};
 pub use dir_health::DirHealth;
 pub use empty_offsets::Expiry;
-pub use epoch::{EpochStart, check_epochs};
+pub use epoch::{EpochStart, check_epochs, checkpointed_epoch};
 pub use error::{AppendError, DiskError, LogError, ReadError};
 pub use extent::Extent;
 pub use last_batch::{BatchMatch, LastBatch};

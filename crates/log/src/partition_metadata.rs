@@ -16,7 +16,11 @@ const FILE_BYTES_MAX: usize = 4096;
 pub(crate) fn write(disk: &dyn Disk, dir: &Path, topic_id: Uuid) -> Result<(), DiskError> {
     let path = dir.join(name::PARTITION_METADATA);
     let file = disk.create(&path).context("create", &path)?;
-    file.write_at(format!("version: 0\ntopic_id: {topic_id}").as_bytes(), 0).context("write", &path)
+    file.write_at(text(topic_id).as_bytes(), 0).context("write", &path)
+}
+
+pub(crate) fn text(topic_id: Uuid) -> String {
+    format!("version: 0\ntopic_id: {topic_id}")
 }
 
 /// Opens the file to sync it: a partition that is never synced holds none open for that.

@@ -153,10 +153,10 @@ fn a_full_disk_deletes_nothing_that_may_be_the_last_copy() {
 
     fixture.memory.set_capacity(Some(10_000));
     let limits = Limits { bytes_max: 0, disk_reserve_bytes: 10_000 };
-    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |_| Disposal::Keep).expect("prunes");
+    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |_| Disposal::Keep, |_, _| true).expect("prunes");
     assert_eq!(pruned.evicted_bytes, 0);
     let limits = Limits { bytes_max: u64::MAX, ..limits };
-    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |_| REPLICATED).expect("prunes");
+    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |_| REPLICATED, |_, _| true).expect("prunes");
     assert_eq!((pruned.evicted_bytes, fixture.offsets_aside()), (4 * batch_bytes(), vec![]));
 }
 
@@ -167,11 +167,45 @@ fn the_oldest_files_go_above_the_limit_and_all_with_their_topic() {
         fixture.log.truncate_to(Offset(to), WallMillis(0)).expect("truncates");
     }
     let limits = Limits { bytes_max: 4 * batch_bytes(), disk_reserve_bytes: 0 };
-    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |_| REPLICATED).expect("prunes");
-    assert_eq!((pruned.kept_bytes, fixture.offsets_aside()), (3 * batch_bytes(), vec![3, 4, 5]));
+    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |_| REPLICATED, |_, _| true).expect("prunes");
+    assert_eq!(
+        (pruned.kept.iter().map(|kept| kept.bytes).sum::<u64>(), fixture.offsets_aside()),
+        (3 * batch_bytes(), vec![3, 4, 5])
+    );
     let deleted = Disposal::Obsolete(Cause::TopicDeleted { topic_id: TOPIC_ID });
-    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |_| deleted).expect("prunes");
+    let pruned = prune(&*fixture.disk, Path::new("data"), limits, |_| deleted, |_, _| false).expect("prunes");
     assert_eq!((pruned.evicted_bytes, fixture.offsets_aside()), (0, vec![]));
+}
+
+#[test]
+fn a_file_is_evicted_only_if_the_log_has_committed_its_batches_again() {
+    let mut fixture = Fixture::filled(1, 9);
+    fixture.log.truncate_to(Offset(3), WallMillis(0)).expect("truncates");
+    let left = |fixture: &Fixture| {
+        let (limits, reader) = (Limits { bytes_max: 0, disk_reserve_bytes: 0 }, fixture.log.reader());
+        let is_held = |_: &_, file: &Path| reader.holds_file(&*fixture.disk, file);
+        prune(&*fixture.disk, Path::new("data"), limits, |_| REPLICATED, is_held).expect("prunes");
+        fixture.offsets_aside()
+    };
+    assert_eq!(left(&fixture), [3, 4, 5, 6, 7, 8]);
+    for text in ["v", "v", "v", "v", "other", "v"] {
+        append(&mut fixture.log, records(text, 1, 0));
+    }
+    assert_eq!(left(&fixture), [3, 4, 5, 6, 7, 8]);
+    commit(&mut fixture.log);
+    assert_eq!(left(&fixture), [6, 7, 8]);
+}
+
+#[test]
+fn a_damaged_log_is_not_dropped_on_a_full_disk() {
+    for step in 0..40 {
+        let mut fixture = Fixture::filled(1, 9);
+        fixture.memory.inject(fixture.memory.operations() + step, Fault::NoSpace);
+        let _ = fixture.log.reset(Offset::ZERO, Some(SetAsideReason::Damaged), WallMillis(0), |_| Ok(()));
+        fixture.recover(Loss::Nothing, Recovery::default());
+        let all = [fixture.offsets(), fixture.offsets_aside()].concat();
+        assert!((0..9).all(|offset| all.contains(&offset)), "step {step}: {all:?}");
+    }
 }
 
 #[test]

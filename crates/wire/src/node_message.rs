@@ -193,4 +193,8 @@ kinds! {
     113 MirrorVerify: Broker, ReadTopics, Apply;
     /// A request of the mirror coordinator for leaders and group coordinators.
     114 MirrorPeer: Broker, ClusterAction, Exempt;
+    /// The records that a broker has set aside.
+    126 ListSetAside: Broker, DescribeCluster, Apply;
+    /// Deletes some of them. The request has their paths.
+    127 DeleteSetAside: Broker, AlterCluster, Apply;
 }

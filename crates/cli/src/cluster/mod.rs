@@ -6,6 +6,7 @@ mod elect_leaders;
 mod log_dirs;
 mod quorum;
 mod reassign;
+mod set_aside;
 pub(crate) mod status;
 mod transactions;
 mod upgrade;
@@ -31,6 +32,8 @@ pub enum ClusterCommand {
     ElectLeaders(elect_leaders::ElectLeadersArguments),
     /// Show log directories and their disk usage
     LogDirs(log_dirs::LogDirsArguments),
+    /// List or delete the records that brokers have set aside
+    SetAside(set_aside::SetAsideArguments),
     /// Reassign partitions or change the replication factor
     Reassign(reassign::ReassignArguments),
     /// Enable the features of this release once every node runs it
@@ -53,5 +56,6 @@ pub(crate) async fn run(command: ClusterCommand) -> Result<(), CliError> {
         ClusterCommand::Reassign(arguments) => reassign::run(arguments).await,
         ClusterCommand::Upgrade(arguments) => upgrade::run(arguments).await,
         ClusterCommand::LogDirs(arguments) => log_dirs::run(arguments).await,
+        ClusterCommand::SetAside(arguments) => set_aside::run(arguments).await,
     }
 }

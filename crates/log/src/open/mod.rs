@@ -5,6 +5,8 @@
 //! - The state of producers is the newest snapshot's before the walk, and then what is walked over. The same goes for aborted
 //!   transactions, whose `.txnindex` files count only for the segments before the walk.
 
+mod covered;
+mod derived;
 mod recover;
 mod verify;
 
@@ -23,11 +25,11 @@ use crate::gaps;
 use crate::log::{Active, Log, Parts, Recovery};
 use crate::name;
 use crate::offset_file::OffsetFile;
-use crate::partition_metadata;
 use crate::producer::{Replay, Snapshots};
 use crate::segment::Segment;
 use crate::set_aside::SetAside;
 use crate::transaction::{load_indexes, rebuild_indexes};
+use derived::TopicIdFile;
 
 /// What a directory holds, by name.
 struct Contents {
@@ -96,7 +98,7 @@ impl Log {
         recovery: Recovery,
         now: WallMillis,
     ) -> Result<Log, LogError> {
-        let had_topic_id = check_topic_id(&*disk, dir, topic_id, recovery)?;
+        let topic_id_file = derived::check_topic_id(&*disk, dir, topic_id, recovery)?;
         let known = recovery.extent.map(|_| Offset::ZERO);
         let compacted_end = verify::load_offset(&*disk, dir, name::COMPACTED_END, known, false)?;
         let (contents, tombstone_horizon) = list(&*disk, dir, recovery, &compacted_end)?;
@@ -110,7 +112,8 @@ impl Log {
         }
         compacted_end.lower_to(&**log.disk(), log.dir(), log.log_end())?;
         log.compacted_end = compacted_end;
-        if !recovery.clean || !had_topic_id {
+        log.rebuilt.extend((topic_id_file == TopicIdFile::Rebuilt).then(|| dir.join(name::PARTITION_METADATA)));
+        if !recovery.clean || topic_id_file == TopicIdFile::Missing {
             // Journal replay finds the log by its `partition.metadata`, which may never have been synced.
             log.dirty.creation();
         }
@@ -150,6 +153,8 @@ impl Log {
             let size = disk.file_len(&path).context("measure", &path)?;
             segments.push(Arc::new(Segment::existing(&disk, &dir, *base_offset, size)));
         }
+        let mut rebuilt = Vec::new();
+        let epochs = derived::load_epochs(&*disk, &dir, &segments, recovery, &mut rebuilt)?;
         let opening = Opening {
             disk: &disk,
             dir: &dir,
@@ -159,7 +164,7 @@ impl Log {
             snapshots: contents.snapshots,
             txn_indexes: contents.txn_indexes,
             segments,
-            epochs: Epochs::load(&*disk, &dir)?,
+            epochs,
             replay: Replay::new(now),
             tombstone_horizon: contents.tombstone_horizon,
             dirty: Vec::new(),
@@ -167,7 +172,7 @@ impl Log {
             topic_id,
             compacted_end: contents.compacted_end,
             accepted_gaps_end: contents.accepted_gaps_end,
-            rebuilt: Vec::new(),
+            rebuilt,
             remote_start: contents.remote_start,
             set_aside: None,
         };
@@ -207,6 +212,7 @@ impl Log {
 
 impl Opening<'_> {
     fn finish(mut self, restored_at: Offset) -> Result<Log, LogError> {
+        self.set_covered_aside()?;
         let is_rebuilt = self.rebuild_txn_indexes()?;
         let Recovery { clean, abandons_transactions, .. } = self.recovery;
         // Read now, because recovery removes the newest snapshots.
@@ -332,25 +338,6 @@ impl Opening<'_> {
         let replay = self.snapshots().load(&self.segments, first.base_offset, self.now)?;
         self.txn_indexes.extend(rebuild_indexes(&**self.disk, &self.segments, replay)?);
         Ok(true)
-    }
-}
-
-/// Whether the directory had its topic id. A missing one is written.
-fn check_topic_id(disk: &dyn Disk, dir: &Path, expected: Uuid, recovery: Recovery) -> Result<bool, LogError> {
-    // One character of the file covers two bytes at most.
-    let is_similar = |found: Uuid| (1..=2).contains(&found.0.iter().zip(expected.0).filter(|(a, b)| **a != *b).count());
-    match partition_metadata::read_topic_id(disk, dir)? {
-        Some(found) if recovery.extent.is_some() && is_similar(found) => {
-            let reason = format!("topic id {found} is a damaged {expected}");
-            Err(LogError::Malformed { path: dir.join(name::PARTITION_METADATA), reason })
-        }
-        Some(found) if found != expected => Err(LogError::TopicIdMismatch { dir: dir.to_owned(), found, expected }),
-        Some(_) => Ok(true),
-        None => {
-            disk.create_dir(dir).context("create", dir)?;
-            partition_metadata::write(disk, dir, expected)?;
-            Ok(false)
-        }
     }
 }
 

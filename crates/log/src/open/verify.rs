@@ -184,7 +184,7 @@ pub(super) fn remote_start(
 }
 
 /// A full disk is no error: the next start finds the same again.
-fn restore(disk: &dyn Disk, path: &Path, content: &[u8]) -> Result<(), DiskError> {
+pub(super) fn restore(disk: &dyn Disk, path: &Path, content: &[u8]) -> Result<(), DiskError> {
     if content.is_empty() {
         return delete::remove_auxiliary(disk, path);
     }

@@ -6,6 +6,7 @@
 //! Whole segments are renamed, which needs no space. The tail of a segment is copied, if it fits above the disk reserve. The files are
 //! outside the partition's directory, so that they outlive a move of the replica; [`prune`] limits them.
 
+mod held;
 mod prune;
 mod write;
 
@@ -17,7 +18,7 @@ use stream_types::{Offset, PartitionIndex, Uuid};
 use crate::disk::Disk;
 use crate::error::{Context, DiskError};
 
-pub use prune::{Disposal, Limits, Pruned, prune};
+pub use prune::{Disposal, Kept, Limits, Pruned, delete, list, prune};
 pub(crate) use write::SetAsideWriter;
 pub use write::damaged_log;
 
@@ -33,12 +34,14 @@ pub enum SetAsideReason {
     Diverged,
     /// Recovery ended the log below the high watermark, before intact batches, or at damage in the last batch.
     Recovery,
-    /// The log is damaged, and is replicated again.
+    /// The log is damaged: these are its bad bytes, or all of it if it is replicated again.
     Damaged,
     /// The leader has removed tombstones that this replica never received, so the log is replicated again.
     MissedTombstones,
     /// The operator has repaired the only copy of a log.
     Unreadable,
+    /// The log had already compacted or tiered these segments, and a copy of its directory has brought them back.
+    Covered,
 }
 
 /// Records that were taken out of a log in one step.
@@ -52,8 +55,6 @@ pub struct SetAside {
     pub dir: PathBuf,
     /// Size of the files.
     pub bytes: u64,
-    /// Size of what was deleted for lack of space.
-    pub dropped_bytes: u64,
 }
 
 /// A directory in [`DIR`], as its name describes it.
@@ -71,13 +72,15 @@ pub struct Entry {
 }
 
 impl SetAsideReason {
-    const ALL: [Self; 6] =
-        [Self::Committed, Self::Diverged, Self::Recovery, Self::Damaged, Self::MissedTombstones, Self::Unreadable];
-
-    /// Whether the partition's leader may lack the records.
-    pub fn may_be_last_copy(self) -> bool {
-        !matches!(self, Self::Damaged | Self::MissedTombstones)
-    }
+    const ALL: [Self; 7] = [
+        Self::Committed,
+        Self::Diverged,
+        Self::Recovery,
+        Self::Damaged,
+        Self::MissedTombstones,
+        Self::Unreadable,
+        Self::Covered,
+    ];
 
     fn name(self) -> &'static str {
         match self {
@@ -87,6 +90,7 @@ impl SetAsideReason {
             Self::Damaged => "damaged",
             Self::MissedTombstones => "missed-tombstones",
             Self::Unreadable => "unreadable",
+            Self::Covered => "covered",
         }
     }
 }
@@ -98,7 +102,8 @@ impl fmt::Display for SetAside {
             SetAsideReason::Diverged => "the leader lacks records of this replica, which may have been committed",
             SetAsideReason::Recovery => "recovery has ended the log before records that may have been committed",
             SetAsideReason::Unreadable => "the log was repaired",
-            SetAsideReason::Damaged => "the log is damaged and is replicated again",
+            SetAsideReason::Covered => "the directory has segments that compaction or tiering had replaced",
+            SetAsideReason::Damaged => "the log is damaged",
             SetAsideReason::MissedTombstones => {
                 "this replica missed tombstones for longer than delete.retention.ms and is replicated again"
             }
@@ -109,19 +114,16 @@ impl fmt::Display for SetAside {
             self.bytes,
             self.offset,
             self.dir.display()
-        )?;
-        if self.dropped_bytes > 0 {
-            write!(
-                f,
-                "; {} bytes are deleted because they do not fit above hanzo.disk.reserve.bytes",
-                self.dropped_bytes
-            )?;
-        }
-        Ok(())
+        )
     }
 }
 
 impl Entry {
+    /// The name of its directory.
+    pub fn name(&self) -> &str {
+        self.dir.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+    }
+
     fn parse(root: &Path, name: &str) -> Option<Entry> {
         let mut parts = name.rsplitn(4, '.');
         let (reason, sequence, topic_id, partition) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);

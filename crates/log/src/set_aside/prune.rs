@@ -1,4 +1,4 @@
-//! Deleting set-aside records: those that are obsolete, then the oldest that another broker has, until the rest is within its limits.
+//! Deleting set-aside records: those that are obsolete, then the oldest that another copy holds, until the rest is within its limits.
 
 use std::path::{Path, PathBuf};
 
@@ -21,36 +21,47 @@ pub struct Limits {
 pub enum Disposal {
     /// It may be the last copy, and stays whatever the limits say.
     Keep,
-    /// It goes when the limits demand it.
+    /// It goes when the limits demand it, as far as another copy holds its files.
     Evictable(Cause),
     /// It goes now.
     Obsolete(Cause),
 }
 
+/// An entry that stays.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Kept {
+    /// Which.
+    pub entry: Entry,
+    /// Size of its files.
+    pub bytes: u64,
+}
+
 /// The result of [`prune`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Pruned {
-    /// Size of what is still set aside.
-    pub kept_bytes: u64,
+    /// What is still set aside, oldest first.
+    pub kept: Vec<Kept>,
     /// Size of what was deleted to stay within the limits.
     pub evicted_bytes: u64,
 }
 
-/// Applies the limits to one log directory.
+/// Applies the limits to one log directory. `is_held` says whether another copy holds the records of a file; it is called only for one that
+/// is about to be evicted.
 pub fn prune(
     disk: &dyn Disk,
     log_dir: &Path,
     limits: Limits,
     disposal: impl Fn(&Entry) -> Disposal,
+    mut is_held: impl FnMut(&Entry, &Path) -> bool,
 ) -> Result<Pruned, DiskError> {
-    let mut kept = Vec::new();
+    let mut found = Vec::new();
     for entry in entries(disk, &log_dir.join(DIR))? {
         match disposal(&entry) {
             Disposal::Obsolete(cause) => evict(disk, &entry, cause)?,
-            disposal => kept.push((files(disk, &entry.dir)?, entry, disposal)),
+            disposal => found.push((files(disk, &entry.dir)?, entry, disposal)),
         }
     }
-    let bytes: u64 = kept.iter().flat_map(|(files, _, _)| files).map(|(_, bytes)| bytes).sum();
+    let bytes: u64 = found.iter().flat_map(|(files, _, _)| files).map(|(_, bytes)| bytes).sum();
     if bytes == 0 {
         return Ok(Pruned::default());
     }
@@ -58,19 +69,40 @@ pub fn prune(
     let free_min = limits.disk_reserve_bytes.saturating_add(1);
     let lacking = disk.free_bytes(log_dir).map_or(0, |free| free_min.saturating_sub(free));
     let excess = bytes.saturating_sub(limits.bytes_max).max(lacking);
-    let mut evicted_bytes = 0;
-    'evict: for (files, entry, disposal) in kept.iter().filter(|(files, _, _)| !files.is_empty()) {
-        let Disposal::Evictable(cause) = *disposal else { continue };
+    let mut pruned = Pruned::default();
+    for (files, entry, disposal) in found.into_iter().filter(|(files, _, _)| !files.is_empty()) {
+        let mut left = Vec::new();
         for (path, bytes) in files {
-            if evicted_bytes >= excess {
-                break 'evict;
+            match disposal {
+                Disposal::Evictable(cause) if pruned.evicted_bytes < excess && is_held(&entry, &path) => {
+                    evict_file(disk, &entry, &path, cause)?;
+                    pruned.evicted_bytes += bytes;
+                }
+                _ => left.push(bytes),
             }
-            evict_file(disk, entry, path, cause)?;
-            evicted_bytes += bytes;
         }
-        evict(disk, entry, cause)?;
+        match disposal {
+            Disposal::Evictable(cause) if left.is_empty() => evict(disk, &entry, cause)?,
+            _ => pruned.kept.push(Kept { entry, bytes: left.iter().sum() }),
+        }
     }
-    Ok(Pruned { kept_bytes: bytes - evicted_bytes, evicted_bytes })
+    Ok(pruned)
+}
+
+/// What is set aside in one log directory, oldest first.
+pub fn list(disk: &dyn Disk, log_dir: &Path) -> Result<Vec<Kept>, DiskError> {
+    let mut kept = Vec::new();
+    for entry in entries(disk, &log_dir.join(DIR))? {
+        let bytes = files(disk, &entry.dir)?.iter().map(|(_, bytes)| bytes).sum();
+        // An empty one is about to be filled.
+        kept.extend((bytes > 0).then_some(Kept { entry, bytes }));
+    }
+    Ok(kept)
+}
+
+/// Deletes an entry that the operator has named.
+pub fn delete(disk: &dyn Disk, entry: &Entry) -> Result<(), DiskError> {
+    evict(disk, entry, Cause::Accepted)
 }
 
 /// The files of an entry and their sizes, lowest offset first.

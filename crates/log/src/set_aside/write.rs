@@ -52,14 +52,12 @@ impl<'a> SetAsideWriter<'a> {
         let (topic, partition) = name.rsplit_once('-').unwrap_or((name, "0"));
         let topic = topic.get(..TOPIC_BYTES_MAX).unwrap_or(topic);
         let entry = root.join(format!("{topic}-{partition}.{topic_id}.{sequence}.{}", reason.name()));
-        Ok(SetAsideWriter { disk, dir, report: SetAside { reason, offset, dir: entry, bytes: 0, dropped_bytes: 0 } })
+        Ok(SetAsideWriter { disk, dir, report: SetAside { reason, offset, dir: entry, bytes: 0 } })
     }
 
-    /// Fails on a full disk now, before the log is changed, if the records must not be given up.
+    /// Fails on a full disk now, before the log is changed.
     pub(crate) fn reserve(self) -> Result<Self, DiskError> {
-        if self.report.reason.may_be_last_copy() {
-            self.disk.create_dir(&self.report.dir).context("create", &self.report.dir)?;
-        }
+        self.disk.create_dir(&self.report.dir).context("create", &self.report.dir)?;
         Ok(self)
     }
 
@@ -100,10 +98,10 @@ impl<'a> SetAsideWriter<'a> {
 
     /// What was set aside, if anything.
     pub(crate) fn finish(self) -> Option<SetAside> {
-        (self.report.bytes + self.report.dropped_bytes > 0).then_some(self.report)
+        (self.report.bytes > 0).then_some(self.report)
     }
 
-    /// Has `write` create the entry's file for `offset`. On a full disk only records that are being replicated again are given up.
+    /// Has `write` create the entry's file for `offset`. A full disk is an error: no other copy is known to hold the records.
     fn store(&mut self, offset: Offset, bytes: u64, write: impl Fn(&Path) -> io::Result<()>) -> Result<(), DiskError> {
         if bytes == 0 {
             return Ok(());
@@ -122,11 +120,7 @@ impl<'a> SetAsideWriter<'a> {
             }
             Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
                 Cause::Copied.permit(offset..name::OFFSET_MAX, self.dir)?.remove(self.disk, &to)?;
-                if self.report.reason.may_be_last_copy() {
-                    return Err(error).context("set records aside in", &to);
-                }
-                self.report.dropped_bytes += bytes;
-                Ok(())
+                Err(error).context("set records aside in", &to)
             }
             Err(error) => Err(error).context("set records aside in", &to),
         }

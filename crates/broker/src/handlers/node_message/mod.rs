@@ -13,6 +13,7 @@ mod holds;
 mod mirror;
 mod poll_quorum;
 mod queues;
+mod set_aside;
 mod share_state;
 
 use std::sync::Arc;
@@ -133,6 +134,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         | MessageKind::BackUpNow
         | MessageKind::TakeOverStore
         | MessageKind::TakeOverArchive => backup::handle(broker, request, kind, &content),
+        MessageKind::ListSetAside | MessageKind::DeleteSetAside => set_aside::handle(broker, request, kind, &content),
         MessageKind::RejectedBatch => {
             serve(request, content, |batch: RejectedBatch| broker.transactions.serve_rejected(&batch))
         }

@@ -1,34 +1,48 @@
-//! Keeps set-aside records within their limits, and measures them for the metric.
+//! Keeps set-aside records within their limits, and measures them for the status and the metric.
 
-use std::collections::HashSet;
-use std::path::PathBuf;
+use std::collections::{HashMap, HashSet};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use stream_log::delete::Cause;
 use stream_log::set_aside::{self, Disposal, Entry, Limits, SetAsideReason};
 use stream_metadata::MetadataImage;
+use stream_types::Monotonic;
 
 use crate::broker::Broker;
+
+/// A file that the log does not hold is compared again after this time.
+const COMPARISON_INTERVAL: Duration = Duration::from_secs(10);
+/// Comparisons take at most one part in so many of the time.
+const COMPARISON_PART: u32 = 100;
 
 /// Prunes every log directory.
 #[derive(Debug, Default)]
 pub(super) struct SetAsidePruner {
     /// Directories whose last error is logged already.
     failing: HashSet<PathBuf>,
+    /// The files that were not held, and when to compare them again.
+    unheld: HashMap<PathBuf, Monotonic>,
 }
 
 impl SetAsidePruner {
     pub(super) fn run(&mut self, broker: &Broker) {
         let (config, image, offline) = (&broker.config, broker.image(), broker.log_dirs.offline());
         let limits = Limits { bytes_max: config.set_aside_bytes_max, disk_reserve_bytes: config.disk_reserve_bytes };
+        let now = broker.clock.monotonic();
+        self.unheld.retain(|_, due| *due > now);
         let dirs = broker.disk_space.known().map(|(dir, _, _)| dir);
         for dir in dirs.filter(|dir| offline.iter().all(|failed| failed.path != *dir)) {
-            match set_aside::prune(&*broker.host.disk(), dir, limits, |entry| disposal(broker, &image, entry)) {
+            let disposal = |entry: &Entry| disposal(broker, &image, entry);
+            let is_held = |entry: &Entry, file: &Path| self.is_held(broker, entry, file);
+            match set_aside::prune(&*broker.host.disk(), dir, limits, disposal, is_held) {
                 Ok(pruned) => {
                     self.failing.remove(dir);
-                    broker.disk_space.record_set_aside(dir, pruned.kept_bytes);
+                    broker.disk_space.record_set_aside(dir, pruned.kept);
                     if pruned.evicted_bytes > 0 {
-                        tracing::error!(
-                            "deleted the oldest {} bytes in {} to stay within hanzo.set.aside.max.bytes and hanzo.disk.reserve.bytes",
+                        tracing::info!(
+                            "deleted {} bytes in {} that this broker's logs hold again, to stay within hanzo.set.aside.max.bytes and \
+                             hanzo.disk.reserve.bytes",
                             pruned.evicted_bytes,
                             dir.join(set_aside::DIR).display(),
                         );
@@ -44,6 +58,21 @@ impl SetAsidePruner {
             }
         }
     }
+
+    /// Whether this broker's replica has committed the file's records. That a leader exists is no evidence: its log may lack them too.
+    fn is_held(&mut self, broker: &Broker, entry: &Entry, file: &Path) -> bool {
+        let reader =
+            broker.partitions.get(entry.topic_id, entry.partition).and_then(|replica| replica.reader().cloned());
+        let Some(reader) = reader.filter(|_| !self.unheld.contains_key(file)) else { return false };
+        let began = broker.clock.monotonic();
+        let is_held = reader.holds_file(&*broker.host.disk(), file);
+        if !is_held {
+            let now = broker.clock.monotonic();
+            let backoff = now.since(began).saturating_mul(COMPARISON_PART).max(COMPARISON_INTERVAL);
+            self.unheld.insert(file.to_owned(), now.plus(backoff));
+        }
+        is_held
+    }
 }
 
 fn disposal(broker: &Broker, image: &MetadataImage, entry: &Entry) -> Disposal {
@@ -54,17 +83,11 @@ fn disposal(broker: &Broker, image: &MetadataImage, entry: &Entry) -> Disposal {
         return if is_deleted { Disposal::Obsolete(Cause::TopicDeleted { topic_id }) } else { Disposal::Keep };
     };
     let Some(partition) = topic.partition(entry.partition) else { return Disposal::Keep };
-    // After an election by log comparison the leader may lack what the replica had that the log was to be copied from.
-    let has_lost_records = entry.reason == SetAsideReason::Damaged && partition.recovery.loss.is_some();
-    match partition.leader.filter(|_| !entry.reason.may_be_last_copy() && !has_lost_records) {
-        None => Disposal::Keep,
-        Some(leader)
-            if entry.reason == SetAsideReason::MissedTombstones
-                && partition.isr.len() > 1
-                && partition.isr.contains(&node) =>
-        {
-            Disposal::Obsolete(Cause::Replicated { topic_id, leader })
-        }
-        Some(leader) => Disposal::Evictable(Cause::Replicated { topic_id, leader }),
+    let is_intact = broker.partitions.get(topic_id, entry.partition).is_some_and(|replica| !replica.is_damaged());
+    let is_copied = is_intact && partition.isr.len() > 1 && partition.isr.contains(&node);
+    match partition.leader.filter(|_| entry.reason == SetAsideReason::MissedTombstones && is_copied) {
+        // The new log has all that compaction kept. The rest are values that were overwritten or deleted.
+        Some(leader) => Disposal::Obsolete(Cause::Replicated { topic_id, leader }),
+        None => Disposal::Evictable(Cause::Copied),
     }
 }

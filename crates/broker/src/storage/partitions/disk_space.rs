@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
+use parking_lot::Mutex;
 use stream_host::{Host, Space};
+use stream_log::set_aside::Kept;
 
 #[derive(Debug)]
 struct Dir {
@@ -18,7 +20,7 @@ struct Dir {
     /// What the file system said last; zeros before that.
     total_bytes: AtomicU64,
     free_bytes: AtomicU64,
-    set_aside_bytes: AtomicU64,
+    set_aside: Mutex<Vec<Kept>>,
 }
 
 /// The room in every log directory.
@@ -38,7 +40,7 @@ impl DiskSpace {
             budget: AtomicI64::new(0),
             total_bytes: AtomicU64::new(0),
             free_bytes: AtomicU64::new(0),
-            set_aside_bytes: AtomicU64::new(0),
+            set_aside: Mutex::default(),
         };
         DiskSpace { host, reserve_bytes, dirs: log_dirs.iter().map(dir).collect() }
     }
@@ -92,12 +94,17 @@ impl DiskSpace {
 
     /// The size of the set-aside records in each log directory, as last measured.
     pub(crate) fn set_aside(&self) -> impl Iterator<Item = (&Path, u64)> {
-        self.dirs.iter().map(|dir| (dir.path.as_path(), dir.set_aside_bytes.load(Ordering::Relaxed)))
+        self.dirs.iter().map(|dir| (dir.path.as_path(), dir.set_aside.lock().iter().map(|kept| kept.bytes).sum()))
     }
 
-    pub(crate) fn record_set_aside(&self, log_dir: &Path, bytes: u64) {
+    /// What those are.
+    pub(crate) fn set_aside_copies(&self) -> impl Iterator<Item = (&Path, Vec<Kept>)> {
+        self.dirs.iter().map(|dir| (dir.path.as_path(), dir.set_aside.lock().clone()))
+    }
+
+    pub(crate) fn record_set_aside(&self, log_dir: &Path, kept: Vec<Kept>) {
         if let Some(dir) = self.dirs.iter().find(|dir| dir.path == log_dir) {
-            dir.set_aside_bytes.store(bytes, Ordering::Relaxed);
+            *dir.set_aside.lock() = kept;
         }
     }
 

@@ -65,12 +65,7 @@ impl Partition {
                 );
                 for set_aside in writer.log().map(|log| log.take_set_aside()).unwrap_or_default() {
                     let (offset, dir) = (set_aside.offset, set_aside.dir.display());
-                    match set_aside.dropped_bytes {
-                        0 => {
-                            tracing::warn!(partition = %self.id, "the mirror has set aside the records from offset {offset} on in {dir}")
-                        }
-                        _ => tracing::error!(partition = %self.id, "{set_aside}"),
-                    }
+                    tracing::warn!(partition = %self.id, "the mirror has set aside the records from offset {offset} on in {dir}");
                 }
                 drop(writer);
                 let _ = reply.send(result.map(|effects| self.after_assignment(effects)));

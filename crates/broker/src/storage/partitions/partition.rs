@@ -232,7 +232,7 @@ impl Partition {
             );
         }
         for path in opened.rebuilt {
-            tracing::warn!(partition = %self.id, "{} contradicted the log's batches, and was rebuilt from them", path.display());
+            tracing::warn!(partition = %self.id, "{} was damaged or contradicted the log's batches, and was rebuilt", path.display());
         }
         self.report_missing(self.writer().log());
         self.report_set_aside(self.writer().log());

@@ -1,0 +1,50 @@
+//! The requests of `cluster set-aside`. A request is a JSON array of paths, and the response lists what is there, or what was deleted.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use stream_client::SetAsideCopy;
+use stream_log::DiskError;
+use stream_log::set_aside::{self, Kept};
+use stream_rpc::to_json;
+use stream_types::ErrorCode;
+use stream_wire::node_message::MessageKind;
+
+use super::{Request, respond_blocking, response};
+use crate::broker::Broker;
+use crate::net::Pending;
+
+pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: &[u8]) -> Pending {
+    let Ok(paths) = serde_json::from_slice::<BTreeSet<String>>(content) else {
+        return request.ready(&response(Err(ErrorCode::InvalidRequest)));
+    };
+    let principal = request.session.principal.to_string();
+    respond_blocking(request, broker.permits.peer_reads.clone(), move || {
+        let deleted = (kind == MessageKind::DeleteSetAside).then_some(&paths);
+        serve(&broker, deleted, &principal).map(|copies| to_json(&copies)).map_err(|error| {
+            tracing::error!("cannot list or delete set-aside records: {error}");
+            ErrorCode::KafkaStorageError
+        })
+    })
+}
+
+/// A path only selects among the listed entries, so a request can reach no other file.
+fn serve(broker: &Broker, deleted: Option<&BTreeSet<String>>, principal: &str) -> Result<Vec<SetAsideCopy>, DiskError> {
+    let (disk, offline, mut copies) = (broker.host.disk(), broker.log_dirs.offline(), Vec::new());
+    let dirs = broker.disk_space.known().map(|(dir, _, _)| dir);
+    for dir in dirs.filter(|dir| offline.iter().all(|failed| failed.path != *dir)) {
+        for Kept { entry, bytes } in set_aside::list(&*disk, dir)? {
+            let path = entry.dir.display().to_string();
+            match deleted {
+                Some(paths) if !paths.contains(&path) => continue,
+                Some(_) => {
+                    set_aside::delete(&*disk, &entry)?;
+                    tracing::info!("{principal} has deleted the {bytes} bytes that were set aside in {path}");
+                }
+                None => {}
+            }
+            copies.push(SetAsideCopy { name: entry.name().to_owned(), path, size_bytes: bytes });
+        }
+    }
+    Ok(copies)
+}

@@ -1,0 +1,42 @@
+//! Whether a log holds the records of a set-aside file, so that the file may be evicted.
+
+use std::io;
+use std::path::Path;
+
+use crate::disk::Disk;
+use crate::reader::{LogReader, ReadBound};
+use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
+
+impl LogReader {
+    /// Whether this log has committed every batch of the file, and reads it back intact. Whatever cannot be compared is not held: a batch
+    /// whose header is damaged, or one that this log has compacted or deleted. Reads all those batches.
+    pub fn holds_file(&self, disk: &dyn Disk, path: &Path) -> bool {
+        self.compare_file(disk, path).unwrap_or(false)
+    }
+
+    fn compare_file(&self, disk: &dyn Disk, path: &Path) -> io::Result<bool> {
+        let file = disk.open(path)?;
+        let size = file.len()?;
+        let mut scanner = Scanner::new(file, 0, size, WALK_CHUNK_BYTES);
+        let mut own = Vec::new().into_iter();
+        loop {
+            let header = match scanner.step()? {
+                Step::Batch(header) => header,
+                step => return Ok(matches!(step, Step::End)),
+            };
+            if own.len() == 0 {
+                let read = self.read_intact(header.base_offset, WALK_CHUNK_BYTES, ReadBound::HighWatermark);
+                own = read.unwrap_or_default().into_iter();
+            }
+            // The stored checksum stands for the records, also where those are damaged in the file.
+            let is_same = own.next().is_some_and(|batch| {
+                let own = batch.header();
+                (own.base_offset, own.crc, own.size()) == (header.base_offset, header.crc, header.size())
+            });
+            if !is_same {
+                return Ok(false);
+            }
+            scanner.skip(&header);
+        }
+    }
+}
