@@ -21,6 +21,15 @@ groups:
           summary: "Prometheus has no broker to scrape"
           action: "Check that a broker pod or process is running. If so, Prometheus does not discover it: the job that scrapes it must have hanzo-stream or insights-kafka in its name."
 
+      # Every kind of problem, also those that have no alert of their own. Brokers report the same cluster-wide problem, hence max.
+      - alert: KafkaClusterProblem
+        expr: max by (job, namespace, kind) (hanzo_problems) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the cluster has had the problem {{ $labels.kind }} for 5 minutes"
+          action: "`hanzo-stream cluster status` says what is wrong, and what to do."
+
       - alert: KafkaUnderReplicatedPartitions
         expr: kafka_under_replicated_partitions > 0
         for: 5m
@@ -132,7 +141,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has set records aside in {{ $labels.directory }}/hanzo-set-aside"
-          action: "They may be the only copy of acknowledged records; the broker's log says why. Read them with `hanzo-stream dump --records SEGMENT`, produce again what is missing, then remove them."
+          action: "They may be the only copy of acknowledged records; the broker's log says why. Read them with `hanzo-stream dump --records SEGMENT`, produce again what is missing, then delete them with `hanzo-stream cluster set-aside --delete-all`."
 
       - alert: KafkaDiskFull
         expr: hanzo_log_directory_full > 0

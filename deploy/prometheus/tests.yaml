@@ -29,6 +29,24 @@ tests:
         eval_time: 14m
         exp_samples:
           - {labels: '{alertname="KafkaNoBroker"}', value: 1}
+  - name: "KafkaClusterProblem: once for each kind that lasts"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_problems{job="hanzo-stream",instance="kafka-0:8080",kind="damaged-log"}', values: '1x10 stale'}
+      - {series: 'hanzo_problems{job="hanzo-stream",instance="kafka-1:8080",kind="damaged-log"}', values: '2x10 stale'}
+      - {series: 'hanzo_problems{job="hanzo-stream",instance="kafka-0:8080",kind="broker-down"}', values: '1x2 stale'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (alertname, kind) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="KafkaClusterProblem",kind="damaged-log"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 13m
+        exp_samples: []
   - name: "KafkaUnderReplicatedPartitions: missing replicas count after five minutes"
     interval: 1m
     input_series:

@@ -184,7 +184,7 @@ def test_a_missing_oldest_segment_does_not_become_the_log_start(cluster, stop):
 def metadata_faults(long_run: bool) -> list[tuple[str, str]]:
     if long_run:
         return list(itertools.product(["*.log", "quorum-state"], FAULTS))
-    return [("*.log", "flipped bit"), ("quorum-state", "zeros"), ("quorum-state", "removed")]
+    return [("*.log", "flipped bit"), ("*.log", "last entry"), ("quorum-state", "zeros"), ("quorum-state", "removed")]
 
 
 def test_a_damaged_metadata_log_is_copied_again_and_the_partitions_stay(cluster, long_run):
@@ -199,7 +199,9 @@ def test_a_damaged_metadata_log_is_copied_again_and_the_partitions_stay(cluster,
         older = contents(metadata)
         cluster.command("configs", "alter", "--topic", TOPIC, "--set", f"retention.ms={len(victim.log_lines())}d", "--yes")
         victim.stop()
-        if pattern:
+        if fault == "last entry":
+            flip_bit(path := max(metadata.glob(pattern)), path.stat().st_size - 2)
+        elif pattern:
             FAULTS[fault](path := min(metadata.glob(pattern)), older.get(path))
         else:
             shutil.rmtree(metadata)

@@ -16,6 +16,7 @@ from lib.broker import wait_for
 from lib.committed import read_committed
 from lib.file_faults import FAULTS, failing_reads
 from lib.health import status
+from lib.metrics import samples
 from lib.produce import EARLIEST, delete_records, end_offset, fetch, offset_for, produce
 from lib.production import OneNode, deployed
 from lib.quorum import digests, offline
@@ -122,17 +123,32 @@ def test_consumers_reach_the_end_of_a_log_that_has_lost_its_last_batch(node):
     assert node.command("consume", "orders", "--from-beginning", "-e").split() == [value.decode() for value in VALUES[:90]]
 
 
-def test_a_log_is_healthy_again_when_its_file_is_restored(node):
-    broker, path = node.brokers[1], node.brokers[1].data / "orders-0/leader-epoch-checkpoint"
-    broker.expect_complaint("cannot open the log")
+@pytest.mark.parametrize("name", ["leader-epoch-checkpoint", "partition.metadata"])
+def test_a_zeroed_file_is_rebuilt(node, name):
+    broker, path = node.brokers[1], node.brokers[1].data / "orders-0" / name
+    broker.expect_complaint(f"{name} was damaged")
     broker.stop()
     intact = path.read_bytes()
     path.write_bytes(bytes(len(intact)))
     broker.start()
-    assert "leader-epoch-checkpoint" in findings(node, "problems")["damaged-log"]
+    node.command("cluster", "status", "--check")
+    assert read_committed(node.client(), ORDERS) == VALUES and path.read_bytes() == intact
+
+
+def test_a_log_is_healthy_again_when_its_file_is_restored(node):
+    broker, path = node.brokers[1], node.brokers[1].data / "orders-0/partition.metadata"
+    broker.expect_complaint("cannot open the log")
+    broker.stop()
+    intact = path.read_bytes()
+    path.write_bytes(bytes(len(intact)))
+    # Without it, nothing proves whose records these are.
+    (broker.data / "hanzo-extents").unlink()
+    broker.start()
+    assert "partition.metadata" in findings(node, "problems")["damaged-log"]
+    assert samples(node.scrape(), "hanzo_problems", kind="damaged-log") == [1]
     path.write_bytes(intact)
     node.command("cluster", "status", "--wait")
-    assert read_committed(node.client(), ORDERS) == VALUES
+    assert read_committed(node.client(), ORDERS) == VALUES and samples(node.scrape(), "hanzo_problems") == []
 
 
 @pytest.mark.parametrize("name", CHECKPOINTS)

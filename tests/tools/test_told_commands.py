@@ -28,6 +28,7 @@ LEFT_OUT = {
     "hanzo-stream replay-journal": "needs a stopped node: the suite power",
     "hanzo-stream repair-log": "needs a stopped node: the suite faults",
     "hanzo-stream recover-quorum": "needs a stopped node: the suite cluster",
+    "hanzo-stream recover-metadata": "needs a stopped node: the suite faults",
     "/hanzo-set-aside": "needs records that were set aside: the suite cluster",
     ".1.committed": "reads and removes them",
     "hanzo-stream server": "starts a broker: every suite",

@@ -61,6 +61,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.console.oidc.session.ms",
     "hanzo.console.path.prefix",
     "hanzo.console.trusted.proxies",
+    "hanzo.deletion.suspended",
     "hanzo.disk.reserve.bytes",
     "hanzo.disk.timeout.ms",
     "hanzo.drained.brokers",

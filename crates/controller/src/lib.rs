@@ -200,6 +200,14 @@ impl<Token> QuorumController<Token> {
         self.node.change_members(change).map(drop)
     }
 
+    /// The last call before a clean stop, after an idle turn.
+    ///
+    /// # Errors
+    /// When the disk refuses. The next start is then like one after a crash.
+    pub fn close(&mut self) -> Result<(), ControllerError> {
+        Ok(self.node.close()?)
+    }
+
     /// Asks the node to hand over its leadership; whether it leads and somebody else can.
     pub fn resign(&mut self) -> bool {
         self.node.resign()

@@ -18,6 +18,7 @@ mod error;
 pub mod features;
 mod record;
 pub mod restore;
+pub mod suspended_deletion;
 
 pub use controller::{ApiError, Command, Controller, Decision, RandomSource, Reply};
 pub use error::MetadataError;

@@ -11,23 +11,25 @@
 //! `commit` is the highest index that was known to be committed when the entry was written: what a
 //! reader of the entry may rely on (which members decide) needs no second file and no second sync.
 //! `synced` is the last index that was durable then: it tells a torn tail, which is cut off, from
-//! damage to what was promised, which is an error. Why not `stream_log::Log`: see the decision
-//! `raft-entry-file`.
+//! damage to what was promised, which is an error. For the last entries the commit index in
+//! `quorum-state` does that, which a clean stop brings up to date. Why not `stream_log::Log`: see the
+//! decision `raft-entry-file`.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
 use raft::eraftpb::Entry;
-use stream_codec::batch::{Batch, BatchBuilder, BatchHeader};
+use stream_codec::batch::{Batch, BatchBuilder, BatchHeader, HEADER_BYTES};
 use stream_log::disk::{Disk, DiskFile};
 use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use crate::entry::{Kind, payload};
 use crate::error::QuorumError;
-use crate::state_files::is_no_space;
+use crate::state_files::{StateFiles, is_no_space};
 
 /// A segment that has grown beyond this is followed by a new one (bytes).
 const SEGMENT_BYTES: u64 = 16 * 1024 * 1024;
@@ -79,11 +81,12 @@ pub(crate) struct Journal {
 
 impl Journal {
     /// Reads the entries that follow each other up to the end. Everything up to `covered` is also
-    /// in a snapshot, so that gaps below it do not matter.
+    /// in a snapshot, so that gaps below it do not matter. An unreadable entry with an index in `promised` is no torn tail.
     pub(crate) fn open(
         disk: Arc<dyn Disk>,
         dir: &Path,
         covered: u64,
+        promised: Range<u64>,
     ) -> Result<(Journal, Vec<Recovered>), QuorumError> {
         let mut journal = Journal {
             disk,
@@ -100,7 +103,7 @@ impl Journal {
         let mut recovered: Vec<Recovered> = Vec::new();
         for (position, base) in bases.iter().enumerate() {
             let is_last = position + 1 == bases.len();
-            journal.read_segment(*base, is_last, covered, &mut recovered)?;
+            journal.read_segment(*base, is_last, covered, &promised, &mut recovered)?;
         }
         journal.synced = journal.end() - 1;
         Ok((journal, recovered))
@@ -276,6 +279,7 @@ impl Journal {
         base: u64,
         is_last: bool,
         covered: u64,
+        promised: &Range<u64>,
         recovered: &mut Vec<Recovered>,
     ) -> Result<(), QuorumError> {
         if self.segments.is_empty() {
@@ -305,7 +309,7 @@ impl Journal {
         }
         let torn = !rest.is_empty();
         self.segments.push(Segment { base, path, len: position });
-        if torn && (!is_last || promised_after(&rest, self.end())) {
+        if torn && (!is_last || promised.contains(&self.end()) || promised_after(&rest, self.end())) {
             return Err(self.corrupt(format!("the entry with index {} at position {position} is damaged", self.end())));
         }
         if is_last {
@@ -365,6 +369,33 @@ fn read_entry(bytes: &Bytes, index: u64) -> Option<(Recovered, usize)> {
     Some((Recovered { index, term, kind, payload, commit, synced }, header.size()))
 }
 
+/// Every entry that is intact, also behind damage, by its index.
+pub(crate) fn salvage(files: &StateFiles) -> Result<BTreeMap<u64, Recovered>, QuorumError> {
+    let mut entries = BTreeMap::new();
+    for name in files.names()? {
+        let Some(offset) = name.strip_suffix(SUFFIX).and_then(|digits| digits.parse::<u64>().ok()) else { continue };
+        let mut rest = files.read(&name)?.unwrap_or_default();
+        let (mut next, mut skipped) = (offset.min(i64::MAX as u64 / 2) + 1, 0);
+        while !rest.is_empty() {
+            // No checksum covers an index. It can have grown only by the entries that fit into the bytes that were skipped.
+            let possible = next..=next + skipped / HEADER_BYTES as u64;
+            let index = BatchHeader::parse(&rest).ok().map(|header| header.base_offset.0.wrapping_add(1) as u64);
+            match index.filter(|index| possible.contains(index)).and_then(|index| read_entry(&rest, index)) {
+                Some((entry, size)) => {
+                    (next, skipped) = (entry.index + 1, 0);
+                    entries.insert(entry.index, entry);
+                    rest.advance(size);
+                }
+                None => {
+                    skipped += 1;
+                    rest.advance(1);
+                }
+            }
+        }
+    }
+    Ok(entries)
+}
+
 /// Whether an entry behind the damaged one says that the damaged one had been synced.
 fn promised_after(rest: &Bytes, damaged: u64) -> bool {
     const LATER_MAX: u64 = 1_000_000;
@@ -395,7 +426,7 @@ mod tests {
     }
 
     fn open(disk: &CrashDisk) -> (Journal, Vec<Recovered>) {
-        Journal::open(Arc::new(disk.clone()), Path::new(DIR), 0).unwrap()
+        Journal::open(Arc::new(disk.clone()), Path::new(DIR), 0, 0..0).unwrap()
     }
 
     fn ten(disk: &CrashDisk) -> Journal {
@@ -430,7 +461,7 @@ mod tests {
         use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
         let disk = MemoryDisk::new(0);
         disk.create_dir(Path::new(DIR)).and_then(|()| disk.sync_dir(Path::new("/"))).unwrap();
-        let open = || Journal::open(Arc::new(disk.clone()), Path::new(DIR), 0).unwrap();
+        let open = || Journal::open(Arc::new(disk.clone()), Path::new(DIR), 0, 0..0).unwrap();
         let (mut journal, _) = open();
         journal.append(&entries(1, 2, 1), 0, WallMillis(0)).and_then(|()| journal.sync()).unwrap();
         journal.append(&entries(3, 4, 1), 0, WallMillis(0)).unwrap();
@@ -452,11 +483,11 @@ mod tests {
         journal.trim(11).unwrap();
         assert_eq!(open(&disk).1.first().unwrap().index, 1);
         journal.trim(15).unwrap();
-        let recovered = Journal::open(Arc::new(disk.clone()), Path::new(DIR), 15).unwrap().1;
+        let recovered = Journal::open(Arc::new(disk.clone()), Path::new(DIR), 15, 0..0).unwrap().1;
         assert_eq!((recovered.first().unwrap().index, recovered.last().unwrap().index), (12, 20));
         journal.append(&entries(16, 16, 2), 0, WallMillis(0)).unwrap();
         journal.sync().unwrap();
-        let recovered = Journal::open(Arc::new(disk), Path::new(DIR), 15).unwrap().1;
+        let recovered = Journal::open(Arc::new(disk), Path::new(DIR), 15, 0..0).unwrap().1;
         assert_eq!(terms(&recovered), [1, 1, 1, 1, 2]);
     }
 

@@ -37,5 +37,5 @@ pub use node::{
     CommittedEntry, Effects, InstalledSnapshot, Leadership, MemberChange, Node, NodeConfig, OfflineLog, QuorumStatus,
     ReplicaStatus,
 };
-pub use node::{LogPresence, begin_copy, log_presence, set_damaged_log_aside};
+pub use node::{LogPresence, Salvage, begin_copy, log_presence, set_damaged_log_aside};
 pub use replica::Replica;

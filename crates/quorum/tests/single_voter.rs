@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
-use stream_log::disk::memory::MemoryDisk;
-use stream_quorum::{Effects, Leadership, Node, NodeConfig, ProposeError, QuorumError};
+use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_quorum::{Effects, Leadership, Node, NodeConfig, ProposeError, QuorumError, Replica, Salvage};
 use stream_types::{LeaderEpoch, NodeId, Now, Offset, Uuid};
 
 struct TempDir(PathBuf);
@@ -183,5 +183,92 @@ fn what_was_committed_is_never_cut_off() {
     assert!(matches!(Node::open(Arc::new(FileDisk), &at, config(), 7), Err(QuorumError::Corrupt { .. })));
     std::fs::write(&segment, &whole).unwrap();
     std::fs::remove_file(at.join("quorum-state")).unwrap();
-    assert!(matches!(Node::open(Arc::new(FileDisk), &at, config(), 7), Err(QuorumError::VoteLost { .. })));
+    let with_peers = NodeConfig { voters: vec![NodeId(1), NodeId(2)], ..config() };
+    assert!(matches!(Node::open(Arc::new(FileDisk), &at, with_peers, 7), Err(QuorumError::VoteLost { .. })));
+}
+
+const PLACE: &str = "/metadata";
+
+fn open_in(disk: &MemoryDisk, config: NodeConfig) -> Result<Node, QuorumError> {
+    Node::open(Arc::new(disk.clone()), Path::new(PLACE), config, 7)
+}
+
+/// A log with the entries `first`, `second` and `third`, after a clean stop.
+fn stopped() -> MemoryDisk {
+    let disk = MemoryDisk::new(0);
+    let mut node = open_in(&disk, config()).unwrap();
+    advance(&mut node);
+    for entry in ["first", "second", "third"] {
+        node.propose(Bytes::from_static(entry.as_bytes())).unwrap();
+        advance(&mut node);
+    }
+    node.close().unwrap();
+    disk
+}
+
+fn segment() -> PathBuf {
+    Path::new(PLACE).join("00000000000000000000.log")
+}
+
+/// Flips a bit in an entry, and returns the segment's content.
+fn damage(disk: &MemoryDisk, entry: &str) -> Vec<u8> {
+    let mut content = disk.read(&segment(), 1 << 20).unwrap();
+    let position = content.windows(entry.len()).position(|bytes| bytes == entry.as_bytes()).unwrap();
+    content[position] ^= 1;
+    disk.replace(&segment(), &content).unwrap();
+    content
+}
+
+#[test]
+fn a_clean_stop_has_no_torn_tail() {
+    for keeps_state in [true, false] {
+        let disk = stopped();
+        let damaged = damage(&disk, "third");
+        if !keeps_state {
+            disk.remove(&Path::new(PLACE).join("quorum-state")).unwrap();
+        }
+        assert!(open_in(&disk, config()).is_err_and(|error| error.is_damage()));
+        assert_eq!(disk.read(&segment(), 1 << 20).unwrap(), damaged);
+    }
+}
+
+#[test]
+fn only_the_sole_voter_itself_rebuilds_its_state() {
+    let disk = stopped();
+    disk.replace(&Path::new(PLACE).join("quorum-state"), b"\0\0\0").unwrap();
+    assert!(
+        open_in(&disk, NodeConfig { directory_id: Uuid([2; 16]), ..config() }).is_err_and(|error| error.is_damage())
+    );
+    let mut node = open_in(&disk, config()).unwrap();
+    assert!(node.rebuilt_state().is_some());
+    assert_eq!(data(&advance(&mut node)), [&b"first"[..], b"second", b"third"]);
+    assert_eq!(open_in(&disk, config()).unwrap().rebuilt_state(), None);
+}
+
+#[test]
+fn a_replacement_survives_a_power_loss_at_any_step() {
+    let replica = Replica { node: NodeId(1), directory: Uuid([1; 16]) };
+    for step in 0.. {
+        let disk = stopped();
+        damage(&disk, "second");
+        let read = || Salvage::read(Arc::new(disk.clone()), Path::new(PLACE), Some(config())).unwrap();
+        let replace = |salvage: Salvage| {
+            let parts: Vec<Bytes> = salvage.snapshot.iter().chain(salvage.entries.values()).cloned().collect();
+            salvage.replace(replica, "cluster", parts.concat().into(), 0)
+        };
+        let salvage = read();
+        assert_eq!(salvage.lost_entries, 1);
+        disk.inject(disk.operations() + step, Fault::PowerLoss);
+        let is_done = replace(salvage).is_ok();
+        disk.crash(Loss::Random);
+        if read().damage.is_some() {
+            assert!(!is_done);
+            replace(read()).unwrap();
+        }
+        let effects = advance(&mut open_in(&disk, config()).unwrap());
+        assert_eq!(effects.installed_snapshot.unwrap().data, "firstthird", "step {step}");
+        if is_done {
+            break;
+        }
+    }
 }

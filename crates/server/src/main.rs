@@ -9,7 +9,7 @@ use stream_cli::{BackupCommand, ListBackupsArguments, key_and_value};
 use stream_config::{Arguments, Loaded, ServerConfig, Warning};
 use stream_server::adopt::{self, AdoptArguments, ReportFormat};
 use stream_server::ephemeral::EphemeralDir;
-use stream_server::offline::{self, Confirmation, OfflineError, RestoreOptions};
+use stream_server::offline::{self, Confirmation, MetadataSource, OfflineError, RestoreOptions};
 use stream_server::process;
 use stream_types::WallMillis;
 
@@ -42,6 +42,9 @@ enum Command {
     /// Make a stopped node the sole voter after most voters have lost their disks
     #[command(after_help = RECOVER_QUORUM_EXAMPLES)]
     RecoverQuorum(RecoverQuorumCommand),
+    /// Restore the damaged metadata of a sole voter beside its partitions, or accept its loss
+    #[command(after_help = RECOVER_METADATA_EXAMPLES)]
+    RecoverMetadata(RecoverMetadataCommand),
     /// Complete the segments of a crashed node, before a rollback
     #[command(after_help = REPLAY_JOURNAL_EXAMPLES)]
     ReplayJournal(StoppedNodeArguments),
@@ -116,6 +119,16 @@ Examples:
 
 Exit status: 0 done, 2 refused or not confirmed, 4 the storage failed.";
 
+const RECOVER_METADATA_EXAMPLES: &str = "\
+Examples:
+  hanzo-stream recover-metadata --config server.properties --dry-run
+      names the damage, and what each source would give
+  hanzo-stream recover-metadata --config server.properties --from-backup
+  hanzo-stream recover-metadata --config server.properties --accept-loss
+      revoked access may return; nothing is deleted until you acknowledge
+
+Exit status: 0 done, 2 refused (such as a node with other voters), 4 the storage failed.";
+
 const REPLAY_JOURNAL_EXAMPLES: &str = "\
 Examples:
   hanzo-stream replay-journal --config server.properties
@@ -172,6 +185,24 @@ struct RecoverQuorumCommand {
     /// Do not prompt for confirmation
     #[arg(long)]
     yes: bool,
+
+    #[command(flatten)]
+    node: StoppedNodeArguments,
+}
+
+#[derive(Args)]
+struct RecoverMetadataCommand {
+    /// Restore the metadata of the last backup in the object store
+    #[arg(long, group = "source")]
+    from_backup: bool,
+
+    /// Restore it from a copy of hanzo-metadata
+    #[arg(long, value_name = "DIR", group = "source")]
+    from: Option<PathBuf>,
+
+    /// Keep the log's intact entries, and give up the others
+    #[arg(long, group = "source")]
+    accept_loss: bool,
 
     #[command(flatten)]
     node: StoppedNodeArguments,
@@ -307,6 +338,11 @@ fn main() -> ExitCode {
             };
             offline::recover_quorum(config, confirmation)
         }),
+        Command::RecoverMetadata(RecoverMetadataCommand { from_backup, from, accept_loss, node }) => {
+            let source = from.map(MetadataSource::Copy).or(from_backup.then_some(MetadataSource::Backup));
+            let source = source.or(accept_loss.then_some(MetadataSource::Salvage));
+            repair(node, |config, dry_run| offline::recover_metadata(config, source, dry_run))
+        }
         Command::ReplayJournal(node) => repair(node, offline::replay_journal),
         Command::RepairLog(RepairLogCommand { partition, node }) => {
             repair(node, |config, dry_run| offline::repair_log(config, &partition, dry_run))

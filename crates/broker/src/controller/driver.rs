@@ -67,7 +67,10 @@ enum Event {
     },
     /// This node is about to stop: another one is to lead the quorum.
     Resign,
-    Stop,
+    /// Ends the thread. An abort is not clean: it leaves the files as a crash would.
+    Stop {
+        is_clean: bool,
+    },
 }
 
 #[derive(Debug, Default)]
@@ -210,10 +213,19 @@ impl ControllerHandle {
         self.applied.subscribe()
     }
 
-    /// Ends the thread after what is queued.
+    /// Ends the thread after what is queued, and closes the metadata log.
     pub(crate) fn stop(&self) {
+        self.end(true);
+    }
+
+    /// As [`ControllerHandle::stop`], without closing the log.
+    pub(crate) fn abort(&self) {
+        self.end(false);
+    }
+
+    fn end(&self, is_clean: bool) {
         self.is_stopped.store(true, Ordering::Release);
-        self.mailbox.events.lock().push_back(Event::Stop);
+        self.mailbox.events.lock().push_back(Event::Stop { is_clean });
         self.mailbox.arrived.notify_one();
         if let Some(thread) = self.thread.lock().take() {
             // A panic in the controller has aborted the process already.
@@ -293,6 +305,9 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
         ),
         opened => opened?.expecting_restores(),
     };
+    if let Some(damage) = node.rebuilt_state() {
+        tracing::warn!("{damage}; it is rebuilt from the log, because this node is the only voter");
+    }
     let started_alone = !lists_others && !node.knows_others();
     let status: QuorumView = Arc::new(ArcSwap::from_pointee(node.status()));
     let leaderless_since = Arc::new(Mutex::new(Some(start.clock.monotonic())));
@@ -357,8 +372,11 @@ impl Driver {
                     Event::Message { from, message } => self.step(from, message),
                     Event::Gone { node } => self.controller.peer_is_gone(node),
                     Event::Resign => drop(self.controller.resign()),
-                    Event::Stop => {
+                    Event::Stop { is_clean } => {
                         self.advance();
+                        if is_clean && let Err(error) = self.controller.close() {
+                            tracing::warn!("the clean stop is not recorded in the metadata log: {error}");
+                        }
                         return;
                     }
                 }

@@ -376,6 +376,9 @@ fn start_controller(
         snapshot_limits: config.cluster.snapshot_limits,
         published,
     });
-    let controller = started.map_err(|error| NodeError::storage(format!("cannot open the metadata log: {error}")))?;
+    let controller = started.map_err(|error| {
+        let advice = if error.is_damage() { format!("; {}", data_dir::RECOVER_METADATA) } else { String::new() };
+        NodeError::storage(format!("cannot open the metadata log: {error}{advice}"))
+    })?;
     Ok((controller, images))
 }

@@ -41,7 +41,7 @@ impl Node {
         if let Some(maintenance) = self.maintenance {
             maintenance.stop();
         }
-        broker.controller.stop();
+        broker.controller.abort();
         broker.workers.stop();
     }
 }

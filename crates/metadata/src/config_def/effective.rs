@@ -80,13 +80,20 @@ pub struct TopicConfig {
 }
 
 /// The configuration of a topic on this broker: the topic's own values, then the broker's layers, then
-/// the defaults. A topic that does not exist has what it would have without values of its own.
+/// the defaults. A topic that does not exist has what it would have without values of its own. No retention has a
+/// limit while deletion is suspended.
 pub fn effective_topic_config(image: &MetadataImage, config: &StaticConfig, topic: &str) -> TopicConfig {
     let none = BTreeMap::new();
     let own = image.configs().get(&ConfigResource::topic(topic)).map_or(&none, |own| own);
     let values = Values { image, config, own };
     let cleanup = values.text("cleanup.policy");
-    let tiering = TieringConfig::of(&values);
+    let is_suspended = image.is_deletion_suspended();
+    let retention = |limit: i64| if is_suspended { -1 } else { limit };
+    let tiering = TieringConfig::of(&values).map(|tiering| TieringConfig {
+        local_retention_ms: retention(tiering.local_retention_ms),
+        local_retention_bytes: retention(tiering.local_retention_bytes),
+        ..tiering
+    });
     TopicConfig {
         cleanup_policy: CleanupPolicy {
             delete: list_items(&cleanup).contains(&"delete"),
@@ -122,8 +129,8 @@ pub fn effective_topic_config(image: &MetadataImage, config: &StaticConfig, topi
         min_compaction_lag_ms: values.long("min.compaction.lag.ms"),
         min_insync_replicas: values.int("min.insync.replicas"),
         preallocate: values.bool("preallocate"),
-        retention_bytes: values.long("retention.bytes"),
-        retention_ms: values.long("retention.ms"),
+        retention_bytes: retention(values.long("retention.bytes")),
+        retention_ms: retention(values.long("retention.ms")),
         segment_bytes: values.int("segment.bytes"),
         segment_index_bytes: values.int("segment.index.bytes"),
         segment_jitter_ms: values.long("segment.jitter.ms"),

@@ -15,8 +15,10 @@ mod members;
 mod offline;
 mod open;
 mod propose;
+mod rebuild_state;
 mod rejoin;
 mod replace_log;
+mod salvage;
 mod snapshot;
 mod status;
 mod step;
@@ -45,6 +47,7 @@ use crate::storage::EntryStorage;
 pub use members::MemberChange;
 pub use offline::OfflineLog;
 pub use replace_log::{LogPresence, begin_copy, log_presence, set_damaged_log_aside};
+pub use salvage::Salvage;
 pub use status::{QuorumStatus, ReplicaStatus};
 
 /// Who a node is and whom it knows.
@@ -143,6 +146,8 @@ pub struct Node {
     journal: Journal,
     /// What `quorum-state` holds; none before the first promise.
     written: Option<QuorumState>,
+    /// See [`Node::rebuilt_state`].
+    rebuilt_state: Option<String>,
     cluster_id: Option<String>,
     /// The members as of `applied`.
     members: Membership,

@@ -10,6 +10,7 @@ use raft::{Config, RawNode};
 use stream_log::disk::Disk;
 use stream_types::{Monotonic, Now};
 
+use super::rebuild_state;
 use super::rejoin::Rejoin;
 use super::{Effects, InstalledSnapshot, Node, NodeConfig};
 use crate::checkpoint::{Checkpoint, SnapshotId};
@@ -43,17 +44,9 @@ impl Node {
         let files = Arc::new(StateFiles::new(disk.clone(), dir));
         let rejoin = Rejoin::open(&*disk, dir, &files)?;
         let checkpoint = newest_checkpoint(&files)?;
-        let covered = checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.id.index);
-        let (mut journal, mut recovered) = Journal::open(disk, dir, covered)?;
+        let Stored { mut journal, recovered, written, rebuilt_state } =
+            read_stored(disk, dir, &files, &config, checkpoint.as_ref())?;
         let replica = Replica { node: config.node_id, directory: config.directory_id };
-        let written = QuorumState::read(&files)?;
-        if written.is_none() && !recovered.is_empty() {
-            if recovered.len() > FOUNDING_ENTRIES || recovered[0].index != 1 {
-                return Err(QuorumError::VoteLost { entries: recovered.len() as u64 });
-            }
-            journal.restart_at(1)?;
-            recovered.clear();
-        }
         let cluster_id = check_owner(written.as_ref(), &config, replica)?;
         let mut storage = EntryStorage::new(files.clone());
         let commit = load_entries(&mut storage, &mut journal, checkpoint.as_ref(), recovered)?;
@@ -74,6 +67,7 @@ impl Node {
             journal,
             pending: Effects { installed_snapshot, cluster_id: cluster_id.clone(), ..Effects::default() },
             written,
+            rebuilt_state,
             cluster_id,
             members,
             members_since: Vec::new(),
@@ -104,9 +98,24 @@ impl Node {
             stopped: false,
             config,
         };
+        if node.rebuilt_state.is_some() {
+            node.write_state()?;
+        }
         node.files.hold_ballast();
         node.timer.settle(&mut node.raw);
         Ok(node)
+    }
+
+    /// What was wrong with `quorum-state`, if [`Node::open`] has rebuilt it from the log.
+    pub fn rebuilt_state(&self) -> Option<&str> {
+        self.rebuilt_state.as_deref()
+    }
+
+    /// Records the commit index before a clean stop, so that the next [`Node::open`] takes no committed entry for a torn tail.
+    pub fn close(&mut self) -> Result<(), QuorumError> {
+        let commit = self.raw.store().hard_state.commit;
+        let is_outdated = !self.stopped && self.written.as_ref().is_some_and(|state| state.commit < commit);
+        if is_outdated { self.write_state() } else { Ok(()) }
     }
 
     /// Starts over with another log, as the founder does with the first entry.
@@ -115,6 +124,54 @@ impl Node {
         self.timer.settle(&mut self.raw);
         Ok(())
     }
+}
+
+/// The entries on disk, and `quorum-state`.
+struct Stored {
+    journal: Journal,
+    recovered: Vec<Recovered>,
+    written: Option<QuorumState>,
+    rebuilt_state: Option<String>,
+}
+
+/// Each is read with the help of the other: the state says which entries cannot be torn, and a sole voter's entries prove its state.
+fn read_stored(
+    disk: Arc<dyn Disk>,
+    dir: &Path,
+    files: &StateFiles,
+    config: &NodeConfig,
+    checkpoint: Option<&Checkpoint>,
+) -> Result<Stored, QuorumError> {
+    let covered = checkpoint.map_or(0, |checkpoint| checkpoint.id.index);
+    let stored = match QuorumState::read(files) {
+        Err(error) if !error.is_damage() => return Err(error),
+        stored => stored,
+    };
+    let promised = match &stored {
+        Ok(Some(state)) if state.commit > covered => 0..state.commit + 1,
+        Ok(Some(_)) => 0..0,
+        // Without the file, nothing shows that an unreadable last entry was not committed.
+        Ok(None) => FOUNDING_ENTRIES as u64 + 2..u64::MAX,
+        Err(_) => 0..u64::MAX,
+    };
+    let (mut journal, mut recovered) = Journal::open(disk, dir, covered, promised)?;
+    let is_founding = recovered.len() <= FOUNDING_ENTRIES && recovered.first().is_none_or(|first| first.index == 1);
+    let (written, rebuilt_state) = match stored {
+        Ok(None) if is_founding => {
+            if !recovered.is_empty() {
+                journal.restart_at(1)?;
+                recovered.clear();
+            }
+            (None, None)
+        }
+        Ok(Some(state)) => (Some(state), None),
+        lost => {
+            let damage = lost.err().unwrap_or(QuorumError::VoteLost { entries: recovered.len() as u64 });
+            let reason = damage.to_string();
+            (Some(rebuild_state::from_log(config, checkpoint, &recovered).ok_or(damage)?), Some(reason))
+        }
+    };
+    Ok(Stored { journal, recovered, written, rebuilt_state })
 }
 
 fn raw_node(id: u64, storage: EntryStorage, applied: u64) -> Result<RawNode<EntryStorage>, QuorumError> {

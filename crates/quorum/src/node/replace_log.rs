@@ -54,12 +54,18 @@ pub fn begin_copy(disk: Arc<dyn Disk>, dir: &Path) -> Result<(), QuorumError> {
 /// # Errors
 /// When the disk refuses. What is left does not open either.
 pub fn set_damaged_log_aside(disk: &dyn Disk, dir: &Path) -> Result<String, QuorumError> {
+    move_aside(disk, dir, None)
+}
+
+/// As [`set_damaged_log_aside`]. The file `except` stays.
+pub(super) fn move_aside(disk: &dyn Disk, dir: &Path, except: Option<&str>) -> Result<String, QuorumError> {
     let failed = |error| QuorumError::Io { action: "moving aside", file: dir.display().to_string(), error };
     let mut entries = disk.list(dir).map_err(failed)?;
     let number = entries.iter().filter_map(|entry| entry.name.strip_prefix(DAMAGED_LOG)?.parse::<u32>().ok()).max();
     let name = format!("{DAMAGED_LOG}{}", number.unwrap_or(0).saturating_add(1));
     let aside = dir.join(&name);
     disk.create_dir(&aside).map_err(failed)?;
+    entries.retain(|entry| Some(entry.name.as_str()) != except);
     // A vote without its log would pass for an intact replica.
     entries.sort_by_key(|entry| entry.name != FILE);
     for entry in entries.iter().filter(|entry| !entry.is_dir && is_state(&entry.name)) {
@@ -69,6 +75,6 @@ pub fn set_damaged_log_aside(disk: &dyn Disk, dir: &Path) -> Result<String, Quor
     Ok(name)
 }
 
-fn is_state(name: &str) -> bool {
+pub(super) fn is_state(name: &str) -> bool {
     [FILE, REJOINING].contains(&name) || name.ends_with(".log") || name.ends_with(".checkpoint")
 }

@@ -1,4 +1,5 @@
-//! Commands that fill or repair the data directories of a stopped node: `restore`, `recover-quorum`, `replay-journal` and `repair-log`.
+//! Commands that fill or repair the data directories of a stopped node: `restore`, `recover-quorum`, `recover-metadata`, `replay-journal`
+//! and `repair-log`.
 //!
 //! Each checks everything before it writes, replaces the metadata last and in one atomic step, and can be repeated after a crash.
 
@@ -7,6 +8,7 @@ mod committed_offsets;
 mod error;
 mod fence_producers;
 mod from_store;
+mod recover_metadata;
 mod recover_quorum;
 mod repair_log;
 mod replay_journal;
@@ -16,6 +18,7 @@ mod stopped_node;
 
 pub use error::OfflineError;
 pub use from_store::{RestoreOptions, list_backups, restore_from_store};
+pub use recover_metadata::{MetadataSource, recover_metadata};
 pub use recover_quorum::{Confirmation, recover_quorum};
 pub use repair_log::repair_log;
 pub use replay_journal::replay_journal;

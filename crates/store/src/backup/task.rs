@@ -32,6 +32,9 @@ pub trait Host: Send + Sync + 'static {
     /// The state to back up. Called on a thread that may block.
     fn cut(&self) -> Result<Cut, String>;
 
+    /// Whether expired backups have to stay.
+    fn is_deletion_suspended(&self) -> bool;
+
     /// Takes the blob of [`Backup::oldest_image`]. Called on a thread that may block.
     fn set_oldest_image(&self, blob: &[u8]) -> Result<(), String>;
 }
@@ -209,6 +212,8 @@ impl<H: Host> Rounds<'_, H> {
                 (state.uploaded_bytes, state.uploaded_at) = (state.uploaded_bytes + size, Some(Instant::now()));
                 Ok(Response::Done)
             }
+            // A later sweep finds the object again.
+            Request::Delete(_) if self.host.is_deletion_suspended() => Ok(Response::Done),
             Request::Delete(key) => store.delete(&key).await.map(|()| Response::Done),
         }
     }

@@ -74,6 +74,10 @@ impl Host for BrokerHost {
         Writer { generation: self.0.context.image().store_generation(), node: self.0.context.node_id() }
     }
 
+    fn is_deletion_suspended(&self) -> bool {
+        self.0.context.image().is_deletion_suspended()
+    }
+
     fn set_oldest_image(&self, blob: &[u8]) -> Result<(), String> {
         decode_image(self.0.context.image().cluster_id(), blob).map(|image| self.0.oldest_backup.set(&image))
     }

@@ -8,7 +8,7 @@ use stream_log::hold::ExpiredSegment;
 use stream_metadata::config_def::effective_topic_config;
 use stream_metadata::controller::{CommitManifest, CompleteTieredRemoval};
 use stream_metadata::{Command, Reply};
-use stream_remote::tier::{PartitionKey, TierPolicy};
+use stream_remote::tier::{OldestBackup, PartitionKey, TierPolicy};
 use stream_replica::ClockCheck;
 use stream_store::Store;
 use stream_store::read::RemoteBacklog;
@@ -106,7 +106,11 @@ impl TierHost for Host {
             retention_bytes: retention(config.retention_bytes).map(i64::cast_unsigned),
             archive_limit: image.archive_limit(&topic.name, index),
             backups: self.backups(),
-            oldest_backup: self.keeps_backups().then(|| self.0.oldest_backup.partition(led.generation, led.key)),
+            oldest_backup: match image.is_deletion_suspended() {
+                // It spares every object.
+                true => Some(OldestBackup::default()),
+                false => self.keeps_backups().then(|| self.0.oldest_backup.partition(led.generation, led.key)),
+            },
         };
         Some((Arc::clone(replica.online_reader().ok()?), policy))
     }
@@ -133,6 +137,9 @@ impl TierHost for Host {
     /// The active broker with the lowest id deletes them. It does no harm if two do for a while.
     fn deleted_topics(&self) -> Vec<Uuid> {
         let image = self.0.context.image();
+        if image.is_deletion_suspended() {
+            return Vec::new();
+        }
         let is_responsible = image.unfenced_brokers().next().is_some_and(|first| first.id == self.0.context.node_id());
         let is_expired = |id| !self.keeps_backups() || self.0.oldest_backup.was_deleted(image.store_generation(), id);
         image.deleted_tiered_topics().filter(|id| is_responsible && is_expired(*id)).collect()

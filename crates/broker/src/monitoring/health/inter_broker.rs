@@ -19,6 +19,8 @@ const LACKS_ACL: &str = "the inter-broker user lacks ClusterAction";
 
 /// The longest wait for another broker.
 const WAIT_MAX: Duration = Duration::from_secs(2);
+/// How long a failed check counts in the metric.
+const RECENT: Duration = Duration::from_secs(60);
 
 /// One finding for each unfenced broker that cannot be followed within `wait`. Nothing is checked if that is zero.
 pub(crate) async fn findings(broker: &Arc<Broker>, wait: Duration) -> Vec<Finding> {
@@ -51,6 +53,13 @@ pub(crate) async fn findings(broker: &Arc<Broker>, wait: Duration) -> Vec<Findin
     findings.sort_by(|a, b| a.name.cmp(&b.name));
     *last_round = Some((broker.clock.monotonic(), findings.clone()));
     findings
+}
+
+/// The findings of the last check, if that is recent. A scrape opens no connections.
+pub(super) fn recent_findings(broker: &Broker) -> Vec<Finding> {
+    let Ok(last_round) = broker.inter_broker_checks.try_lock() else { return Vec::new() };
+    let recent = last_round.as_ref().filter(|(ended, _)| broker.clock.monotonic().since(*ended) < RECENT);
+    recent.map(|(_, findings)| findings.clone()).unwrap_or_default()
 }
 
 fn address(broker: &Broker, image: &MetadataImage, other: NodeId) -> Option<String> {

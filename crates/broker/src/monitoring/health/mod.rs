@@ -18,6 +18,7 @@ pub mod known_nodes;
 pub(crate) mod min_isr;
 mod mirror;
 pub(crate) mod open_transactions;
+pub(crate) mod problems;
 pub(crate) mod readiness;
 mod reassigned;
 mod recovery;
@@ -27,6 +28,7 @@ mod retention_groups;
 mod set_aside;
 mod store;
 mod strays;
+mod suspended_deletion;
 mod tiering;
 
 use stream_client::Finding;
@@ -43,6 +45,7 @@ const SOURCES: &[Source] = &[
     hung_disk::findings,
     min_isr::findings,
     damage::findings,
+    suspended_deletion::findings,
     set_aside::findings,
     reassigned::findings,
     strays::findings,

@@ -41,6 +41,8 @@ pub const KAFKA_METADATA_DIR: &str = "__cluster_metadata-0";
 pub const ADOPTED_DIR: &str = "__cluster_metadata-0.adopted";
 /// Marks the first log directory while `restore` fills the directories.
 pub const RESTORING: &str = "hanzo-restore-incomplete";
+/// The advice for a sole voter whose metadata log is damaged or lost.
+pub(crate) const RECOVER_METADATA: &str = "`hanzo-stream recover-metadata --dry-run` shows how to restore the metadata beside the partitions, or to accept the loss";
 const META_BYTES_MAX: usize = 64 * 1024;
 
 /// The data directories of this process, for as long as the value lives.
@@ -121,9 +123,11 @@ pub enum DataDirError {
     ApacheKafka { dir: PathBuf },
     #[error(
         "the metadata log, {METADATA_DIR}, is in none of log.dirs, though they belong to a cluster; partitions: {found}; mount or restore the \
-         directory that held it, or list it in log.dirs"
+         directory that held it, or list it in log.dirs; if it is lost, {RECOVER_METADATA}"
     )]
     NoMetadataLog { found: String },
+    #[error("the metadata log in {} is empty, but there are partitions; {RECOVER_METADATA}", dir.display())]
+    EmptyMetadataLog { dir: PathBuf },
     #[error(
         "there is a metadata log, {METADATA_DIR}, in {} and in {}; remove from log.dirs the directory that belongs to \
          another cluster or is an old copy",
@@ -162,6 +166,7 @@ pub(crate) fn open(host: &dyn Host, config: &ServerConfig) -> Result<DataDir, Da
     refuse_unfinished_restore(config)?;
     refuse_zookeeper_cluster(host, config)?;
     refuse_unnamed_cluster(host, config)?;
+    refuse_empty_log(host, config)?;
     let data_dir = format_dirs(host, config, config.cluster_id.clone(), !config.is_sole_voter())?;
     if data_dir.copies_metadata {
         let dir = data_dir.metadata_dir();
@@ -203,6 +208,7 @@ fn format_dirs(
 /// When it would not.
 pub(crate) fn look_for_metadata(host: &dyn Host, config: &ServerConfig) -> Result<(), DataDirError> {
     refuse_unfinished_restore(config)?;
+    refuse_empty_log(host, config)?;
     let is_copied = !config.is_sole_voter() && metadata_log::place_for_copy(&*host.disk(), &config.log_dirs).is_some();
     if is_copied { Ok(()) } else { locate_metadata(host, config) }
 }
@@ -235,6 +241,15 @@ fn refuse_unfinished_restore(config: &ServerConfig) -> Result<(), DataDirError> 
     match config.log_dirs.iter().find(|dir| dir.join(RESTORING).exists()) {
         Some(dir) => Err(DataDirError::Restoring { dir: dir.clone() }),
         None => Ok(()),
+    }
+}
+
+/// A sole voter would found a new cluster, in which every partition is a stray.
+fn refuse_empty_log(host: &dyn Host, config: &ServerConfig) -> Result<(), DataDirError> {
+    let lost = config.is_sole_voter().then(|| metadata_log::place_for_copy(&*host.disk(), &config.log_dirs)).flatten();
+    match lost.map(|index| config.log_dirs[index].join(METADATA_DIR)) {
+        Some(dir) if host.disk().list(&dir).is_ok() => Err(DataDirError::EmptyMetadataLog { dir }),
+        _ => Ok(()),
     }
 }
 

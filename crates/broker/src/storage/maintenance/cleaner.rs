@@ -108,7 +108,7 @@ impl Work {
 
     fn clean_all(&mut self) {
         for partition in self.broker.partitions.all() {
-            if self.number("log.cleaner.threads", 1) == 0 {
+            if self.number("log.cleaner.threads", 1) == 0 || self.broker.image().is_deletion_suspended() {
                 return;
             }
             let key = (partition.topic_id, partition.id.partition);

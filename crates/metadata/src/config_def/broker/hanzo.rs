@@ -117,6 +117,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("IP addresses and CIDR blocks of proxies whose X-Forwarded-For, -Proto and -Host headers the console accepts.")
         .note("ACLs and the audit log then see the address of the proxy's client (docs/console.md)."),
+    boolean("hanzo.deletion.suspended", "false")
+        .cluster_wide()
+        .live()
+        .doc("Whether retention, compaction and deletion in the object store are suspended.")
+        .note("Only the dynamic value for all brokers counts; `recover-metadata` sets it (docs/recovery.md)."),
     long("hanzo.disk.reserve.bytes", "67108864")
         .from(0)
         .honoured()
@@ -231,7 +236,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(0)
         .honoured()
         .doc("How much each log directory keeps of records that truncation, recovery or repair have set aside.")
-        .note("Above it, and when the disk is full, the oldest files are deleted whose records another broker has."),
+        .note("Above it, and when the disk is full, the oldest files are deleted whose records this broker's log holds again."),
     long("hanzo.start.wait.ms", "60000")
         .from(0)
         .honoured()

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use stream_broker::offline::restore_log::state_after;
+use stream_codec::stored::metadata::ConfigRecord;
 use stream_log::LogState;
-use stream_metadata::MetadataImage;
 use stream_metadata::restore::set_remote_segments;
+use stream_metadata::{ConfigResourceType, MetadataImage};
 use stream_remote::tier::{ManifestLoader, PartitionKey, StoredObjects, topic_directory};
 use stream_store::tier::Manifests;
 use stream_store::{PART_BYTES, Store, StoreError};
-use stream_types::{Offset, TieredRange, Uuid};
+use stream_types::{LeaderEpoch, Offset, TieredRange, TopicPartition, Uuid};
 
 use super::plan::Plan;
 use crate::offline::error::OfflineError;
@@ -43,7 +44,9 @@ pub(super) async fn add(store: &Store, plan: &mut Plan, usual_lag: Duration) -> 
         let Some(stored_end) = stored.end(plan.naming_generation).filter(|end| *end > partition.end) else { continue };
         if !keeps_cut
             && plan.image.is_tiered(&partition.name.topic)
-            && let Some((range, state)) = newest_manifest(store, &plan.image, &stored, plan.naming_generation).await?
+            && let Some(since) = leader_epoch(&plan.image, key)
+            && let Some((range, state)) =
+                newest_manifest(store, &plan.image, &stored, plan.naming_generation, since).await?
             && range.end > partition.end
         {
             plan.later.push(format!("{} offsets {} to {}", partition.name, partition.end, range.end.plus(-1)));
@@ -63,6 +66,35 @@ pub(super) async fn add(store: &Store, plan: &mut Plan, usual_lag: Duration) -> 
     let unknown = unknown.difference(&deleted).map(|id| topic_directory(*id));
     plan.unused.extend(unknown.map(|directory| format!("partitions in {directory}/ that the backup does not have")));
     Ok(())
+}
+
+/// Gives each tiered partition of `image` the newest intact manifest in the store, and returns those that had an older one. `unknown` are
+/// topics whose configuration is lost: they are tiered if the store has their segments.
+pub(in crate::offline) async fn follow_tiering(
+    store: &Store,
+    image: &mut MetadataImage,
+    unknown: &BTreeSet<Uuid>,
+) -> Result<Vec<TopicPartition>, OfflineError> {
+    let mut followed = Vec::new();
+    for topic in image.clone().topics().iter() {
+        if !image.is_tiered(&topic.name) && !unknown.contains(&topic.id) {
+            continue;
+        }
+        for partition in topic.partitions.keys().copied() {
+            let key = PartitionKey { topic_id: topic.id, partition };
+            let stored =
+                StoredObjects { partition: key, keys: store.keys(&key.directory()).await?.into_iter().collect() };
+            // Of any leader epoch: the image may have elections from after a commit that it lacks.
+            let newest = newest_manifest(store, image, &stored, image.store_generation(), LeaderEpoch(0)).await?;
+            let Some((range, _)) = newest else { continue };
+            let (resource_type, resource_name) = (ConfigResourceType::Topic.code(), (&*topic.name).into());
+            let (name, value) = ("remote.storage.enable".into(), Some("true".into()));
+            image.replay(&ConfigRecord { resource_type, resource_name, name, value }.into())?;
+            set_remote_segments(image, topic.id, partition, &range)?;
+            followed.push(TopicPartition::new(&*topic.name, partition));
+        }
+    }
+    Ok(followed)
 }
 
 /// Copies the unused segments to where they stay. A failure is only a warning: the cluster does not need them.
@@ -87,20 +119,22 @@ async fn copy(store: &Store, from: &str, to: &str) -> Result<(), StoreError> {
     upload.finish().await
 }
 
-/// The newest intact manifest that follows the image's, and the state at its end.
+fn leader_epoch(image: &MetadataImage, key: PartitionKey) -> Option<LeaderEpoch> {
+    Some(image.topics().by_id(key.topic_id)?.partition(key.partition)?.leader_epoch)
+}
+
+/// The newest intact manifest that follows the image's, from the leader epoch `since` on, and the state at its end.
 async fn newest_manifest(
     store: &Store,
     image: &MetadataImage,
     stored: &StoredObjects,
     generation: u64,
+    since: LeaderEpoch,
 ) -> Result<Option<(TieredRange, LogState)>, StoreError> {
     let key @ PartitionKey { topic_id, partition } = stored.partition;
-    let Some(assigned) = image.topics().by_id(topic_id).and_then(|topic| topic.partition(partition)) else {
-        return Ok(None);
-    };
     let sequence = image.tiered_sequence(topic_id, partition);
     let start = image.tiered(topic_id, partition).map_or(Offset::ZERO, |range| range.start);
-    for id in stored.manifests_after(sequence, assigned.leader_epoch) {
+    for id in stored.manifests_after(sequence, since) {
         let read = async {
             let mut loader = ManifestLoader::uncommitted(key, id, start);
             while let Some(next) = loader.next_key() {

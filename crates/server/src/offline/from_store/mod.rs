@@ -34,6 +34,7 @@ use super::error::OfflineError;
 use super::restore::restore_logs;
 use super::stopped_node::{StoppedNode, print_line};
 use crate::adopt;
+pub(super) use later::follow_tiering;
 use logs::Ended;
 use plan::Plan;
 use target::Target;

@@ -1,0 +1,18 @@
+//! Deletion is suspended. A problem until the operator acknowledges it, because the disks fill meanwhile.
+
+use stream_client::Finding;
+use stream_metadata::{MetadataImage, suspended_deletion};
+
+use crate::broker::Broker;
+
+pub(super) fn findings(_: &Broker, image: &MetadataImage) -> Vec<Finding> {
+    if !image.is_deletion_suspended() {
+        return Vec::new();
+    }
+    let message = format!(
+        "retention, compaction and deletion in the object store are suspended, as after `recover-metadata`: check the topics' \
+         configurations, and that revoked ACLs, users and tokens have not returned; then acknowledge with `{}`",
+        suspended_deletion::RESUME_COMMAND
+    );
+    vec![Finding::problem("deletion-suspended", "", message)]
+}
