@@ -85,6 +85,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.rest.fail.uncommitted",
     "hanzo.rest.listener",
     "hanzo.rest.queues",
+    "hanzo.scrub.bytes.per.second",
     "hanzo.set.aside.max.bytes",
     "hanzo.start.wait.ms",
     "hanzo.store.credentials",

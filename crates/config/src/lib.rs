@@ -323,6 +323,8 @@ pub struct ServerConfig {
     pub journal_bytes_max: u64,
     /// `hanzo.set.aside.max.bytes`
     pub set_aside_bytes_max: u64,
+    /// `hanzo.scrub.bytes.per.second`; `None` if it is 0.
+    pub scrub_bytes_per_second: Option<std::num::NonZeroU64>,
     /// `hanzo.disk.timeout.ms`
     pub disk_timeout: Duration,
     /// How much `/metrics` tells.

@@ -314,6 +314,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         flush_policy: flush_policy(reader),
         memory_bytes: reader.long("hanzo.memory.bytes")? as u64,
         set_aside_bytes_max: reader.long("hanzo.set.aside.max.bytes")? as u64,
+        scrub_bytes_per_second: std::num::NonZeroU64::new(reader.long("hanzo.scrub.bytes.per.second")? as u64),
         disk_timeout: millis(reader, "hanzo.disk.timeout.ms")?,
         journal_bytes_max: reader.long("hanzo.journal.bytes")? as u64,
         disk_reserve_bytes: reader.long("hanzo.disk.reserve.bytes")? as u64,

@@ -47,6 +47,7 @@ mod roll;
 mod scan;
 #[cfg(test)]
 mod scratch;
+mod scrub;
 mod segment;
 mod slice_batches;
 mod sync;
@@ -82,6 +83,7 @@ pub use read::{LogSlice, SlicePart};
 pub use reader::{CommitPosition, LogReader, LogSize, ReadBound};
 pub use repair::{Loss, RepairPlan, WrongEpoch};
 pub use retain::{Removal, RetentionHold, RetentionRole};
+pub use scrub::{ClosedSegment, SegmentDamage};
 pub use set_aside::{SetAside, SetAsideReason};
 pub use sync::{LOGS_WORTH_A_VOLUME_SYNC, SyncWork};
 pub use tiered::{LocalRetention, LogState, RemoteRange, SegmentInfo};

@@ -3,6 +3,7 @@
 pub mod archive;
 pub mod backup;
 pub mod read;
+pub mod scrub;
 pub mod tier;
 
 mod archive_owner;

@@ -34,11 +34,13 @@ pub enum Task {
     Read,
     /// Checks the `cluster` object periodically.
     Check,
+    /// Verifies and repairs objects.
+    Scrub,
 }
 
 impl Task {
     /// Every task.
-    pub const ALL: [Task; 5] = [Task::Archive, Task::Tier, Task::Backup, Task::Read, Task::Check];
+    pub const ALL: [Task; 6] = [Task::Archive, Task::Tier, Task::Backup, Task::Read, Task::Check, Task::Scrub];
     /// The tasks that can fall behind.
     pub const WRITERS: [Task; 3] = [Task::Archive, Task::Tier, Task::Backup];
 
@@ -50,6 +52,7 @@ impl Task {
             Task::Backup => "backup",
             Task::Read => "read",
             Task::Check => "check",
+            Task::Scrub => "scrub",
         }
     }
 }

@@ -96,7 +96,7 @@ impl Fixture {
     async fn read(&self, key: PartitionKey, mut offsets: Range<i64>) -> Result<Vec<String>, StoreError> {
         let store = Store::without_retries(StoreConfig::directory(&self.dir));
         store.set_cluster(Broker(owner("own")));
-        let reader = RemoteReader::new(store, Arc::new(Broker(owner("own"))));
+        let reader = RemoteReader::new(store, Default::default(), Arc::new(Broker(owner("own"))));
         let tiered = self.tiered.filter(|_| key == KEY);
         let mut pieces = Vec::new();
         while !offsets.is_empty() {

@@ -11,13 +11,14 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use rustix::fs::{
-    AtFlags, FallocateFlags, FlockOperation, Mode, OFlags, fallocate, fcntl_lock, fstatfs, openat, renameat, syncfs,
-    unlinkat,
+    Advice, AtFlags, FallocateFlags, FlockOperation, Mode, OFlags, fadvise, fallocate, fcntl_getfl, fcntl_lock,
+    fcntl_setfl, fstatfs, openat, renameat, syncfs, unlinkat,
 };
 use rustix::io::{Errno, ReadWriteFlags, preadv2, pwritev};
 use rustix::system::uname;
 use stream_types::{WallMillis, planted};
 
+use super::uncached::UncachedFile;
 use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, TrustedRanges};
 use crate::open_files::{wait_for_descriptor, with_room};
 
@@ -180,6 +181,15 @@ fn open_quietly(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
 impl Disk for FileDisk {
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         Ok(Arc::new(OsFile::new(open_quietly(OpenOptions::new().read(true).write(true), path)?)))
+    }
+
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let file = open_quietly(OpenOptions::new().read(true), path)?;
+        if fcntl_setfl(&file, OFlags::DIRECT | fcntl_getfl(&file)?).is_err() {
+            // No direct I/O on this file system. The kernel may still evict these pages first.
+            let _ = fadvise(&file, 0, None, Advice::NoReuse);
+        }
+        Ok(Arc::new(UncachedFile::new(OsFile::new(file))))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {

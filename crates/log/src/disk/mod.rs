@@ -13,6 +13,7 @@ pub mod conformance;
 pub mod file;
 pub mod memory;
 mod trusted;
+mod uncached;
 pub mod watched;
 
 use std::fmt;
@@ -92,6 +93,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn volume(&self, dir: &Path) -> io::Result<Arc<dyn DiskVolume>>;
     /// Locks a file against other processes, creating it; `WouldBlock` if another holds it.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>>;
+
+    /// Opens an existing file for one sequential read that leaves the page cache as it is, where the file system can.
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(path)
+    }
 
     /// How much may still be written to the file system of a directory, if that is known.
     fn free_bytes(&self, _dir: &Path) -> Option<u64> {

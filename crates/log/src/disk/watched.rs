@@ -70,6 +70,10 @@ impl Disk for WatchedDisk {
         Ok(Arc::new(Watched::opened(self.at(path), || self.inner.open(path))?))
     }
 
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(Watched::opened(self.at(path), || self.inner.open_uncached(path))?))
+    }
+
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         Ok(Arc::new(Watched::opened(self.at(path), || self.inner.create(path))?))
     }

@@ -24,6 +24,11 @@ impl Log {
         }
     }
 
+    /// Whether retention deletes segments because they are uploaded, and keeps the log start.
+    pub fn is_tiered(&self) -> bool {
+        self.tiered_limit().is_some()
+    }
+
     /// The offset up to which retention may delete closed segments; `None` if the log has nothing to do with the remote tier.
     pub(crate) fn tiered_limit(&self) -> Option<Offset> {
         let view = self.reader.view.read();

@@ -144,12 +144,13 @@ impl Manifest {
         self.blobs().map(|blob| blob.key(self.writer)).chain([Key::Manifest(self.writer, self.id)]).collect()
     }
 
-    pub(super) fn encode(&self) -> Bytes {
-        encode(self)
+    /// The pieces of all partitions, and the image.
+    pub fn blobs(&self) -> impl Iterator<Item = Blob> {
+        self.partitions.iter().flat_map(|entry| &entry.pieces).map(|piece| piece.blob).chain([self.image])
     }
 
-    fn blobs(&self) -> impl Iterator<Item = Blob> {
-        self.partitions.iter().flat_map(|entry| &entry.pieces).map(|piece| piece.blob).chain([self.image])
+    pub(super) fn encode(&self) -> Bytes {
+        encode(self)
     }
 }
 

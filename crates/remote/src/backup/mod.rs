@@ -107,7 +107,7 @@ pub struct Backup {
     completed_at: Option<WallMillis>,
     /// The highest id that this broker is known to have used.
     last_id: BackupId,
-    /// Objects that the kept manifests name, and that the last sweep did not find.
+    /// Objects that the kept manifests name, and that are damaged or that a sweep did not find. No later backup reuses them.
     missing: BTreeSet<Key>,
     swept_at: Option<WallMillis>,
     steps: VecDeque<Step>,
@@ -161,6 +161,16 @@ impl Backup {
     /// The partitions that were compacted during their upload. Compaction should leave them alone until a round has had no such case.
     pub fn interrupted(&self) -> &BTreeSet<PartitionId> {
         &self.interrupted
+    }
+
+    /// The newest stored manifest.
+    pub fn newest(&self) -> Option<&Manifest> {
+        self.kept.first()
+    }
+
+    /// Makes the next round upload the content of this object again, under a new key.
+    pub fn note_damaged(&mut self, key: Key) {
+        self.missing.insert(key);
     }
 
     /// The time of the last completed backup, which may be that of an earlier process.

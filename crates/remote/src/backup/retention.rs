@@ -97,7 +97,9 @@ impl Backup {
     /// Deletes what crashes, late writes and earlier generations have left, and notes what is missing, so that it is uploaded again.
     pub(super) fn sweep(&mut self, keys: &[String]) {
         let listed: BTreeSet<Key> = keys.iter().filter_map(|key| Key::parse(key)).collect();
-        self.missing = self.kept.iter().flat_map(Manifest::keys).filter(|key| !listed.contains(key)).collect();
+        // A damaged object is listed.
+        let is_lost = |key: &Key| !listed.contains(key) || self.missing.contains(key);
+        self.missing = self.kept.iter().flat_map(Manifest::keys).filter(is_lost).collect();
         let cut = &self.round.as_ref().expect("a round is under way").cut;
         let is_backed_up = |partition: &PartitionCut| {
             self.kept.first().is_some_and(|newest| newest.entry(partition.id).is_some())

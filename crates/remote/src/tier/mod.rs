@@ -18,6 +18,7 @@ mod manifest;
 mod state;
 
 mod copy;
+mod rebuild;
 mod sweep;
 mod uploader;
 mod view;
@@ -29,6 +30,7 @@ pub use key::{PartitionKey, SegmentId, topic_directory};
 pub use later::StoredObjects;
 pub use loader::ManifestLoader;
 pub use manifest::{Manifest, PAGE_SEGMENTS, RemoteSegment};
+pub use rebuild::IndexRebuild;
 pub use state::SegmentState;
 pub use sweep::{BACKUPS_BEFORE_DELETION, OldestBackup, TopicRemoval};
 pub use uploader::{Action, Backlog, Outcome, TierProblem, Uploader};

@@ -1,14 +1,16 @@
 //! What the rest of the broker knows about its backups, and its requests for one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_remote::backup::PartitionId;
+use stream_remote::backup::{Key, Manifest, PartitionId};
 use stream_types::WallMillis;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
+
+use crate::{Store, StoreError, Task};
 
 /// Compaction waits no longer for a backup that makes no progress.
 const STALLED: Duration = Duration::from_secs(120);
@@ -28,6 +30,9 @@ pub(super) struct State {
     pub(super) uploaded_bytes: u64,
     pub(super) uploaded_at: Option<Instant>,
     pub(super) interrupted: BTreeSet<PartitionId>,
+    pub(super) newest: Option<Arc<Manifest>>,
+    /// What the scrub has found, until the newest backup does without it.
+    pub(super) damaged: BTreeMap<Key, StoreError>,
     /// For the next round.
     pub(super) waiters: Vec<Waiter>,
 }
@@ -43,6 +48,36 @@ impl BackupStatus {
         }
         self.1.notify_one();
         result.await.unwrap_or_else(|_| Err("the backup was interrupted".to_owned()))
+    }
+
+    /// The manifest of this process's last backup.
+    pub(crate) fn newest(&self) -> Option<Arc<Manifest>> {
+        self.0.lock().newest.clone()
+    }
+
+    /// Starts a round that does not reuse this object.
+    pub(crate) fn replace_damaged(&self, key: Key, error: StoreError) {
+        if self.0.lock().damaged.insert(key, error).is_none() {
+            self.1.notify_one();
+        }
+    }
+
+    /// Keeps a problem in the store's status while the newest backup needs a damaged object.
+    pub(crate) fn report_damage(&self, store: &Store) {
+        const SUBJECT: &str = "the newest backup";
+        // Reported under the lock, so that a stale failure cannot follow the success.
+        let state = &mut *self.0.lock();
+        if state.damaged.is_empty() {
+            return;
+        }
+        let needed = state.newest.as_ref().map(|newest| newest.keys()).unwrap_or_default();
+        for (key, _) in state.damaged.extract_if(.., |key, _| !needed.contains(key)) {
+            tracing::info!("a new backup has replaced the object {key}; earlier backups that need it stay damaged");
+        }
+        match state.damaged.values().next() {
+            Some(error) => store.failed(Task::Scrub, SUBJECT, error),
+            None => store.succeeded(Task::Scrub, SUBJECT),
+        }
     }
 
     /// Whether compaction should leave the partition alone, because it has kept it out of a backup.

@@ -86,11 +86,13 @@ impl<H: Host> Rounds<'_, H> {
             let outcome;
             (backup, outcome) = match spawn_blocking(move || source.cut()).await.ok()? {
                 Ok(cut) => {
+                    status.0.lock().damaged.keys().for_each(|key| backup.note_damaged(*key));
                     backup.begin(cut);
                     self.round(backup, waiters).await?
                 }
                 Err(reason) => (backup, Outcome::Failed(reason)),
             };
+            status.report_damage(store);
             match self.pass_oldest_image(backup.oldest_image()).await {
                 Ok(()) => store.succeeded(Task::Backup, OLDEST),
                 Err(error) => store.failed(Task::Backup, OLDEST, &error),
@@ -144,6 +146,7 @@ impl<H: Host> Rounds<'_, H> {
                 Action::Completed { time, omitted } => {
                     let mut state = self.status.0.lock();
                     state.completed += 1;
+                    state.newest = backup.newest().cloned().map(Arc::new);
                     state.interrupted.clone_from(backup.interrupted());
                     // A waiter may have given up.
                     waiters.drain(..).for_each(|waiter| drop(waiter.send(omitted.clone().map_or(Ok(time), Err))));

@@ -9,10 +9,10 @@ use stream_types::Offset;
 
 /// A range of a segment between two entries of its index: whole batches.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Span {
-    pub(super) positions: Range<u64>,
+pub(crate) struct Span {
+    pub(crate) positions: Range<u64>,
     /// From the base offset of its first batch. Batches at or above the end are not served.
-    pub(super) offsets: Range<Offset>,
+    pub(crate) offsets: Range<Offset>,
     /// Those of the segment. No checksum of a batch covers its leader epoch.
     pub(super) epochs: Vec<EpochStart>,
 }
@@ -26,8 +26,8 @@ struct BatchEnd {
 
 /// Every batch from the requested offset to `end`.
 #[derive(Debug)]
-pub(super) struct Chunk {
-    pub(super) end: Offset,
+pub(crate) struct Chunk {
+    pub(crate) end: Offset,
     bytes: Bytes,
     ends: Vec<BatchEnd>,
     /// Those that overlap the batches.
@@ -52,7 +52,7 @@ impl Chunk {
 
     /// Keeps the batches from the one with offset `from`. The chunk ends before the first damaged batch; it is an error only if no
     /// batch is left.
-    pub(super) fn verify(bytes: &Bytes, span: &Span, from: Offset) -> Result<Chunk, String> {
+    pub(crate) fn verify(bytes: &Bytes, span: &Span, from: Offset) -> Result<Chunk, String> {
         let mut chunk = Chunk::empty(span.offsets.end);
         let (mut start, mut position, mut expected) = (0, 0, span.offsets.start);
         // A gap is believed only after a batch whose checksum is right.

@@ -40,10 +40,14 @@ impl RemoteReader {
             return Ok(index);
         }
         let key = partition.index(&segment.id);
-        let bytes = self.0.store.get(&key).await?;
-        self.count(began, bytes.len());
-        let index = SegmentIndex::decode(&bytes, &segment.id);
-        let index = Arc::new(index.map_err(|error| StoreError::damaged(key, error))?);
+        let index = self.0.store.get(&key).await.and_then(|bytes| {
+            self.count(began, bytes.len());
+            SegmentIndex::decode(&bytes, &segment.id).map_err(|error| StoreError::damaged(key, error))
+        });
+        if index.as_ref().is_err_and(StoreError::is_damage) {
+            self.0.scrub.suspect(partition, segment.end.plus(-1));
+        }
+        let index = Arc::new(index?);
         let (charge, bytes_max) = (self.0.memory.charge(index_bytes(&index)), self.index_bytes_max());
         self.0.state.lock().indexes.insert(cache_key, Arc::clone(&index), charge, bytes_max);
         self.start_expiry();
@@ -74,7 +78,7 @@ impl RemoteReader {
 }
 
 /// About `size` bytes from the index entry at or before offset `from`. It ends after `from`.
-pub(super) fn span(
+pub(crate) fn span(
     partition: PartitionKey,
     segment: &RemoteSegment,
     index: &SegmentIndex,

@@ -8,8 +8,8 @@
 
 mod backlog;
 mod cache;
-mod chunk;
-mod download;
+pub(crate) mod chunk;
+pub(crate) mod download;
 mod failures;
 mod fetch;
 mod indexes;
@@ -37,6 +37,7 @@ use self::failures::Failures;
 use self::indexes::IndexCache;
 use self::rate::Rate;
 use crate::Store;
+use crate::scrub::Scrub;
 use crate::tier::Manifests;
 
 pub use backlog::RemoteBacklog;
@@ -101,6 +102,7 @@ pub struct RemoteReader(Arc<Shared>);
 struct Shared {
     store: Store,
     manifests: Manifests,
+    scrub: Scrub,
     memory: Arc<dyn ReadMemory>,
     state: Mutex<State>,
     rate: Rate,
@@ -122,13 +124,14 @@ struct State {
 }
 
 impl RemoteReader {
-    /// Does no I/O and starts no task.
-    pub fn new(store: Store, memory: Arc<dyn ReadMemory>) -> RemoteReader {
+    /// Does no I/O and starts no task. `scrub` is told of the damaged indexes that readers find.
+    pub fn new(store: Store, scrub: Scrub, memory: Arc<dyn ReadMemory>) -> RemoteReader {
         let manifests = Manifests::new(store.clone());
         let (state, rate, generation, loaded, requests, bytes, micros) = Default::default();
         RemoteReader(Arc::new(Shared {
             store,
             manifests,
+            scrub,
             memory,
             state,
             rate,

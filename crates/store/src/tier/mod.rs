@@ -10,5 +10,7 @@ mod throttle;
 
 pub use host::{CommitError, LedPartition, TierHost};
 pub use manifests::Manifests;
+pub(crate) use perform::blocking;
 pub use status::TierStatus;
 pub use supervisor::run;
+pub(crate) use throttle::Throttle;

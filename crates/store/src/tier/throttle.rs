@@ -22,15 +22,15 @@ pub(super) fn upload_rate(limit: u64, backlog_bytes: u64) -> u64 {
 
 /// The bytes that were sent ahead of the rate, and when that was computed.
 #[derive(Debug)]
-pub(super) struct Throttle(Mutex<(f64, Instant)>);
+pub(crate) struct Throttle(Mutex<(f64, Instant)>);
 
 impl Throttle {
-    pub(super) fn new() -> Throttle {
+    pub(crate) fn new() -> Throttle {
         Throttle(Mutex::new((0.0, Instant::now())))
     }
 
     /// Waits until earlier bytes are paid for, and then charges these.
-    pub(super) async fn acquire(&self, bytes: usize, bytes_per_second: impl Fn() -> u64) {
+    pub(crate) async fn acquire(&self, bytes: usize, bytes_per_second: impl Fn() -> u64) {
         while let Some(wait) = self.try_acquire(Instant::now(), bytes, bytes_per_second()) {
             tokio::time::sleep(wait).await;
         }

@@ -14,6 +14,7 @@ mod oldest_backup;
 pub(crate) mod read_partition;
 mod remote_reads;
 pub mod restore_log;
+mod scrub;
 mod stored;
 mod tier;
 
@@ -21,6 +22,7 @@ use std::sync::Arc;
 
 use stream_store::Store;
 use stream_store::backup::BackupStatus;
+use stream_store::scrub::Scrub;
 use stream_store::tier::TierStatus;
 
 use crate::context::Context;
@@ -49,6 +51,7 @@ pub(crate) struct StoreState {
     pub(crate) client: Option<Store>,
     pub(crate) remote_reads: RemoteReads,
     pub(crate) tiering: TierStatus,
+    pub(crate) scrub: Scrub,
     pub(crate) archive: ArchiveStatus,
     pub(crate) backups: BackupStatus,
     /// Ends the backups, which outlast the other tasks.
@@ -64,7 +67,8 @@ impl StoreState {
         memory: &Arc<Memory>,
     ) -> StoreState {
         let client = context.config.store.clone().map(Store::without_retries);
-        let remote_reads = RemoteReads::new(client.as_ref(), memory, &context.static_config);
+        let scrub = Scrub::default();
+        let remote_reads = RemoteReads::new(client.as_ref(), &scrub, memory, &context.static_config);
         let (tiering, archive, backups, backups_end, oldest_backup) = Default::default();
         StoreState {
             context,
@@ -73,6 +77,7 @@ impl StoreState {
             client,
             remote_reads,
             tiering,
+            scrub,
             archive,
             backups,
             backups_end,
@@ -87,6 +92,7 @@ impl StoreState {
         if let Some(remote_starts) = remote_starts {
             followers::start(context, store, remote_starts);
         }
+        scrub::start(self, store);
         if context.image().is_clone() {
             tracing::info!("this cluster is a clone: it reads the object store {}, and never changes it", store.url());
             return;

@@ -12,6 +12,7 @@ use stream_metadata::config_def::StaticConfig;
 use stream_remote::tier::PartitionKey;
 use stream_store::Store;
 use stream_store::read::{Charge, ReadMemory, ReadStats, RemoteReader, Source};
+use stream_store::scrub::Scrub;
 use stream_types::PartitionIndex;
 
 use crate::net::Memory;
@@ -34,8 +35,14 @@ pub(crate) struct TieredSize {
 }
 
 impl RemoteReads {
-    pub(crate) fn new(store: Option<&Store>, memory: &Arc<Memory>, config: &StaticConfig) -> RemoteReads {
-        let reader = store.map(|store| RemoteReader::new(store.clone(), Arc::new(Budget(Arc::clone(memory)))));
+    pub(crate) fn new(
+        store: Option<&Store>,
+        scrub: &Scrub,
+        memory: &Arc<Memory>,
+        config: &StaticConfig,
+    ) -> RemoteReads {
+        let reader =
+            store.map(|store| RemoteReader::new(store.clone(), scrub.clone(), Arc::new(Budget(Arc::clone(memory)))));
         let reads = RemoteReads { reader, ..RemoteReads::default() };
         reads.configure(config, &MetadataImage::empty(""));
         reads

@@ -21,6 +21,7 @@ mod rest;
 mod retention_groups;
 mod sampler;
 mod scrape;
+mod scrub;
 mod series;
 mod state;
 mod store;

@@ -14,6 +14,7 @@ use super::health::HealthGauges;
 use super::lag::LagMetrics;
 use super::replication::ReplicationGauges;
 use super::retention_groups::HoldMetrics;
+use super::scrub::ScrubMetrics;
 use super::store::StoreMetrics;
 use super::tiering::TieringMetrics;
 use super::{entities, process, remote_reads};
@@ -89,6 +90,8 @@ pub(crate) struct ClusterState {
     pub(crate) archives: Vec<super::archive::ArchivedTopic>,
     /// The age and size of backups.
     pub(crate) backup: BackupMetrics,
+    /// The progress of the scrub.
+    pub(crate) scrub: ScrubMetrics,
     pub(crate) client_metrics: ClientMetricsSnapshot,
     /// What the audit trail has seen.
     pub(crate) audit: AuditCount,
@@ -176,6 +179,7 @@ pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterS
     state.store.write(families);
     remote_reads::write(families, &state.remote_reads);
     state.backup.write(families);
+    state.scrub.write(families);
     super::capture::write(families, state.capture.as_ref());
     super::rest::write(families, state.rest.as_ref());
     write_quorum(families, &state.quorum);

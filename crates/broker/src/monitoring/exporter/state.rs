@@ -15,6 +15,7 @@ use super::lag::LagMetrics;
 use super::replication::ReplicationGauges;
 use super::retention_groups::HoldMetrics;
 use super::scrape::{ClusterState, LogDirState, MemoryUse, PartitionState, QuorumState};
+use super::scrub::ScrubMetrics;
 use super::store::StoreMetrics;
 use super::tiering::TieringMetrics;
 use crate::broker::Broker;
@@ -35,6 +36,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         fetch_sessions: broker.fetch_sessions.stats(),
         queues: broker.queues.metrics(),
         backup: BackupMetrics::take(broker),
+        scrub: ScrubMetrics::take(broker),
         capture: broker.capture.get().map(stream_capture::Capture::stats),
         rest: broker.rest.get().map(stream_capture::Rest::stats),
         open_transactions: open_transactions::blockers(broker, &image),

@@ -35,6 +35,8 @@ pub(crate) struct Metrics {
     pub(crate) waiting_fetches: AtomicUsize,
     /// How long syncs of logs took.
     pub(crate) flushes: Arc<Latency>,
+    /// What the scrub has verified of the logs.
+    pub(crate) scrubbed: Arc<stream_store::scrub::Progress>,
     pub(crate) partition_changes: PartitionChanges,
 }
 
@@ -128,6 +130,7 @@ impl Metrics {
             rates: Rates::default(),
             waiting_fetches: AtomicUsize::new(0),
             flushes: Arc::default(),
+            scrubbed: Arc::default(),
             partition_changes: PartitionChanges::default(),
         }
     }

@@ -16,6 +16,7 @@ use super::cleaner::Cleaner;
 use super::retention::{expire, has_jumped};
 use super::rounds::on_each_log;
 use super::schedule::{Schedule, Task};
+use super::scrubber;
 use super::set_aside::SetAsidePruner;
 use crate::broker::Broker;
 use crate::storage::partitions::Partition;
@@ -71,6 +72,7 @@ impl Maintenance {
         };
         let thread =
             spawn_thread(&broker.host, thread::Builder::new().name("maintenance".into()), move || maintainer.run())?;
+        scrubber::start(broker, &signal);
         Ok(Maintenance { signal, thread })
     }
 
@@ -109,7 +111,7 @@ impl Maintainer {
                         if self.broker.disk_space.look() {
                             schedule.hasten(Task::Retention, clock.monotonic(), RETENTION_WHILE_FULL);
                         }
-                        if self.broker.retention_groups.is_check_urgent() {
+                        if self.broker.retention_groups.is_check_urgent() | self.broker.store.scrub.take_progress() {
                             schedule.hasten(Task::Retention, clock.monotonic(), Duration::ZERO);
                         }
                         self.expire_ids();

@@ -1,5 +1,5 @@
 //! Old segments go: by age, by size, and below what DeleteRecords has left. Those that are not archived yet stay, and so do
-//! those that a group in `hanzo.retention.groups` has not read.
+//! those that a group in `hanzo.retention.groups` has not read. An uploaded segment stays until the store has confirmed its objects.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use stream_log::{Expiry, Log, LogError, Removal, RetentionHold};
 use stream_metadata::MetadataImage;
+use stream_remote::tier;
 use stream_replica::ClockCheck;
+use stream_store::scrub::Scrub;
 use stream_types::{Now, Offset};
 
 use super::rounds::{on_each_log, on_log};
@@ -70,6 +72,7 @@ fn check_holds(broker: &Broker, partitions: &[Arc<Partition>]) -> HashMap<Partit
 fn announce(broker: &Broker, partitions: &[Arc<Partition>]) {
     let holds = Arc::new(check_holds(broker, partitions));
     let (clock, image, check) = (broker.clock, broker.image(), broker.clock_check());
+    let scrub = broker.store.scrub.clone();
     let work = move |partition: &Arc<Partition>, log: &mut Log| {
         log.set_retention_role(partition.retention_role(partition.is_damaged(), check));
         // Without space for a new segment, old ones can go all the same.
@@ -78,7 +81,9 @@ fn announce(broker: &Broker, partitions: &[Arc<Partition>]) {
         if image.hold_settings(&partition.id.topic).is_some() {
             limit = limit.min(log.limit_under_hold(holds.get(&key_of(partition)).copied().unwrap_or(Offset::ZERO)));
         }
-        log.announce_expiry(clock.now(), limit)
+        let now = clock.now();
+        let limit = limit_by_store(&scrub, partition, log, now, limit)?;
+        log.announce_expiry(now, limit)
     };
     let mut is_due = false;
     on_each_log(partitions, work, |partition, announced| {
@@ -98,6 +103,24 @@ fn limit(image: &MetadataImage, partition: &Partition, log: &Log) -> Offset {
     let reader = log.reader();
     let archived = image.archive_limit(&partition.id.topic, partition.id.partition);
     archived.map_or(reader.high_watermark(), |limit| limit.max(reader.log_start()).min(reader.high_watermark()))
+}
+
+/// Lowers `limit` to the segments whose objects were found in the store just now. The others go in a later check.
+fn limit_by_store(
+    scrub: &Scrub,
+    partition: &Partition,
+    log: &Log,
+    now: Now,
+    limit: Offset,
+) -> Result<Offset, LogError> {
+    if !log.is_tiered() {
+        return Ok(limit);
+    }
+    let reader = log.reader();
+    let end = log.plan_expiry(now, limit)?.map_or(Offset::ZERO, |expiry| expiry.end);
+    // Every replica asks, because none knows whether its copy is the last. Segments below the log start need no object.
+    let key = tier::PartitionKey { topic_id: partition.topic_id, partition: partition.id.partition };
+    Ok(scrub.confirmed_end(key, reader.local_start()..end).min(limit))
 }
 
 /// The reason for a note, unless the failure is reported elsewhere.

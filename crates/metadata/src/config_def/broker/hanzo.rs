@@ -232,6 +232,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
     boolean("hanzo.rest.queues", "false").honoured()
         .doc("Whether the REST listener also lets HTTP workers consume records as a share group.")
         .note("See docs/http-queues.md."),
+    long("hanzo.scrub.bytes.per.second", "8388608")
+        .from(0)
+        .honoured()
+        .doc("How fast a broker verifies its closed segments in the background; 0 turns the scrub off.")
+        .note("The object store is scrubbed at a sixteenth of this rate (docs/storage.md)."),
     long("hanzo.set.aside.max.bytes", "10737418240")
         .from(0)
         .honoured()

@@ -1,0 +1,129 @@
+//! Verifies closed segments that no client reads, on the disk and not in the page cache.
+//!
+//! A segment is opened by its name, which compaction, truncation, retention and a move take away. The log's own thread does those, and
+//! retires the segment each time. So that thread lists the segments, and confirms damage: see [`Log::is_current`].
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, Weak};
+
+use stream_codec::batch::check_checksum;
+use stream_types::Offset;
+
+use crate::error::is_unreadable;
+use crate::log::Log;
+use crate::reader::LogReader;
+use crate::scan::{Scanner, Step};
+use crate::segment::Segment;
+use crate::verify::{RangeError, check_epoch};
+
+/// The caller is told of the progress this often (bytes).
+const STEP_BYTES: u64 = 256 * 1024;
+/// A larger batch is read only if another one follows it: a damaged length can ask for the rest of the segment.
+const PLAUSIBLE_BATCH_BYTES: usize = 4 << 20;
+
+/// A segment to scrub. It keeps no file open.
+#[derive(Clone, Debug)]
+pub struct ClosedSegment {
+    segment: Weak<Segment>,
+    end: Offset,
+}
+
+/// The first damage in a segment.
+#[derive(Debug, thiserror::Error)]
+#[error("the scrub found damage in {} at offset {offset}: {error}", path.display())]
+pub struct SegmentDamage {
+    /// The batches of the segment below this offset are intact.
+    pub offset: Offset,
+    path: PathBuf,
+    error: RangeError,
+    segment: ClosedSegment,
+}
+
+impl Log {
+    /// The closed segments that reach above the log start, oldest first.
+    pub fn segments_to_scrub(&self) -> Vec<ClosedSegment> {
+        let view = self.reader.view.read();
+        let closed = view.segments.windows(2).filter(|pair| pair[1].base_offset > view.log_start);
+        closed.map(|pair| ClosedSegment { segment: Arc::downgrade(&pair[0]), end: pair[1].base_offset }).collect()
+    }
+
+    /// Whether the damage is in this log, and not in a file that was replaced or deleted while it was read.
+    pub fn is_current(&self, damage: &SegmentDamage) -> bool {
+        let ClosedSegment { segment, end } = &damage.segment;
+        self.check_online().is_ok()
+            && segment.upgrade().is_some_and(|segment| !segment.is_retired())
+            && self.segments_to_scrub().iter().any(|closed| closed.segment.ptr_eq(segment) && closed.end == *end)
+            && damage.offset >= self.reader.log_start()
+    }
+}
+
+impl ClosedSegment {
+    /// Verifies the checksums, offsets and leader epochs of the batches from the log start on. `pace` gets the size of each step, and
+    /// says whether to continue. An I/O error that is no damage ends the scrub of this segment.
+    pub fn scrub(&self, reader: &LogReader, mut pace: impl FnMut(u64) -> bool) -> Option<SegmentDamage> {
+        let segment = self.segment.upgrade()?;
+        let mut offset = segment.base_offset;
+        let error = match self.verify(reader, &segment, &mut offset, &mut pace) {
+            Ok(verified) => verified.err()?,
+            Err(error) if is_unreadable(&error) => RangeError::Unreadable(error),
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData) => {
+                RangeError::Unreadable(error)
+            }
+            Err(_) => return None,
+        };
+        Some(SegmentDamage { offset, path: segment.log_path(), error, segment: self.clone() })
+    }
+
+    /// Advances `offset` past each intact batch.
+    fn verify(
+        &self,
+        reader: &LogReader,
+        segment: &Segment,
+        offset: &mut Offset,
+        pace: &mut impl FnMut(u64) -> bool,
+    ) -> io::Result<Result<(), RangeError>> {
+        let size = segment.size();
+        let mut next_base = segment.base_offset;
+        *offset = next_base.max(reader.log_start());
+        let file = reader.disk.open_uncached(&segment.log_path())?;
+        // No consumer gets the batches below the log start, and no replica could replace them.
+        let mut paced = match *offset > next_base {
+            true => segment.locate(*offset, size)?.map_or(size, |located| located.position),
+            false => 0,
+        };
+        let mut scanner = Scanner::new(Arc::clone(&file), paced, size, 0);
+        loop {
+            let position = scanner.position();
+            if position - paced >= STEP_BYTES || position == size {
+                if !pace(position - paced) || segment.is_retired() {
+                    return Ok(Ok(()));
+                }
+                paced = position;
+            }
+            let header = match scanner.step()? {
+                Step::Batch(header) => header,
+                Step::End => return Ok(Ok(())),
+                Step::Bad(error) => return Ok(Err(RangeError::Corrupt(error))),
+            };
+            if header.size() > PLAUSIBLE_BATCH_BYTES
+                && let Step::Bad(error) =
+                    Scanner::new(Arc::clone(&file), position + header.size() as u64, size, 0).step()?
+            {
+                return Ok(Err(RangeError::Corrupt(error)));
+            }
+            if let Err(error) = check_checksum(scanner.batch(&header)?, &header) {
+                return Ok(Err(RangeError::Corrupt(error)));
+            }
+            if !(next_base..self.end).contains(&header.base_offset) || header.next_offset() > self.end {
+                return Ok(Err(RangeError::WrongOffset { position }));
+            }
+            if let Err(error) = check_epoch(&header, reader.epoch_of(header.last_offset())) {
+                return Ok(Err(error));
+            }
+            next_base = header.next_offset();
+            *offset = next_base;
+            scanner.skip(&header);
+        }
+    }
+}

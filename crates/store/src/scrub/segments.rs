@@ -1,0 +1,172 @@
+//! What is checked of a tiered segment, and when a failed check is damage.
+
+use std::sync::Arc;
+
+use stream_remote::tier::{FormatError, Manifest, PartitionKey, RemoteSegment, SegmentIndex, SegmentState};
+use stream_types::{Offset, TieredRange};
+
+use super::Scrubber;
+use crate::StoreError;
+use crate::read::Source;
+use crate::read::chunk::Chunk;
+use crate::read::download::span;
+use crate::tier::Manifests;
+
+/// How much of a segment's batches one pass reads.
+pub(super) const SAMPLE_BYTES: u64 = 1 << 20;
+/// A segment has three objects to repair, and is checked again after each.
+const CHECKS_MAX: usize = 4;
+
+/// The batches that are read.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Sample {
+    None,
+    /// Those around this offset.
+    At(Offset),
+    /// Those whose turn it is in this round, from this log start on.
+    Round(u64, Offset),
+}
+
+/// One of a segment's objects.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Object {
+    Log,
+    Index,
+    State,
+}
+
+/// A failed check.
+#[derive(Debug)]
+pub(super) struct Failure {
+    pub(super) object: Object,
+    /// With [`Sample::At`], this offset makes the check fail again.
+    pub(super) offset: Offset,
+    pub(super) error: StoreError,
+}
+
+impl Scrubber {
+    /// Reads the manifest from the store: a cached one would hide its loss.
+    pub(super) async fn load_manifest(
+        &self,
+        key: PartitionKey,
+        range: TieredRange,
+    ) -> Result<Arc<Manifest>, StoreError> {
+        Manifests::new(self.store.clone()).get(key, range).await
+    }
+
+    /// Checks the size of the `.log` object, the checksums of the other two, and the sample.
+    pub(super) async fn verify(
+        &self,
+        key: PartitionKey,
+        segment: &RemoteSegment,
+        sample: Sample,
+    ) -> Result<(), Failure> {
+        let failed = |object| move |error| Failure { object, offset: segment.end.plus(-1), error };
+        let log = key.log(&segment.id);
+        let size = self.store.size(&log).await.map_err(failed(Object::Log))?;
+        if size != segment.size {
+            let reason = format!("it has {size} bytes, not {}", segment.size);
+            return Err(failed(Object::Log)(StoreError::damaged(log, reason)));
+        }
+        let index = self.read(key.index(&segment.id), |bytes| SegmentIndex::decode(bytes, &segment.id)).await;
+        let index = index.map_err(failed(Object::Index))?;
+        if let Some(index) = index
+            && let Some((from, bytes)) = sample.choose(segment, &index)
+        {
+            let span = span(key, segment, &index, from, bytes as usize).map_err(failed(Object::Index))?;
+            let bytes = self.store.get_range(&log, span.positions.clone()).await.map_err(failed(Object::Log))?;
+            self.scrub.tier().add_bytes(bytes.len() as u64);
+            // A chunk ends before a damaged batch, and the next one then fails.
+            let mut offset = from;
+            while offset < span.offsets.end {
+                let damaged =
+                    |reason| Failure { object: Object::Log, offset, error: StoreError::damaged(&log, reason) };
+                offset = Chunk::verify(&bytes, &span, offset).map_err(damaged)?.end;
+            }
+        }
+        let state = self.read(key.state(&segment.id), |bytes| SegmentState::decode(bytes, &segment.id)).await;
+        state.map(drop).map_err(failed(Object::State))
+    }
+
+    /// `None` for an intact object of a later release, which must not be replaced.
+    async fn read<T>(
+        &self,
+        key: String,
+        decode: impl FnOnce(&[u8]) -> Result<T, FormatError>,
+    ) -> Result<Option<T>, StoreError> {
+        match decode(&self.store.get(&key).await?) {
+            Err(FormatError::Version(_)) => Ok(None),
+            decoded => decoded.map(Some).map_err(|error| StoreError::damaged(key, error)),
+        }
+    }
+
+    /// Checks a segment and repairs what it can. Succeeds if the segment is intact afterwards, or no longer needed.
+    pub(super) async fn verify_and_repair(
+        &self,
+        key: PartitionKey,
+        segment: &RemoteSegment,
+        sample: Sample,
+    ) -> Result<(), StoreError> {
+        let mut checks = 0;
+        loop {
+            checks += 1;
+            let Err(Failure { object, offset, error }) = self.verify(key, segment, sample).await else { return Ok(()) };
+            if !error.is_damage() || checks == CHECKS_MAX {
+                return Err(error);
+            }
+            // The metadata comes after the failure: a deletion follows its commit, so this sees whether the object has expired.
+            let Some((source, manifest)) = self.current_manifest(key).await? else { return Ok(()) };
+            let listed = manifest.segment_from(offset).filter(|listed| listed.id == segment.id);
+            let Some(listed) = listed.filter(|_| offset >= source.log.log_start()) else { return Ok(()) };
+            let _permit = self.repairs.acquire().await;
+            match Box::pin(self.repair(&source, &manifest, listed, object)).await {
+                Ok(origin) => tracing::warn!(partition = %source.name, "{error}; it was uploaded again from {origin}"),
+                // The store has failed, or is not this cluster's any more.
+                Err(failure) if failure.url().is_some() => return Err(failure),
+                Err(failure) => return Err(with_reason(error, &failure)),
+            }
+        }
+    }
+
+    /// The committed manifest; `None` if nothing is tiered.
+    pub(super) async fn current_manifest(
+        &self,
+        key: PartitionKey,
+    ) -> Result<Option<(Source, Arc<Manifest>)>, StoreError> {
+        loop {
+            let Some(source) = self.host.source(key) else { return Ok(None) };
+            match self.load_manifest(key, source.range).await {
+                // It was replaced meanwhile.
+                Err(error)
+                    if error.is_damage() && self.host.source(key).is_none_or(|now| now.range != source.range) => {}
+                loaded => return Ok(Some((source, loaded?))),
+            }
+        }
+    }
+}
+
+impl Sample {
+    /// The first offset, and the number of bytes from the index entry before it.
+    fn choose(self, segment: &RemoteSegment, index: &SegmentIndex) -> Option<(Offset, u64)> {
+        match self {
+            Sample::None => None,
+            Sample::At(offset) => Some((offset, 1)),
+            Sample::Round(round, log_start) => {
+                let start = round % segment.size.div_ceil(SAMPLE_BYTES).max(1) * SAMPLE_BYTES;
+                let entry = index.entries.iter().rfind(|entry| entry.position <= start)?;
+                let from = entry.offset.max(log_start);
+                let bytes = (start + SAMPLE_BYTES).checked_sub(index.position_of(from))?;
+                (from < segment.end).then_some((from, bytes.max(1)))
+            }
+        }
+    }
+}
+
+fn with_reason(damage: StoreError, failure: &StoreError) -> StoreError {
+    let (key, reason) = match damage {
+        StoreError::Damaged { key, reason } => (key, reason),
+        StoreError::NotFound { key } => (key, "it is missing".to_owned()),
+        other => return other,
+    };
+    StoreError::Damaged { key, reason: format!("{reason}; it cannot be repaired: {failure}") }
+}
